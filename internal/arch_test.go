@@ -150,7 +150,7 @@ func edgeFault(from, to string) string {
 	return ""
 }
 
-// TestAllowedImports enforces the dependency direction that docs/ARCHITECTURE.md draws.
+// TestAllowedImports enforces the dependency direction that docs/internals/architecture.md draws.
 func TestAllowedImports(t *testing.T) {
 	pkgs := listPackages(t)
 	if len(pkgs) < 10 {

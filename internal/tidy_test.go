@@ -111,9 +111,9 @@ func TestTidy(t *testing.T) {
 // invariantNumber matches an invariant's number, such as I-07.
 var invariantNumber = regexp.MustCompile(`\bI-[0-9]{2,3}\b`)
 
-// TestInvariantsAreListed compares the numbers that the code asserts with docs/INVARIANTS.md, both ways.
+// TestInvariantsAreListed compares the numbers that the code asserts with docs/internals/invariants.md, both ways.
 func TestInvariantsAreListed(t *testing.T) {
-	doc, err := os.ReadFile("../docs/INVARIANTS.md")
+	doc, err := os.ReadFile("../docs/internals/invariants.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,12 +139,12 @@ func TestInvariantsAreListed(t *testing.T) {
 	}
 	for n, path := range used {
 		if !listed[n] {
-			t.Errorf("%s is used in %s and missing in docs/INVARIANTS.md", n, path)
+			t.Errorf("%s is used in %s and missing in docs/internals/invariants.md", n, path)
 		}
 	}
 	for n := range listed {
 		if used[n] == "" {
-			t.Errorf("%s is listed in docs/INVARIANTS.md and used nowhere", n)
+			t.Errorf("%s is listed in docs/internals/invariants.md and used nowhere", n)
 		}
 	}
 }

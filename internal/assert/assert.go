@@ -2,7 +2,7 @@
 //
 // A failed assertion is a bug in this program, never bad input: it panics with
 // an *Error, which the shard that owns the partition recovers; the partition
-// goes offline and the broker keeps the others. docs/INVARIANTS.md lists the
+// goes offline and the broker keeps the others. docs/internals/invariants.md lists the
 // invariants by number.
 package assert
 

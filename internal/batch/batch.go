@@ -9,7 +9,7 @@
 //
 // Formats 0 and 1 are refused with ErrMagic. Tested by the record_batch vectors,
 // by round trips against kmsg and the codecs of franz-go, by fuzz targets and by
-// allocation counts; docs/format/segment.md draws the bytes.
+// allocation counts; docs/internals/format/segment.md draws the bytes.
 package batch
 
 import (

@@ -7,7 +7,7 @@ import (
 )
 
 // stopsAtFence judges what a coordinator brings to a partition that a switchover has
-// closed (docs/adr/0028), and settles what goes no further. Of all appends only
+// closed (docs/internals/adr/0028), and settles what goes no further. Of all appends only
 // markers are let in, and only those that end a transaction which is open in the log: so the
 // log that has none open has its final end, whoever leads it. It runs on the shard.
 //

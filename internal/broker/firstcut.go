@@ -95,7 +95,7 @@ func (p *Partition) unknownHistory(why string) error {
 }
 
 // firstCutCause names the cut of a consistent failover apart: there the promotion's
-// own entry begins below the log's end on purpose (docs/adr/0011).
+// own entry begins below the log's end on purpose (docs/internals/adr/0011).
 func (p *Partition) firstCutCause(owed timeline.Owed) (log.Cause, string) {
 	n, shared := len(p.record.Promotions), owed.Comparison.Shared
 	if n > 0 && shared < len(p.record.Timelines) {

@@ -280,7 +280,7 @@ func (p *Partition) cutTo(a follow.Answer, at types.Offset) error {
 
 // lacksCompacted reports whether this log, cut at an offset, may lack records that a
 // leader still has: its own compaction removed them below in favour of newer ones of
-// their keys, and these go (docs/adr/0027).
+// their keys, and these go (docs/internals/adr/0027).
 func (p *Partition) lacksCompacted(at types.Offset) bool {
 	return !p.env.rules.Mirrors.Mirror.Core.KeepsCompacted && at < p.log.Cleaned() && at > p.log.View().LogStart
 }

@@ -27,7 +27,7 @@ import (
 
 // forkSuffix ends the names of folders that a drill made of a mirror's logs, until
 // the metadata has their topics: <topic id>-<partition>.fork, in the log dir of the
-// log that they were made from. docs/format/fork.md.
+// log that they were made from. docs/internals/format/fork.md.
 const forkSuffix = ".fork"
 
 func forkFolder(id meta.PartitionID) string {

@@ -8,7 +8,7 @@
 // written costs lines, never more: what decides about data is kept elsewhere.
 //
 // It doesn't know what the lines say. Tested on the file system with a crash
-// model. docs/format/events.md describes the files.
+// model. docs/internals/format/events.md describes the files.
 package journal
 
 import (

@@ -22,7 +22,7 @@ var ErrCheckpoint = errors.New("not an offset checkpoint")
 
 // FormatOffsets gives the content of an offset checkpoint file, as Kafka writes
 // it: a version line (0), the number of entries, one "topic partition offset"
-// line each (docs/format/checkpoints.md). Lines are sorted, so that equal
+// line each (docs/internals/format/checkpoints.md). Lines are sorted, so that equal
 // contents are equal bytes.
 func FormatOffsets(lines []CheckpointLine) []byte {
 	lines = slices.Clone(lines)

@@ -12,7 +12,7 @@ import (
 
 // An .index file is a sorted list of entries of 8 bytes: the last offset of a
 // batch relative to the segment's base, and the position of that batch's first
-// byte (docs/format/index.md). It is sparse: one entry per
+// byte (docs/internals/format/index.md). It is sparse: one entry per
 // index.interval.bytes of data.
 const indexEntrySize = 8
 

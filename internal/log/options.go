@@ -121,7 +121,7 @@ const (
 	CauseTimeline   Cause = "TIMELINE"   // first cut of an adoption (R19)
 	CauseRestart    Cause = "RESTART"    // the whole log restarts elsewhere (R13, R28)
 	CauseLogStart   Cause = "LOG_START"  // an unvouched log start passes records (R28)
-	CauseConsistent Cause = "CONSISTENT" // half mirrored transactions at a failover (docs/adr/0011)
+	CauseConsistent Cause = "CONSISTENT" // half mirrored transactions at a failover (docs/internals/adr/0011)
 )
 
 // Order says whose history a cut follows. One within the cluster and one against a

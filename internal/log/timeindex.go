@@ -10,7 +10,7 @@ import (
 
 // A .timeindex file is a sorted list of entries of 12 bytes: the largest
 // timestamp of the segment so far and the last offset of the batch that carries
-// it, relative to the segment's base (docs/format/index.md). Timestamps rise
+// it, relative to the segment's base (docs/internals/format/index.md). Timestamps rise
 // strictly; the last entry of a sealed segment is the segment's largest.
 const timeEntrySize = 12
 

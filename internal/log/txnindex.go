@@ -13,7 +13,7 @@ import (
 
 // A .txnindex file lists the aborted transactions whose marker lies in its
 // segment, in marker order: entries of 34 bytes, version 0
-// (docs/format/index.md). It exists only where a transaction was aborted.
+// (docs/internals/format/index.md). It exists only where a transaction was aborted.
 const (
 	txnEntrySize    = 2 + 4*8
 	txnEntryVersion = 0

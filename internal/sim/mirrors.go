@@ -435,7 +435,7 @@ func (w *mirrors) mayFail(c *cluster, p *meta.Partition, far farCluster, reason 
 			return ""
 		}
 	case core.SourceInconsistent:
-		if w.o.KIP1279 { // it was promoted anew: fail over here and back again (docs/adr/0016)
+		if w.o.KIP1279 { // it was promoted anew: fail over here and back again (docs/internals/adr/0016)
 			w.k.probe("end: mirror stays FAILED, " + string(reason))
 			return ""
 		}

@@ -27,7 +27,7 @@ type arbiter struct {
 	attempts map[uint32][]attempt // by what a producer sent
 	// issued is when a failover of a mirror was last asked for, the first time of it, or
 	// when one that was under way was last written: it is about the start that it finds then
-	// (docs/adr/0017), which may have begun since it was asked for.
+	// (docs/internals/adr/0017), which may have begun since it was asked for.
 	issued map[string]time.Duration
 	// asking counts the failovers of a mirror that are under way.
 	asking map[string]int

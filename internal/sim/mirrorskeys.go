@@ -67,7 +67,7 @@ func (f kafkaFar) rawOf(id meta.PartitionID) (raws [][]byte, start types.Offset)
 
 // keysKept is Convergence on a compacted topic: of each key that its source has, a
 // mirror has a record as new. What its own compaction dropped for newer records that a
-// cut took later it has from its source again (docs/adr/0027).
+// cut took later it has from its source again (docs/internals/adr/0027).
 func (a *arbiter) keysKept(m *machine, h *held, l *siteLog, mine []shadowBatch, far farCluster) {
 	var theirs [][]byte
 	var start types.Offset

@@ -9,7 +9,7 @@ import (
 	src "tidemark/internal/source"
 )
 
-// Clusters that speak KIP-1279 to each other (MirrorsOptions.KIP1279, docs/adr/0016): none
+// Clusters that speak KIP-1279 to each other (MirrorsOptions.KIP1279, docs/internals/adr/0016): none
 // tells its timelines or takes another's verbs, each says what it mirrored last. Both
 // ends are production code, frame by frame: the look-up (source.MirroredOver) and
 // the broker's API. Checkers know what the derived entries of a list stand for.

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// Switchovers whose node is lost on the way (docs/adr/0032), and what they may leave behind.
+// Switchovers whose node is lost on the way (docs/internals/adr/0032), and what they may leave behind.
 
 // switchoverDies orders a switchover, and a while later its node crashes, or loses its
 // registration and goes on where it was: at any step between fence and promotion.
@@ -71,7 +71,7 @@ func (s *siteJudge) returned(id meta.PartitionID, old, now *meta.PartitionRecord
 
 // opened judges a partition that was closed for a switchover and takes clients' writes
 // again, without having been promoted since: by a take-back of its attempt, or by an operator's
-// reopen or abandon, and by nothing else (docs/adr/0034).
+// reopen or abandon, and by nothing else (docs/internals/adr/0034).
 func (s *siteJudge) opened(id meta.PartitionID, old, now *meta.PartitionRecord) {
 	if old.Fence != nil {
 		s.closed[id] = *old.Fence

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/wire"
 )
 
-// Transactions through switchovers (docs/adr/0028). Each cluster has its own coordinators,
+// Transactions through switchovers (docs/internals/adr/0028). Each cluster has its own coordinators,
 // and producers, those of one cluster (clustertxn.go), write where they may: who is refused
 // begins anew, as another producer, there or at another cluster. Promotions here are
 // switchovers alone, so that nothing of a log that was promised is ever given up.

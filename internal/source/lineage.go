@@ -14,7 +14,7 @@ type LineageQuery struct {
 }
 
 // Lineage is what a Tidemark leader says of a partition beyond Kafka
-// (docs/format/lineage-api.md). LeaderEpoch and Timelines belong together (R18).
+// (docs/internals/format/lineage-api.md). LeaderEpoch and Timelines belong together (R18).
 type Lineage struct {
 	Code        Code
 	LeaderEpoch types.LeaderEpoch

@@ -9,7 +9,7 @@ import (
 )
 
 // Verb asks a Tidemark broker for its part of a mirror's verb (key 32001,
-// docs/format/mirror-verb-api.md), for at most patience. A broker that doesn't offer the key is
+// docs/internals/format/mirror-verb-api.md), for at most patience. A broker that doesn't offer the key is
 // ErrTooOld. A refusal is an ErrAnswer with the broker's sentence.
 func (c *Client) Verb(ctx context.Context, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
 	cn, err := c.brokerConn(ctx, broker, purposeRequests)

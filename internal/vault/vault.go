@@ -12,7 +12,7 @@
 // unkept. It doesn't decide about cuts and never writes to a log.
 //
 // Tested on the file system with a crash model, with every operation failing in
-// turn, and against the bytes that went in. docs/format/vault.md describes the files.
+// turn, and against the bytes that went in. docs/internals/format/vault.md describes the files.
 package vault
 
 import (

@@ -59,7 +59,7 @@ func LookupAPI(k Key) (API, bool) {
 
 // OwnAPIs lists the APIs that Kafka doesn't have: keys from 32,000 up, shown only
 // to clients that call themselves SoftwareName (DESIGN §6). Their messages
-// are this package's own (docs/format/lineage-api.md).
+// are this package's own (docs/internals/format/lineage-api.md).
 func OwnAPIs() []API { return ownAPIs[:] }
 
 var ownAPIs = [...]API{

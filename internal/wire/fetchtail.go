@@ -7,7 +7,7 @@ import (
 )
 
 // FetchTailTag is the tagged field of a Fetch request's partition in which a follower of
-// this cluster tells the end of its log (docs/format/fetch-tail.md). Others skip it.
+// this cluster tells the end of its log (docs/internals/format/fetch-tail.md). Others skip it.
 const FetchTailTag = 32_000
 
 // fetchTailSize is a tail's size in bytes.

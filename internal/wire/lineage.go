@@ -12,7 +12,7 @@ import (
 // for API versions: only for them the APIs of our own are listed.
 const SoftwareName = "tidemark"
 
-// Bounds of DescribeLineage (docs/format/lineage-api.md). A message beyond them is malformed.
+// Bounds of DescribeLineage (docs/internals/format/lineage-api.md). A message beyond them is malformed.
 const (
 	// LineagePartitionsMax is the most partitions in one request, or one answer.
 	LineagePartitionsMax = 2000

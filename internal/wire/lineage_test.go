@@ -19,7 +19,7 @@ var lineageTopic = types.TopicID{0xa0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 const lineageTopicHex = "a00102030405060708090a0b0c0d0e0f"
 
-// The bytes are those of docs/format/lineage-api.md.
+// The bytes are those of docs/internals/format/lineage-api.md.
 func TestLineageGoldens(t *testing.T) {
 	f := func(m interface {
 		AppendTo([]byte) []byte

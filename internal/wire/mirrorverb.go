@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Bounds of MirrorVerb (docs/format/mirror-verb-api.md). A message beyond them is malformed.
+// Bounds of MirrorVerb (docs/internals/format/mirror-verb-api.md). A message beyond them is malformed.
 const (
 	// VerbBytesMax bounds a verb's name.
 	VerbBytesMax = 64

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// The bytes are those of docs/format/mirror-verb-api.md.
+// The bytes are those of docs/internals/format/mirror-verb-api.md.
 func TestMirrorVerbGoldens(t *testing.T) {
 	f := func(m interface {
 		AppendTo([]byte) []byte

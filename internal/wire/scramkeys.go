@@ -9,7 +9,7 @@ import (
 // KeyDescribeScramKeys gives a mirror the credentials of its source's users.
 const KeyDescribeScramKeys Key = 32002
 
-// Bounds of DescribeScramKeys (docs/format/scram-keys-api.md).
+// Bounds of DescribeScramKeys (docs/internals/format/scram-keys-api.md).
 const (
 	// ScramUserBytesMax bounds a user's name, ScramKeyBytesMax a salt or a key.
 	ScramUserBytesMax = 1024

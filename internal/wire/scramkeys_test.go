@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The bytes are those of docs/format/scram-keys-api.md.
+// The bytes are those of docs/internals/format/scram-keys-api.md.
 func TestScramKeysGoldens(t *testing.T) {
 	f := func(m interface {
 		AppendTo([]byte) []byte

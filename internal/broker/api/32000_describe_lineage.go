@@ -11,7 +11,7 @@ import (
 )
 
 // DescribeLineage (key 32000, Tidemark's own): what a mirror must know of its
-// source and Kafka doesn't say (docs/format/lineage-api.md).
+// source and Kafka doesn't say (docs/internals/format/lineage-api.md).
 //
 // Behaviour
 //   - List, leader epoch, writable, mirror and path come from one partition

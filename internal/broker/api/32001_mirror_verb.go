@@ -17,7 +17,7 @@ type Verbs interface {
 
 // MirrorVerb (key 32001, Tidemark's own): what the brokers of a cluster, and a
 // mirror and its source, ask of each other for failback and switchover
-// (docs/format/mirror-verb-api.md).
+// (docs/internals/format/mirror-verb-api.md).
 //
 // Behaviour
 //   - The body is JSON and the verb's business; this handler passes it on.

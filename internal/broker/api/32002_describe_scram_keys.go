@@ -8,7 +8,7 @@ import (
 
 // DescribeScramKeys (key 32002, Tidemark's own): users' SCRAM credentials with salts
 // and keys, for a mirror of this cluster, so that users log in after a failover as
-// before (docs/format/scram-keys-api.md). Kafka tells names alone (KIP-554).
+// before (docs/internals/format/scram-keys-api.md). Kafka tells names alone (KIP-554).
 //
 // Behaviour
 //   - Only where an authorizer says so (CLUSTER_ACTION or ALTER on the cluster), and never

@@ -14,7 +14,7 @@ import (
 )
 
 // A consistent failover promotes every partition at an offset of one cut, at
-// which no transaction is half committed (docs/adr/0011). The node that is asked
+// which no transaction is half committed (docs/internals/adr/0011). The node that is asked
 // collects what all leaders know, decides, and writes the cut into the mirror's
 // record: whoever promotes a partition of it, now or after a crash, does so at the
 // cut's offset. Each replica then makes the cut as its first cut (R19), the vault first (R1).

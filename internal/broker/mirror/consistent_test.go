@@ -103,7 +103,7 @@ func TestPromotedAtTheCutOrNotAtAll(t *testing.T) {
 }
 
 // TestACutBelowCompactionNeedsItsPlan: keys would be left without the values that they had
-// at the cut (docs/adr/0027), so that the operator must have seen it.
+// at the cut (docs/internals/adr/0027), so that the operator must have seen it.
 func TestACutBelowCompactionNeedsItsPlan(t *testing.T) {
 	c := &consistent{id: "c", cuts: []types.Offset{7, 10}, facts: []core.TxnFacts{
 		{TopicPartition: types.TopicPartition{Topic: "t"}, End: 10, Cleaned: 8},

@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/wire"
 )
 
-// The parts of a drill that each broker does (docs/format/mirror-verb-api.md).
+// The parts of a drill that each broker does (docs/internals/format/mirror-verb-api.md).
 const (
 	drillParts         = "drill-"
 	partDrillRehearse  = drillParts + "rehearse"

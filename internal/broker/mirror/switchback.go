@@ -16,7 +16,7 @@ import (
 
 // A switchover that fails, or whose node dies, is given up in the mirror's record, and
 // only then its fences at the source are taken back: by the node that was at work, and
-// by another one once that has lost its registration (docs/adr/0032).
+// by another one once that has lost its registration (docs/internals/adr/0032).
 
 // holder is this node in its present registration.
 func (m *Mirrors) holder() core.Holder {

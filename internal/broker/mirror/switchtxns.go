@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/wire"
 )
 
-// Transactions at a switchover (docs/adr/0028). The source's fence keeps data out and
+// Transactions at a switchover (docs/internals/adr/0028). The source's fence keeps data out and
 // lets the markers in that end what is open in a log; a log in which nothing is open has its
 // final end. What its producers have not ended is aborted by its coordinators, once
 // all partitions are closed. So no copy is promoted in which a transaction is open, and

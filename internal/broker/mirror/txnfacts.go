@@ -13,7 +13,7 @@ import (
 )
 
 // What a partition's leader knows of the transactions in its log, for a consistent
-// cut (docs/adr/0011): the log says which, the fetches say when.
+// cut (docs/internals/adr/0011): the log says which, the fetches say when.
 
 // sights are a copier's sightings, kept by its fetcher and read by verbs.
 type sights struct {

@@ -3,7 +3,7 @@ package meta
 import "tidemark/internal/core/types"
 
 // LevelAttempts is the level of FeatureMetadata from which switchovers have a record, and
-// the fences that they set name it (docs/adr/0032).
+// the fences that they set name it (docs/internals/adr/0032).
 const LevelAttempts = 4
 
 // Attempt is one switchover of a mirror. Its number is drawn in the transaction that
@@ -36,7 +36,7 @@ const (
 var switchStates = []string{SwitchWorking, SwitchOrdered, SwitchReturning, SwitchOver}
 
 // Switchover is the newest switchover of a mirror: the one place in which it is decided
-// whether it promotes or goes back (docs/adr/0032).
+// whether it promotes or goes back (docs/internals/adr/0032).
 type Switchover struct {
 	Attempt Attempt `json:"attempt"`
 	// StartID is the start of the mirror that it would end.

@@ -12,7 +12,7 @@ import (
 
 var topicA = types.TopicID{0xa, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
 
-// examples are the values that docs/format/meta-keys.md shows.
+// examples are the values that docs/internals/format/meta-keys.md shows.
 func examplePartition() PartitionRecord {
 	return PartitionRecord{
 		V:                 PartitionVersion,

@@ -7,10 +7,10 @@ import (
 	"testing"
 )
 
-// TestFormatDocument reads the examples of docs/format/meta-keys.md with the
+// TestFormatDocument reads the examples of docs/internals/format/meta-keys.md with the
 // decoders: the document can't say what the code doesn't read.
 func TestFormatDocument(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/format/meta-keys.md")
+	text, err := os.ReadFile("../../../docs/internals/format/meta-keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}

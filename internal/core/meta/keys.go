@@ -10,7 +10,7 @@ import (
 )
 
 // Keys builds and reads the keys of one cluster: everything below
-// /tidemark/<cluster id>/ (docs/format/meta-keys.md).
+// /tidemark/<cluster id>/ (docs/internals/format/meta-keys.md).
 type Keys struct{ root string }
 
 // KeysOf gives the keys of the cluster with this id. The id must be valid (ValidClusterID).

@@ -53,7 +53,7 @@ type PartitionRecord struct {
 	// to clients' writes. It is read-only then, and no mirror (IsMirror).
 	Fence *Fence `json:"fence,omitempty"`
 	// Returned is the fence that a mirror's side took back last: one of that attempt, or of
-	// an earlier one, that comes afterwards closes nothing (docs/adr/0032).
+	// an earlier one, that comes afterwards closes nothing (docs/internals/adr/0032).
 	Returned *Fence `json:"returned,omitempty" level:"4"`
 	// OwnTimelines are ids of entries that this cluster made without a promotion: by an abandoned start (R24).
 	OwnTimelines []string `json:"ownTimelines,omitempty"`
@@ -79,7 +79,7 @@ func (f *Fence) IsOfStart(o Fence) bool { return f.ClusterID == o.ClusterID && f
 func (r *PartitionRecord) IsMirror() bool { return !r.Writable && r.Mirror != nil && r.Fence == nil }
 
 // IsOwn reports whether the partition's history is this cluster's: clients write it,
-// or a switchover has closed it to them, and transactions that were decided end in it (docs/adr/0028).
+// or a switchover has closed it to them, and transactions that were decided end in it (docs/internals/adr/0028).
 func (r *PartitionRecord) IsOwn() bool { return r.Writable || r.Fence != nil }
 
 // PartitionVersion is the version of PartitionRecord that this program writes and reads.

@@ -231,7 +231,7 @@ type MirrorRecord struct {
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no
-// transaction is half mirrored (docs/adr/0011).
+// transaction is half mirrored (docs/internals/adr/0011).
 type ConsistentCut struct {
 	// ID names the facts that the cut stands on, as a preview told it.
 	ID      string       `json:"id"`
@@ -240,7 +240,7 @@ type ConsistentCut struct {
 	// Offsets are by topic id and partition number; -1: not a partition of this failover.
 	Offsets map[string][]types.Offset `json:"offsets"`
 	// Compacted are the partitions, by topic id, of which the operator was told that
-	// their compaction has reached beyond the cut (docs/adr/0027).
+	// their compaction has reached beyond the cut (docs/internals/adr/0027).
 	Compacted map[string][]int32 `json:"compacted,omitempty"`
 }
 

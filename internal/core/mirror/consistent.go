@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// TxnEnd is a transaction's marker in one partition (docs/adr/0011).
+// TxnEnd is a transaction's marker in one partition (docs/internals/adr/0011).
 type TxnEnd struct {
 	Producer types.ProducerID `json:"pid"`
 	// Epoch is the marker's producer epoch; DataEpoch that of the data which it
@@ -74,7 +74,7 @@ const NotInCut Reason = "NOT_IN_CUT"
 
 // BelowCompaction refuses a cut of a log below what its own compaction has reached: a
 // record that lay below the cut may have gone because of a newer one above it, which the cut
-// takes (docs/adr/0027). Nil if that can't be, or if nothing is cut.
+// takes (docs/internals/adr/0027). Nil if that can't be, or if nothing is cut.
 func BelowCompaction(cut, end, cleaned types.Offset) *Refusal {
 	if cut >= end || cut >= cleaned {
 		return nil

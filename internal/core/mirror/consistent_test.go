@@ -404,7 +404,7 @@ func TestConsistentCutsOfClocksThatDiffer(t *testing.T) {
 	}
 }
 
-// TestConsistentCutsByHand: the stories of docs/adr/0011.
+// TestConsistentCutsByHand: the stories of docs/internals/adr/0011.
 func TestConsistentCutsByHand(t *testing.T) {
 	at := func(p int32, end types.Offset, complete types.Millis) TxnFacts {
 		return TxnFacts{TopicPartition: types.TopicPartition{Topic: "t", Partition: p}, End: end, CompleteAt: complete, FromKnown: -1}

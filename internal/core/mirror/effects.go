@@ -103,7 +103,7 @@ type Cut struct {
 	At     types.Offset
 	Cause  Cause
 	// Anew: the cut goes down to the log start, since the own compaction had reached
-	// above where it had to be (docs/adr/0027).
+	// above where it had to be (docs/internals/adr/0027).
 	Anew bool
 	// MayDrop: with a full vault the records may be dropped unvaulted (R29).
 	MayDrop bool
@@ -187,7 +187,7 @@ const (
 	CauseTimeline   Cause = "TIMELINE"
 	CauseRestart    Cause = "RESTART"
 	CauseLogStart   Cause = "LOG_START"
-	CauseConsistent Cause = "CONSISTENT" // of a transaction-consistent failover (docs/adr/0011)
+	CauseConsistent Cause = "CONSISTENT" // of a transaction-consistent failover (docs/internals/adr/0011)
 )
 
 // Code names what is told to the operator.

@@ -24,7 +24,7 @@ type Own struct {
 }
 
 // lacks reports whether a log cut at an offset may lack older records of the keys
-// whose newer ones go (docs/adr/0027).
+// whose newer ones go (docs/internals/adr/0027).
 func (o *Own) lacks(at types.Offset) bool { return o.Cleaned > at && at > o.LogStart }
 
 // Event is something that happened. Exactly the types of this file implement it.

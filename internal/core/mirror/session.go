@@ -367,7 +367,7 @@ func (p *Partition) cutNow(own *Own, out *Effects) {
 
 // mustCopyAnew reports whether a log that is to end at an offset may lack older
 // records of keys that the source still has: its own compaction dropped them for newer
-// ones that go now, or went in a cut that a crash interrupted (docs/adr/0027).
+// ones that go now, or went in a cut that a crash interrupted (docs/internals/adr/0027).
 func (p *Partition) mustCopyAnew(own *Own, at types.Offset) bool {
 	return !p.policy.Rules.KeepsCompacted && own.lacks(at)
 }

@@ -17,7 +17,7 @@ import (
 //
 // A partition that mirrors, or that was never written, needs no fence: Judge and
 // AdoptStart go together. One that a switchover has closed is closed already, and where the
-// start is refused it stays so (docs/adr/0034): MayAdopt.
+// start is refused it stays so (docs/internals/adr/0034): MayAdopt.
 
 // Judge says whether a start may go on with what a look at the source showed. A
 // Refusal changes nothing.
@@ -58,7 +58,7 @@ func NeedsFence(rec *meta.PartitionRecord) bool { return rec.Writable }
 
 // MayAdopt refuses a start's adoption where the log end that it was judged by may still
 // move: clients may write again, or in a partition that a switchover has closed open
-// transactions want their markers (docs/adr/0028). A Refusal changes nothing.
+// transactions want their markers (docs/internals/adr/0028). A Refusal changes nothing.
 func MayAdopt(rec *meta.PartitionRecord, open int) Refusal {
 	switch {
 	case rec.Writable:

@@ -9,7 +9,7 @@ import (
 )
 
 // A switchover that fails, or whose node dies, takes its fences at the source back
-// (docs/adr/0032). Two clusters can't decide together, so one place decides: the mirror's
+// (docs/internals/adr/0032). Two clusters can't decide together, so one place decides: the mirror's
 // record holds the newest attempt, and either the order to promote is committed there, or
 // the attempt is given up there, and never both. Only then the source is asked to open, and
 // it compares: a take-back opens no fence of a later attempt, and no fence of an attempt that

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// The model of a switchover's attempts (docs/adr/0032): a mirror's record in one cluster, one
+// The model of a switchover's attempts (docs/internals/adr/0032): a mirror's record in one cluster, one
 // partition in the other, two nodes at the mirror's side, and everything between them late,
 // lost or in another order. All orders are walked, within a budget of what happens. The
 // decisions are production's; a mutation replaces one by what would be wrong.

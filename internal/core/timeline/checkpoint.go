@@ -35,7 +35,7 @@ func (e *CheckpointError) Error() string {
 
 // Format gives the content of the file: a version line (0), the leader epoch,
 // the number of entries, one "id first-epoch first-offset" line each; every line ended by a newline
-// (docs/format/timeline-checkpoint.md).
+// (docs/internals/format/timeline-checkpoint.md).
 func (c Checkpoint) Format() []byte {
 	b := fmt.Appendf(nil, "%d\n%d\n%d\n", checkpointVersion, c.LeaderEpoch, len(c.List))
 	for _, e := range c.List {

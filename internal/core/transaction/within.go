@@ -8,7 +8,7 @@ import (
 )
 
 // EndWithin has everything end that touches some partitions, which are closed to data
-// for a switchover to another cluster (docs/adr/0028): what is open is aborted, above its
+// for a switchover to another cluster (docs/internals/adr/0028): what is open is aborted, above its
 // producer's epoch; what is decided is on its way already. It is answered with a
 // WithinResponse at once, and asked again until nothing is left.
 type EndWithin struct {

@@ -14,7 +14,7 @@ import (
 
 // Layout of a producer snapshot, version 1, all big-endian: int16 version,
 // uint32 CRC-32C over everything behind it, int32 count, then entries of
-// entrySize bytes. docs/format/producer-snapshot.md has the picture.
+// entrySize bytes. docs/internals/format/producer-snapshot.md has the picture.
 const (
 	snapshotVersion = 1
 	headSize        = 2 + 4

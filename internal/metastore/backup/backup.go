@@ -1,7 +1,7 @@
 // Package backup takes the metadata of a cluster out of a store, as one file
 // that says what it is and whether it is whole, and puts it back.
 //
-// It owns the file's form (docs/format/metadata-backup.md), and what putting
+// It owns the file's form (docs/internals/format/metadata-backup.md), and what putting
 // older metadata back means. A backup knows nothing of what happened since: who
 // was in sync then may lack records now, leader epochs have gone on, producer ids
 // were handed out. So a restore (Mark) takes leaders, ISR and ELR out of every

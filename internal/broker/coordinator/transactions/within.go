@@ -15,7 +15,7 @@ type Within struct {
 	transaction.WithinResponse
 }
 
-// EndWithin has the transactions end that touch any of the partitions (docs/adr/0028), of
+// EndWithin has the transactions end that touch any of the partitions (docs/internals/adr/0028), of
 // those that are coordinated here. A partition of the state topic that isn't
 // loaded yet, or is lost meanwhile, is missing in the answer.
 func (c *Coordinator) EndWithin(ctx context.Context, tps []types.TopicPartition) []Within {
