@@ -260,6 +260,7 @@ func gates() []gate {
 		}},
 		// Below it a switchover goes as it did before; what it writes from there on, no older program reads.
 		{level: meta.LevelAttempts, below: func(*upgrade) {}, within: func(*upgrade) {}},
+		{level: meta.LevelSourceState, below: func(*upgrade) {}, within: func(*upgrade) {}},
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // The syncs whose health is kept; fetchers have one each beside them.
@@ -42,6 +43,7 @@ type health struct {
 	every  time.Duration
 	// detail says what the last round found.
 	detail string
+	notes  []verdict.Note
 }
 
 func newHealthBook(ctx context.Context) *healthBook {
@@ -125,6 +127,13 @@ func (b *healthBook) say(name, detail string) {
 	b.get(name).detail = detail
 }
 
+// note replaces what a sync has to report to the operator.
+func (b *healthBook) note(name string, notes []verdict.Note) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.get(name).notes = notes
+}
+
 // last gives the present error of a sync and whether it ever went well.
 func (b *healthBook) last(name string) (err string, everOK bool) {
 	b.mu.Lock()
@@ -146,7 +155,7 @@ func (b *healthBook) list() []SyncHealth {
 	defer b.mu.Unlock()
 	out := []SyncHealth{}
 	for name, h := range b.syncs {
-		s := SyncHealth{Name: name, AgeMs: -1, Error: h.err, Detail: h.detail}
+		s := SyncHealth{Name: name, AgeMs: -1, Error: h.err, Detail: h.detail, Notes: h.notes}
 		if !h.ok.IsZero() {
 			s.LastSuccess, s.AgeMs = types.Millis(h.ok.UnixMilli()), clock.Since(b.ctx, h.ok).Milliseconds()
 		}

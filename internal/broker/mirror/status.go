@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 	"tidemark/internal/log"
 )
 
@@ -115,6 +116,8 @@ type SyncHealth struct {
 	Error       string       `json:"error,omitempty"`
 	// Detail says what the last round found, where there is something to say.
 	Detail string `json:"detail,omitempty"`
+	// Notes are what the sync left out or found missing.
+	Notes []verdict.Note `json:"notes,omitempty"`
 }
 
 // GroupSync is one group's mirrored offset of one partition.

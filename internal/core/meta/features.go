@@ -51,6 +51,10 @@ type Feature struct {
 // stand for Kafka's record forms.
 const FeatureMetadata = "tidemark.version"
 
+// LevelSourceState is the level of FeatureMetadata from which records may hold the fields
+// tagged level:"5".
+const LevelSourceState = 5
+
 // FeatureTransactions is Kafka's level of the transactions' protocol (KIP-890): with 2
 // producers leave it to the brokers to add partitions, and get a new epoch with every end.
 const FeatureTransactions = "transaction.version"
@@ -64,9 +68,9 @@ func KnownFeatures() []Feature {
 	return []Feature{
 		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1,
 			Tells: []string{"groups of the consumer protocol (KIP-848)"}},
-		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelAttempts}, Absent: 1, Fresh: LevelAttempts,
+		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelSourceState}, Absent: 1, Fresh: LevelSourceState,
 			Tells: []string{"topics, partitions, mirrors, nodes", "ACLs, SCRAM credentials, the cuts of consistent failovers", "drills of any size",
-				"switchovers whose source opens again after their node has died"}},
+				"switchovers whose source opens again after their node has died", "mirrors that record more of their source's state"}},
 		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2,
 			Tells: []string{"flexible fields in the state of transactions", "an epoch for each transaction, partitions added by the brokers (KIP-890)"}},
 	}

@@ -1,0 +1,41 @@
+package verdict
+
+// Level is the result of one readiness item.
+type Level string
+
+// The levels, from best to worst.
+const (
+	Pass Level = "pass"
+	Warn Level = "warn"
+	Fail Level = "fail"
+)
+
+// Area names one item of the readiness check.
+type Area string
+
+// The areas. The first four decide whether the copy is complete.
+const (
+	Data        Area = "data"
+	Topics      Area = "topics"
+	Settings    Area = "settings"
+	Groups      Area = "groups"
+	ExactlyOnce Area = "exactly-once"
+	Permissions Area = "source-permissions"
+	Users       Area = "users"
+	Listeners   Area = "listeners"
+	ACLs        Area = "acls"
+	Replication Area = "replication"
+	Disk        Area = "disk"
+	Features    Area = "features"
+)
+
+// Note is one observation for the operator. A failing note on Data, Topics, Settings or
+// Groups means that something in the mirror's scope is missing: the copy is incomplete.
+type Note struct {
+	Area  Area  `json:"area"`
+	Level Level `json:"level"`
+	// Detail is one plain sentence of bounded length; see Names.
+	Detail string `json:"detail"`
+	// Fix is the command or step that resolves it, if there is one.
+	Fix string `json:"fix,omitempty"`
+}
