@@ -35,6 +35,14 @@ const startWait = 3 * time.Minute
 
 // Options describe a cluster.
 type Options struct {
+	// Version is the brokers' release (default Latest). Clients and tools are always those of Latest.
+	Version Version
+	// ZooKeeper runs V39 with ZooKeeper instead of KRaft. Older versions always use it.
+	ZooKeeper bool
+	// Users, if set, maps names to SASL/PLAIN passwords; Listener then defaults to SASL_PLAINTEXT.
+	Users map[string]string
+	// Authorizer enables the version's ACL authorizer. User:admin and the internal listener's clients are super users.
+	Authorizer bool
 	// Brokers is how many broker nodes there are: ids from 1. With one, it is its own controller.
 	Brokers int
 	// Props are added to each node's server.properties.
@@ -90,6 +98,7 @@ type Cluster struct {
 	opts      Options
 	ClusterID string
 	nodes     []*Node // brokers, and a controller at the end if it is apart
+	zooKeeper string  // its address, if the cluster has one
 }
 
 // Node is one JVM.
@@ -99,7 +108,7 @@ type Node struct {
 	// Internal is the port of the listener between brokers, which is open and tells of itself alone.
 	Internal int
 	dir      string
-	props    string
+	props    map[string]string
 	mu       sync.Mutex
 	cmd      *exec.Cmd
 	done     chan struct{}
@@ -145,6 +154,7 @@ func Start(tb testing.TB, o Options) *Cluster {
 	if o.Host == "" {
 		o.Host = "127.0.0.1"
 	}
+	o.applyVersionDefaults()
 	if o.Listener == "" {
 		o.Listener = "PLAINTEXT"
 	}
@@ -156,6 +166,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 		if c.ClusterID[0] == '-' { // a leading dash looks like an option to the format tool
 			c.ClusterID = "A" + c.ClusterID[1:]
 		}
+	}
+	if o.ZooKeeper {
+		c.startZooKeeper()
 	}
 	controllers := []int{FreePort(tb)}
 	for o.Combined && len(controllers) < o.Brokers {
@@ -176,6 +189,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 	c.each(func(n *Node) error { return c.format(n) })
 	tb.Cleanup(c.stopAll)
 	c.each(func(n *Node) error { return c.start(n) })
+	if o.ZooKeeper {
+		c.awaitBrokers()
+	}
 	return c
 }
 
@@ -194,12 +210,12 @@ func (c *Cluster) each(f func(*Node) error) {
 }
 
 // apart reports whether the controller is a process of its own.
-func (c *Cluster) apart() bool { return c.opts.Brokers > 1 && !c.opts.Combined }
+func (c *Cluster) apart() bool { return c.opts.Brokers > 1 && !c.opts.Combined && !c.opts.ZooKeeper }
 
 // newNode lays out a node; controllers are the ports of the quorum's members, whose ids are 1 and so on, or controllerID.
 func (c *Cluster) newNode(id, port int, controllers []int) *Node {
 	n := &Node{ID: id, Port: port, dir: filepath.Join(c.dir, fmt.Sprint("node", id))}
-	controller := !c.apart() || id == controllerID
+	controller := !c.apart() && !c.opts.ZooKeeper || id == controllerID
 	own := controllers[0]
 	var voters []string
 	for i, port := range controllers {
@@ -244,14 +260,11 @@ func (c *Cluster) newNode(id, port int, controllers []int) *Node {
 		listeners = append(listeners, fmt.Sprintf("CONTROLLER://%s:%d", host, own))
 	}
 	props["process.roles"], props["listeners"] = strings.Join(roles, ","), strings.Join(listeners, ",")
+	c.adaptProps(id, props)
 	for k, v := range c.opts.Props {
 		props[k] = v
 	}
-	var text strings.Builder
-	for k, v := range props {
-		fmt.Fprintf(&text, "%s=%s\n", k, v)
-	}
-	n.props = text.String()
+	n.props = props
 	return n
 }
 
@@ -259,10 +272,10 @@ func (c *Cluster) format(n *Node) error {
 	if err := os.MkdirAll(n.dir, 0o755); err != nil {
 		return err
 	}
-	if err := os.WriteFile(n.propsFile(), []byte(n.props), 0o644); err != nil {
+	if err := n.writeProps(); err != nil || n.props["process.roles"] == "" { // ZooKeeper brokers need no formatting
 		return err
 	}
-	out, err := javaCommand(context.Background(), c.tb, "kafka.tools.StorageTool",
+	out, err := c.java(smallJVM, "kafka.tools.StorageTool",
 		append([]string{"format", "-t", c.ClusterID, "-c", n.propsFile()}, c.opts.FormatArgs...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("format node %d: %w\n%s", n.ID, err, out)
@@ -280,12 +293,12 @@ func Java(ctx context.Context, tb testing.TB, class string, args ...string) *exe
 
 // javaCommand runs a class of Kafka's jars in a small JVM.
 func javaCommand(ctx context.Context, tb testing.TB, class string, args ...string) *exec.Cmd {
-	return jvm(ctx, tb, []string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}, class, args...)
+	return jvm(ctx, Libs(tb), smallJVM, class, args...)
 }
 
 // jvm runs a class of Kafka's jars in a JVM with the options.
-func jvm(ctx context.Context, tb testing.TB, options []string, class string, args ...string) *exec.Cmd {
-	all := append(slices.Clone(options), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(Libs(tb), "*"), class)
+func jvm(ctx context.Context, libs string, options []string, class string, args ...string) *exec.Cmd {
+	all := append(slices.Clone(options), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(libs, "*"), class)
 	return exec.CommandContext(ctx, "java", append(all, args...)...)
 }
 
@@ -301,9 +314,9 @@ func (c *Cluster) start(n *Node) error {
 		return err
 	}
 	defer log.Close()
-	cmd := javaCommand(context.Background(), c.tb, "kafka.Kafka", n.propsFile())
+	cmd := c.java(smallJVM, "kafka.Kafka", n.propsFile())
 	if c.opts.JVM != nil {
-		cmd = jvm(context.Background(), c.tb, c.opts.JVM, "kafka.Kafka", n.propsFile())
+		cmd = c.java(c.opts.JVM, "kafka.Kafka", n.propsFile())
 	}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
