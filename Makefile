@@ -10,7 +10,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka kafka-versions chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 all: fmt-check vet lint test
 
 help: ## this list
@@ -53,6 +53,12 @@ kafka: $(BIN) ## tests against a real Apache Kafka (needs JDK 17 and Maven; jars
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 25m ./test/kafka/...
 
+V ?= 2.1 2.8 3.9
+kafka-versions: $(BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
+	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
+	TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka,versions -p 1 -count=1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
+
 FAULTS := bin/tidemark-faults
 $(FAULTS): $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod go.sum
 	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
@@ -76,7 +82,7 @@ fmt-check:
 
 vet:
 	$(GO) vet ./...
-	$(GO) vet -tags kafka ./test/kafka/... ./test/perf/...
+	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/...
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
 	$(GO) vet -tags faults ./internal/cli

@@ -69,6 +69,8 @@ type PartitionStatus struct {
 	SrcEnd   types.Offset      `json:"srcEnd"`
 	Start    types.Offset      `json:"start"`
 	End      types.Offset      `json:"end"`
+	// ChosenStart is the offset below which records were deliberately not copied; 0 if none were skipped.
+	ChosenStart types.Offset `json:"chosenStart,omitempty"`
 	// Bytes is the size of the log here, -1 where it isn't held or open.
 	Bytes int64 `json:"bytes"`
 	// LagRecords, LagBytes (an estimate) and LagMs: what we lack, and for how long the oldest of it has been missing (DESIGN §6.5).

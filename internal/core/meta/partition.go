@@ -172,6 +172,9 @@ type MirrorState struct {
 	EndBefore types.Offset  `json:"endBefore,omitempty"`
 	// GapAccepted: the operator lets the log go on behind a gap, once (R28).
 	GapAccepted bool `json:"gapAccepted,omitempty"`
+	// ChosenStart is the offset below which records were deliberately not copied
+	// (mirror.start.position); 0 if the whole log is mirrored.
+	ChosenStart types.Offset `json:"chosenStart,omitempty" level:"5"`
 }
 
 // PromotionRecord is what a promotion leaves behind (R23).
