@@ -7,7 +7,7 @@
 // decoded only where a rule needs them. All functions are total over arbitrary
 // bytes: damage gives a typed error, never a panic, and decompression is bounded.
 //
-// Formats 0 and 1 are refused with ErrMagic. Tested by the record_batch vectors,
+// Formats 0 and 1 are refused with ErrMagic, except by ConvertLegacy. Tested by the record_batch vectors,
 // by round trips against kmsg and the codecs of franz-go, by fuzz targets and by
 // allocation counts; docs/internals/format/segment.md draws the bytes.
 package batch

@@ -59,7 +59,15 @@ func (c *topicCreateCmd) Run(ctx context.Context, s Streams) error {
 	if err != nil {
 		return c.reach(kafkaError(err, resp.ErrMessage))
 	}
-	fmt.Fprintf(s.Out, "created %s with %d partitions\n", c.Name, resp.NumPartitions)
+	partitions := resp.NumPartitions
+	if partitions < 0 { // old brokers omit it, as do new ones for a user without DescribeConfigs
+		partitions = c.Partitions
+	}
+	if partitions < 0 {
+		fmt.Fprintf(s.Out, "created %s with the broker's default number of partitions\n", c.Name)
+		return nil
+	}
+	fmt.Fprintf(s.Out, "created %s with %d partitions\n", c.Name, partitions)
 	return nil
 }
 

@@ -51,12 +51,16 @@ type Client struct {
 	closed       bool
 }
 
-// purpose keeps long polls and requests on connections of their own: 0 is for
-// requests, each number above for one lane of fetches.
+// purpose selects a connection. A broker serves a connection's requests one at a
+// time, so whatever may hang or be throttled has its own. Each number from
+// purposeFetches up is one lane of fetches.
 type purpose int
 
 const (
 	purposeRequests purpose = iota
+	purposeACLs
+	purposeUsers
+	purposeSingleFetches
 	purposeFetches
 )
 
@@ -258,10 +262,15 @@ func (c *Client) brokerConn(ctx context.Context, id types.BrokerID, p purpose) (
 
 // anyBroker calls f with connections to broker after broker until one isn't unreachable.
 func (c *Client) anyBroker(ctx context.Context, f func(*conn) error) error {
+	return c.anyBrokerFor(ctx, purposeRequests, f)
+}
+
+// anyBrokerFor is anyBroker on the connections of one purpose.
+func (c *Client) anyBrokerFor(ctx context.Context, p purpose, f func(*conn) error) error {
 	var failures []string
 	var last error
 	for _, address := range c.candidates() {
-		cn, err := c.connection(ctx, address, purposeRequests)
+		cn, err := c.connection(ctx, address, p)
 		if err == nil {
 			err = f(cn)
 		}

@@ -155,7 +155,8 @@ func (c *conn) logInSCRAM(ctx context.Context) error {
 	if s.Mechanism == "SCRAM-SHA-512" {
 		hash = scram.HashGeneratorFcn(sha512.New)
 	}
-	client, err := hash.NewClient(s.Username, s.Password, "")
+	// Kafka hashes the password as it is, without SASLprep.
+	client, err := hash.NewClientUnprepped(s.Username, s.Password, "")
 	if err != nil {
 		return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "user or password can't be used", Cause: err}
 	}

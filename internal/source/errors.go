@@ -33,6 +33,8 @@ var (
 	ErrProtocol = errors.New("source broke the protocol")
 	// ErrAnswer is a well-formed answer with a Kafka error code for the whole request; see Code.
 	ErrAnswer = errors.New("source refused the request")
+	// ErrThrottled is a fetch that a quota at the source keeps withholding.
+	ErrThrottled = errors.New("source throttled")
 	// ErrClosed is a call on a closed Client.
 	ErrClosed = errors.New("source client closed")
 )
@@ -88,7 +90,7 @@ func IsRetriable(err error) bool {
 	if errors.As(err, &se) && errors.Is(se.Kind, ErrAnswer) {
 		return isRetriable(se.Code)
 	}
-	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrProtocol)
+	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrProtocol) || errors.Is(err, ErrThrottled)
 }
 
 // Code is a Kafka error code, 0 for none.

@@ -15,6 +15,9 @@ const (
 	Latest types.Millis = -1
 	// Earliest asks for the log start offset.
 	Earliest types.Millis = -2
+	// EarliestLocal asks for the first offset that is not only in tiered storage (KIP-405).
+	// A broker that predates it is asked for Earliest.
+	EarliestLocal types.Millis = -4
 )
 
 // OffsetQuery asks a leader for one offset of a partition.
@@ -80,6 +83,10 @@ func askLeader[Q, A any](ctx context.Context, c *Client, broker types.BrokerID, 
 // special timestamps or all with times. Every
 // query has an answer; errors of single partitions are in OffsetAnswer.Code.
 func (c *Client) ListOffsets(ctx context.Context, broker types.BrokerID, queries []OffsetQuery) (map[types.TopicPartition]OffsetAnswer, error) {
+	cn, err := c.brokerConn(ctx, broker, purposeRequests)
+	if err != nil {
+		return nil, err
+	}
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
 	key := func(q OffsetQuery) types.TopicPartition { return q.TopicPartition }
@@ -88,6 +95,9 @@ func (c *Client) ListOffsets(ctx context.Context, broker types.BrokerID, queries
 		func(q OffsetQuery) {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
 			p.Partition, p.CurrentLeaderEpoch, p.Timestamp = q.Partition, int32(q.CurrentEpoch), int64(q.Timestamp)
+			if q.Timestamp == EarliestLocal && cn.versions[req.Key()].max < 8 {
+				p.Timestamp = int64(Earliest)
+			}
 			t := &req.Topics[len(req.Topics)-1]
 			t.Partitions = append(t.Partitions, p)
 		})

@@ -24,7 +24,7 @@ func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = aclAny, aclAny, aclAny, aclAny
 	var out []ACL
-	err := c.anyBroker(ctx, func(cn *conn) error {
+	err := c.anyBrokerFor(ctx, purposeACLs, func(cn *conn) error {
 		kr, err := cn.ask(ctx, req)
 		if err != nil {
 			return err
@@ -62,8 +62,13 @@ type ScramUser struct {
 // ScramUsers asks who has a SCRAM credential at the source.
 func (c *Client) ScramUsers(ctx context.Context) ([]ScramUser, error) {
 	var out []ScramUser
-	err := c.anyBroker(ctx, func(cn *conn) error {
-		kr, err := cn.ask(ctx, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
+	err := c.anyBrokerFor(ctx, purposeUsers, func(cn *conn) error {
+		req := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+		if _, tidemark := cn.versions[int16(wire.KeyDescribeLineage)]; !tidemark {
+			// To Kafka both null and empty mean all users, but it never responds when it denies a null list.
+			req.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{}
+		}
+		kr, err := cn.ask(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -89,7 +94,7 @@ var errNoKeys = errors.New("the source doesn't give keys")
 // no error from a source that has no such API.
 func (c *Client) ScramKeys(ctx context.Context) ([]wire.ScramCredential, error) {
 	var out []wire.ScramCredential
-	err := c.anyBroker(ctx, func(cn *conn) error {
+	err := c.anyBrokerFor(ctx, purposeUsers, func(cn *conn) error {
 		if _, offered := cn.versions[int16(wire.KeyDescribeScramKeys)]; !offered {
 			return errNoKeys
 		}

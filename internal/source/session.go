@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,8 @@ type FetchPartition struct {
 	CurrentEpoch types.LeaderEpoch
 	// LastEpoch is the epoch of the asker's last record (KIP-595), types.NoLeaderEpoch for an empty log.
 	LastEpoch types.LeaderEpoch
+	// OmitLastEpoch keeps LastEpoch out of the request, for a log without an epoch history.
+	OmitLastEpoch bool
 	// LogStart is the asker's log start; said only by a replica's session.
 	LogStart types.Offset
 	// Tail is the end of the asker's log, if it is to be compared; said only by a replica's session.
@@ -68,6 +71,13 @@ type FetchedPartition struct {
 	// Records are whole batches and perhaps the beginning of one more, as received.
 	// They are valid until the answer's last Release.
 	Records []byte
+	// Converted are the offsets in Records that the source holds in message format v0 or v1.
+	Converted []batch.Range
+}
+
+// IsConverted reports whether the source holds the offset in message format v0 or v1.
+func (p *FetchedPartition) IsConverted(o types.Offset) bool {
+	return slices.ContainsFunc(p.Converted, func(r batch.Range) bool { return r.Contains(o) })
 }
 
 // Outgrows gives the size in bytes of the first batch if it is larger than the limit that it
@@ -94,6 +104,9 @@ type FetchAnswer struct {
 	RecordBytes int64
 	// Throttle is how long the source asks to wait before the next request (KIP-219).
 	Throttle time.Duration
+	// Withheld: the client is over its quota and the broker sent no partitions. The
+	// response says nothing about them, not even that they are unchanged.
+	Withheld bool
 
 	frame *frame
 }
@@ -379,8 +392,15 @@ func (s *Session) fetchOnce(ctx context.Context, lim FetchLimits) (*FetchAnswer,
 		f.release()
 		return nil, 0, err
 	}
-	s.addUnchanged(a, asked)
-	s.sent(asked)
+	if cn, ok := l.(*conn); ok {
+		cn.boundThrottle(a)
+	}
+	if a.Withheld {
+		s.askAgain(asked)
+	} else {
+		s.addUnchanged(a, asked)
+		s.sent(asked)
+	}
 	s.advance(resp.SessionID)
 	for _, b := range resp.Brokers {
 		s.c.addBroker(Broker{ID: types.BrokerID(b.NodeID), Host: b.Host, Port: b.Port})
@@ -424,6 +444,9 @@ func (s *Session) request(version int16, lim FetchLimits) (*kmsg.FetchRequest, [
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset = tp.Partition, int64(w.Offset)
 		p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(w.CurrentEpoch), int32(w.LastEpoch)
+		if w.OmitLastEpoch {
+			p.LastFetchedEpoch = int32(types.NoLeaderEpoch)
+		}
 		p.LogStartOffset, p.PartitionMaxBytes = -1, w.MaxBytes
 		if s.replica != nil {
 			p.LogStartOffset = int64(w.LogStart)
@@ -553,10 +576,22 @@ func (s *Session) answer(broker string, resp *kmsg.FetchResponse, f *frame) (*Fe
 			if len(p.Records) > 0 {
 				s.rotation++
 			}
+			if s.replica == nil {
+				p.convertLegacy(broker)
+			}
 			a.Partitions = append(a.Partitions, p)
 		}
 	}
+	a.Withheld = a.Throttle > 0 && len(a.Partitions) == 0
 	return a, nil
+}
+
+// convertLegacy leaves only v2 batches in Records. A damaged message is an error once it comes first.
+func (p *FetchedPartition) convertLegacy(broker string) {
+	var err error
+	if p.Records, p.Converted, err = batch.ConvertLegacy(p.Records, p.Asked.LastEpoch); err != nil && len(p.Records) == 0 {
+		p.Err = protocolError(broker, "Fetch", "%s: %v", p.TopicPartition, err)
+	}
 }
 
 // fetchedFrom takes one partition over and checks its figures.
@@ -599,16 +634,15 @@ func (c *Client) addBroker(b Broker) {
 	c.brokers[b.ID] = b
 }
 
-// FetchAt fetches one partition once, without a session, over the connection for
-// requests: for comparing, not for copying. The caller releases the answer.
-func (c *Client) FetchAt(ctx context.Context, broker types.BrokerID, p FetchPartition) (*FetchedPartition, *FetchAnswer, error) {
-	cn, err := c.brokerConn(ctx, broker, purposeRequests)
+// fetchOne is one attempt of FetchAt. The response has one partition, or is withheld.
+func (c *Client) fetchOne(ctx context.Context, broker types.BrokerID, p FetchPartition) (*FetchAnswer, error) {
+	cn, err := c.brokerConn(ctx, broker, purposeSingleFetches)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	version, err := cn.versions.choose(cn.address, 1)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	s := c.NewSession(broker, SessionOptions{})
 	s.Set(p)
@@ -620,18 +654,19 @@ func (c *Client) FetchAt(ctx context.Context, broker types.BrokerID, p FetchPart
 	req.SessionID, req.SessionEpoch = 0, -1 // no session (KIP-227)
 	kr, f, err := cn.roundTrip(ctx, req, c.cfg.RequestTimeout, int(lim.MaxBytes)+fetchBytesOver, c.budget)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	resp := kr.(*kmsg.FetchResponse)
 	var a *FetchAnswer
 	if resp.ErrorCode != 0 {
 		err = answerError(cn.address, "Fetch", Code(resp.ErrorCode), "")
-	} else if a, err = s.answer(cn.address, resp, f); err == nil && len(a.Partitions) != 1 {
+	} else if a, err = s.answer(cn.address, resp, f); err == nil && len(a.Partitions) != 1 && !a.Withheld {
 		err = protocolError(cn.address, "Fetch", "no answer for %s", p.TopicPartition)
 	}
 	if err != nil {
 		f.release()
-		return nil, nil, err
+		return nil, err
 	}
-	return &a.Partitions[0], a, nil
+	cn.boundThrottle(a)
+	return a, nil
 }
