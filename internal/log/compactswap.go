@@ -25,13 +25,19 @@ func (p *opening) finishSwaps(names []string) ([]string, error) {
 		bare, isSwap := strings.CutSuffix(name, swapSuffix)
 		base, suffix, ok := parseFileName(bare)
 		switch {
-		case strings.HasSuffix(name, cleanedSuffix), isSwap && any && base >= lowest:
+		case isSwap && any && base >= lowest:
 			changed = true
 			if err := l.fs.Remove(join(l.dir, name)); err != nil {
 				return nil, err
 			}
 		case isSwap && ok && suffix == logSuffix:
 			swaps[base] = true
+		}
+	}
+	if any {
+		changed = true
+		if err := p.removeCleaned(names); err != nil {
+			return nil, err
 		}
 	}
 	for base := range swaps {
@@ -48,6 +54,17 @@ func (p *opening) finishSwaps(names []string) ([]string, error) {
 		return nil, err
 	}
 	return l.fs.List(l.dir)
+}
+
+// removeCleaned removes the .cleaned files once the .swap files that they invalidate are durably gone.
+func (p *opening) removeCleaned(names []string) error {
+	err := p.l.fs.SyncDir(p.l.dir)
+	for _, name := range names {
+		if err == nil && strings.HasSuffix(name, cleanedSuffix) {
+			err = p.l.fs.Remove(join(p.l.dir, name))
+		}
+	}
+	return err
 }
 
 func lowestWith(names []string, suffix string) (lowest types.Offset, any bool) {

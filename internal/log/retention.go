@@ -18,11 +18,19 @@ type RetentionResult struct {
 // stops at the first segment that stays and at the high watermark. The active
 // segment goes too, replaced by an empty one. Expired producers are forgotten.
 func (l *Log) EnforceRetention(now types.Millis) (RetentionResult, error) {
+	return l.EnforceLimits(now, Limits{Age: true, Size: true})
+}
+
+// Limits says which of retention.ms and retention.bytes may raise the log start.
+type Limits struct{ Age, Size bool }
+
+// EnforceLimits (W) is EnforceRetention with only some of the limits in force.
+func (l *Log) EnforceLimits(now types.Millis, limits Limits) (RetentionResult, error) {
 	if err := l.usable(); err != nil {
 		return RetentionResult{}, err
 	}
 	var res RetentionResult
-	n, start := l.expired(now)
+	n, start := l.expired(now, limits)
 	if n > 0 {
 		bytes := l.size
 		if err := l.removeHead(n, start); err != nil {
@@ -41,7 +49,7 @@ func (l *Log) EnforceRetention(now types.Millis) (RetentionResult, error) {
 }
 
 // expired counts the segments that go from the front, and gives the log start afterwards.
-func (l *Log) expired(now types.Millis) (n int, start types.Offset) {
+func (l *Log) expired(now types.Millis, limits Limits) (n int, start types.Offset) {
 	excess := int64(-1)
 	if l.cfg.Delete && l.cfg.RetentionBytes >= 0 {
 		excess = l.size - l.cfg.RetentionBytes
@@ -57,8 +65,9 @@ func (l *Log) expired(now types.Millis) (n int, start types.Offset) {
 			break
 		}
 		byStart := !last && end <= l.marks.start
-		bySize := excess >= s.size && l.cfg.RetentionBytes >= 0
-		byAge := l.cfg.Delete && l.cfg.RetentionMs >= 0 && l.tooOld(s, now)
+		deleted := end <= l.marks.start
+		bySize := (limits.Size || deleted) && excess >= s.size && l.cfg.RetentionBytes >= 0
+		byAge := (limits.Age || deleted) && l.cfg.Delete && l.cfg.RetentionMs >= 0 && l.tooOld(s, now)
 		if !(byStart || bySize && l.cfg.Delete || byAge) || end > l.marks.high && !l.o.Rules.RetainAboveMark {
 			break
 		}
