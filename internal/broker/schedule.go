@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"tidemark/internal/broker/mirror"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/vfs"
@@ -76,11 +77,12 @@ func (b *Broker) onEach(ctx context.Context, f func(p *Partition) error) {
 func (b *Broker) enforceRetention() {
 	var partitions, segments int
 	var bytes int64
+	limits := mirror.Retention(b.Image(), b.cfg)
 	b.onEach(b.chores.ctx, func(p *Partition) error {
 		if p.log == nil {
 			return nil
 		}
-		r, err := p.log.EnforceRetention(p.env.now())
+		r, err := p.log.EnforceLimits(p.env.now(), limits(p.id, p.record))
 		if err != nil {
 			return p.storageFault(err)
 		}

@@ -190,8 +190,11 @@ type Mirror struct {
 	RequestTimeoutMs    types.Millis
 	RetryBackoffMs      types.Millis
 	RetryBackoffMaxMs   types.Millis
-	GapPolicy           string // fail, continue (R28)
-	KIP1279             bool   // serves KIP-1279's lists of mirrors
+	GapPolicy           string       // fail, continue (R28)
+	KIP1279             bool         // serves KIP-1279's lists of mirrors
+	RetentionMs         types.Millis // SourceRetention: the source's
+	RetentionBytes      int64        // SourceRetention: the source's
+	RPOMs               types.Millis
 	ConfigExclude       []string
 	ACLSyncMs           types.Millis // -1: ACLs aren't copied
 	ACLInclude          []string

@@ -121,14 +121,10 @@ func ValidateTopic(configs map[string]string) error {
 		case !ok:
 			msg := fmt.Sprintf("unknown topic config name: %s", name)
 			faults = append(faults, fmt.Errorf("%w: %s%s", ErrTopicConfig, msg, notThere(Nearest(name, slices.Collect(maps.Keys(index))))))
-		case strings.HasSuffix(name, ".throttled.replicas") && !throttledReplicas.MatchString(strings.TrimSpace(configs[name])):
-			faults = append(faults, fmt.Errorf("%w: invalid value %s for configuration %s: must be * or a list of partition:broker", ErrTopicConfig, configs[name], name))
-		case !k.rule.check(configs[name]) || name == "remote.storage.enable" && strings.TrimSpace(configs[name]) != "false":
-			allowed := k.rule.allowed()
-			if name == "remote.storage.enable" {
-				allowed = "false: there is no tiered storage"
+		default:
+			if err := k.fault(configs[name]); err != nil {
+				faults = append(faults, err)
 			}
-			faults = append(faults, fmt.Errorf("%w: invalid value %s for configuration %s: must be %s", ErrTopicConfig, configs[name], name, allowed))
 		}
 	}
 	if len(faults) == 0 {
@@ -137,6 +133,21 @@ func ValidateTopic(configs map[string]string) error {
 		}
 	}
 	return errors.Join(faults...)
+}
+
+// fault says why the config cannot have this value, or nil.
+func (k topicKey) fault(value string) error {
+	switch name := k.name; {
+	case strings.HasSuffix(name, ".throttled.replicas") && !throttledReplicas.MatchString(strings.TrimSpace(value)):
+		return fmt.Errorf("%w: invalid value %s for configuration %s: must be * or a list of partition:broker", ErrTopicConfig, value, name)
+	case !k.rule.check(value) || name == "remote.storage.enable" && strings.TrimSpace(value) != "false":
+		allowed := k.rule.allowed()
+		if name == "remote.storage.enable" {
+			allowed = "false: there is no tiered storage"
+		}
+		return fmt.Errorf("%w: invalid value %s for configuration %s: must be %s", ErrTopicConfig, value, name, allowed)
+	}
+	return nil
 }
 
 // Topic lays a topic's own configs over the broker's defaults. A config that

@@ -13,6 +13,10 @@ type TopicConfigs struct {
 	// Set holds the configurations that are set on the topic itself; defaults of
 	// the source's brokers are not in it.
 	Set map[string]string
+	// Inherited holds the other values in force, which come from the source's brokers.
+	Inherited map[string]string
+	// Default marks the inherited keys that nobody has set.
+	Default map[string]bool
 }
 
 // sourceDynamicTopic is DescribeConfigs' source of a value that is set on the topic (KIP-226).
@@ -21,7 +25,7 @@ const sourceDynamicTopic = kmsg.ConfigSourceDynamicTopicConfig
 // resourceTopic is DescribeConfigs' resource type of a topic.
 const resourceTopic = kmsg.ConfigResourceTypeTopic
 
-// TopicConfigs asks for what is set on the named topics.
+// TopicConfigs asks for the configs in force for the named topics.
 func (c *Client) TopicConfigs(ctx context.Context, topics []string) (map[string]TopicConfigs, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range topics {
@@ -37,11 +41,15 @@ func (c *Client) TopicConfigs(ctx context.Context, topics []string) (map[string]
 		}
 		resp := kr.(*kmsg.DescribeConfigsResponse)
 		for _, r := range resp.Resources {
-			tc := TopicConfigs{Code: Code(r.ErrorCode), Set: map[string]string{}}
+			tc := TopicConfigs{Code: Code(r.ErrorCode), Set: map[string]string{}, Inherited: map[string]string{}, Default: map[string]bool{}}
 			for _, e := range r.Configs {
 				own := e.Source == sourceDynamicTopic || (resp.Version < 1 && !e.IsDefault)
-				if own && e.Value != nil && !e.IsSensitive {
+				switch {
+				case e.Value == nil || e.IsSensitive:
+				case own:
 					tc.Set[e.Name] = *e.Value
+				default:
+					tc.Inherited[e.Name], tc.Default[e.Name] = *e.Value, e.IsDefault || e.Source == kmsg.ConfigSourceDefaultConfig
 				}
 			}
 			out[r.ResourceName] = tc

@@ -286,7 +286,7 @@ func (c *copier) setPolicy(topic config.Topic) {
 		ClusterID: c.run.m.o.Node.ClusterID(), TopicID: c.id.Topic, Me: me.ID, BrokerEpoch: me.Epoch,
 		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: s.GapPolicy == "continue",
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
-		Rules: c.rules.Core,
+		KeepHistory: topic.Delete && c.run.configPolicy().KeepsHistory(), Rules: c.rules.Core,
 	}
 	switch {
 	case c.machine == nil:

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -28,6 +29,8 @@ type run struct {
 	filter   atomic.Pointer[filter]
 	// topicFaults are those of the last look at the source, in order of topics.
 	topicFaults atomic.Pointer[[]topicFault]
+	// configs holds the result of the last config sync, by topic.
+	configs atomic.Pointer[map[string]topicconfig.Result]
 
 	client   Source // nil if the client properties can't be used
 	trouble  error  // why client is nil

@@ -22,6 +22,9 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	"mirror.group.sync.ms":              func(to, from *config.Mirror) { to.GroupSyncMs = from.GroupSyncMs },
 	"mirror.config.sync.ms":             func(to, from *config.Mirror) { to.ConfigSyncMs = from.ConfigSyncMs },
 	"mirror.config.exclude":             func(to, from *config.Mirror) { to.ConfigExclude = from.ConfigExclude },
+	"mirror.retention.ms":               func(to, from *config.Mirror) { to.RetentionMs = from.RetentionMs },
+	"mirror.retention.bytes":            func(to, from *config.Mirror) { to.RetentionBytes = from.RetentionBytes },
+	"mirror.rpo.ms":                     func(to, from *config.Mirror) { to.RPOMs = from.RPOMs },
 	"mirror.acl.sync.ms":                func(to, from *config.Mirror) { to.ACLSyncMs = from.ACLSyncMs },
 	"mirror.acl.include":                func(to, from *config.Mirror) { to.ACLInclude = from.ACLInclude },
 	"mirror.acl.exclude":                func(to, from *config.Mirror) { to.ACLExclude = from.ACLExclude },
@@ -83,7 +86,7 @@ func newFilter(rec *meta.MirrorRecord) (*filter, error) {
 		}
 		return regexp.Compile("^(?:" + expr + ")$")
 	}
-	const everything, nothing = ".*", "[^\\s\\S]"
+	const everything, nothing = "(?s).*", "[^\\s\\S]"
 	f := &filter{forks: strings.Contains(strings.ReplaceAll(rec.Topics, "\\", ""), core.DrillPrefix)}
 	var err error
 	if f.topics, err = compile("topics", rec.Topics, everything); err != nil {
@@ -99,9 +102,18 @@ func newFilter(rec *meta.MirrorRecord) (*filter, error) {
 	return f, nil
 }
 
+// isBrokersOwn reports whether a topic holds a cluster's own state, which means nothing on another.
+func isBrokersOwn(name string) bool {
+	switch name {
+	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata", "__mirror_state":
+		return true
+	}
+	return strings.HasPrefix(name, "__vault.")
+}
+
 // topic reports whether a topic is mirrored; those of a cluster's own never are.
 func (f *filter) topic(name string) bool {
-	return f.topics != nil && !strings.HasPrefix(name, "__") && f.topics.MatchString(name) && !f.exclude.MatchString(name)
+	return f.topics != nil && !isBrokersOwn(name) && f.topics.MatchString(name) && !f.exclude.MatchString(name)
 }
 
 // leavesOut reports whether a topic is one of a drill of another Tidemark cluster: a

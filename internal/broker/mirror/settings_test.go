@@ -45,6 +45,8 @@ func TestFilter(t *testing.T) {
 		}
 	}
 	f(meta.MirrorRecord{}, "any", true)
+	f(meta.MirrorRecord{}, "__debezium-heartbeat.db", true)
+	f(meta.MirrorRecord{}, "__vault.orders", false)
 	f(meta.MirrorRecord{}, "__consumer_offsets", false)
 	f(meta.MirrorRecord{Topics: "__.*"}, "__consumer_offsets", false)
 	f(meta.MirrorRecord{Topics: "a|b"}, "a", true)

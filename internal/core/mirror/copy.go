@@ -39,7 +39,14 @@ func (p *Partition) judge(now types.Millis, own *Own, ev Fetched, out *Effects) 
 	if p.vouch.known && p.vouch.at == own.LogEnd {
 		ev.Reply.Vouch = p.vouch.answer
 	}
+	if p.policy.KeepHistory && ev.Reply.LogStart == p.keptBelow {
+		ev.Reply.Vouch = replica.VouchYes // it was confirmed before the source forgot those epochs
+	}
 	v := p.follower.Receive(&own.Log, ev.Reply)
+	if p.policy.KeepHistory && v.Kind == replica.VerdictAccept && v.Vouched && !own.IsEmpty() {
+		// Records that the source cannot confirm as its history still go to the vault.
+		p.keptBelow, v.RaiseLogStart = ev.Reply.LogStart, own.LogStart
+	}
 	switch v.Kind {
 	case replica.VerdictStale:
 		p.fetch(own, out)

@@ -63,6 +63,7 @@ type Partition struct {
 	owesAll   bool             // the first cut is "everything", once the source is known to have it
 
 	realignedAt types.LeaderEpoch // leader epoch of R20's transaction that still covers cuts: until the logs agree; -1 if none
+	keptBelow   types.Offset      // the last source log start that KeepHistory did not follow
 	vouch       vouchFor          // what the source said last when it was asked to vouch
 
 	facts     Facts

@@ -17,6 +17,8 @@ type Policy struct {
 	EpochHeadroom int32
 	// ContinueOverGaps is gap.policy=continue (R28).
 	ContinueOverGaps bool
+	// KeepHistory: the mirror has its own retention, so the log start does not follow the source's.
+	KeepHistory bool
 	// Compacted and DeleteRetention are the topic's cleanup.policy and
 	// delete.retention.ms: a mirror away for longer says COMPACTION_GAP (R28).
 	Compacted       bool

@@ -29,11 +29,29 @@ const (
 	Features    Area = "features"
 )
 
+// Kind says what a note means for completeness. Notes without one concern readiness only.
+type Kind string
+
+// The kinds of notes.
+const (
+	// Missing: something in scope is known not to be here.
+	Missing Kind = "missing"
+	// Lagging: the newest records are not here yet.
+	Lagging Kind = "lagging"
+	// Unproven: there is no current evidence either way.
+	Unproven Kind = "unproven"
+	// Hidden: the source may hide topics or groups from the mirror's user.
+	Hidden Kind = "hidden"
+	// Chosen: the operator chose a copy that differs from the source.
+	Chosen Kind = "chosen"
+)
+
 // Note is one observation for the operator. A failing note on Data, Topics, Settings or
 // Groups means that something in the mirror's scope is missing: the copy is incomplete.
 type Note struct {
 	Area  Area  `json:"area"`
 	Level Level `json:"level"`
+	Kind  Kind  `json:"kind,omitempty"`
 	// Detail is one plain sentence of bounded length; see Names.
 	Detail string `json:"detail"`
 	// Fix is the command or step that resolves it, if there is one.

@@ -1,0 +1,180 @@
+// Package topicconfig decides which configs a mirrored topic gets, so that it behaves as
+// it does at the source, and reports every difference that remains.
+package topicconfig
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+
+	"tidemark/internal/config"
+	"tidemark/internal/source"
+)
+
+// The two retention limits of a topic.
+const (
+	RetentionMs    = "retention.ms"
+	RetentionBytes = "retention.bytes"
+)
+
+// storageKeys describe how a broker stores a topic. For these, a node setting that the
+// operator made wins over a value that the topic only inherits from the source's brokers.
+var storageKeys = []string{
+	RetentionMs, RetentionBytes, "file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes",
+	"preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms",
+}
+
+var builtIn = sync.OnceValue(config.Default)
+
+// Policy is the operator's side of the decision.
+type Policy struct {
+	Node   *config.Broker
+	Mirror *config.Mirror
+}
+
+// Result is the decision for one topic.
+type Result struct {
+	// Configs are the topic-level configs to store.
+	Configs map[string]string
+	// Differences name each setting that is not in force here as it is at the source.
+	Differences []Difference
+	// Shorter is set if the chosen retention may delete records before the source does.
+	Shorter bool
+}
+
+// Difference is one setting that is not copied.
+type Difference struct {
+	Key string
+	// Text states both values and the cause.
+	Text string
+}
+
+// Resolve decides a topic's configs. current holds those it has here, nil for a new topic.
+//
+// An inherited value is stored on the topic unless it is the default here anyway. A stored
+// value that is still right stays, so that nodes with different defaults agree.
+func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Result {
+	r := Result{Configs: map[string]string{}}
+	for key, value := range current {
+		if slices.Contains(p.Mirror.ConfigExclude, key) {
+			r.Configs[key] = value
+		}
+	}
+	for _, key := range []string{RetentionMs, RetentionBytes} {
+		if value, chosen := p.chosen(key); chosen {
+			r.Configs[key] = value
+		}
+	}
+	values, own := inForce(at)
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		value, cause := values[key], ""
+		nodeValue, explicit := p.Node.TopicText(nil, key), p.Node.SetsTopicDefault(key)
+		kept, stored := current[key]
+		switch _, chosen := p.chosen(key); {
+		case chosen:
+			cause = "mirror." + key
+		case !config.IsTopicValue(key, value):
+			if !at.Default[key] {
+				r.Differences = append(r.Differences, Difference{key, fmt.Sprintf("%q is not supported here", key+"="+value)})
+			}
+			continue
+		case slices.Contains(p.Mirror.ConfigExclude, key):
+			cause = "mirror.config.exclude"
+		case !own[key] && explicit && value != nodeValue && slices.Contains(storageKeys, key):
+			cause = "a node setting"
+		case own[key] || value != nodeValue || value != builtIn().TopicText(nil, key) || stored && kept == value ||
+			(explicit || p.KeepsHistory()) && IsRetention(key):
+			r.Configs[key] = value
+		}
+		here := p.Node.TopicText(r.Configs, key)
+		if cause != "" && here != value {
+			r.Differences = append(r.Differences, Difference{key, fmt.Sprintf("%s is %q here and %q at the source because of %s", key, here, value, cause)})
+		}
+		if IsRetention(key) && p.Enforces(key, r.Configs) && limit(here) < math.MaxInt64 && limit(here) <= limit(value) {
+			r.Shorter = true
+		}
+	}
+	return r
+}
+
+// Agree reports whether two sets of configs differ at most in storage settings that one of
+// them leaves to the node. Nodes can disagree about those; only the controller changes them.
+func Agree(a, b map[string]string, at source.TopicConfigs) bool {
+	a, b = maps.Clone(a), maps.Clone(b)
+	for _, key := range storageKeys {
+		if _, own := at.Set[key]; !own && (a[key] == "" || b[key] == "") {
+			delete(a, key)
+			delete(b, key)
+		}
+	}
+	return maps.Equal(a, b)
+}
+
+// IsRetention reports whether key is one of the two retention limits.
+func IsRetention(key string) bool { return key == RetentionMs || key == RetentionBytes }
+
+// Enforces reports whether this node applies a retention limit to a topic while it is
+// mirrored. It does only if the operator chose the limit; a copied one is the source's to apply.
+func (p Policy) Enforces(key string, configs map[string]string) bool {
+	_, stored := configs[key]
+	if value, chosen := p.chosen(key); chosen {
+		return configs[key] == value // until it is stored, the log would apply the previous one
+	}
+	return stored && p.KeepsHistory() || slices.Contains(p.Mirror.ConfigExclude, key) || !stored && p.Node.SetsTopicDefault(key)
+}
+
+// KeepsHistory reports whether the mirror has its own retention, and so keeps records
+// that the source has deleted.
+func (p Policy) KeepsHistory() bool {
+	return p.Mirror.RetentionMs != config.SourceRetention || p.Mirror.RetentionBytes != config.SourceRetention
+}
+
+// chosen returns the mirror's own value for a retention limit.
+func (p Policy) chosen(key string) (string, bool) {
+	value := int64(config.SourceRetention)
+	switch key {
+	case RetentionMs:
+		value = int64(p.Mirror.RetentionMs)
+	case RetentionBytes:
+		value = p.Mirror.RetentionBytes
+	}
+	return strconv.FormatInt(value, 10), value != config.SourceRetention
+}
+
+// limit parses a retention limit; no limit is the largest.
+func limit(value string) int64 {
+	n, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || n < 0 {
+		return math.MaxInt64
+	}
+	return n
+}
+
+// inForce returns the source's effective values under today's keys, and which of them are
+// set on the topic itself.
+func inForce(at source.TopicConfigs) (values map[string]string, own map[string]bool) {
+	values, own = map[string]string{}, map[string]bool{}
+	maps.Copy(values, at.Inherited)
+	for key, value := range at.Set {
+		values[key], own[key] = value, true
+	}
+	// KIP-937 split this key in two. Kafka 3.6 to 3.9 use it where its successor is unlimited.
+	const difference = "message.timestamp.difference.max.ms"
+	if value, ok := values[difference]; ok {
+		for _, key := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
+			if limit(values[key]) == math.MaxInt64 {
+				values[key], own[key] = value, own[key] || own[difference]
+			}
+		}
+		delete(values, difference)
+	}
+	for _, key := range []string{RetentionMs, RetentionBytes} {
+		if n, err := strconv.ParseInt(values[key], 10, 64); err == nil && n < 0 {
+			values[key] = "-1" // Kafka treats every negative limit as none
+		}
+	}
+	return values, own
+}
