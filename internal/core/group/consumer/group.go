@@ -62,6 +62,8 @@ type Group struct {
 	wake     types.Millis // at or before the first of these; 0: there are none
 	seen     int64        // version of the topics that hash and expressions were last compared with
 	patterns patterns
+	// unacked are members that gained partitions within an epoch and have not reported owning them.
+	unacked map[string]bool
 	// resolvedAt is when the expressions were last matched with topics.
 	resolvedAt types.Millis
 }
@@ -80,6 +82,7 @@ func NewGroup(id string, cfg *Config) *Group {
 	return &Group{
 		id: id, cfg: cfg, targets: map[string][]Partition{}, regexes: map[string]*Resolved{}, members: map[string]*Member{},
 		static: map[string]string{}, owners: map[Partition]string{}, sessions: map[string]types.Millis{}, revokes: map[string]revoke{}, seen: neverSeen,
+		unacked: map[string]bool{},
 	}
 }
 
@@ -271,6 +274,7 @@ func (g *Group) remove(m *Member, env Env) {
 	g.write(ProfileRecord{Member: m.ID})
 	delete(g.sessions, m.ID)
 	delete(g.revokes, m.ID)
+	delete(g.unacked, m.ID)
 	g.dropRegexes()
 	g.raise(env)
 	if len(g.members) == 0 {

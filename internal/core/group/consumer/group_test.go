@@ -132,7 +132,7 @@ func TestStaticMember(t *testing.T) {
 	if a, code := b.beat(at("s", StaticLeaveEpoch).static("i")); code != 0 || a.Epoch != StaticLeaveEpoch {
 		t.Fatalf("%+v, %d", a, code)
 	}
-	if a, _ := b.beat(at("m", 3)); a.HasAssignment {
+	if a, _ := b.beat(at("m", 3).owning(parts("a", 2, 3)...)); a.HasAssignment {
 		t.Errorf("the other is given %v meanwhile", a.Assignment)
 	}
 	a, code := b.beat(join("t", "a").static("i"))

@@ -130,10 +130,28 @@ func (g *Group) Answer(env Env, f Filed) (Answer, *Refusal) {
 		g.Check()
 	}
 	a := Answer{MemberID: m.ID, Epoch: m.Epoch, HeartbeatInterval: g.cfg.HeartbeatInterval}
-	if f.h.isFull() || f.h.Epoch != f.was.Epoch || !samePartitions(f.was.Assigned, m.Assigned) {
+	if g.awaitsAck(f, m) || f.h.isFull() || f.h.Epoch != f.was.Epoch || !samePartitions(f.was.Assigned, m.Assigned) {
 		a.HasAssignment, a.Assignment = true, m.Assigned.Sorted()
 	}
 	return a, nil
+}
+
+// awaitsAck reports whether a member's assignment must be repeated. A member that gains
+// partitions without a new epoch cannot notice that it missed the response, for example one
+// to a delayed heartbeat on a closed connection, and nobody would consume those partitions.
+func (g *Group) awaitsAck(f Filed, m *Member) bool {
+	switch {
+	case m.Epoch != f.was.Epoch:
+		if g.unacked[m.ID] {
+			delete(g.unacked, m.ID) // missing this response leaves the member in a stale epoch
+			return true
+		}
+	case len(m.Assigned) > len(f.was.Assigned):
+		g.unacked[m.ID] = true
+	case f.h.HasOwned && len(f.h.Owned) >= len(m.Assigned):
+		delete(g.unacked, m.ID)
+	}
+	return g.unacked[m.ID]
 }
 
 // isFull reports whether the member tells all of itself, and so wants to be told all.
@@ -232,6 +250,7 @@ func (g *Group) takeOver(env Env, h Heartbeat, before *Member) *Member {
 	g.write(ProfileRecord{Member: old.ID})
 	delete(g.sessions, old.ID)
 	delete(g.revokes, old.ID)
+	delete(g.unacked, old.ID)
 	profile, position := old.Profile, old.Position
 	position.Epoch, position.Previous = 0, 0
 	g.write(ProfileRecord{Member: id, Value: &profile})
