@@ -163,6 +163,9 @@ func (p *Partition) tickISR() {
 	if !p.leads() || p.leader.Pending() != nil {
 		return
 	}
+	if p.leader.NeedsRecheck(p.env.ticks()) {
+		p.moved.fire()
+	}
 	if change := p.leader.Shrink(p.env.ticks()); change != nil {
 		p.propose(change)
 		return

@@ -53,6 +53,7 @@ type progress struct {
 	fetchedAt   types.Millis
 	leaderEndAt types.Offset // the leader's log end at that fetch
 	brokerEpoch types.BrokerEpoch
+	rechecked   bool // NeedsRecheck has reported that fetch
 }
 
 // BrokerView is what the metadata says of a follower's broker.
@@ -298,7 +299,7 @@ func (p *progress) fetched(f FollowerFetch, leaderEnd types.Offset, epoch types.
 		p.caughtUpAt = max(p.caughtUpAt, p.fetchedAt)
 	}
 	p.logEnd, p.logStart, p.provedIn, p.brokerEpoch = f.Offset, f.LogStart, epoch, f.BrokerEpoch
-	p.fetchedAt, p.leaderEndAt = f.Now, leaderEnd
+	p.fetchedAt, p.leaderEndAt, p.rechecked = f.Now, leaderEnd, false
 }
 
 // moveHighWatermark is R14: the smallest position proved in this leader epoch
@@ -413,6 +414,21 @@ func (l *Leader) Shrink(now types.Millis) *ISRChange {
 	}
 	l.pending = &ISRChange{ISR: slices.DeleteFunc(slices.Clone(l.isr), late)}
 	return l.pending
+}
+
+// NeedsRecheck reports, once per fetch, that a follower is behind and has stopped fetching.
+// Its last fetch may have been a delayed one from an abandoned connection, while its live
+// session waits at the log end and does not name an idle partition again (KIP-227). The
+// caller then makes the waiting fetches read again, which restores the true position.
+func (l *Leader) NeedsRecheck(now types.Millis) bool {
+	needed := false
+	for _, p := range l.followers {
+		behind := p.logEnd < l.logEnd || p.logStart != types.NoOffset && p.logStart < l.logStart
+		if behind && p.provedIn == l.epoch && !p.rechecked && now-p.fetchedAt > l.lagMax/4 {
+			p.rechecked, needed = true, true
+		}
+	}
+	return needed
 }
 
 // isLate reports whether a follower lacks something and has for longer than the lag time.
