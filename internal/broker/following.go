@@ -262,9 +262,12 @@ func (p *Partition) cutTo(a follow.Answer, at types.Offset) error {
 	if p.lacksCompacted(at) {
 		at = min(at, before.LogStart)
 	}
-	d := a.Reply.Diverging
+	d, droppableFrom := a.Reply.Diverging, a.Reply.HighWatermark
+	if p.holdsMirroredFrom(at, before) {
+		droppableFrom = types.NoOffset
+	}
 	r, err := p.log.Cut(at, log.CutReason{
-		Cause: log.CauseDivergence, Order: log.OrderedByLeader, LeaderHighWatermark: a.Reply.HighWatermark,
+		Cause: log.CauseDivergence, Order: log.OrderedByLeader, LeaderHighWatermark: droppableFrom,
 		Note: fmt.Sprintf("broker %d: epoch %d ends at %d", p.followed, d.Epoch, d.End),
 	})
 	p.tellCut(r, log.CauseDivergence, log.OrderedByLeader, before) // also one that lacks room for its last steps: it isn't made twice
@@ -276,6 +279,14 @@ func (p *Partition) cutTo(a follow.Answer, at types.Offset) error {
 	assert.That(after.HighWatermark <= before.HighWatermark && after.LogEnd <= before.LogEnd,
 		"I-216: %s: a cut at %d moved the marks from %d, %d to %d, %d", p.tp, at, before.HighWatermark, before.LogEnd, after.HighWatermark, after.LogEnd)
 	return nil
+}
+
+// holdsMirroredFrom reports whether the records from an offset on may include mirrored ones.
+// Those were committed at the source whatever the high watermark is here, and this replica
+// may have the last copy, so a full vault must not drop them (R29).
+func (p *Partition) holdsMirroredFrom(at types.Offset, v log.View) bool {
+	n := len(p.record.Promotions)
+	return p.record.IsMirror() || n > 0 && lastEpoch(v, at+1) < p.record.Promotions[n-1].PromotedEpoch
 }
 
 // lacksCompacted reports whether this log, cut at an offset, may lack records that a

@@ -103,9 +103,6 @@ func (c *copier) onLog(o Owned, e core.Effect, checkpoint []byte) error {
 				return err
 			}
 		}
-		if e.MayDrop {
-			reason.LeaderHighWatermark = e.At
-		}
 		r, err := o.Log().Cut(e.At, reason)
 		o.Refresh() // before an append: followers' positions are lowered with the log (R1)
 		c.tellCut(o, before, r, reason.Cause, err)

@@ -105,8 +105,6 @@ type Cut struct {
 	// Anew: the cut goes down to the log start, since the own compaction had reached
 	// above where it had to be (docs/internals/adr/0027).
 	Anew bool
-	// MayDrop: with a full vault the records may be dropped unvaulted (R29).
-	MayDrop bool
 	// SourceEpoch and SourceEnd are the answer that asked for the cut, for the manifest and the event.
 	SourceEpoch types.LeaderEpoch
 	SourceEnd   types.Offset

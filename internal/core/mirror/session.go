@@ -361,7 +361,7 @@ func (p *Partition) cutNow(own *Own, out *Effects) {
 		out.add(Restart{Ticket: t, At: p.restartAt, Cause: CauseRestart})
 		return
 	}
-	out.add(Cut{Ticket: t, At: p.look.LogEnd, Cause: CauseDivergence, Anew: anew, MayDrop: p.look.LogEnd >= own.HighWatermark,
+	out.add(Cut{Ticket: t, At: p.look.LogEnd, Cause: CauseDivergence, Anew: anew,
 		SourceEpoch: p.answer.Epoch, SourceEnd: p.answer.End})
 }
 
