@@ -53,7 +53,7 @@ func (m *Mirrors) isSwitching(name string) bool {
 // begin writes the switchover's attempt into the mirror's record, before anything is
 // closed. Below meta.LevelAttempts, and where nothing can be fenced, there is none.
 func (s *sides) begin(ctx context.Context) error {
-	s.began = s.m.holder()
+	s.began, s.beganAt = s.m.holder(), s.m.o.Node.Now()
 	s.m.switches(s.name, 1)
 	image := s.m.o.Node.Image()
 	if !s.tidemark || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelAttempts {
@@ -88,6 +88,9 @@ func (s *sides) order(ctx context.Context) error {
 			return err
 		}
 		next, err := s.ordered(rec)
+		if err == nil && rec.Want != meta.WantStopped {
+			err = s.checkScope()
+		}
 		if err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", s.name, err, ErrState)
 		}

@@ -107,6 +107,9 @@ func (m *Mirrors) Switchover(ctx context.Context, name string, r SwitchoverReque
 	}
 	ends, err := s.fenceAndDrain(ctx)
 	if err == nil {
+		err = s.complete(ends)
+	}
+	if err == nil {
 		err = s.syncGroups(ctx)
 	}
 	if err == nil {
@@ -141,6 +144,7 @@ type sides struct {
 	start string
 	// began is this node as it began, attempt what the mirror's record calls it: zero if nothing does.
 	began    core.Holder
+	beganAt  types.Millis
 	attempt  meta.Attempt
 	timeout  time.Duration
 	settle   time.Duration
@@ -503,6 +507,7 @@ func (s *sides) reopen() string {
 		}
 	}
 	for n := 1; ; n++ {
+		s.dropPromoted()
 		answers, err := s.ask(ctx, askReopen, true)
 		for _, f := range answers {
 			if reason, _ := core.ReasonOf(f.Fault); reason == core.StaleRequest && !s.attempt.IsZero() {
@@ -517,7 +522,7 @@ func (s *sides) reopen() string {
 		}
 		if err == nil {
 			s.r.health.ok(syncSwitch)
-			return "the source is written as before, and " + runsOn
+			return "the source is written as before, and " + runsOn + s.m.stayClosedWords(s.name, s.start, s.beganAt)
 		}
 		s.r.health.failed(syncSwitch, err)
 		s.m.log.Error("the source can't be opened again yet", "mirror", s.name, "err", err)

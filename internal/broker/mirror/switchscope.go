@@ -1,0 +1,49 @@
+package mirror
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+)
+
+// The partitions of a mirror can change while a switchover runs: a failback or topic
+// discovery adds some, and a failover of single topics removes some.
+
+// switchoverRunning reports whether a switchover of the mirror may still promote it. A
+// failback adds no partition meanwhile. Its transaction compares the mirror's record, so
+// whatever it added earlier is visible to checkScope.
+func switchoverRunning(image *meta.Image, rec *meta.MirrorRecord) bool {
+	s := rec.Switch
+	return s != nil && s.State == meta.SwitchWorking && rec.Want == meta.WantRunning &&
+		s.StartID == rec.StartID && s.Attempt.Restore == restoreOf(image)
+}
+
+// checkScope rejects the promotion if the mirror has a partition that was not fenced and drained.
+func (s *sides) checkScope() error {
+	drained := make(map[meta.PartitionID]bool, len(s.list))
+	for _, p := range s.list {
+		drained[p.id] = true
+	}
+	image := s.m.o.Node.Image()
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			if p.Record != nil && (part{Mirror: s.name}).isOf(t, p) && !drained[p.ID] {
+				return &core.Refusal{Reason: core.StaleRequest, Detail: fmt.Sprintf(
+					"%s-%d joined the mirror during the switchover and was not drained; run the switchover again", t.Record.Name, p.ID.Number)}
+			}
+		}
+	}
+	return nil
+}
+
+// dropPromoted removes from a rollback the partitions that were failed over separately.
+// Reopening them at the source would leave both clusters writable.
+func (s *sides) dropPromoted() {
+	image := s.m.o.Node.Image()
+	s.list = slices.DeleteFunc(s.list, func(p switched) bool {
+		rec, _ := image.Partition(p.id.Topic, p.id.Number)
+		return rec != nil && rec.IsOwn()
+	})
+}
