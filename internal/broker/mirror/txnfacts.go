@@ -123,7 +123,7 @@ func (m *Mirrors) txnFacts(ctx context.Context, r *run, l led, p part) (*core.Tx
 		}
 		ended = ended || p.CoordinatorEpoch >= 0
 	}
-	if p.Since < 0 || !ended {
+	if p.Since < 0 || !ended && len(f.Open) == 0 {
 		return f, nil
 	}
 	from := max(seen.Until(p.Since), view.LogEnd-scanMost)
@@ -133,6 +133,10 @@ func (m *Mirrors) txnFacts(ctx context.Context, r *run, l led, p part) (*core.Tx
 		return nil, err
 	}
 	s.sumUp(producers)
+	for i := range f.Open {
+		f.Open[i].Last = s.begun[f.Open[i].Producer].last
+	}
+	f.Refine(&seen)
 	return f, nil
 }
 
@@ -145,8 +149,8 @@ type txnScan struct {
 }
 
 type txnBegun struct {
-	first types.Offset
-	epoch int16
+	first, last types.Offset
+	epoch       int16
 }
 
 func (s *txnScan) read(ctx context.Context, l *log.Log) error {
@@ -173,14 +177,17 @@ func (s *txnScan) read(ctx context.Context, l *log.Log) error {
 }
 
 func (s *txnScan) take(h *batch.Header, raw []byte) error {
-	if _, met := s.first[h.ProducerID]; !met {
+	_, met := s.first[h.ProducerID]
+	if !met {
 		s.first[h.ProducerID] = h.ProducerEpoch
 	}
 	b, open := s.begun[h.ProducerID]
 	if !h.IsControl() {
 		if !open {
-			s.begun[h.ProducerID] = txnBegun{first: h.BaseOffset, epoch: h.ProducerEpoch}
+			b = txnBegun{first: h.BaseOffset, epoch: h.ProducerEpoch}
 		}
+		b.last = h.BaseOffset
+		s.begun[h.ProducerID] = b
 		return nil
 	}
 	marker, err := batch.ParseMarker(raw)
@@ -196,7 +203,10 @@ func (s *txnScan) take(h *batch.Header, raw []byte) error {
 	}
 	if open {
 		e.First, e.DataEpoch, e.FirstAbsent = b.first, b.epoch, s.seen.AbsentAt(b.first)
+		e.Last = b.last
 		delete(s.begun, h.ProducerID)
+	} else if met || s.facts.From == 0 {
+		e.Last = e.At
 	}
 	s.facts.Ends = append(s.facts.Ends, e)
 	return nil

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -25,6 +26,15 @@ type TxnEnd struct {
 	// that is not known; FirstAbsent when the first data certainly was not, -1 likewise.
 	KnownBy     types.Millis `json:"knownBy"`
 	FirstAbsent types.Millis `json:"firstAbsent"`
+	// Last is the offset of the last data batch, or the marker's own if the transaction has no
+	// data here. FirstKnown is when the first data was committed at the source; LastAbsent and
+	// Absent are when Last and the marker were not yet. All four are 0 if unknown.
+	Last       types.Offset `json:"last,omitempty"`
+	FirstKnown types.Millis `json:"firstKnown,omitempty"`
+	LastAbsent types.Millis `json:"lastAbsent,omitempty"`
+	Absent     types.Millis `json:"absent,omitempty"`
+	// Inputs are the consumer offsets that the transaction commits in this partition.
+	Inputs []Input `json:"-"`
 }
 
 // TxnOpen is a transaction without a marker.
@@ -34,6 +44,9 @@ type TxnOpen struct {
 	First       types.Offset     `json:"first"`
 	FirstKnown  types.Millis     `json:"firstKnown"`
 	FirstAbsent types.Millis     `json:"firstAbsent"`
+	// Last and LastAbsent are as in TxnEnd.
+	Last       types.Offset `json:"last,omitempty"`
+	LastAbsent types.Millis `json:"lastAbsent,omitempty"`
 }
 
 // UnknownEpoch stands for a producer epoch that the facts don't tell.
@@ -58,6 +71,8 @@ type TxnFacts struct {
 	// Older are, of producers that may have ended transactions below From, the
 	// highest epoch that such a one can have.
 	Older map[types.ProducerID]int16 `json:"older,omitempty"`
+	// OlderInputs are the consumer offsets that transactions committed below From.
+	OlderInputs []Input `json:"-"`
 }
 
 // UnknownTransactions refuses a consistent cut that what is known doesn't allow to find.
@@ -93,11 +108,12 @@ func BelowCompaction(cut, end, cleaned types.Offset) *Refusal {
 // well. No partition holds a part of the same transaction whose own marker isn't kept. And
 // where it can't be told whether two parts are of one transaction, because the
 // producer uses one epoch for many (before KIP-890), they are taken for one.
+// A transaction that commits consumer offsets also needs all the input that it consumed.
 //
 // Each cut is at a marker, and cutting takes other markers along, so it goes on until nothing changes.
 // The result doesn't depend on the order: cuts only fall, and the highest consistent one is unique.
-func ConsistentCuts(parts []TxnFacts) ([]types.Offset, *Refusal) {
-	return consistentCuts(parts, cutRules{})
+func ConsistentCuts(parts []TxnFacts, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
+	return consistentCuts(parts, cutRules{}, ongoing...)
 }
 
 // cutRules names what a test switches off to see that its checks find it.
@@ -108,14 +124,13 @@ type cutRules struct {
 	looseTimes  bool // two times of one millisecond are in order
 }
 
-func consistentCuts(parts []TxnFacts, rules cutRules) ([]types.Offset, *Refusal) {
-	c := cutter{rules: rules, parts: parts, cuts: make([]types.Offset, len(parts)), ends: map[types.ProducerID][]endAt{}, older: map[types.ProducerID][]int{}}
+func consistentCuts(parts []TxnFacts, rules cutRules, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
+	c := cutter{
+		rules: rules, parts: parts, cuts: make([]types.Offset, len(parts)), older: map[types.ProducerID][]int{},
+		commits: commitsByProducer(parts), readers: readersByInput(parts), ongoing: ongoingByProducer(ongoing),
+	}
 	for i := range parts {
 		c.cuts[i] = parts[i].End
-		for j := range parts[i].Ends {
-			e := &parts[i].Ends[j]
-			c.ends[e.Producer] = append(c.ends[e.Producer], endAt{part: i, end: e})
-		}
 		for id := range parts[i].Older {
 			c.older[id] = append(c.older[id], i)
 		}
@@ -130,13 +145,13 @@ func consistentCuts(parts []TxnFacts, rules cutRules) ([]types.Offset, *Refusal)
 	}
 	for i := range parts {
 		for _, o := range parts[i].Open {
-			c.giveUp(part{at: i, producer: o.Producer, epoch: o.Epoch, absent: o.FirstAbsent, open: &o})
+			c.giveUp(part{at: i, producer: o.Producer, epoch: o.Epoch, absent: max(o.FirstAbsent, o.LastAbsent), unmarked: parts[i].CompleteAt, open: &o})
 		}
 	}
 	for len(c.work) > 0 {
 		p := c.work[len(c.work)-1]
 		c.work = c.work[:len(c.work)-1]
-		if r := c.follow(p); r != nil {
+		if r := cmp.Or(c.follow(p), c.dropReaders(p)); r != nil {
 			return nil, r
 		}
 	}
@@ -145,17 +160,21 @@ func consistentCuts(parts []TxnFacts, rules cutRules) ([]types.Offset, *Refusal)
 
 // cutter looks for the highest consistent cut.
 type cutter struct {
-	rules cutRules
-	parts []TxnFacts
-	cuts  []types.Offset
-	ends  map[types.ProducerID][]endAt
-	older map[types.ProducerID][]int // places in parts
-	work  []part                     // given up, and not followed yet
+	rules   cutRules
+	parts   []TxnFacts
+	cuts    []types.Offset
+	commits map[types.ProducerID][][]endAt // per partition, by offset
+	readers map[types.TopicPartition][]reader
+	ongoing map[types.ProducerID][]Ongoing
+	older   map[types.ProducerID][]int // places in parts
+	work    []part                     // given up, and not followed yet
 }
 
 type endAt struct {
 	part int
 	end  *TxnEnd
+	// nextKnown is when the producer had certainly written to the partition again, or Never.
+	nextKnown types.Millis
 }
 
 // part is what one partition holds of a transaction that is given up.
@@ -163,7 +182,9 @@ type part struct {
 	at       int
 	producer types.ProducerID
 	epoch    int16        // the least that its data can have
-	absent   types.Millis // when its first record certainly was not committed
+	absent   types.Millis // when one of its records certainly was not committed
+	unmarked types.Millis // when its marker certainly was not
+	end      *TxnEnd      // the marker that is truncated; nil if the part is open
 	open     *TxnOpen
 }
 
@@ -178,16 +199,21 @@ func (c *cutter) lower(i int, at types.Offset) {
 	c.cuts[i] = at
 	ends := c.parts[i].Ends
 	n, _ := slices.BinarySearchFunc(ends, at, func(e TxnEnd, o types.Offset) int { return int(max(min(e.At-o, 1), -1)) })
+	dropped := map[types.ProducerID]bool{}
 	for ; n < len(ends) && ends[n].At < old; n++ {
 		e := &ends[n]
 		if !e.Commit {
 			continue // aborted here means aborted everywhere, with a marker or by the promotion
 		}
+		if dropped[e.Producer] {
+			continue // whatever precedes the producer's first dropped part precedes this one too
+		}
+		dropped[e.Producer] = true
 		least := e.DataEpoch
 		if least == UnknownEpoch {
 			least = e.Epoch - 1 // KIP-890: the marker's epoch is its data's, or one more
 		}
-		c.giveUp(part{at: i, producer: e.Producer, epoch: least, absent: e.FirstAbsent})
+		c.giveUp(part{at: i, producer: e.Producer, epoch: least, absent: max(e.FirstAbsent, e.LastAbsent), unmarked: e.Absent, end: e})
 	}
 }
 
@@ -237,16 +263,24 @@ func (c *cutter) follow(p part) *Refusal {
 	if c.rules.noFollow {
 		return nil
 	}
-	for _, e := range c.ends[p.producer] {
-		if e.part == p.at || !e.end.Commit || e.end.At >= c.cuts[e.part] || c.isEarlier(e, p) {
+	ordered := map[int]bool{p.at: true} // partitions whose remaining markers are all earlier
+	for _, list := range c.commits[p.producer] {
+		i := list[0].part
+		if i == p.at {
 			continue
 		}
-		c.lower(e.part, e.end.At)
+		n, _ := slices.BinarySearchFunc(list, c.cuts[i], func(e endAt, o types.Offset) int { return cmp.Compare(e.end.At, o) })
+		for n > 0 && !c.isEarlier(list[n-1], p) {
+			n--
+		}
+		if ordered[i] = n > 0; n < len(list) {
+			c.lower(i, list[n].end.At)
+		}
 	}
 	for _, i := range c.older[p.producer] {
 		q := &c.parts[i]
 		switch {
-		case i == p.at, c.rules.oneEpochOne, q.Older[p.producer] < p.epoch, c.before(q.FromKnown, p.absent), c.sameOpen(i, p):
+		case ordered[i], c.ongoingBetween(q.FromKnown, p), c.rules.oneEpochOne, q.Older[p.producer] < p.epoch, c.before(q.FromKnown, p.absent), c.sameOpen(i, p):
 			continue
 		}
 		return &Refusal{UnknownTransactions, fmt.Sprintf(
@@ -266,7 +300,8 @@ func (c *cutter) isEarlier(e endAt, p part) bool {
 	if c.rules.oneEpochOne && most <= p.epoch && e.end.Epoch == most {
 		return true
 	}
-	return most < p.epoch || c.before(e.end.KnownBy, p.absent) || c.sameOpen(e.part, p)
+	return most < p.epoch || c.before(e.end.KnownBy, p.absent) || c.sameOpen(e.part, p) ||
+		c.before(e.nextKnown, p.unmarked) || c.ongoingBetween(e.end.KnownBy, p)
 }
 
 // sameOpen reports whether partition i has the open part's transaction open as
@@ -298,9 +333,12 @@ func (f *TxnFacts) Shift(least, most types.Millis) {
 	f.CompleteAt, f.FromKnown = absent(f.CompleteAt), known(f.FromKnown)
 	for i := range f.Ends {
 		f.Ends[i].KnownBy, f.Ends[i].FirstAbsent = known(f.Ends[i].KnownBy), absent(f.Ends[i].FirstAbsent)
+		e := &f.Ends[i]
+		e.FirstKnown, e.LastAbsent, e.Absent = known(cmp.Or(e.FirstKnown, Never)), absent(cmp.Or(e.LastAbsent, -1)), absent(cmp.Or(e.Absent, -1))
 	}
 	for i := range f.Open {
 		f.Open[i].FirstKnown, f.Open[i].FirstAbsent = known(f.Open[i].FirstKnown), absent(f.Open[i].FirstAbsent)
+		f.Open[i].LastAbsent = absent(cmp.Or(f.Open[i].LastAbsent, -1))
 	}
 }
 

@@ -1,0 +1,53 @@
+package txnhistory
+
+import (
+	"strings"
+
+	"tidemark/internal/core/types"
+)
+
+const (
+	// startMargin is how far the mirror must be past a deletion before the standby repeats it.
+	startMargin types.Millis = 60_000
+	// maxStartDelay keeps a stalled partition from filling the disk with the others' records.
+	maxStartDelay types.Millis = 60 * 60_000
+)
+
+// pendingStart is a source log start that the standby has not applied yet.
+type pendingStart struct {
+	offset types.Offset
+	seen   types.Millis
+}
+
+// LogStart returns how far the standby may advance a log start that the source has moved to
+// start, 0 for not at all; the caller asks again later. Kafka Streams deletes repartition
+// records as soon as it has committed them, and a failover that drops that commit needs them.
+func (h *History) LogStart(now types.Millis, tp types.TopicPartition, start types.Offset) types.Offset {
+	pending, waiting := h.starts[tp]
+	switch {
+	case waiting && (len(h.Logs) == 0 || h.CaughtUp > pending.seen+startMargin || now > pending.seen+maxStartDelay):
+		delete(h.starts, tp)
+		return min(pending.offset, start)
+	case waiting:
+		return 0
+	case !h.mayReread(tp, start):
+		return start
+	case h.starts == nil:
+		h.starts = map[types.TopicPartition]pendingStart{}
+	}
+	h.starts[tp] = pendingStart{start, now}
+	return 0
+}
+
+// mayReread reports whether a failover could put a transactional group below an offset.
+func (h *History) mayReread(tp types.TopicPartition, below types.Offset) bool {
+	for _, l := range h.Logs {
+		for key := range l.LastTxn {
+			if key.TopicPartition == tp && l.Snapshot[key].Offset < below {
+				return true
+			}
+		}
+	}
+	// An application's first purge can arrive before its first commit has been read.
+	return len(h.Logs) > 0 && strings.HasSuffix(tp.Topic, "-repartition")
+}
