@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"log/slog"
 
 	"tidemark/internal/batch"
@@ -142,4 +143,16 @@ func (s *Stepper) LastBatchBelow(below types.Offset) (raw []byte, h batch.Header
 // Compare compares an own batch with what the source has from its base offset on.
 func (s *Stepper) Compare(own []byte, h batch.Header, theirs []byte, compacted bool) (core.ProbeResult, error) {
 	return compareWith(own, h, theirs, compacted)
+}
+
+// ReadBack restores from the vault what a failback truncated, as an abandon does.
+func (s *Stepper) ReadBack(ctx context.Context, v VaultLister) error {
+	own, rec, _, err := s.Own()
+	if err != nil {
+		return err
+	}
+	m := s.c.run.m
+	m.o.Vault = v
+	_, err = m.readBack(ctx, led{id: s.c.id, tp: s.c.tp, part: s.c.part}, own.LogEnd, rec.Mirror.EndBefore, core.BackTo(rec))
+	return err
 }

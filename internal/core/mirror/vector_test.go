@@ -328,10 +328,20 @@ func firstCut(t *testing.T, v *lmleVector) {
 	owed := timeline.FirstCut(timeline.Replica{Applied: timeline.Checkpoint{List: v.Applied}, HasApplied: true, History: &h, LogStart: v.LogStart, LogEnd: v.LogEnd},
 		v.Record, 1<<30)
 	got, removed := (*types.Offset)(nil), int64(0)
+	if owed.Kind == timeline.CutEverything {
+		got, removed = &v.LogStart, int64(v.LogEnd-v.LogStart)
+	}
 	if owed.Kind == timeline.CutAt {
 		got, removed = &owed.At, int64(v.LogEnd-owed.At)
 	}
 	if diff := cmp.Diff(want.CutOffset, got); diff != "" || removed != want.RecordsRemoved {
 		t.Errorf("%d removed, want %d; cut -want +got\n%s", removed, want.RecordsRemoved, diff)
 	}
+}
+
+func TestNoCommonRootTruncatesEverything(t *testing.T) {
+	firstCut(t, &lmleVector{
+		Applied: timeline.FreshRoot("s"), Record: timeline.FreshRoot("r"), History: [][2]int64{{1, 3}}, LogStart: 3, LogEnd: 8,
+		Expect: json.RawMessage(`{"cut_offset": 3, "records_removed": 5}`),
+	})
 }

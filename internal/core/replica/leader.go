@@ -437,9 +437,9 @@ func (l *Leader) isLate(p *progress, now types.Millis) bool {
 }
 
 // ISRCommitted takes the answer that a proposed change is in force. It is dropped
-// if nothing is pending, or if a later record was shown before.
-func (l *Leader) ISRCommitted(isr []meta.ISRMember, revision int64) (applied bool) {
-	if l.pending == nil || revision <= l.revision {
+// if nothing is pending, if it is for another leader epoch, or if a later record was shown before.
+func (l *Leader) ISRCommitted(isr []meta.ISRMember, epoch types.LeaderEpoch, revision int64) (applied bool) {
+	if l.pending == nil || epoch != l.epoch || revision <= l.revision {
 		return false
 	}
 	l.isr, l.revision, l.pending = slices.Clone(isr), revision, nil

@@ -181,7 +181,11 @@ func (m *leaderModel) do(t *testing.T, s *isrStep) map[string]any {
 		}
 		return map[string]any{"proposed_isr": ids}
 	case "alter_ok":
-		return map[string]any{"applied": m.l.ISRCommitted(members(s.ISR), s.PartitionEpoch)}
+		epoch := s.LeaderEpoch
+		if epoch == 0 { // the step names none
+			epoch = m.l.epoch
+		}
+		return map[string]any{"applied": m.l.ISRCommitted(members(s.ISR), epoch, s.PartitionEpoch)}
 	case "alter_fail":
 		retry := s.Error == "NETWORK_EXCEPTION" // an unknown outcome stays pending (R8)
 		if !retry {
@@ -323,4 +327,14 @@ func watermarkStep(t *testing.T, own *Log, s *isrStep) map[string]any {
 		t.Fatalf("unknown operation %s", s.Op)
 	}
 	return got
+}
+
+func TestISRResponseOfAnotherEpochIsDropped(t *testing.T) {
+	var l Leader
+	ids := []types.BrokerID{1, 2}
+	l.Lead(1, LeaderState{Revision: 1, LeaderEpoch: 5, Replicas: ids, ISR: members(ids[:1]), MinISR: 1, LogEnd: 10})
+	l.Fetched(FollowerFetch{Replica: 2, Offset: 10, LeaderEpoch: 5})
+	if l.ISRCommitted(members(ids), 4, 2) || l.Pending() == nil {
+		t.Error("a response for epoch 4 was applied in epoch 5")
+	}
 }

@@ -51,6 +51,13 @@ var deviations = map[string][]string{
 	// An election leaves out of the ISR who came back in another registration (R11).
 	"P22": {"step 6: A: leader a1, epoch 2, WRITABLE, ISR [a1], ELR [], want leader a1, epoch 2, WRITABLE, ISR [a0 a1], ELR []"},
 	"P23": {"step 8: A: leader a0, epoch 2, WRITABLE, ISR [a0], ELR [], want leader a0, epoch 2, WRITABLE, ISR [a0 a1], ELR []"},
+	// FAILED is a state of mirrors. A lost checkpoint is one replica's fault and stays out of the
+	// partition record: the replica logs TIMELINE_UNKNOWN, keeps its log and rejects the write.
+	"P41": {
+		"step 6: A: leader a0, epoch 2, WRITABLE, ISR [a0], ELR [], want leader a0, epoch 2, FAILED(TIMELINE_UNKNOWN), ISR [a0], ELR []",
+		"step 7: A: leader a0, epoch 2, WRITABLE, ISR [a0], ELR [], want leader a0, epoch 2, FAILED(TIMELINE_UNKNOWN), ISR [a0], ELR []",
+		`not told: {"cluster":"A","code":"FAILED","reason":"TIMELINE_UNKNOWN","replica":"a0","step":6}`,
+	},
 	// Below min ISR an election keeps the one who was in sync before eligible, as KIP-966 does.
 	"P28": {"step 8: A: leader a2, epoch 2, WRITABLE, ISR [a2], ELR [a0], want leader a2, epoch 2, WRITABLE, ISR [a2], ELR []"},
 }

@@ -51,7 +51,10 @@ func (c *cluster) start(s *step) {
 	}
 	if s.Phase != "begin" {
 		c.endStart(src)
+		return
 	}
+	c.source = src // a node reads it from the mirror's record, and shows it in its mirror path
+	c.tell("STARTING", "source", src.name, "epoch", c.record().LeaderEpoch)
 }
 
 // ensureMirror has the mirror's own record.
@@ -302,13 +305,19 @@ func (c *cluster) abandon() {
 		c.tell("REFUSED", "reason", string(refusal.Reason))
 		return
 	}
-	n.must(n.readBack(rec.Mirror.EndBefore))
+	from := n.view().end
+	n.must(n.stepper().ReadBack(background, n.keeper.vault))
+	n.halt()
 	own := n.own()
 	out, err := core.Abandon(rec, core.AbandonRequest{TimelineID: c.freshTimeline(), Step: c.w.story.Params.PromotionStep, Own: &own})
 	n.must(err)
 	n.must(c.update(n, out))
 	n.see()
-	c.tell("ABANDONED", "start", c.startNumber(start), "epoch", out.LeaderEpoch, "log_end", own.LogEnd)
+	fields := []any{"start", c.startNumber(start), "epoch", out.LeaderEpoch, "log_end", own.LogEnd}
+	if from < own.LogEnd {
+		fields = append(fields, "read_back", []any{from, own.LogEnd - 1})
+	}
+	c.tell("ABANDONED", fields...)
 	c.replicate(replicateAll())
 }
 

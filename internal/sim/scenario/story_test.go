@@ -114,6 +114,14 @@ func readStories(t testing.TB) (all struct {
 	if len(all.Stories) < 100 {
 		t.Fatalf("%s has %d stories", file(), len(all.Stories))
 	}
+	var regressions []*story
+	if text, err = os.ReadFile("testdata/regressions.json"); err == nil {
+		err = json.Unmarshal(text, &regressions)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	all.Stories = append(all.Stories, regressions...)
 	for _, s := range all.Stories {
 		p := all.Params
 		if s.Params != nil && s.Params.PromotionStep != 0 {

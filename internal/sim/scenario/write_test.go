@@ -221,14 +221,6 @@ func (c *cluster) compact() {
 	}
 }
 
-// readBack gives a leader back what its first cut took (abandon).
-func (n *node) readBack(end types.Offset) error {
-	if n.view().end >= end {
-		return nil
-	}
-	return errors.New("the leader has cut")
-}
-
 // groupCommit is a group's commit on the cluster.
 func (c *cluster) groupCommit(s *step) { c.groups[s.Group] = s.Offset }
 
