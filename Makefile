@@ -36,7 +36,7 @@ fuzz: ## every fuzz target for T (default 60s) each
 	@set -e; for p in $(FUZZ_PACKAGES); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
 	  echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime $(T) $$p; done; done
 
-bench: ## benchmarks of the parts; docs/perf says how to read them
+bench: ## benchmarks of the parts; docs/performance.md says how to read them
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
 bench-mirror: $(BIN) ## benchmarks of whole processes beside Apache Kafka and MirrorMaker 2 (long)

@@ -33,5 +33,5 @@
 // The third (mirrors*.go) is several such clusters that mirror each other, with
 // operators at all of them; mirrorscheck.go knows every batch of all of them.
 //
-// docs/internals/testing.md tells how to replay, search and read a story.
+// docs/internals/simulation.md tells how to replay, search and read a story.
 package sim

@@ -14,6 +14,6 @@
 //
 // The schedule follows from the seed; what happens in between does not, so that
 // a seed repeats the faults and not the run. Each run prints what it injected
-// and what it saw. `make chaos` runs it; docs/internals/testing.md says how to read a
+// and what it saw. `make chaos` runs it; docs/internals/chaos.md says how to read a
 // failure.
 package chaos_test

@@ -18,5 +18,5 @@
 // record in them or in the vaults, and the vaults hold exactly what was cut.
 //
 // Rounds and faults follow from the seed; what happens in between does not.
-// `make chaos-mirror` runs it; docs/internals/testing.md says how to read a failure.
+// `make chaos-mirror` runs it; docs/internals/chaos.md says how to read a failure.
 package chaosmirror_test

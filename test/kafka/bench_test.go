@@ -27,7 +27,7 @@ import (
 	"tidemark/test/process"
 )
 
-// docs/perf/README.md says how to run these and what they gave.
+// docs/performance.md says how to run these and what they gave.
 
 // benchMiB is how much the catch-up benchmarks mirror; TIDEMARK_BENCH_MIB changes it.
 func benchMiB(b *testing.B) int64 {

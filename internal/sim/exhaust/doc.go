@@ -10,7 +10,7 @@
 // one piece of work that a broker does by itself. It calls the core as the
 // broker's shard does, in its order: broker/serve.go, lead.go, firstcut.go,
 // following.go, mirror/copier.go, carry.go, failover.go, failback.go, abandon.go.
-// Whoever changes those files changes steps.go, mirror.go and verbs.go here.
+// Whoever changes those files changes step.go, mirror.go and verbs.go here.
 //
 // Common successions are one step: a follower fetches until it has everything, a
 // mirror copies until nothing is left, a transaction is written and shown to

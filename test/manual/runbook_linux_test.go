@@ -1,0 +1,99 @@
+package manual
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"tidemark/internal/await"
+)
+
+const timeout = time.Minute
+
+// TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
+func TestRunbooks(t *testing.T) {
+	required := []string{"install.md", "standby.md", "failover.md", "failback.md", "vault.md", "cluster.md", "security.md"}
+	for _, page := range files(t, "docs", ".md") {
+		steps := parseSteps(read(t, page))
+		if len(steps) == 0 {
+			continue
+		}
+		required = slices.DeleteFunc(required, func(name string) bool { return page == "docs/"+name })
+		t.Run(path.Base(page), func(t *testing.T) {
+			t.Parallel()
+			site := newSite(t)
+			for _, s := range steps {
+				t.Logf("%s:%d: %s%s", page, s.line, s.file, s.command)
+				if s.file != "" {
+					site.configs[s.file] = strings.Join(s.text, "\n") + "\n"
+					continue
+				}
+				site.host(s.host).run(s)
+			}
+		})
+	}
+	if len(required) > 0 {
+		t.Errorf("no commands found in %v", required)
+	}
+}
+
+// readOnly matches commands that an operator repeats until they show the expected state.
+var readOnly = regexp.MustCompile(`^tidemark (events|\w+ (status|list|describe|groups|check|verify|preview))\b|--dry-run`)
+
+func (h *host) run(s *step) {
+	t := h.site.t
+	for name, text := range h.site.configs {
+		must(t, os.WriteFile(h.localize(name), []byte(h.localize(text)), 0o600))
+	}
+	command := h.localize(s.command)
+	switch words := strings.Fields(command); {
+	case strings.HasPrefix(command, "tidemark serve"), strings.HasPrefix(command, "tidemark standby"):
+		h.serve(words[1:])
+	case command == "systemctl stop tidemark":
+		h.node.End(syscall.SIGTERM)
+	case command == "systemctl start tidemark":
+		h.start()
+	case command == "systemctl restart tidemark":
+		h.node.End(syscall.SIGTERM)
+		h.start()
+	case command == "crash":
+		h.node.End(syscall.SIGKILL)
+	case words[0] == "export":
+		h.env = append(h.env, words[1:]...)
+	case words[0] == "produce":
+		h.produce(words[1], number(t, words[2]))
+	case words[0] == "consume":
+		h.consume(words[1], number(t, words[2]))
+	case words[0] == "commit":
+		h.commit(words[1], words[2], number(t, words[3]))
+	case words[0] == "in-sync":
+		h.awaitInSync(number(t, words[1]))
+	case readOnly.MatchString(command):
+		await.NoError(t, timeout, s.command, func() error { return h.expect(command, s.text) })
+	default:
+		must(t, h.expect(command, s.text))
+	}
+}
+
+// expect runs a shell command and checks its output and exit code: 0, or N after "# exits N".
+func (h *host) expect(command string, lines []string) error {
+	want := 0
+	if _, code, ok := strings.Cut(command, "# exits "); ok {
+		want = number(h.site.t, code)
+	}
+	output, code := h.shell(command)
+	if code != want {
+		return fmt.Errorf("exit code %d, want %d:\n%s", code, want, output)
+	}
+	if err := matchOutput(lines, output, h.site.ids); err != nil {
+		return fmt.Errorf("%w in:\n%s", err, output)
+	}
+	h.site.t.Logf("\n%s", output)
+	return nil
+}

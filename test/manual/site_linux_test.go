@@ -1,0 +1,165 @@
+package manual
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"tidemark/internal/await"
+	"tidemark/test/process"
+)
+
+// site stands in for the machines of one page. Each gets a directory and a loopback address.
+type site struct {
+	t         *testing.T
+	bin       string
+	ca        tls.Certificate
+	hosts     map[string]*host
+	configs   map[string]string // documented path to content
+	addresses map[string]string // documented address to actual address
+	ids       map[string]string // documented id to actual id
+}
+
+type host struct {
+	site          *site
+	name, ip, dir string
+	env           []string
+	node          *process.Process
+}
+
+func newSite(t *testing.T) *site {
+	s := &site{
+		t: t, bin: filepath.Join(t.TempDir(), "tidemark"), ca: newCertificate(t, nil, ""),
+		hosts: map[string]*host{}, addresses: map[string]string{}, ids: map[string]string{},
+		configs: map[string]string{"/etc/tidemark/admin.token": rand.Text(), "/etc/tidemark/read.token": rand.Text()},
+	}
+	self, err := os.Executable()
+	must(t, err)
+	must(t, os.Symlink(self, s.bin))
+	return s
+}
+
+var hostCount atomic.Int32
+
+func (s *site) host(name string) *host {
+	if h := s.hosts[name]; h != nil {
+		return h
+	}
+	// On an address of its own, no other socket can take a node's port while the node is down.
+	ip := fmt.Sprintf("127.77.%d.%d", os.Getpid()%256, 1+hostCount.Add(1)%254)
+	h := &host{site: s, name: name, ip: ip, dir: s.t.TempDir()}
+	s.hosts[name] = h
+	h.node = &process.Process{Bin: s.bin, LogFile: filepath.Join(h.dir, "node.log")}
+	h.env = []string{
+		"PATH=" + filepath.Dir(s.bin) + ":" + os.Getenv("PATH"),
+		"TIDEMARK_API=http://" + h.address("9644"), "TIDEMARK_BOOTSTRAP=" + h.address("9092"),
+	}
+	must(s.t, os.MkdirAll(h.localize("/etc/tidemark"), 0o700))
+	writePEM(s.t, h.localize("/etc/tidemark/ca.pem"), tls.Certificate{Certificate: s.ca.Certificate})
+	writePEM(s.t, h.localize("/etc/tidemark/node.pem"), newCertificate(s.t, &s.ca, ip))
+	s.t.Cleanup(func() {
+		h.node.End(syscall.SIGKILL)
+		if s.t.Failed() {
+			s.t.Logf("end of the log of %s:\n%s", name, h.node.LogEnd(2000))
+		}
+	})
+	return h
+}
+
+// address maps a documented port to a free one, the same one each time.
+func (h *host) address(port string) string {
+	documented := h.name + ".example:" + port
+	for h.site.addresses[documented] == "" {
+		ln, err := net.Listen("tcp", h.ip+":0")
+		must(h.site.t, err)
+		must(h.site.t, ln.Close())
+		if addr := ln.Addr().String(); !slices.Contains(slices.Collect(maps.Values(h.site.addresses)), addr) {
+			h.site.addresses[documented] = addr
+		}
+	}
+	return h.site.addresses[documented]
+}
+
+var (
+	hostPort    = regexp.MustCompile(`(?:(\w+)\.example|0\.0\.0\.0|127\.0\.0\.1):(\d+)`)
+	portSetting = regexp.MustCompile(`\.port=\d+`)
+	systemPath  = regexp.MustCompile(`/(etc|var/lib)/tidemark`)
+)
+
+// localize replaces documented ids, addresses and paths with those of this run.
+func (h *host) localize(text string) string {
+	for documented, actual := range h.site.ids {
+		text = strings.ReplaceAll(text, documented, actual)
+	}
+	text = hostPort.ReplaceAllStringFunc(text, func(addr string) string {
+		m := hostPort.FindStringSubmatch(addr)
+		return h.site.host(cmp.Or(m[1], h.name)).address(m[2])
+	})
+	text = portSetting.ReplaceAllStringFunc(text, func(setting string) string {
+		return ".port=" + strings.TrimPrefix(h.address(strings.TrimPrefix(setting, ".port=")), h.ip+":")
+	})
+	return systemPath.ReplaceAllString(text, h.dir+"$0")
+}
+
+// shell runs a command and returns its output with the documented addresses and paths.
+func (h *host) shell(command string) (output string, exitCode int) {
+	ctx, cancel := context.WithTimeout(h.site.t.Context(), 2*timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "sh", "-c", "exec "+command)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = h.dir, h.env, time.Second
+	raw, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		h.site.t.Fatal(err)
+	}
+	output = strings.ReplaceAll(string(raw), h.dir, "")
+	for documented, actual := range h.site.addresses {
+		output = strings.ReplaceAll(output, actual, documented)
+	}
+	return output, cmd.ProcessState.ExitCode()
+}
+
+// serve starts a node. Default addresses and directories are replaced, and a few waits shortened.
+func (h *host) serve(args []string) {
+	if h.node.Running() {
+		h.site.t.Fatalf("%s already runs a node", h.name)
+	}
+	defaults := map[string]string{"--http": "127.0.0.1:9644", "--data-dir": "/var/lib/tidemark"}
+	if !slices.Contains(args, "--config") {
+		defaults["--listen"] = "127.0.0.1:9092"
+	}
+	for flag, value := range defaults {
+		if !slices.Contains(args, flag) {
+			args = append(args, flag, h.localize(value))
+		}
+	}
+	h.node.Args = append(args, "--set=offsets.topic.num.partitions=2", "--set=mirror.metadata.refresh.ms=500")
+	h.start()
+}
+
+func (h *host) start() {
+	must(h.site.t, os.WriteFile(h.node.LogFile, nil, 0o600))
+	must(h.site.t, h.node.Start())
+	await.Within(h.site.t, timeout, h.name+" has started", func() bool {
+		if !h.node.Running() {
+			h.site.t.Fatalf("the node on %s exited", h.name)
+		}
+		return strings.Contains(h.node.LogEnd(1<<20), "HTTP API is up")
+	})
+	if h.node.Args[0] == "standby" { // it creates its mirror after opening the API
+		h.run(&step{command: "tidemark mirror status standby"})
+	}
+}
