@@ -69,6 +69,7 @@ type Source struct {
 	Topics       string   `help:"RE2 expression of the topics to mirror (whole names; default: all, but for a Tidemark source's drill.* unless the expression says drill. itself)." placeholder:"RE"`
 	Exclude      string   `help:"RE2 expression of topics to leave out." placeholder:"RE"`
 	Groups       string   `help:"RE2 expression of the groups whose offsets are mirrored (default: all)." placeholder:"RE"`
+	StartFrom    string   `help:"Where to start in existing topics: earliest (default), earliest-local, latest, or a time such as 2026-03-01T08:00:00Z." placeholder:"POSITION"`
 }
 
 type mirrorCreateCmd struct {

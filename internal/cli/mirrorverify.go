@@ -93,7 +93,7 @@ func verifyTable(v mirror.Verify) table {
 	for _, p := range v.Partitions {
 		diff := p.Difference
 		if diff == "" {
-			diff = "none"
+			diff = "none" + p.RecordEqualText()
 		}
 		out.rows = append(out.rows, []string{p.Topic, fmt.Sprint(p.Partition), fmt.Sprint(p.From), fmt.Sprint(p.VerifiedTo), fmt.Sprint(p.Batches), bytesText(p.Bytes), diff, orDash(p.Error), orDash(p.SHA256)})
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -244,6 +245,12 @@ func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
 // spec reads the source's properties file and checks it before anything is started.
 func (f *Source) spec(name string, settings map[string]string) (mirror.Spec, error) {
 	spec := mirror.Spec{Name: name, Bootstrap: f.Source, Topics: f.Topics, Exclude: f.Exclude, Groups: f.Groups, Settings: settings}
+	if f.StartFrom != "" {
+		spec.Settings = map[string]string{config.StartPositionKey: f.StartFrom}
+		if maps.Copy(spec.Settings, settings); spec.Settings[config.StartPositionKey] != f.StartFrom {
+			return spec, fmt.Errorf("%w: --start-from and %s disagree; give only one", errUsage, config.StartPositionKey)
+		}
+	}
 	if f.SourceConfig != "" {
 		props, err := source.LoadProperties(f.SourceConfig)
 		if err != nil {

@@ -190,6 +190,7 @@ type Mirror struct {
 	RequestTimeoutMs    types.Millis
 	RetryBackoffMs      types.Millis
 	RetryBackoffMaxMs   types.Millis
+	StartPosition       string       // see ParseStartPosition
 	GapPolicy           string       // fail, continue (R28)
 	KIP1279             bool         // serves KIP-1279's lists of mirrors
 	RetentionMs         types.Millis // SourceRetention: the source's

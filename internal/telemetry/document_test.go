@@ -79,6 +79,7 @@ func (m *Metrics) touch() {
 	m.Mirror.VerifyUnproved.WithLabelValues("m")
 	m.Mirror.VerifyBytes.WithLabelValues("m")
 	m.Mirror.SplitBrain.WithLabelValues("m")
+	m.Mirror.SourceThrottle.WithLabelValues("m")
 	m.Mirror.EpochRaises.WithLabelValues("m")
 	m.Security.LogIns.WithLabelValues("l", "m")
 	m.Security.FailedLogIns.WithLabelValues("l", "m")

@@ -178,6 +178,7 @@ type Mirror struct {
 	Cuts           *prometheus.CounterVec // mirror, cause
 	Failures       *prometheus.CounterVec // mirror, reason
 	Promotions     *prometheus.CounterVec // mirror
+	SourceThrottle *prometheus.CounterVec // mirror
 	EpochRaises    *prometheus.CounterVec // mirror
 
 	// Of comparisons with the source: when the last one ended (seconds since 1970),
@@ -201,6 +202,7 @@ func newMirror(r prometheus.Registerer) *Mirror {
 		VerifyUnproved:  gaugeVec(r, p+"verify_unproved_partitions", "Partitions that the last comparison could not finish.", "mirror"),
 		VerifyBytes:     counterVec(r, p+"verify_bytes_total", "Bytes compared with the source.", "mirror"),
 		SplitBrain:      gaugeVec(r, p+"split_brain_partitions", "Partitions failed over whose old source has taken writes or elected since.", "mirror"),
+		SourceThrottle:  counterVec(r, p+"source_throttle_seconds_total", "Time that fetchers waited because of a client quota at the source.", "mirror"),
 		EpochRaises:     counterVec(r, p+"epoch_raises_total", "Local leader epochs raised because a batch's epoch had passed them.", "mirror"),
 	}
 }

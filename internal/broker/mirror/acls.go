@@ -11,8 +11,10 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 	"tidemark/internal/wire"
 )
@@ -53,6 +55,9 @@ func (r *run) syncEvery(name string, interval func(*config.Mirror) types.Millis,
 			fails++
 			r.noteFault(name, err)
 			wait = max(r.backoff(fails), securityPatience)
+			if errors.Is(err, source.ErrAuth) { // each denial is a line in the source's audit log
+				wait = max(wait, millis(every))
+			}
 			continue
 		}
 		fails, wait = 0, millis(every)
@@ -82,7 +87,13 @@ func (r *run) syncACLs(ctx context.Context, src securitySource) (string, error) 
 		return "", err
 	}
 	listed, err := src.ACLs(ctx)
+	if hasSourceCode(err, errcode.SecurityDisabled) { // entries copied earlier are kept
+		const detail = "the source has no authorizer"
+		r.health.note(syncACLs, []verdict.Note{{Area: verdict.ACLs, Level: verdict.Pass, Detail: detail}})
+		return detail, nil
+	}
 	if err != nil {
+		r.noteUnlisted(syncACLs, verdict.ACLs, "ACLs", err)
 		return "", err
 	}
 	image := r.m.o.Node.Image()
@@ -100,6 +111,7 @@ func (r *run) syncACLs(ctx context.Context, src securitySource) (string, error) 
 			r.m.log.Warn("the source's ACLs are kept and not enforced here, nor after a failover: set authorizer=acl", "mirror", r.name, "node", r.m.o.Node.NodeID())
 		}
 	}
+	r.health.note(syncACLs, d.notes())
 	if d.unknown > 0 {
 		return d.text(), fmt.Errorf("%d ACLs of the source are of kinds that this version doesn't know, and aren't copied", d.unknown)
 	}

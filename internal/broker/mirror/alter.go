@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 )
 
@@ -97,6 +98,9 @@ func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecor
 			return *rec, fmt.Errorf("mirror %s: %w: it has no setting %s of its own", rec.Name, ErrSpec, key)
 		}
 		delete(s.Settings, key)
+	}
+	if key := config.StartPositionKey; s.Settings[key] != rec.Settings[key] {
+		return *rec, fmt.Errorf("mirror %s: %w: %s can only be set when a mirror is created", rec.Name, ErrSpec, key)
 	}
 	want, err := s.record(m.o.Config.Mirror)
 	if err != nil {

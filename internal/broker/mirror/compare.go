@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
@@ -110,7 +112,7 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 	case p.Code != 0:
 		return fmt.Errorf("%w: %s", errLookAgain, p.Code)
 	}
-	r.buf = bytes.Clone(p.Records)
+	r.buf, r.p.converted = bytes.Clone(p.Records), p.Converted
 	if t := r.v.throttle; t != nil {
 		t.take(int64(len(r.buf)))
 	}
@@ -141,6 +143,52 @@ func mustHeader(raw []byte) batch.Header {
 		panic("header of a batch that was read before: " + err.Error())
 	}
 	return h
+}
+
+func (p *verified) isConverted(o types.Offset) bool {
+	return slices.ContainsFunc(p.converted, func(r batch.Range) bool { return r.Contains(o) })
+}
+
+// addRecordEqual adds the offsets that follow VerifiedTo to RecordEqual.
+func (out *VerifyPartition) addRecordEqual(from, to types.Offset) {
+	ranges := slices.Clone(out.RecordEqual) // progress reports share the old slice
+	if n := len(ranges); n > 0 && ranges[n-1].To >= out.VerifiedTo {
+		ranges[n-1].To = to
+	} else {
+		ranges = append(ranges, batch.Range{From: max(from, out.From), To: to})
+	}
+	out.RecordEqual = ranges
+}
+
+// RecordEqualText is a suffix for reports that names the record-equal ranges; empty if there are none.
+func (out *VerifyPartition) RecordEqualText() string {
+	var ranges []string
+	for _, r := range out.RecordEqual {
+		ranges = append(ranges, fmt.Sprintf("%d-%d", r.From, r.To-1))
+	}
+	if ranges == nil {
+		return ""
+	}
+	return " (record-equal, converted from message format v0 or v1: " + strings.Join(ranges, ", ") + ")"
+}
+
+// compareBatches returns how two batches differ, or "". A batch that was converted
+// from an old message format is compared by record: its leader epoch and its
+// compressed bytes are not the source's.
+func (p *verified) compareBatches(ours, theirs []byte, out *VerifyPartition) string {
+	if ours == nil || theirs == nil || !p.isConverted(mustHeader(theirs).BaseOffset) {
+		return describeDifference(ours, theirs)
+	}
+	h := mustHeader(theirs)
+	a, b := map[types.Offset]batch.Record{}, map[types.Offset]batch.Record{}
+	if err := errors.Join(batch.VerifyCRC(ours), recordsOf(ours, a), recordsOf(theirs, b)); err != nil {
+		return fmt.Sprintf("batch at offset %d cannot be read: %v", h.BaseOffset, err)
+	}
+	if !maps.EqualFunc(a, b, func(x, y batch.Record) bool { return sameRecord(&x, &y) }) {
+		return fmt.Sprintf("records at offsets %d to %d differ", h.BaseOffset, h.LastOffset())
+	}
+	out.addRecordEqual(h.BaseOffset, min(h.NextOffset(), p.to))
+	return ""
 }
 
 // describeDifference says in words how the standby's batch and the source's differ, or "".
@@ -223,6 +271,9 @@ func (v *verification) walkRecords(ctx context.Context, p *verified, out *Verify
 		case !sameRecord(x, y):
 			out.Difference = fmt.Sprintf("record at offset %d differs", x.Offset)
 			return nil
+		}
+		if p.isConverted(x.Offset) {
+			out.addRecordEqual(x.Offset, x.Offset+1)
 		}
 		*from, out.VerifiedTo = x.Offset+1, x.Offset+1
 		v.result.Bytes += a.bytes

@@ -76,6 +76,14 @@ type sourceLeader struct {
 	topic  types.TopicID // zero for a source without topic ids
 	// isMirror: the source said that it is a mirror itself.
 	isMirror bool
+	// isTidemark: the source reported its timelines.
+	isTidemark bool
+	ticket     core.Ticket // of the lookup
+	// localStart is where the source's tiered storage ends, 0 without any.
+	localStart  types.Offset
+	backfilling atomic.Bool
+	// noEpochs: the log holds message format v0 or v1, so fetches name no last epoch.
+	noEpochs atomic.Bool
 }
 
 // seenRange is the source's log start and end as the last fetch showed them.
@@ -93,7 +101,7 @@ func (c *copier) saw(start, end types.Offset) {
 // NoTimestamp if never.
 func (c *copier) sightedAt() types.Millis {
 	at := c.sighted.Load()
-	if f := c.attached.Load(); f != nil && c.seen.Load() != nil {
+	if f := c.attached.Load(); f != nil && c.seen.Load() != nil && f.seenAt.Load() > c.joined.Load() {
 		at = max(at, f.seenAt.Load())
 	}
 	if at <= 0 {

@@ -150,23 +150,16 @@ func (r *run) refreshed(m *source.Metadata) {
 			ClusterID: m.ClusterID, TopicID: t.ID, LeaderEpoch: t.Partitions[c.tp.Partition].LeaderEpoch,
 			LogStart: types.NoOffset, LogEnd: types.NoOffset, LastEpoch: types.NoLeaderEpoch,
 		}
-		if f, seen := c.fetcher.Load(), c.seen.Load(); f != nil && seen != nil && f.isFresh(r.m.o.Node.Now()) {
-			s.LogStart, s.LogEnd = seen.start, seen.end
-		}
 		c.refresh(s)
 	}
 }
-
-// freshMs is how old a fetcher's last answer may be for its sessions' marks to count as seen now.
-const freshMs = types.Millis(2000)
-
-func (f *fetcher) isFresh(now types.Millis) bool { return now-types.Millis(f.seenAt.Load()) <= freshMs }
 
 // tick passes time for the copiers.
 func (r *run) tick() {
 	for _, c := range r.all() {
 		c.tick()
 	}
+	r.noteBlockedReads()
 }
 
 // createsAtOnce bounds the topics that are made at one time.
@@ -212,6 +205,7 @@ func (r *run) takeTopics(ctx context.Context, m *source.Metadata) []string {
 			names = append(names, t.Name)
 		}
 	})
+	r.narrowPendingStart(ctx, missing)
 	slices.Sort(names)
 	slices.SortFunc(faults, func(a, b topicFault) int { return strings.Compare(a.topic, b.topic) })
 	r.topicFaults.Store(&faults)
@@ -268,7 +262,7 @@ func (r *run) takeTopic(ctx context.Context, t *source.Topic, configs topicConfi
 	switch _, promoted := r.follows(image, here.ID); {
 	case promoted:
 		return false, nil
-	case !t.ID.IsZero() && t.ID != here.ID:
+	case !isSourceOfAll(image, here.ID, t.ID):
 		return false, nil // its partitions say TOPIC_ID_MISMATCH
 	case len(t.Partitions) > int(here.Record.Partitions):
 		return true, r.addPartitions(ctx, here, t)
@@ -331,6 +325,10 @@ func (r *run) createTopic(ctx context.Context, t *source.Topic, configs topicCon
 	if id.IsZero() {
 		id = r.m.o.IDs.FreshTopic()
 	}
+	starts, startErr := r.chosenStarts(ctx, t)
+	if startErr != nil {
+		return fmt.Errorf("cannot determine its start position: %w", startErr)
+	}
 	if err := r.m.endCutOf(ctx, r.name, id); err != nil {
 		return err
 	}
@@ -342,6 +340,9 @@ func (r *run) createTopic(ctx context.Context, t *source.Topic, configs topicCon
 	err := r.m.commitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		req.ReplicationFactor = replicas(image, r.settings.Load())
 		return r.whileRunning(image, len(t.Partitions), func(states []meta.MirrorState) ([]meta.Plan, error) {
+			for i := range states {
+				states[i].ChosenStart = starts[i]
+			}
 			req.Mirrors = states
 			return control.CreateTopic(image, req, r.m.o.Node.Me(), r.m.o.Node.Limits())
 		})
@@ -383,6 +384,9 @@ func (r *run) addPartitions(ctx context.Context, here *meta.Topic, t *source.Top
 			TimelineID: r.m.o.IDs.Fresh(),
 		}
 		return r.whileRunning(image, int(count-now.Record.Partitions), func(states []meta.MirrorState) ([]meta.Plan, error) {
+			for i := range states {
+				states[i].SourceTopicID = t.ID // differs from ours after a source upgrade
+			}
 			req.Mirrors = states
 			plans, err := control.CreatePartitions(image, req, r.m.o.Node.Me(), r.m.o.Node.Limits())
 			for i := range plans {

@@ -64,6 +64,8 @@ func reasonOf(err error) core.Reason {
 	switch {
 	case errors.Is(err, source.ErrAuth), errors.Is(err, source.ErrTLS):
 		return core.SourceAuth
+	case errors.Is(err, source.ErrThrottled):
+		return core.SourceThrottled
 	case errors.Is(err, source.ErrTooOld):
 		return core.SourceTooOld
 	case errors.Is(err, source.ErrOtherCluster):

@@ -49,6 +49,7 @@ type fetcher struct {
 	wants   map[types.TopicPartition]*want
 	fails   int // fetches in a row that came to nothing
 	sent    types.Millis
+	quota   sourceQuota
 }
 
 // want is what one copier asks for; with remove set it asks for nothing any more.
@@ -57,6 +58,9 @@ type want struct {
 	seq    uint64
 	fetch  core.Fetch
 	remove bool
+	leader *sourceLeader
+
+	reporting atomic.Bool // a core.Throttled is on its way to the shard
 
 	answered bool  // handed to the copier, which has not asked again yet
 	bytesMax int32 // raised to take a batch that is larger than the usual limit
@@ -86,7 +90,7 @@ func (r *run) fetch(c *copier, e core.Fetch, seq uint64) {
 		c.send(core.SourceFailed{Ticket: e.Ticket, Reason: core.SourceLeaderMoved, Detail: "the source's leader is not known"})
 		return
 	}
-	for key := (fetcherKey{leader.broker, laneOf(c.tp, r.settings.Load().FetchersPerSource)}); ; {
+	for key := (fetcherKey{leader.broker, c.lane(leader, e.Request.Offset)}); ; {
 		f := r.fetcher(key)
 		if f == nil {
 			return // the run is closing
@@ -94,7 +98,7 @@ func (r *run) fetch(c *copier, e core.Fetch, seq uint64) {
 		if old := c.fetcher.Swap(f); old != nil && old != f {
 			old.put(&want{c: c, seq: seq, remove: true})
 		}
-		if f.put(&want{c: c, seq: seq, fetch: e}) {
+		if f.put(&want{c: c, seq: seq, fetch: e, leader: leader}) {
 			return
 		}
 	}
@@ -235,10 +239,8 @@ func (f *fetcher) leave(tp types.TopicPartition) {
 // detach notes until when the partition was watched in the session.
 func (f *fetcher) detach(w *want) {
 	if w != nil && w.c.attached.Load() == f {
-		if w.c.seen.Load() != nil {
-			w.c.sighted.Store(f.seenAt.Load())
-		}
-		w.c.attached.Store(nil)
+		w.c.sighted.Store(int64(w.c.sightedAt()))
+		w.c.attached.CompareAndSwap(f, nil)
 	}
 }
 
@@ -250,6 +252,7 @@ func (f *fetcher) join(tp types.TopicPartition, w *want) {
 	p := source.FetchPartition{
 		TopicPartition: tp, TopicID: w.c.sourceTopicID(), Offset: w.fetch.Request.Offset,
 		CurrentEpoch: w.fetch.Request.LeaderEpoch, LastEpoch: w.fetch.Request.LastEpoch, MaxBytes: w.bytesMax,
+		OmitLastEpoch: w.leader != nil && w.leader.noEpochs.Load(),
 	}
 	if w.fetch.Peek {
 		p.MaxBytes = peekBytes
@@ -272,7 +275,17 @@ func (f *fetcher) round() {
 		return
 	}
 	f.fails = 0
-	f.seenAt.Store(int64(f.run.m.o.Node.Now()))
+	if a.Throttle > 0 {
+		f.run.m.o.Metrics.Mirror.SourceThrottle.WithLabelValues(f.run.name).Add(a.Throttle.Seconds())
+	}
+	if a.Withheld {
+		a.Release()
+		f.withheld(a.Throttle)
+		return
+	}
+	if a.RecordBytes > 0 {
+		f.quota.relax()
+	}
 	f.run.health.ok(f.healthName())
 	f.run.throttle.take(a.RecordBytes)
 	f.deliver(a)
@@ -286,6 +299,9 @@ func (f *fetcher) limits() source.FetchLimits {
 	lim := source.FetchLimits{MaxWait: cfg.FetchMaxWait, MinBytes: cfg.FetchMinBytes, MaxBytes: cfg.FetchMaxBytes}
 	if rate := f.run.throttle.rate(); rate > 0 {
 		lim.MaxBytes = int32(min(int64(lim.MaxBytes), max(rate/4, throttledBytesMin)))
+	}
+	if f.quota.maxBytes > 0 {
+		lim.MaxBytes = min(lim.MaxBytes, f.quota.maxBytes)
 	}
 	for _, w := range f.wants {
 		if w.fetch.Peek {
@@ -320,6 +336,7 @@ func (f *fetcher) failed(err error) {
 
 // deliver hands an answer's partitions to their shards, all at once.
 func (f *fetcher) deliver(a *source.FetchAnswer) {
+	received := f.run.m.o.Node.Now()
 	var left atomic.Int64 // answers that aren't worked on, and one for this loop
 	done := make(chan struct{})
 	worked := func() {
@@ -327,6 +344,7 @@ func (f *fetcher) deliver(a *source.FetchAnswer) {
 			close(done)
 		}
 	}
+	room := int64(f.limits().MaxBytes) - a.RecordBytes
 	left.Add(1)
 	for i := range a.Partitions {
 		p := &a.Partitions[i]
@@ -334,7 +352,8 @@ func (f *fetcher) deliver(a *source.FetchAnswer) {
 		if w == nil || w.answered {
 			continue
 		}
-		if f.tooLarge(w, p) {
+		f.detach(w) // this response dates the partition only once its shard has applied it
+		if f.tooLarge(w, p, room) {
 			continue
 		}
 		w.answered = true
@@ -349,6 +368,7 @@ func (f *fetcher) deliver(a *source.FetchAnswer) {
 			f.answer(w, p, a.Version)
 		})
 	}
+	f.seenAt.Store(int64(received))
 	f.answeredTo.Store(int64(f.sent))
 	a.Release()
 	worked()
@@ -373,13 +393,17 @@ func awaitShards(ctx context.Context, done <-chan struct{}, left func() int64) {
 }
 
 // tooLarge raises the limit of a partition whose next batch doesn't fit into it,
-// and reports whether it did.
-func (f *fetcher) tooLarge(w *want, p *source.FetchedPartition) bool {
+// and reports whether the response is to be skipped. room is what the response had to spare.
+func (f *fetcher) tooLarge(w *want, p *source.FetchedPartition, room int64) bool {
 	if w.fetch.Peek {
 		return false
 	}
 	size := p.Outgrows(w.bytesMax)
 	if size == 0 {
+		// Kafka sends nothing of an oversized batch unless it is the first in the response.
+		if len(p.Records) == 0 && p.HighWatermark > p.Asked.Offset && room > int64(w.bytesMax) {
+			w.bytesMax = int32(min(2*int64(w.bytesMax), room))
+		}
 		return false
 	}
 	w.bytesMax = size
@@ -402,15 +426,14 @@ func (f *fetcher) answer(w *want, p *source.FetchedPartition, version int16) {
 	case p.Code == source.CodeUnknownLeaderEpoch:
 		reply.Kind = replica.AnswerUnknownEpoch
 	case p.Code != 0:
-		c.step(core.SourceFailed{Ticket: t, Reason: reasonOfCode(p.Code), Detail: "the source answered " + p.Code.String()}, nil)
+		c.step(c.rejected(t, p.Code), nil)
 		return
 	case p.Diverging != nil:
 		reply.Kind = replica.AnswerDiverging
 		reply.Diverging = replica.EpochEnd{Epoch: p.Diverging.Epoch, End: p.Diverging.End}
-	case version < 12 && w.fetch.Request.LastEpoch >= 0 && !w.agreed:
-		if !f.compareByEpochEnd(w, &reply) {
-			return
-		}
+	}
+	if !f.checkEpochs(w, p, version, &reply) {
+		return
 	}
 	ev, data := withRecords(w.fetch, reply, p.Records)
 	if _, ok := ev.(core.Fetched); ok {
@@ -437,27 +460,24 @@ func withRecords(f core.Fetch, reply replica.Reply, records []byte) (core.Event,
 	return ev, data
 }
 
-// compareByEpochEnd asks OffsetForLeaderEpoch what a Fetch below v12 doesn't say:
-// whether the logs agree (KIP-279). False: the question came to nothing, and the machine was told.
-func (f *fetcher) compareByEpochEnd(w *want, reply *replica.Reply) bool {
-	q := w.fetch.Request
-	answers, err := f.run.client.EpochEnds(f.run.ctx, f.key.broker, []source.EpochQuery{{TopicPartition: w.c.tp, CurrentEpoch: q.LeaderEpoch, Epoch: q.LastEpoch}})
-	if err != nil {
+// checkEpochs completes a reply with an epochCheck. It returns false if the reply
+// is void: the failure has been reported or the fetch is repeated.
+func (f *fetcher) checkEpochs(w *want, p *source.FetchedPartition, version int16, reply *replica.Reply) bool {
+	code, err := newEpochCheck(f.run.client, w.leader, p, version).complete(f.run.ctx, reply, w.agreed)
+	switch {
+	case errors.Is(err, errFetchWithoutEpoch):
+		f.put(&want{c: w.c, seq: w.seq, fetch: w.fetch, leader: w.leader})
+	case err != nil:
 		w.c.step(failure(w.fetch.Ticket, err), nil)
-		return false
+	case code != 0:
+		w.c.step(w.c.rejected(w.fetch.Ticket, code), nil)
+	case reply.Kind == replica.AnswerData:
+		if !w.agreed && version < divergenceVersion {
+			w.agreed = true
+		}
+		if len(p.Converted) > 0 {
+			w.leader.noEpochs.Store(true)
+		}
 	}
-	switch a := answers[w.c.tp]; {
-	case a.Code == source.CodeFencedLeaderEpoch:
-		reply.Kind = replica.AnswerFenced
-	case a.Code == source.CodeUnknownLeaderEpoch:
-		reply.Kind = replica.AnswerUnknownEpoch
-	case a.Code != 0:
-		w.c.step(core.SourceFailed{Ticket: w.fetch.Ticket, Reason: reasonOfCode(a.Code), Detail: "the source answered " + a.Code.String()}, nil)
-		return false
-	case a.End >= 0 && (a.Epoch < q.LastEpoch || a.End < q.Offset):
-		reply.Kind, reply.Diverging = replica.AnswerDiverging, replica.EpochEnd{Epoch: a.Epoch, End: a.End}
-	default:
-		w.agreed = true
-	}
-	return true
+	return err == nil && code == 0
 }

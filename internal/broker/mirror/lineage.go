@@ -41,7 +41,7 @@ func (k *looked) takeLineage(a source.Lineage) core.SourceFailed {
 		k.source.Timelines[i] = timeline.Entry{ID: t.ID, FirstEpoch: t.FirstEpoch, FirstOffset: t.FirstOffset}
 	}
 	k.source.IsMirror, k.source.LastEpoch, k.source.Path = a.IsMirror, a.LastEpoch, a.Path
-	k.leader.isMirror = a.IsMirror
+	k.leader.isMirror, k.leader.isTidemark = a.IsMirror, true
 	return core.SourceFailed{}
 }
 

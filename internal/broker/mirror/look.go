@@ -75,7 +75,7 @@ func (l *looks) ends(ctx context.Context, broker types.BrokerID, list []*looked)
 			l.faults[tp] = err
 			continue
 		case starts[tp].Code != 0 || ends[tp].Code != 0:
-			code := max(starts[tp].Code, ends[tp].Code)
+			code := firstCode(starts[tp], ends[tp])
 			l.faults[tp] = &core.Refusal{Reason: reasonOfCode(code), Detail: "the source answers " + code.String() + " for its offsets"}
 			continue
 		}
@@ -92,17 +92,7 @@ func (l *looks) ends(ctx context.Context, broker types.BrokerID, list []*looked)
 
 // rangesOf asks one leader for log starts and ends, fenced by the look's epochs, and for timelines.
 func rangesOf(ctx context.Context, client Source, broker types.BrokerID, list []*looked) (starts, ends map[types.TopicPartition]source.OffsetAnswer, told map[types.TopicPartition]source.Lineage, err error) {
-	queries := make([]source.OffsetQuery, len(list))
-	for i, k := range list {
-		queries[i] = source.OffsetQuery{TopicPartition: k.c.tp, CurrentEpoch: k.leader.epoch, Timestamp: source.Earliest}
-	}
-	if starts, err = client.ListOffsets(ctx, broker, queries); err != nil {
-		return nil, nil, nil, err
-	}
-	for i := range queries {
-		queries[i].Timestamp = source.Latest
-	}
-	if ends, err = client.ListOffsets(ctx, broker, queries); err != nil {
+	if starts, ends, err = listRanges(ctx, client, broker, queriesOf(list)); err != nil {
 		return nil, nil, nil, err
 	}
 	told, err = lineages(ctx, client, broker, list)
@@ -115,11 +105,12 @@ func (l *looks) asker(ctx context.Context, k *looked) core.Ask {
 		reply := replica.Reply{To: r, LogStart: types.NoOffset, HighWatermark: types.NoOffset}
 		p, a, err := l.client.FetchAt(ctx, k.leader.broker, source.FetchPartition{
 			TopicPartition: k.c.tp, TopicID: k.leader.topic, Offset: r.Offset, CurrentEpoch: r.LeaderEpoch, LastEpoch: r.LastEpoch, MaxBytes: 1,
+			OmitLastEpoch: k.leader.noEpochs.Load(),
 		})
 		if err != nil {
 			return reply, err
 		}
-		version := a.Version
+		check := newEpochCheck(l.client, &k.leader, p, a.Version)
 		reply.LogStart, reply.HighWatermark = p.LogStart, p.HighWatermark
 		code, diverging, fault := p.Code, p.Diverging, p.Err
 		a.Release()
@@ -136,8 +127,14 @@ func (l *looks) asker(ctx context.Context, k *looked) core.Ask {
 			return reply, &core.Refusal{Reason: reasonOfCode(code), Detail: "the source answers " + code.String()}
 		case diverging != nil:
 			reply.Kind, reply.Diverging = replica.AnswerDiverging, replica.EpochEnd{Epoch: diverging.Epoch, End: diverging.End}
-		case version < 12 && r.LastEpoch >= 0:
-			return l.byEpochEnd(ctx, k, reply)
+		}
+		switch code, err := check.complete(ctx, &reply, false); {
+		case errors.Is(err, errFetchWithoutEpoch):
+			return l.asker(ctx, k)(r)
+		case err != nil:
+			return reply, err
+		case code != 0:
+			return reply, &core.Refusal{Reason: reasonOfCode(code), Detail: "the source answers " + code.String()}
 		}
 		if reply.Kind == replica.AnswerData && reply.LogStart >= r.Offset {
 			yes, err := l.vouches(ctx, k, r.LastEpoch, r.Offset)
@@ -151,20 +148,6 @@ func (l *looks) asker(ctx context.Context, k *looked) core.Ask {
 		}
 		return reply, nil
 	}
-}
-
-// byEpochEnd asks what a Fetch below v12 doesn't say.
-func (l *looks) byEpochEnd(ctx context.Context, k *looked, reply replica.Reply) (replica.Reply, error) {
-	r := reply.To
-	answers, err := l.client.EpochEnds(ctx, k.leader.broker, []source.EpochQuery{{TopicPartition: k.c.tp, CurrentEpoch: r.LeaderEpoch, Epoch: r.LastEpoch}})
-	if err != nil {
-		return reply, err
-	}
-	a := answers[k.c.tp]
-	if a.Code == 0 && a.End >= 0 && (a.Epoch < r.LastEpoch || a.End < r.Offset) {
-		reply.Kind, reply.Diverging = replica.AnswerDiverging, replica.EpochEnd{Epoch: a.Epoch, End: a.End}
-	}
-	return reply, nil
 }
 
 // vouches asks whether the source's history reaches down to an epoch (R28).

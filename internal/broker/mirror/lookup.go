@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"tidemark/internal/clock"
 	core "tidemark/internal/core/mirror"
@@ -88,24 +89,47 @@ func (l *lookups) look(ctx context.Context, batch map[*copier]core.Ticket) {
 	for _, c := range copiersOf(batch) {
 		t := batch[c]
 		k, failed := leaderOf(c, m, topics[c.tp.Topic])
+		if failed.Reason == core.SourceAuth {
+			failed.Detail = c.readDenied()
+		}
 		if failed.Reason != "" {
 			failed.Ticket = t
 			c.send(failed)
 			continue
 		}
-		k.ticket, k.source.ClusterID = t, m.ClusterID
+		k.ticket, k.leader.ticket, k.source.ClusterID = t, t, m.ClusterID
 		byLeader[k.leader.broker] = append(byLeader[k.leader.broker], k)
 	}
+	done := make(chan struct{})
+	clock.Go(ctx, &l.run.work, func() {
+		defer close(done)
+		l.askLeaders(ctx, client, byLeader)
+	})
+	_, _ = clock.Wait(ctx, slowLeader, done) // the loop checks the context
+}
+
+// slowLeader is how long an unresponsive leader may delay the lookups of other partitions.
+const slowLeader = time.Second
+
+func (l *lookups) askLeaders(ctx context.Context, client Source, byLeader map[types.BrokerID][]*looked) {
 	var work sync.WaitGroup
 	for _, broker := range slices.Sorted(maps.Keys(byLeader)) {
-		list := byLeader[broker]
 		clock.Go(ctx, &work, func() {
-			for chunk := range slices.Chunk(list, partitionsPerListOffsets) {
+			for chunk := range slices.Chunk(byLeader[broker], partitionsPerListOffsets) {
 				l.ends(ctx, client, broker, chunk)
 			}
 		})
 	}
 	clock.Join(ctx, &work)
+}
+
+// setLeader stores a lookup's result unless a later lookup has overtaken it.
+func (c *copier) setLeader(leader *sourceLeader) {
+	for {
+		if old := c.leader.Load(); old != nil && old.ticket > leader.ticket || c.leader.CompareAndSwap(old, leader) {
+			return
+		}
+	}
 }
 
 func copiersOf(batch map[*copier]core.Ticket) []*copier {
@@ -135,6 +159,9 @@ func leaderOf(c *copier, md *source.Metadata, t *source.Topic) (*looked, core.So
 		return nil, core.SourceFailed{Reason: r, Detail: fmt.Sprintf(format, args...)}
 	}
 	if t == nil || t.Code == source.CodeUnknownTopicOrPartition || (t.Code == 0 && int(c.tp.Partition) >= len(t.Partitions)) {
+		if len(md.Brokers) == 0 && md.Controller == types.NoBroker {
+			return fail(core.SourceLeaderMoved, "the source's broker has not loaded its metadata yet")
+		}
 		if c.gone++; c.gone < goneLooks {
 			return fail(core.SourceLeaderMoved, "the source does not show the partition")
 		}
@@ -159,6 +186,7 @@ func leaderOf(c *copier, md *source.Metadata, t *source.Topic) (*looked, core.So
 func (l *lookups) ends(ctx context.Context, client Source, broker types.BrokerID, list []*looked) {
 	starts, ends, told, err := rangesOf(ctx, client, broker, list)
 	if err == nil && told == nil {
+		findLocalStarts(ctx, client, broker, list, starts)
 		err = l.run.asksMirrored().ask(ctx, client, broker, list)
 	}
 	for _, k := range list {
@@ -167,7 +195,7 @@ func (l *lookups) ends(ctx context.Context, client Source, broker types.BrokerID
 			continue
 		}
 		start, end := starts[k.c.tp], ends[k.c.tp]
-		if code := max(start.Code, end.Code); code != 0 {
+		if code := firstCode(start, end); code != 0 {
 			k.c.send(core.SourceFailed{Ticket: k.ticket, Reason: reasonOfCode(code), Detail: "the source answers " + code.String() + " for its offsets"})
 			continue
 		}
@@ -179,7 +207,7 @@ func (l *lookups) ends(ctx context.Context, client Source, broker types.BrokerID
 			}
 		}
 		k.source.LogStart, k.source.LogEnd = start.Offset, max(start.Offset, end.Offset)
-		k.c.leader.Store(&k.leader)
+		k.c.setLeader(&k.leader)
 		k.c.send(core.SourceShown{Ticket: k.ticket, Source: k.source})
 	}
 }

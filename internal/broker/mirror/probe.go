@@ -62,8 +62,8 @@ func (r *run) compareLast(ctx context.Context, c *copier, e core.Probe) (core.Pr
 	case p.Code != 0:
 		return core.Probed{}, fmt.Errorf("the source answers %s", p.Code)
 	}
-	compacted := r.isCompacted(c)
-	out.Result, err = compareWith(own, h, p.Records, compacted)
+	byRecord := r.isCompacted(c) || p.IsConverted(h.BaseOffset)
+	out.Result, err = compareWith(own, h, p.Records, byRecord)
 	return out, err
 }
 

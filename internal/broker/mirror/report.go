@@ -117,7 +117,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) PartitionStat
 // passing are the reasons of a partition that only waits: for the source to be
 // reached, to elect, to adopt its own source's list, or to catch up.
 var passing = map[core.Reason]bool{
-	core.SourceUnreachable: true, core.SourceLeaderMoved: true, core.SourceNotReady: true, core.Reason(core.AheadOfMirror): true,
+	core.SourceUnreachable: true, core.SourceLeaderMoved: true, core.SourceNotReady: true, core.SourceThrottled: true, core.Reason(core.AheadOfMirror): true,
 }
 
 // describe adds what the copier knows beyond the record.

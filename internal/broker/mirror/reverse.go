@@ -27,7 +27,7 @@ const reverseLook = 15 * time.Second
 func (s *sides) reversal() *asked {
 	rec := s.r.record.Load()
 	q := &asked{ClusterID: s.m.o.Node.ClusterID(), StartID: s.start, Attempt: s.attempt, Reverse: &Spec{
-		Name: s.name + "-back", Bootstrap: s.m.o.Node.Addresses(), Topics: rec.Topics, Exclude: rec.Exclude, Groups: rec.Groups, Settings: rec.Settings,
+		Name: s.name + "-back", Bootstrap: s.m.o.Node.Addresses(), Topics: rec.Topics, Exclude: rec.Exclude, Groups: rec.Groups, Settings: withoutStartPosition(rec.Settings),
 	}}
 	for _, p := range s.list {
 		q.add(p)
@@ -147,7 +147,7 @@ func (m *Mirrors) takeReverse(ctx context.Context, q *asked) error {
 		}
 		topics = append(topics, t.Name)
 	}
-	switch err := m.Create(ctx, *q.Reverse); {
+	switch err := m.Create(ctx, fromEarliest(*q.Reverse)); {
 	case errors.Is(err, ErrExists):
 		// It may be of another cluster, of which this one has a copy, too.
 		if e, ok := m.o.Node.Image().Mirror(q.Reverse.Name); ok {

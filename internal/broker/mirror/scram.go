@@ -9,6 +9,8 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
 	"tidemark/internal/wire"
 )
 
@@ -23,7 +25,13 @@ const namesTold = 20
 // (KIP-554): then it is said who could not log in here after a failover.
 func (r *run) syncScram(ctx context.Context, src securitySource) (string, error) {
 	users, err := src.ScramUsers(ctx)
+	if errors.Is(err, source.ErrTooOld) {
+		note := noUserListing(r.client.Config())
+		r.health.note(syncScram, []verdict.Note{note})
+		return note.Detail, nil
+	}
 	if err != nil {
+		r.noteUnlisted(syncScram, verdict.Users, "SCRAM users", err)
 		return "", err
 	}
 	keys, refused := src.ScramKeys(ctx)
@@ -47,6 +55,7 @@ func (r *run) syncScram(ctx context.Context, src securitySource) (string, error)
 			own++
 		}
 	}
+	r.health.note(syncScram, userNotes(len(users), missing))
 	detail := fmt.Sprintf("%d copied, %d set here", copied, own)
 	if len(missing) > 0 {
 		slices.Sort(missing)

@@ -16,6 +16,7 @@ import (
 // settingFields are the settings that a mirror may have of its own, over the node's.
 var settingFields = map[string]func(to, from *config.Mirror){
 	"gap.policy":                        func(to, from *config.Mirror) { to.GapPolicy = from.GapPolicy },
+	config.StartPositionKey:             func(to, from *config.Mirror) { to.StartPosition = from.StartPosition },
 	"mirror.epoch.headroom":             func(to, from *config.Mirror) { to.EpochHeadroom = from.EpochHeadroom },
 	"mirror.promotion.step":             func(to, from *config.Mirror) { to.PromotionStep = from.PromotionStep },
 	"mirror.metadata.refresh.ms":        func(to, from *config.Mirror) { to.MetadataRefreshMs = from.MetadataRefreshMs },
@@ -62,6 +63,11 @@ func settingsOf(node config.Mirror, own map[string]string) (*config.Mirror, erro
 	}
 	for key := range own {
 		settingFields[key](&out, &resolved.Mirror)
+	}
+	if _, set := own[config.StartPositionKey]; set {
+		if _, err := config.ParseStartPosition(out.StartPosition); err != nil {
+			return &node, fmt.Errorf("%w: %w", ErrSpec, err)
+		}
 	}
 	if _, err := newACLFilter(out.ACLInclude, out.ACLExclude); err != nil {
 		return &node, err

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/log"
@@ -165,6 +166,9 @@ type VerifyPartition struct {
 	// SHA256 is the digest of the bytes that were compared, in hex: of the batches from From to
 	// VerifiedTo as they lie in the log. Empty where records were compared one by one (compacted topics).
 	SHA256 string `json:"sha256,omitempty"`
+	// RecordEqual are the ranges that the source holds in message format v0 or v1. They are
+	// stored here as v2, so their records are equal and their bytes are not.
+	RecordEqual []batch.Range `json:"recordEqual,omitempty"`
 	// Difference is empty if none was found; else the first one in words.
 	Difference string `json:"difference,omitempty"`
 	// Error says why the comparison went no further than VerifiedTo; empty if it did.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,9 @@ func (m *Mirrors) Create(ctx context.Context, spec Spec) error {
 		return err
 	}
 	rec.CreatedAt = m.o.Node.Now()
+	if err := planStart(&rec, m.o.Config.Mirror, m.o.Node.Image()); err != nil {
+		return fmt.Errorf("mirror %s: %w", spec.Name, err)
+	}
 	err = m.commitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		plan, err := control.CreateMirror(image, rec, m.o.Node.Me())
 		if err != nil {
@@ -90,6 +94,10 @@ func (m *Mirrors) Reconnect(ctx context.Context, s Spec) (words []string, err er
 			if sel.old != sel.now {
 				words = append(words, fmt.Sprintf("%s stays %q as at the mirror's creation, not %q", sel.name, sel.old, sel.now))
 			}
+		}
+		was := cmp.Or(rec.Settings[config.StartPositionKey], "earliest")
+		if now := want.Settings[config.StartPositionKey]; now != "" && now != was {
+			words = append(words, fmt.Sprintf("start position %q is ignored: it applies only when a mirror is created", now))
 		}
 		if slices.Equal(rec.Bootstrap, want.Bootstrap) && maps.Equal(rec.ClientConfig, want.ClientConfig) {
 			return nil

@@ -11,8 +11,10 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/batch"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
@@ -122,6 +124,7 @@ type verified struct {
 	tp      types.TopicPartition
 	part    Partition
 	startID string
+	state   *meta.MirrorState
 	compact bool
 	want    types.Offset // exclusive: how far it is to be compared; -1: as far as both sides go
 	to      types.Offset // exclusive: how far it can be
@@ -130,6 +133,8 @@ type verified struct {
 
 	leader source.Partition
 	topic  types.TopicID
+	// converted are the offsets of the last fetch that the source holds in message format v0 or v1.
+	converted []batch.Range
 }
 
 func (v *verification) partitions(image *meta.Image, name string) []*verified {
@@ -148,7 +153,7 @@ func (v *verification) partitions(image *meta.Image, name string) []*verified {
 			continue // its leader compares it
 		}
 		one := &verified{
-			id: p.ID, tp: part.Name(), part: part, startID: p.Record.Mirror.StartID, want: types.NoOffset,
+			id: p.ID, tp: part.Name(), part: part, startID: p.Record.Mirror.StartID, state: p.Record.Mirror, want: types.NoOffset,
 			compact: v.m.o.Config.Topic(t.Record.Configs).Compact,
 		}
 		if n := len(p.Record.Promotions); p.Record.Writable && n > 0 {
@@ -182,7 +187,10 @@ func (v *verification) find(ctx context.Context, p *verified) error {
 		return errors.New("the source does not have the partition")
 	}
 	t := md.Topics[0]
-	if !t.ID.IsZero() && t.ID != p.id.Topic {
+	if !core.SameTopic(p.state, p.id.Topic, t.ID) {
+		if t.ID.IsZero() {
+			return errors.New("the source's topic was recreated")
+		}
 		return fmt.Errorf("the source's topic has another id (%s)", t.ID)
 	}
 	p.leader, p.topic = t.Partitions[p.tp.Partition], t.ID
@@ -290,7 +298,7 @@ func (v *verification) walkBatches(ctx context.Context, p *verified, out *Verify
 			out.VerifiedTo, *from = p.to, p.to
 			return nil
 		}
-		if out.Difference = describeDifference(a, b); out.Difference != "" {
+		if out.Difference = p.compareBatches(a, b, out); out.Difference != "" {
 			return nil
 		}
 		h := mustHeader(a)

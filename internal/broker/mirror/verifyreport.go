@@ -224,7 +224,7 @@ func (r *VerifyReport) Text() string {
 	}
 	fmt.Fprint(tw, "\nTOPIC\tPARTITION\tFROM\tPROVED-TO\tBATCHES\tBYTES\tSHA-256\tFINDING\n")
 	for _, p := range r.Result.Partitions {
-		finding := "equal"
+		finding := "equal" + p.RecordEqualText()
 		switch {
 		case p.Difference != "":
 			finding = "DIFFERENT: " + p.Difference

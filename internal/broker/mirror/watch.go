@@ -140,7 +140,7 @@ func (w *watcher) look(ctx context.Context, list []*target) error {
 	byLeader := map[types.BrokerID][]*target{}
 	for _, t := range list {
 		at := topics[t.tp.Topic]
-		if at == nil || at.Code != 0 || int(t.tp.Partition) >= len(at.Partitions) || (!at.ID.IsZero() && at.ID != t.id.Topic) {
+		if at == nil || at.Code != 0 || int(t.tp.Partition) >= len(at.Partitions) || !isSourceTopic(w.run.m.o.Node.Image(), t.id, at.ID) {
 			continue // deleted, or made anew: that is another topic
 		}
 		if t.source = at.Partitions[t.tp.Partition]; t.source.Leader != types.NoBroker {

@@ -228,6 +228,8 @@ type MirrorRecord struct {
 	Cut *ConsistentCut `json:"cut,omitempty" level:"2"`
 	// Switch is the newest switchover, nil if there was none since LevelAttempts.
 	Switch *Switchover `json:"switch,omitempty" level:"4"`
+	// PendingStart is nil if new topics are copied whole.
+	PendingStart *PendingStart `json:"pendingStart,omitempty" level:"5"`
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no

@@ -53,7 +53,7 @@ func (p *Partition) judge(now types.Millis, own *Own, ev Fetched, out *Effects) 
 	case replica.VerdictRealign, replica.VerdictCut, replica.VerdictRestart:
 		// Where exactly, and whether the source is still the one it was, is
 		// looked at before anything is cut (R26).
-		p.look, p.probed = own.Log, false
+		p.look, p.probed, p.matched = own.Log, false, false
 		p.compared(now, own, ev.Reply, out)
 	case replica.VerdictRaise:
 		if v.Epoch > epochMost { // a source that says no leader epoch of its own bounds its batches' by none
@@ -69,7 +69,7 @@ func (p *Partition) judge(now types.Millis, own *Own, ev Fetched, out *Effects) 
 		out.add(AskVouch{Ticket: p.ask(vouching), Epoch: v.Epoch, Offset: own.LogEnd})
 	case replica.VerdictEnd:
 		if ev.Reply.Kind == replica.AnswerOutOfRange {
-			p.look = own.Log
+			p.look, p.probed, p.matched = own.Log, false, false
 			p.compared(now, own, ev.Reply, out)
 			return
 		}
@@ -161,10 +161,9 @@ func (p *Partition) see(now types.Millis, own *Own, epoch types.LeaderEpoch, sta
 		p.facts.Start = start
 	}
 	if end >= 0 {
-		p.facts.End = end
+		p.facts.End, p.facts.SeenAt = end, now // SeenAt dates the end, so nothing else advances it
 		p.lag.seen(now, end, own.LogEnd)
 	}
-	p.facts.SeenAt = now
 }
 
 // Facts are what was last seen of the source, for a promotion.
@@ -205,12 +204,16 @@ func (p *Partition) refreshed(now types.Millis, own *Own, s Source, out *Effects
 		p.failWith(t, out)
 		return
 	}
+	if p.gainedID(s) && p.source.TopicID.IsZero() {
+		p.sessionOver("the source's topic has been given an id", out)
+		return
+	}
 	if s.LeaderEpoch > p.source.LeaderEpoch {
 		p.sessionOver(fmt.Sprintf("the source's leader epoch rose from %d to %d", p.source.LeaderEpoch, s.LeaderEpoch), out)
 		return
 	}
 	p.see(now, own, types.NoLeaderEpoch, s.LogStart, s.LogEnd)
-	if p.phase == fetching {
+	if p.phase == fetching && !p.isThrottled(now, own) {
 		p.contact = now // its long poll would have answered
 	}
 }

@@ -194,6 +194,7 @@ type Code string
 // The codes told by a mirrored partition.
 const (
 	Adopted          Code = "ADOPTED"
+	TopicIDAccepted  Code = "TOPIC_ID_ACCEPTED"
 	Realigned        Code = "REALIGNED"
 	LogReset         Code = "LOG_RESET"
 	CutDone          Code = "CUT"
@@ -218,12 +219,14 @@ const (
 	SourceLeaderMoved Reason = "SOURCE_LEADER_MOVED"
 	// SourceNoLeader: nobody leads the source's partition, and no in-sync replica is up to be elected.
 	SourceNoLeader Reason = "SOURCE_NO_LEADER"
-	SourceNotReady Reason = "SOURCE_NOT_READY"
-	SourceAuth     Reason = "SOURCE_AUTHENTICATION"
-	SourceTooOld   Reason = "SOURCE_TOO_OLD"
-	CorruptSource  Reason = "SOURCE_CORRUPT"
-	DiskFull       Reason = "DISK_FULL"
-	LogOffline     Reason = "LOG_OFFLINE"
+	// SourceThrottled: a client quota at the source withholds fetch responses.
+	SourceThrottled Reason = "SOURCE_THROTTLED"
+	SourceNotReady  Reason = "SOURCE_NOT_READY"
+	SourceAuth      Reason = "SOURCE_AUTHENTICATION"
+	SourceTooOld    Reason = "SOURCE_TOO_OLD"
+	CorruptSource   Reason = "SOURCE_CORRUPT"
+	DiskFull        Reason = "DISK_FULL"
+	LogOffline      Reason = "LOG_OFFLINE"
 
 	TopicIDMismatch      Reason = "TOPIC_ID_MISMATCH"
 	OtherCluster         Reason = "OTHER_CLUSTER"

@@ -94,6 +94,13 @@ type Fetched struct {
 	SourceEnd types.Offset
 }
 
+// Throttled says that a quota withheld the response to a Fetch, which the driver
+// repeats. LogStart and LogEnd come from ListOffsets.
+type Throttled struct {
+	Ticket           Ticket
+	LogStart, LogEnd types.Offset
+}
+
 // Vouched answers AskVouch: the source's history reaches down to the epoch asked for.
 type Vouched struct {
 	Ticket Ticket
@@ -164,6 +171,7 @@ func (RecordShown) isEvent()   {}
 func (SourceShown) isEvent()   {}
 func (SourceFailed) isEvent()  {}
 func (Fetched) isEvent()       {}
+func (Throttled) isEvent()     {}
 func (Vouched) isEvent()       {}
 func (Probed) isEvent()        {}
 func (Proposed) isEvent()      {}

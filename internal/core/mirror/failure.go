@@ -26,6 +26,7 @@ func (p *Partition) fail(r Reason, detail string, out *Effects) {
 // failWith ends the session, tells, writes FAILED if the reason lasts and isn't
 // written yet, and tries again later by itself.
 func (p *Partition) failWith(t trouble, out *Effects) {
+	t = p.asRecreated(t)
 	p.endSession(out)
 	changed := t != p.trouble
 	p.trouble = t
@@ -34,7 +35,7 @@ func (p *Partition) failWith(t trouble, out *Effects) {
 		p.backOff(out)
 		return
 	}
-	if !t.reason.isLasting() {
+	if !t.reason.isLasting() || wasDeleted(p.rec.Mirror) && t.reason != SourceTopicGone && t.reason != TopicIDMismatch {
 		if changed && t.reason != SourceLeaderMoved {
 			out.add(Tell{Code: SourceGone, Reason: t.reason, Detail: t.detail})
 		}

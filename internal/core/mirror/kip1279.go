@@ -135,7 +135,7 @@ func firstAbove(own *Own, epoch types.LeaderEpoch) types.Offset {
 
 // sourceTopic is the topic id that a source's derived entries stand for.
 func sourceTopic(s Source, p Policy) types.TopicID {
-	if s.TopicID.IsZero() {
+	if s.TopicID.IsZero() || !p.Rules.NoIdentity { // an id gained in an upgrade starts no new history
 		return p.TopicID
 	}
 	return s.TopicID

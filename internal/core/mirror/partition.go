@@ -59,6 +59,7 @@ type Partition struct {
 	restartAt types.Offset
 	answer    replica.EpochEnd // that asked for the cut
 	probed    bool             // the last batch was found equal in this session
+	matched   bool             // the last probe found an equal batch, rather than none to compare
 	probes    int              // batches compared so far
 	owesAll   bool             // the first cut is "everything", once the source is known to have it
 
@@ -72,6 +73,8 @@ type Partition struct {
 	copied    bool         // an accepted fetch since the adoption
 	givenUp   givenUp
 	lag       lagBook
+
+	throttledUntil types.Millis
 
 	attempt int
 	trouble trouble
@@ -126,6 +129,8 @@ func (p *Partition) Step(now types.Millis, own *Own, ev Event, out *Effects) {
 		}
 	case Fetched:
 		p.fetched(now, own, ev, out)
+	case Throttled:
+		p.throttled(now, own, ev)
 	case Vouched:
 		if p.isDue(ev.Ticket, vouching) {
 			p.vouched(own, ev.Yes, out)

@@ -88,8 +88,8 @@ func Identify(rec *meta.PartitionRecord, pol Policy, s Source) Refusal {
 	switch {
 	case !pol.Rules.NoIdentity && m.SourceClusterID != "" && s.ClusterID != "" && s.ClusterID != m.SourceClusterID:
 		return Refusal{OtherCluster, fmt.Sprintf("cluster %s answers, this mirror copies from %s", s.ClusterID, m.SourceClusterID)}
-	case isOtherTopic(pol, s).Reason != "":
-		return isOtherTopic(pol, s)
+	case isOtherTopic(rec, pol, s).Reason != "":
+		return isOtherTopic(rec, pol, s)
 	case !pol.Rules.NoEpochMemory && s.LeaderEpoch >= 0 && s.LeaderEpoch < m.SourceEpochMax && isAdopted(rec):
 		return regressed(s.LeaderEpoch, m.SourceEpochMax)
 	case s.ClusterID == pol.ClusterID:
@@ -115,8 +115,8 @@ func noEpochLeft(shown types.LeaderEpoch) Refusal {
 }
 
 // isOtherTopic refuses a topic that has our topic's name alone (R26).
-func isOtherTopic(pol Policy, s Source) Refusal {
-	if pol.Rules.NoIdentity || s.TopicID.IsZero() || s.TopicID == pol.TopicID {
+func isOtherTopic(rec *meta.PartitionRecord, pol Policy, s Source) Refusal {
+	if pol.Rules.NoIdentity || isKnownID(rec.Mirror, pol.TopicID, s.TopicID) || lacksSourceID(rec) && s.Timelines == nil {
 		return Refusal{}
 	}
 	return Refusal{TopicIDMismatch, fmt.Sprintf("the source's topic has id %s, ours %s: it was deleted and made again", s.TopicID, pol.TopicID)}
@@ -148,16 +148,22 @@ func (p *Partition) open(own *Own, out *Effects) {
 		LocalEpoch:       p.localEpoch(),
 		RealignBeforeCut: !p.policy.Rules.NoRealign,
 	})
-	p.look, p.restart, p.probed = own.Log, restart, false
+	restart = restart || own.IsEmpty() && own.LogEnd < p.firstWanted()
+	p.look, p.restart, p.probed, p.matched = own.Log, restart, false, false
 	switch {
 	case restart:
-		p.restartAt = p.source.LogStart
+		p.restartAt = p.firstWanted()
 		p.cutNow(own, out)
 	case own.IsEmpty() || p.policy.Rules.NoProbe:
 		p.ready(own, out)
 	default:
 		p.compare(out)
 	}
+}
+
+// firstWanted is where a new log starts: the chosen start, kept within the source's range.
+func (p *Partition) firstWanted() types.Offset {
+	return max(p.source.LogStart, min(p.rec.Mirror.ChosenStart, p.source.LogEnd))
 }
 
 // localEpoch is the leader epoch that a batch may not exceed without a raise (R21).
@@ -290,7 +296,7 @@ func (p *Partition) outOfRange(own *Own, out *Effects) {
 	default:
 		// Beyond the source's end with nothing to compare: the only case in which a
 		// log start falls.
-		p.restart, p.restartAt = true, p.source.LogStart
+		p.restart, p.restartAt = true, p.firstWanted()
 		p.cutNow(own, out)
 	}
 }
@@ -331,7 +337,7 @@ func (p *Partition) probedBatch(own *Own, ev Probed, out *Effects) {
 		p.probe(ev.Base, out)
 		return
 	}
-	p.probed = true
+	p.probed, p.matched = true, ev.Result == ProbeSame
 	p.agreed(own, out)
 }
 
@@ -346,7 +352,7 @@ func (p *Partition) agreed(own *Own, out *Effects) {
 
 // cutNow makes the second cut or the restart, after R20's transaction.
 func (p *Partition) cutNow(own *Own, out *Effects) {
-	if p.breakCircle(own, out) {
+	if p.stopIfRecreated(own, out) || p.breakCircle(own, out) {
 		return
 	}
 	if !p.policy.Rules.NoRealign && !p.isRealigned() {
@@ -415,14 +421,24 @@ func (p *Partition) cutDone(own *Own, out *Effects) {
 
 // ready begins to copy, once the record says that it may.
 func (p *Partition) ready(own *Own, out *Effects) {
-	if p.rec.Mirror.State != meta.MirrorMirroring {
+	if p.stopIfRecreated(own, out) {
+		return
+	}
+	if gained := p.gainedID(p.source); gained || p.rec.Mirror.State != meta.MirrorMirroring {
 		if p.rec.Mirror.State == meta.MirrorFailed {
 			out.add(Tell{Code: Recovered, Detail: "was " + p.rec.Mirror.Reason})
 		}
-		p.propose(ForMirroring, mirroring(p.rec, p.facts), out)
+		rec := mirroring(p.rec, p.facts)
+		if gained {
+			rec.Mirror.SourceTopicID = p.source.TopicID
+			out.add(Tell{Code: TopicIDAccepted, Detail: fmt.Sprintf("the source's topic now has id %s and continues this copy", p.source.TopicID)})
+		}
+		p.propose(ForMirroring, rec, out)
 		return
 	}
-	p.trouble = trouble{}
+	if p.trouble.reason != SourceAuth { // only a fetch shows that READ has been granted
+		p.trouble = trouble{}
+	}
 	p.fetch(own, out)
 }
 

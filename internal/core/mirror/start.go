@@ -41,7 +41,7 @@ func Judge(rec *meta.PartitionRecord, r StartRequest, pol Policy, s Source, plan
 func startingFrom(rec *meta.PartitionRecord, r StartRequest) meta.PartitionRecord {
 	out := rec.Clone()
 	wasWritable := rec.Writable || rec.Fence != nil || rec.Mirror != nil && rec.Mirror.WasWritable
-	out.Mirror = NewMirrored(r.Mirror, r.StartID)
+	out.Mirror = restarted(rec, r)
 	out.Mirror.PlanID, out.Mirror.Rollback, out.Mirror.WasWritable = r.PlanID, r.Rollback, wasWritable
 	if rec.Mirror != nil && rec.Mirror.StartID == r.StartID {
 		out.Mirror.SourceEpochMax = rec.Mirror.SourceEpochMax

@@ -32,5 +32,8 @@ func (p *Partition) Status(now types.Millis, own *Own) Status {
 	if s.Reason == "" && p.rec.Mirror.Reason != "" {
 		s.Reason, s.Detail = ReasonOf(p.rec.Mirror.Reason)
 	}
+	if s.Reason == "" && p.isThrottled(now, own) {
+		s.Reason, s.Detail = SourceThrottled, throttledDetail
+	}
 	return s
 }

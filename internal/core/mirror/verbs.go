@@ -52,7 +52,7 @@ func Start(rec *meta.PartitionRecord, r StartRequest) (meta.PartitionRecord, err
 		return meta.PartitionRecord{}, &Refusal{PlanRequired, fmt.Sprintf("the partition is writable and holds records %d-%d of its own", r.Own.LogStart, r.Own.LogEnd-1)}
 	}
 	out := rec.Clone()
-	out.Mirror = NewMirrored(r.Mirror, r.StartID)
+	out.Mirror = restarted(rec, r)
 	out.Writable = false
 	out.LeaderEpoch++
 	checkChange(rec, &out)
@@ -64,7 +64,7 @@ func Start(rec *meta.PartitionRecord, r StartRequest) (meta.PartitionRecord, err
 // adoption go together. A refusal changes nothing.
 func Repoint(rec *meta.PartitionRecord, r StartRequest, pol Policy, s Source, now types.Millis) (meta.PartitionRecord, Adoption) {
 	fresh := rec.Clone()
-	fresh.Mirror = NewMirrored(r.Mirror, r.StartID)
+	fresh.Mirror = restarted(rec, r)
 	if refusal := Identify(&fresh, pol, s); refusal.Reason != "" {
 		return *rec, Adoption{Refused: refusal}
 	}
@@ -89,6 +89,10 @@ func Resume(rec *meta.PartitionRecord) (meta.PartitionRecord, error) {
 	}
 	out := rec.Clone()
 	if s := rec.Mirror.State; s == meta.MirrorMirroring || s == meta.MirrorLogAlignment {
+		return out, nil
+	}
+	if wasDeleted(rec.Mirror) {
+		out.Mirror.State = meta.MirrorFailed
 		return out, nil
 	}
 	out.Mirror.State, out.Mirror.Reason = meta.MirrorMirroring, ""

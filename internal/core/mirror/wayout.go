@@ -32,6 +32,8 @@ func (r Reason) WayOut() string {
 		return "sources are Apache Kafka 2.1 and later"
 	case SourceAuth:
 		return "`mirror alter NAME --source-config FILE` replaces the source's properties"
+	case SourceThrottled:
+		return "raise the source's consumer_byte_rate quota for the mirror's user or client id; a batch larger than about ten seconds of quota is never sent"
 	case DiskFull:
 		return "make room on the disk: it goes on by itself"
 	}
