@@ -10,7 +10,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka kafka-versions chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka kafka-versions upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 all: fmt-check vet lint test
 
 help: ## this list
@@ -59,6 +59,19 @@ kafka-versions: $(BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8
 	TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka,versions -p 1 -count=1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
 
+RELEASE := da068ea
+RELEASE_BIN := .cache/tidemark-$(RELEASE)
+$(RELEASE_BIN):
+	@git cat-file -e '$(RELEASE)^{commit}' || { echo "commit $(RELEASE) is not in this clone: run git fetch --unshallow"; exit 1; }
+	rm -rf $@.src && mkdir -p $@.src
+	git archive $(RELEASE) | tar -x -C $@.src
+	$(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$(RELEASE)' -o $(CURDIR)/$@ ./cmd/tidemark
+	rm -rf $@.src
+
+upgrade: $(BIN) $(RELEASE_BIN) ## open data written by the last release, and roll a three-node cluster forward from it under load
+	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags upgrade -count=1 -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/
+
 FAULTS := bin/tidemark-faults
 $(FAULTS): $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod go.sum
 	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
@@ -85,10 +98,11 @@ vet:
 	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/...
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
+	$(GO) vet -tags upgrade ./test/upgrade/
 	$(GO) vet -tags faults ./internal/cli
 
 lint: ## staticcheck, pinned in tools/go.mod
 	$(GO) tool -modfile=tools/go.mod staticcheck ./...
 	$(GO) tool -modfile=tools/go.mod staticcheck -tags kafka ./test/kafka/... ./test/perf/...
 
-ci: fmt-check vet test kafka ## what .ci/run calls
+ci: fmt-check vet test kafka ## formatting, vet, tests and Kafka tests; .ci/run runs these and more

@@ -164,6 +164,9 @@ func (p *Process) Stop() error {
 	return nil
 }
 
+// Kill ends the process without a clean shutdown.
+func (p *Process) Kill() { p.end(os.Kill) }
+
 // ExitCode is that of the last process, which has ended.
 func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
 
