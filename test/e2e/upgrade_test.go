@@ -41,6 +41,11 @@ func newUpgrade(t *testing.T) *upgrade {
 	levels := meta.SupportedFeatures()[meta.FeatureMetadata]
 	u := &upgrade{t: t, new: harness.Program{Name: "newer", Levels: levels}}
 	u.old = harness.Program{Name: "older", Levels: meta.LevelRange{Min: levels.Min, Max: levels.Max - 1}, Path: os.Getenv(oldProgramVariable)}
+	if u.old.Path != "" { // a real release enables features that the test's own executable hides
+		if u.new.Path = os.Getenv("TIDEMARK_BIN"); u.new.Path == "" {
+			t.Fatal(oldProgramVariable + " needs TIDEMARK_BIN too: run `make upgrade`")
+		}
+	}
 	settings := []string{
 		"min.insync.replicas=2", "mirror.replication.factor=3", "offsets.topic.replication.factor=3", "offsets.topic.num.partitions=2",
 		"group.initial.rebalance.delay.ms=0", "mirror.metadata.refresh.ms=200", "mirror.group.sync.ms=200", "mirror.retry.backoff.max.ms=500",

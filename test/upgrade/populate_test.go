@@ -4,6 +4,8 @@ package upgrade
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -48,6 +50,10 @@ func populate(source, n *node) state {
 	deleted, err := n.Admin().DeleteRecords(harness.Context(t), offset("own", deletedRecords))
 	must(t, err)
 	must(t, deleted.Error())
+	await.True(t, "the log start is checkpointed, so that it survives a crash", func() bool {
+		text, err := os.ReadFile(filepath.Join(n.Dir, "log-start-offset-checkpoint"))
+		return err == nil && strings.Contains(string(text), fmt.Sprintln("own 0", deletedRecords))
+	})
 
 	var s state
 	await.NoError(t, harness.Patience, "the release serves everything that was written", func() (err error) {

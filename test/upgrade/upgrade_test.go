@@ -29,7 +29,8 @@ type node struct {
 
 func startNode(t *testing.T, bin string) *node {
 	n := &node{t: t, Process: harness.NewProcess(t, 1, nil, "authorizer=acl", "super.users=User:ANONYMOUS",
-		"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "mirror.group.sync.ms=100")}
+		"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "mirror.group.sync.ms=100",
+		"log.flush.offset.checkpoint.interval.ms=500")}
 	n.start(bin)
 	return n
 }
