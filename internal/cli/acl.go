@@ -13,9 +13,9 @@ import (
 
 // aclCmd is `tidemark acl …`.
 type aclCmd struct {
-	List   aclListCmd   `cmd:"" help:"List access control entries."`
-	Add    aclAddCmd    `cmd:"" help:"Allow or deny something."`
-	Remove aclRemoveCmd `cmd:"" help:"Remove access control entries: those that add with the same options makes, or, without principals, all of the resources named."`
+	List   aclListCmd   `cmd:"" help:"List ACLs."`
+	Add    aclAddCmd    `cmd:"" help:"Add ACLs that allow or deny operations."`
+	Remove aclRemoveCmd `cmd:"" help:"Remove the ACLs that add would create with the same options. Without a principal, remove all ACLs of the resources."`
 }
 
 // aclRow is one entry as `acl list` prints it, in Kafka's words.
@@ -128,7 +128,7 @@ type aclAddCmd struct {
 	Target
 	aclResources
 	aclEntries
-	DryRun bool `help:"Show what would be added, change nothing."`
+	DryRun bool `help:"Show what would be added, without adding it."`
 }
 
 func (c *aclAddCmd) Run(ctx context.Context, s Streams) error {
@@ -175,8 +175,8 @@ type aclRemoveCmd struct {
 	Target
 	aclResources
 	aclEntries
-	DryRun bool `help:"Show what would be removed, change nothing."`
-	Yes    bool `short:"y" help:"Don't ask."`
+	DryRun bool `help:"Show what would be removed, without removing it."`
+	Yes    bool `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *aclRemoveCmd) Run(ctx context.Context, s Streams) error {

@@ -10,12 +10,12 @@ import (
 
 // aclResources choose resources, by the options of kafka-acls.
 type aclResources struct {
-	Topic               []string `help:"A topic; repeatable. * stands for all." placeholder:"NAME" sep:"none"`
+	Topic               []string `help:"A topic, or * for all; repeatable." placeholder:"NAME" sep:"none"`
 	Group               []string `help:"A consumer group; repeatable." placeholder:"NAME" sep:"none"`
 	TransactionalID     []string `name:"transactional-id" help:"A transactional id; repeatable." placeholder:"ID" sep:"none"`
 	DelegationToken     []string `help:"A delegation token, by its owner; repeatable." placeholder:"TOKEN" sep:"none"`
 	Cluster             bool     `help:"The cluster itself."`
-	ResourcePatternType string   `help:"literal or prefixed; to list and remove also any, or match: whatever concerns a resource of that name." enum:"literal,prefixed,any,match,LITERAL,PREFIXED,ANY,MATCH" default:"literal" placeholder:"TYPE"`
+	ResourcePatternType string   `help:"literal or prefixed. list and remove also accept any, and match (every ACL that applies to the named resource)." enum:"literal,prefixed,any,match,LITERAL,PREFIXED,ANY,MATCH" default:"literal" placeholder:"TYPE"`
 }
 
 // resource is one resource that was named.
@@ -64,13 +64,13 @@ func (c *aclResources) filters() ([]acl.Filter, error) {
 
 // aclEntries say who may do what, by the options of kafka-acls.
 type aclEntries struct {
-	AllowPrincipal []string `help:"Who may, TYPE:NAME; repeatable. User:* is everybody." placeholder:"User:NAME" sep:"none"`
-	DenyPrincipal  []string `help:"Who may not; repeatable. A denial goes over every permission." placeholder:"User:NAME" sep:"none"`
-	AllowHost      []string `help:"From which address --allow-principal may; repeatable. Default: any." placeholder:"IP"`
-	DenyHost       []string `help:"From which address --deny-principal may not; repeatable. Default: any." placeholder:"IP"`
-	Operation      []string `help:"What: read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, two-phase-commit or all; repeatable. Default: all." placeholder:"OPERATION"`
-	Producer       bool     `help:"All that a producer needs: WRITE, DESCRIBE and CREATE of the topics, WRITE and DESCRIBE of its transactional ids."`
-	Consumer       bool     `help:"All that a consumer needs: READ and DESCRIBE of the topics, READ of its groups."`
+	AllowPrincipal []string `help:"Principal to allow, as TYPE:NAME; repeatable. User:* matches everyone." placeholder:"User:NAME" sep:"none"`
+	DenyPrincipal  []string `help:"Principal to deny; repeatable. Deny overrides allow." placeholder:"User:NAME" sep:"none"`
+	AllowHost      []string `help:"Client address for --allow-principal; repeatable. Default: any." placeholder:"IP"`
+	DenyHost       []string `help:"Client address for --deny-principal; repeatable. Default: any." placeholder:"IP"`
+	Operation      []string `help:"One of read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, two-phase-commit or all; repeatable. Default: all." placeholder:"OPERATION"`
+	Producer       bool     `help:"Producer permissions: WRITE, DESCRIBE and CREATE on the topics, WRITE and DESCRIBE on the transactional ids."`
+	Consumer       bool     `help:"Consumer permissions: READ and DESCRIBE on the topics, READ on the groups."`
 	Idempotent     bool     `help:"With --producer: idempotent writes, for clusters older than Kafka 2.8."`
 }
 

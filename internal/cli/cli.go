@@ -56,33 +56,33 @@ type Streams struct {
 
 // Target chooses the node that a command speaks to and how its answer is printed.
 type Target struct {
-	API           string `help:"A node's HTTP API." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`
-	Bootstrap     string `help:"Kafka address of the cluster." default:"127.0.0.1:9092" env:"TIDEMARK_BOOTSTRAP" placeholder:"HOST:PORT"`
-	CommandConfig string `help:"Java properties file with what the Kafka address wants: security.protocol, sasl.*, ssl.*, as Kafka's own tools take it." env:"TIDEMARK_COMMAND_CONFIG" type:"path" placeholder:"FILE"`
-	TokenFile     string `help:"File with the token that the HTTP API asks for." env:"TIDEMARK_TOKEN_FILE" type:"path" placeholder:"FILE"`
-	CAFile        string `name:"ca-file" help:"PEM file with the authorities that sign nodes' certificates (https://). Default: the system's." env:"TIDEMARK_CA_FILE" type:"path" placeholder:"FILE"`
-	Output        string `short:"o" help:"How to print: table, wide, json or yaml." enum:"table,wide,json,yaml" default:"table"`
+	API           string `help:"URL of a node's HTTP API." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`
+	Bootstrap     string `help:"Kafka bootstrap address." default:"127.0.0.1:9092" env:"TIDEMARK_BOOTSTRAP" placeholder:"HOST:PORT"`
+	CommandConfig string `help:"Kafka client properties for --bootstrap: security.protocol, sasl.* and ssl.* (PEM only)." env:"TIDEMARK_COMMAND_CONFIG" type:"path" placeholder:"FILE"`
+	TokenFile     string `help:"File containing the HTTP API token." env:"TIDEMARK_TOKEN_FILE" type:"path" placeholder:"FILE"`
+	CAFile        string `name:"ca-file" help:"PEM file of trusted CAs for an https:// API. Default: the system's." env:"TIDEMARK_CA_FILE" type:"path" placeholder:"FILE"`
+	Output        string `short:"o" help:"Output format: table, wide, json or yaml." enum:"table,wide,json,yaml" default:"table"`
 }
 
 // grammar is the whole command line.
 type grammar struct {
-	Version kong.VersionFlag `help:"Print the version and end."`
+	Version kong.VersionFlag `help:"Print the version and exit."`
 
-	Serve   serveCmd   `cmd:"" help:"Run a node."`
-	Standby standbyCmd `cmd:"" help:"Run a node that mirrors a Kafka cluster and can take over from it."`
-	Mirror  mirrorCmd  `cmd:"" help:"Mirrors: create, watch, fail over."`
-	Topic   topicCmd   `cmd:"" help:"Topics: create, list, describe, alter, delete."`
-	Group   groupCmd   `cmd:"" help:"Consumer groups: list, describe, reset offsets, delete."`
-	User    userCmd    `cmd:"" help:"Users that log in by SCRAM or PLAIN: list, add, passwd, remove."`
-	ACL     aclCmd     `cmd:"" name:"acl" help:"Who may do what: list, add, remove."`
-	Cluster clusterCmd `cmd:"" help:"The cluster: status, members, decommissioning."`
-	Vault   vaultCmd   `cmd:"" help:"Records that a cut removed: list, show, export."`
-	Events  eventsCmd  `cmd:"" help:"What happened: every cut, promotion, failure and alarm, also from before the last start."`
-	Log     logCmd     `cmd:"" help:"Read a partition's folder: dump, verify, epochs."`
-	Config  configCmd  `cmd:"" help:"Settings: list the keys that there are."`
-	Meta    metaCmd    `cmd:"" help:"Show the cluster's metadata, read-only."`
-	Sim     simCmd     `cmd:"" help:"Run the product's own code in a simulated world: replay a seed, or search for one that fails."`
-	Demo    demoCmd    `cmd:"" help:"A source and a standby in one process: mirror, unclean election, failover, proof."`
+	Serve   serveCmd   `cmd:"" help:"Run a broker node."`
+	Standby standbyCmd `cmd:"" help:"Run a node that mirrors a Kafka cluster."`
+	Mirror  mirrorCmd  `cmd:"" help:"Manage mirrors: status, verify, failover, failback, drills."`
+	Topic   topicCmd   `cmd:"" help:"Create, list, describe, alter and delete topics."`
+	Group   groupCmd   `cmd:"" help:"Inspect consumer groups and reset their offsets."`
+	User    userCmd    `cmd:"" help:"Manage SASL users and passwords."`
+	ACL     aclCmd     `cmd:"" name:"acl" help:"List, add and remove ACLs."`
+	Cluster clusterCmd `cmd:"" help:"Manage nodes, upgrades and metadata backups."`
+	Vault   vaultCmd   `cmd:"" help:"Inspect and replay records saved from log truncations."`
+	Events  eventsCmd  `cmd:"" help:"List truncations, failovers, failures and alerts."`
+	Log     logCmd     `cmd:"" help:"Dump or verify a partition's files."`
+	Config  configCmd  `cmd:"" help:"Look up configuration keys."`
+	Meta    metaCmd    `cmd:"" help:"Show the cluster's raw metadata."`
+	Sim     simCmd     `cmd:"" help:"Run the deterministic simulator."`
+	Demo    demoCmd    `cmd:"" help:"Demonstrate mirroring and failover in one process."`
 }
 
 // Main runs one command line (without the program's name) and gives its exit code.
@@ -108,14 +108,13 @@ func run(ctx context.Context, args []string, s Streams) (code int) {
 	var g grammar
 	parser, err := kong.New(&g,
 		kong.Name("tidemark"),
-		kong.Description("A Kafka-compatible broker in one binary, and a byte-exact, failover-ready standby for any Kafka cluster.\n\n"+
-			"Exit codes: 0 done, 1 failed, 2 the call can't be understood, 3 a condition was not met in time (wait, verify, decommission, add --wait)."),
+		kong.Description(description),
 		kong.Writers(s.Out, s.Err),
 		kong.Vars{"version": s.Version, "sim_profiles": strings.Join(sim.Profiles(), ", ")},
 		kong.Exit(func(c int) { panic(exitCode(c)) }),
 		kong.UsageOnError(),
 		kong.NamedMapper("existingfile", kong.MapperFunc(existingFile)),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true}),
+		kong.Help(printHelp),
 		kong.BindTo(ctx, (*context.Context)(nil)),
 		kong.Bind(s),
 	)

@@ -20,16 +20,16 @@ import (
 // clusterCmd is `tidemark cluster …`.
 type clusterCmd struct {
 	Status       clusterStatusCmd       `cmd:"" help:"Show the brokers, the controller, the metadata quorum and feature levels."`
-	Add          clusterAddCmd          `cmd:"" help:"Check whether a node can be taken in, and print how it is started."`
-	Replace      clusterReplaceCmd      `cmd:"" help:"Give the id of a node that is lost for good to a new machine."`
-	Remove       clusterRemoveCmd       `cmd:"" help:"Take a member out of the metadata quorum for good."`
+	Add          clusterAddCmd          `cmd:"" help:"Check that a node can join, and print its start command."`
+	Replace      clusterReplaceCmd      `cmd:"" help:"Release a permanently lost node's id for a new machine."`
+	Remove       clusterRemoveCmd       `cmd:"" help:"Permanently remove a member from the metadata quorum."`
 	Decommission clusterDecommissionCmd `cmd:"" help:"Move every replica off a broker, and wait until it is empty."`
-	Forget       clusterForgetCmd       `cmd:"" help:"Forget a node that is gone and holds nothing: its id is free."`
-	Upgrade      clusterUpgradeCmd      `cmd:"" help:"Finalize a feature level, once all nodes run a program that supports it."`
-	Backup       clusterBackupCmd       `cmd:"" help:"Save the metadata into a file, from a running node."`
-	Restore      clusterRestoreCmd      `cmd:"" help:"Put saved metadata back, with all nodes stopped."`
-	Recover      clusterRecoverCmd      `cmd:"" help:"After a restore: do without replicas that are lost for good."`
-	Reset        clusterResetCmd        `cmd:"" help:"Make a stopped node's member the only one, when a quorum is lost for good."`
+	Forget       clusterForgetCmd       `cmd:"" help:"Free the id of a stopped node that has no replicas."`
+	Upgrade      clusterUpgradeCmd      `cmd:"" help:"Finalize feature levels after all nodes have been upgraded."`
+	Backup       clusterBackupCmd       `cmd:"" help:"Save a running cluster's metadata to a file."`
+	Restore      clusterRestoreCmd      `cmd:"" help:"Restore metadata. All nodes must be stopped."`
+	Recover      clusterRecoverCmd      `cmd:"" help:"After a restore or reset, elect leaders without waiting for lost replicas."`
+	Reset        clusterResetCmd        `cmd:"" help:"After permanent quorum loss, make this stopped node the only metadata member."`
 }
 
 type clusterStatusCmd struct{ Target }
@@ -120,7 +120,7 @@ func memberTable(st console.Cluster) table {
 type clusterRemoveCmd struct {
 	Target
 	Member string `arg:"" help:"The member's id, as cluster status shows it."`
-	Yes    bool   `short:"y" help:"Don't ask."`
+	Yes    bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *clusterRemoveCmd) Run(ctx context.Context, s Streams) error {
@@ -148,7 +148,7 @@ func (c *clusterRemoveCmd) Run(ctx context.Context, s Streams) error {
 type clusterDecommissionCmd struct {
 	Target
 	Node int32         `arg:"" help:"The broker's id."`
-	Yes  bool          `short:"y" help:"Don't ask."`
+	Yes  bool          `short:"y" help:"Do not ask for confirmation."`
 	Wait time.Duration `help:"How long to wait until it is empty; 0 doesn't wait." default:"10m"`
 }
 
@@ -199,7 +199,7 @@ func (c *clusterDecommissionCmd) Run(ctx context.Context, s Streams) error {
 // clusterResetCmd works on the folder of a node that is stopped.
 type clusterResetCmd struct {
 	nodeFlags
-	Yes bool `short:"y" help:"Don't ask."`
+	Yes bool `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *clusterResetCmd) Run(ctx context.Context, s Streams) error {

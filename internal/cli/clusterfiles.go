@@ -25,8 +25,8 @@ import (
 
 type clusterBackupCmd struct {
 	Target
-	File  string `arg:"" help:"Where to put the backup." type:"path"`
-	Force bool   `help:"Replace a file that is there."`
+	File  string `arg:"" help:"Backup file to write." type:"path"`
+	Force bool   `help:"Overwrite an existing file."`
 }
 
 func (c *clusterBackupCmd) Run(ctx context.Context, s Streams) error {
@@ -74,10 +74,10 @@ func writeWhole(path string, write func(*bufio.Writer) error) error {
 // clusterRestoreCmd works on the metadata of nodes that are stopped.
 type clusterRestoreCmd struct {
 	nodeFlags
-	File    string `arg:"" optional:"" help:"The backup." type:"existingfile"`
-	InPlace bool   `help:"Instead of a backup: the metadata that is there went back in time by other means, such as a snapshot of etcd or of a disk."`
+	File    string `arg:"" optional:"" help:"Backup file to restore." type:"existingfile"`
+	InPlace bool   `help:"Accept the existing metadata after it was restored from an etcd or disk snapshot."`
 	salvageFlags
-	Yes bool `short:"y" help:"Don't ask."`
+	Yes bool `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *clusterRestoreCmd) Run(ctx context.Context, s Streams) error {

@@ -19,8 +19,8 @@ import (
 
 // salvageFlags name what takes the place of a backup that nobody made.
 type salvageFlags struct {
-	FromDatabase bool `help:"Instead of a backup: the database in this node's own metadata folder, whose log is cut, damaged or lost."`
-	FromFolders  bool `help:"Instead of a backup, where the only node's database is lost too: the partitions in its log dirs. Settings, ACLs, users and mirrors are lost."`
+	FromDatabase bool `help:"Restore from this node's etcd database when its write-ahead log is damaged or lost."`
+	FromFolders  bool `help:"Rebuild a single node's metadata from its log directories. Settings, ACLs, users and mirrors are lost."`
 }
 
 // given counts the ways that were asked for.

@@ -17,7 +17,7 @@ import (
 type clusterAddCmd struct {
 	Target
 	Node *int32        `help:"The new node's id (default: the lowest free one)." name:"node-id"`
-	Wait time.Duration `help:"Wait until the node is in, and a voter if it is to be one; 0 doesn't wait." default:"0s"`
+	Wait time.Duration `help:"How long to wait for the node to join; 0 does not wait." default:"0s"`
 }
 
 // addPoll is the time between two looks for a node that is coming.
@@ -123,8 +123,8 @@ func nodeState(st console.Cluster, id int32, voter bool) string {
 
 type clusterReplaceCmd struct {
 	Target
-	Node int32 `arg:"" help:"The id of the node that is lost for good."`
-	Yes  bool  `short:"y" help:"Don't ask."`
+	Node int32 `arg:"" help:"Id of the permanently lost node."`
+	Yes  bool  `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *clusterReplaceCmd) Run(ctx context.Context, s Streams) error {
@@ -174,7 +174,7 @@ func tlsUsed(st console.Cluster) bool {
 
 type clusterForgetCmd struct {
 	Target
-	Node int32 `arg:"" help:"The id of a node that is gone and holds nothing."`
+	Node int32 `arg:"" help:"Id of a stopped node that has no replicas."`
 }
 
 func (c *clusterForgetCmd) Run(ctx context.Context, s Streams) error {
@@ -191,7 +191,7 @@ func (c *clusterForgetCmd) Run(ctx context.Context, s Streams) error {
 
 type clusterRecoverCmd struct {
 	Target
-	Yes bool `short:"y" help:"Don't ask."`
+	Yes bool `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *clusterRecoverCmd) Run(ctx context.Context, s Streams) error {
@@ -218,11 +218,11 @@ func (c *clusterRecoverCmd) Run(ctx context.Context, s Streams) error {
 
 type clusterUpgradeCmd struct {
 	Target
-	Level  int16  `help:"The level to finalize (default: the highest that this node's program supports)."`
-	Name   string `help:"The feature (default: all of them; tidemark.version where a level is given)." name:"feature"`
-	Down   bool   `help:"Allow a level below the present one."`
-	Unsafe bool   `help:"Allow it although records may have been written in a newer form."`
-	DryRun bool   `help:"Only say whether it could be done."`
+	Level  int16  `help:"Level to finalize (default: the highest that this node supports)."`
+	Name   string `help:"Feature to change (default: all, or tidemark.version with --level)." name:"feature"`
+	Down   bool   `help:"Allow a downgrade."`
+	Unsafe bool   `help:"Allow a downgrade even if metadata may have been written in a newer format."`
+	DryRun bool   `help:"Validate the change without applying it."`
 }
 
 func (c *clusterUpgradeCmd) Run(ctx context.Context, s Streams) error {

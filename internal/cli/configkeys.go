@@ -9,14 +9,14 @@ import (
 
 // configCmd is `tidemark config …`.
 type configCmd struct {
-	Keys configKeysCmd `cmd:"" help:"List the keys of server.properties, of --set, and of topics, with their defaults and what they do."`
+	Keys configKeysCmd `cmd:"" help:"List node and topic settings with their defaults and descriptions."`
 }
 
 // configKeysCmd asks no node: it shows this program's own tables.
 type configKeysCmd struct {
 	Word   []string `arg:"" optional:"" help:"Only keys whose name or description has all of these words."`
-	Topic  bool     `help:"Only configs of topics (topic create -c, topic alter -c)."`
-	Output string   `short:"o" help:"How to print: table, wide (with the descriptions), json or yaml." enum:"table,wide,json,yaml" default:"table"`
+	Topic  bool     `help:"Only topic settings."`
+	Output string   `short:"o" help:"Output format: table, wide (with descriptions), json or yaml." enum:"table,wide,json,yaml" default:"table"`
 }
 
 func (c *configKeysCmd) Run(s Streams) error {

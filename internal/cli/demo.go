@@ -10,9 +10,9 @@ import (
 
 // demoCmd is `tidemark demo`.
 type demoCmd struct {
-	Once bool   `help:"End after the story instead of staying up."`
-	JSON bool   `help:"Print the findings as JSON; the story goes to standard error."`
-	Dir  string `help:"Where both nodes keep their data (default: a temporary folder that is removed)." placeholder:"DIR"`
+	Once bool   `help:"Exit after the demo instead of leaving the nodes running."`
+	JSON bool   `help:"Print results as JSON, and the narration to standard error."`
+	Dir  string `help:"Data directory for both nodes (default: a temporary one)." placeholder:"DIR"`
 }
 
 func (c *demoCmd) Run(ctx context.Context, s Streams) error {

@@ -16,12 +16,12 @@ import (
 // eventsCmd is `tidemark events`.
 type eventsCmd struct {
 	Target
-	Mirror   string        `help:"Only this mirror's." placeholder:"NAME"`
+	Mirror   string        `help:"Only events of this mirror." placeholder:"NAME"`
 	Kind     []string      `help:"Only events of this kind (CUT, PROMOTED, GROUP_CUT, FAILED, SPLIT_BRAIN, …); repeatable." placeholder:"KIND"`
-	Since    time.Duration `help:"Only what happened in the time before now." placeholder:"DURATION"`
-	All      bool          `help:"Also what many partitions go through at once (ADOPTED, EPOCH_FENCING, WAITING, SOURCE_UNREACHABLE)."`
-	Watch    bool          `short:"w" help:"Go on with what happens from now on, until interrupted."`
-	Interval time.Duration `help:"How often --watch looks." default:"1s"`
+	Since    time.Duration `help:"Only events newer than this, such as 1h." placeholder:"DURATION"`
+	All      bool          `help:"Include routine events (ADOPTED, EPOCH_FENCING, WAITING, SOURCE_UNREACHABLE)."`
+	Watch    bool          `short:"w" help:"Follow new events until interrupted."`
+	Interval time.Duration `help:"Polling interval for --watch." default:"1s"`
 }
 
 // usualKinds are left out unless they are asked for: each start or outage brings one for every partition.

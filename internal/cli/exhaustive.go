@@ -10,10 +10,10 @@ import (
 
 // exhaustFlags are what a search through every order has beside the simulator's own flags.
 type exhaustFlags struct {
-	Exhaustive bool   `help:"Try every order of every operation on two clusters of two replicas, to a depth, or as far as --for lets it."`
+	Exhaustive bool   `help:"Explore every interleaving on two clusters of two replicas, up to --depth or --for."`
 	Depth      int    `help:"With --exhaustive: how many steps; 0: as many as --for allows."`
-	World      string `help:"With --exhaustive: where it begins: whole, cluster, mirrored, promoted, forked."`
-	Memory     int64  `help:"With --exhaustive: MiB for what is remembered of states." default:"3072"`
+	World      string `help:"With --exhaustive: initial state (whole, cluster, mirrored, promoted or forked)."`
+	Memory     int64  `help:"With --exhaustive: memory limit for visited states, in MiB." default:"3072"`
 }
 
 // exhaustiveSample is the share of states from which convergence is tried: one of so many.

@@ -112,10 +112,10 @@ func (c *groupDescribeCmd) Run(ctx context.Context, s Streams) error {
 type groupResetCmd struct {
 	Target
 	Group  string `arg:"" help:"The group's id."`
-	Topic  string `help:"Only this topic; default: all that the group has offsets in." placeholder:"TOPIC"`
-	To     string `required:"" help:"earliest, latest, an offset, a time (2006-01-02T15:04:05Z), or a move such as +10 or -10." placeholder:"WHERE"`
-	DryRun bool   `help:"Show what would change, change nothing."`
-	Yes    bool   `short:"y" help:"Don't ask."`
+	Topic  string `help:"Only this topic. Default: every topic with committed offsets." placeholder:"TOPIC"`
+	To     string `required:"" help:"earliest, latest, an offset, a time (2006-01-02T15:04:05Z), or a shift such as +10 or -10." placeholder:"WHERE"`
+	DryRun bool   `help:"Show the new offsets without committing them."`
+	Yes    bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 // resetRow is one partition's move.
@@ -255,7 +255,7 @@ func (c *groupResetCmd) target(ctx context.Context, adm *kadm.Client, topics []s
 type groupDeleteCmd struct {
 	Target
 	Group string `arg:"" help:"The group's id."`
-	Yes   bool   `short:"y" help:"Don't ask."`
+	Yes   bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *groupDeleteCmd) Run(ctx context.Context, s Streams) error {

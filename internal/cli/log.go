@@ -18,15 +18,15 @@ import (
 
 // logCmd is `tidemark log …`.
 type logCmd struct {
-	Dump   logDumpCmd   `cmd:"" help:"Print the batches of a segment file, or of a partition's folder."`
-	Verify logVerifyCmd `cmd:"" help:"Read a partition's folder, every byte of it, and say what is wrong."`
-	Epochs logEpochsCmd `cmd:"" help:"Print a partition's leader epochs and where each begins."`
+	Dump   logDumpCmd   `cmd:"" help:"Print the batches in a segment file or partition directory."`
+	Verify logVerifyCmd `cmd:"" help:"Check every file in a partition directory and report corruption."`
+	Epochs logEpochsCmd `cmd:"" help:"Print a partition's leader epochs and their start offsets."`
 }
 
 // pathFlags choose a folder or file and how to print.
 type pathFlags struct {
-	Path   string `arg:"" help:"A partition's folder, such as DIR/orders-0, written by Tidemark or by Apache Kafka." type:"existingpath"`
-	Output string `short:"o" help:"How to print: table, wide, json or yaml." enum:"table,wide,json,yaml" default:"table"`
+	Path   string `arg:"" help:"A partition directory, such as DIR/orders-0, written by Tidemark or Apache Kafka." type:"existingpath"`
+	Output string `short:"o" help:"Output format: table, wide, json or yaml." enum:"table,wide,json,yaml" default:"table"`
 }
 
 func (p pathFlags) target() Target { return Target{Output: p.Output} }
@@ -64,8 +64,8 @@ type recordRow struct {
 type logDumpCmd struct {
 	pathFlags
 	Records bool  `help:"Print the records too."`
-	From    int64 `help:"Begin at the batch that holds this offset." default:"0"`
-	Limit   int   `help:"End after so many batches; 0: all." default:"0"`
+	From    int64 `help:"Start at the batch that contains this offset." default:"0"`
+	Limit   int   `help:"Maximum number of batches; 0 for all." default:"0"`
 }
 
 func (c *logDumpCmd) Run(s Streams) error {

@@ -7,7 +7,7 @@ import (
 // metaCmd is `tidemark meta`.
 type metaCmd struct {
 	Target
-	Prefix string `arg:"" optional:"" help:"Only keys that begin so, such as topics/ or partitions/."`
+	Prefix string `arg:"" optional:"" help:"Only keys with this prefix, such as topics/ or partitions/."`
 }
 
 func (c *metaCmd) Run(ctx context.Context, s Streams) error {

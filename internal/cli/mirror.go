@@ -16,24 +16,24 @@ import (
 type mirrorCmd struct {
 	Create     mirrorCreateCmd     `cmd:"" help:"Create a mirror of a source cluster, and start it."`
 	Start      mirrorStartCmd      `cmd:"" help:"Start a mirror."`
-	Pause      mirrorPauseCmd      `cmd:"" help:"Stop fetching; keep everything."`
-	Resume     mirrorResumeCmd     `cmd:"" help:"Go on after a pause, or after a failure that needed a decision."`
-	Preview    mirrorPreviewCmd    `cmd:"" help:"Show what a failback would cut here, and its plan; change nothing."`
-	Failback   mirrorFailbackCmd   `cmd:"" help:"Make topics that were written here mirrors of the source again, by a preview's plan."`
-	Switchover mirrorSwitchoverCmd `cmd:"" help:"Change sides without losing a record: fence the source, drain it, take over."`
-	Abandon    mirrorAbandonCmd    `cmd:"" help:"Take a failback back that has accepted nothing of its source yet."`
-	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Go on behind records that the source no longer has."`
-	Drill      mirrorDrillCmd      `cmd:"" help:"Rehearse a failover on a writable, throw-away fork."`
-	Reopen     mirrorReopenCmd     `cmd:"" help:"Let clients write again to what a switchover closed here and did not open."`
-	Failover   mirrorFailoverCmd   `cmd:"" aliases:"stop" help:"Take over: make the mirrored topics writable here. Needs no source."`
+	Pause      mirrorPauseCmd      `cmd:"" help:"Pause mirroring. Topics stay read-only."`
+	Resume     mirrorResumeCmd     `cmd:"" help:"Resume a paused mirror, or retry failed partitions."`
+	Preview    mirrorPreviewCmd    `cmd:"" help:"Show what a failback would truncate, and its plan id."`
+	Failback   mirrorFailbackCmd   `cmd:"" help:"Turn local topics into mirrors, moving divergent records to the vault."`
+	Switchover mirrorSwitchoverCmd `cmd:"" help:"Take over without data loss: fence the source, catch up and promote."`
+	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
+	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`
+	Drill      mirrorDrillCmd      `cmd:"" help:"Rehearse a failover on a disposable, writable fork."`
+	Reopen     mirrorReopenCmd     `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
+	Failover   mirrorFailoverCmd   `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
 	Status     mirrorStatusCmd     `cmd:"" help:"Show each partition's state and lag."`
 	Describe   mirrorDescribeCmd   `cmd:"" help:"Show a mirror's settings, the health of each sync, and group offsets."`
-	Verify     mirrorVerifyCmd     `cmd:"" help:"Fetch both sides and compare them batch by batch."`
-	Groups     mirrorGroupsCmd     `cmd:"" help:"Show each group's offsets at the source and here, what was clamped, and why they differ."`
-	Wait       mirrorWaitCmd       `cmd:"" help:"Wait until a condition holds."`
-	Alter      mirrorAlterCmd      `cmd:"" help:"Change what a mirror copies, its source's addresses or properties, or its settings."`
-	ImportMM2  mirrorImportMM2Cmd  `cmd:"" name:"import-mm2" help:"Make a mirror of a MirrorMaker 2 configuration, and name what can't carry over."`
-	Delete     mirrorDeleteCmd     `cmd:"" help:"Forget a mirror that has been failed over, or never mirrored."`
+	Verify     mirrorVerifyCmd     `cmd:"" help:"Compare the mirror with its source, batch by batch."`
+	Groups     mirrorGroupsCmd     `cmd:"" help:"Compare group offsets with the source's and explain differences."`
+	Wait       mirrorWaitCmd       `cmd:"" help:"Wait until a mirror is caught up, mirroring or stopped."`
+	Alter      mirrorAlterCmd      `cmd:"" help:"Change a mirror's filters, source connection or settings."`
+	ImportMM2  mirrorImportMM2Cmd  `cmd:"" name:"import-mm2" help:"Create a mirror from a MirrorMaker 2 configuration."`
+	Delete     mirrorDeleteCmd     `cmd:"" help:"Delete a mirror that was failed over or never started. Its topics remain."`
 	List       mirrorListCmd       `cmd:"" help:"List mirrors."`
 }
 
@@ -64,10 +64,10 @@ func (t Target) clientOf(hostPort string) (*console.Client, error) {
 
 // Source says what to mirror, for `mirror create` and `standby`.
 type Source struct {
-	Source       []string `help:"The source cluster's addresses." placeholder:"HOST:PORT" required:""`
+	Source       []string `help:"Bootstrap addresses of the source cluster." placeholder:"HOST:PORT" required:""`
 	SourceConfig string   `help:"A Kafka client properties file for the source (security.protocol, sasl.jaas.config, …)." type:"existingfile" placeholder:"FILE"`
-	Topics       string   `help:"RE2 expression of the topics to mirror (whole names; default: all, but for a Tidemark source's drill.* unless the expression says drill. itself)." placeholder:"RE"`
-	Exclude      string   `help:"RE2 expression of topics to leave out." placeholder:"RE"`
+	Topics       string   `help:"RE2 expression matching the whole names of topics to mirror (default: all). A Tidemark source's drill topics are included only if it contains 'drill.'." placeholder:"RE"`
+	Exclude      string   `help:"RE2 expression of topics to exclude." placeholder:"RE"`
 	Groups       string   `help:"RE2 expression of the groups whose offsets are mirrored (default: all)." placeholder:"RE"`
 	StartFrom    string   `help:"Where to start in existing topics: earliest (default), earliest-local, latest, or a time such as 2026-03-01T08:00:00Z." placeholder:"POSITION"`
 }
@@ -77,8 +77,8 @@ type mirrorCreateCmd struct {
 	Source
 	Name    string            `arg:"" help:"The mirror's name."`
 	Config  map[string]string `short:"c" help:"A mirror setting; repeatable." placeholder:"KEY=VALUE" mapsep:"none"`
-	NoStart bool              `help:"Only create it."`
-	DryRun  bool              `help:"Only check what is asked for, as far as that is possible without the source."`
+	NoStart bool              `help:"Create the mirror without starting it."`
+	DryRun  bool              `help:"Validate the options without creating the mirror or contacting the source."`
 }
 
 func (c *mirrorCreateCmd) Run(ctx context.Context, s Streams) error {
@@ -223,12 +223,12 @@ func (c *mirrorResumeCmd) Run(ctx context.Context, s Streams) error { return c.v
 
 type mirrorFailoverCmd struct {
 	named
-	Topic  []string `help:"Only this topic; repeatable. Default: all of the mirror's."`
-	Yes    bool     `short:"y" help:"Don't ask."`
-	DryRun bool     `help:"Only say what a failover now would lack."`
+	Topic  []string `help:"Only this topic; repeatable. Default: all mirrored topics."`
+	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
+	DryRun bool     `help:"Report potential data loss without failing over."`
 
-	Consistent bool   `help:"Promote at a cut at which no transaction is half mirrored; what lies above goes to the vaults."`
-	Plan       string `help:"With --consistent: the plan of a preview. Default: what is found now."`
+	Consistent bool   `help:"Promote at a point where every transaction is whole. Later records move to the vault."`
+	Plan       string `help:"With --consistent: require this plan id from a preview."`
 }
 
 func (c *mirrorFailoverCmd) Run(ctx context.Context, s Streams) error {
@@ -334,8 +334,8 @@ func promotionTable(st mirror.Status) table {
 
 type mirrorStatusCmd struct {
 	named
-	Watch    bool          `short:"w" help:"Draw again until interrupted."`
-	Interval time.Duration `help:"How often --watch draws." default:"1s"`
+	Watch    bool          `short:"w" help:"Refresh until interrupted."`
+	Interval time.Duration `help:"Refresh interval for --watch." default:"1s"`
 }
 
 func (c *mirrorStatusCmd) Run(ctx context.Context, s Streams) error {
@@ -418,7 +418,7 @@ func syncTable(d mirror.Description) table {
 type mirrorWaitCmd struct {
 	named
 	For     string        `help:"caught-up, mirroring, or stopped." enum:"caught-up,mirroring,stopped" default:"caught-up"`
-	MaxLag  int64         `help:"With caught-up: how many records may be missing in a partition." default:"0"`
+	MaxLag  int64         `help:"With caught-up: maximum lag per partition, in records." default:"0"`
 	Timeout time.Duration `help:"How long to wait." default:"5m"`
 }
 
@@ -486,7 +486,7 @@ func (c *mirrorWaitCmd) missing(st mirror.Status) string {
 
 type mirrorDeleteCmd struct {
 	changing
-	Yes bool `short:"y" help:"Don't ask."`
+	Yes bool `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorDeleteCmd) Run(ctx context.Context, s Streams) error {

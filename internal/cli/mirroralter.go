@@ -10,15 +10,15 @@ import (
 
 type mirrorAlterCmd struct {
 	named
-	Source       []string          `help:"The source cluster's addresses." placeholder:"HOST:PORT"`
-	SourceConfig string            `help:"A Kafka client properties file that replaces the source's." type:"existingfile" placeholder:"FILE"`
+	Source       []string          `help:"Bootstrap addresses of the source cluster." placeholder:"HOST:PORT"`
+	SourceConfig string            `help:"New Kafka client properties file for the source." type:"existingfile" placeholder:"FILE"`
 	Topics       *string           `help:"RE2 expression of the topics to mirror; empty: all." placeholder:"RE"`
-	Exclude      *string           `help:"RE2 expression of topics to leave out; empty: none." placeholder:"RE"`
+	Exclude      *string           `help:"RE2 expression of topics to exclude; empty: none." placeholder:"RE"`
 	Groups       *string           `help:"RE2 expression of the groups whose offsets are mirrored; empty: all." placeholder:"RE"`
 	Config       map[string]string `short:"c" help:"A mirror setting; repeatable." placeholder:"KEY=VALUE" mapsep:"none"`
-	Unset        []string          `help:"A mirror setting that goes back to the node's; repeatable." placeholder:"KEY"`
-	DryRun       bool              `help:"Only say what would change."`
-	Yes          bool              `short:"y" help:"Don't ask."`
+	Unset        []string          `help:"Reset a mirror setting to the node's value; repeatable." placeholder:"KEY"`
+	DryRun       bool              `help:"Show the changes without applying them."`
+	Yes          bool              `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorAlterCmd) Run(ctx context.Context, s Streams) error {

@@ -15,8 +15,8 @@ import (
 
 type mirrorPreviewCmd struct {
 	named
-	Topic    []string `help:"Only this topic; repeatable. Default: all that the mirror fits."`
-	Rollback bool     `help:"Give up what this cluster was promoted to."`
+	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
+	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
 	Failover bool     `help:"Preview failover --consistent instead of failback."`
 }
 
@@ -69,11 +69,11 @@ func brokerText(id types.BrokerID) string {
 
 type mirrorFailbackCmd struct {
 	named
-	Topic    []string `help:"Only this topic; repeatable. Default: all that the mirror fits."`
-	Plan     string   `help:"The plan of a preview. Default: the preview is shown and its plan taken once you confirm."`
-	Rollback bool     `help:"Give up what this cluster was promoted to."`
-	DryRun   bool     `help:"Show what would be cut and where it would be kept; change nothing."`
-	Yes      bool     `short:"y" help:"Don't ask."`
+	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
+	Plan     string   `help:"Plan id from mirror preview. Default: show a preview and use its plan."`
+	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
+	DryRun   bool     `help:"Show what would be truncated, without failing back."`
+	Yes      bool     `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorFailbackCmd) Run(ctx context.Context, s Streams) error {
@@ -115,11 +115,11 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s Streams) error {
 
 type mirrorSwitchoverCmd struct {
 	named
-	Timeout time.Duration `help:"How long the drain may take before everything goes back." default:"1m"`
-	Settle  time.Duration `help:"How long a source that is no Tidemark must stand still." default:"3s"`
-	Reverse bool          `help:"Have the old side mirror this cluster afterwards."`
-	DryRun  bool          `help:"Say what would be waited for; change nothing."`
-	Yes     bool          `short:"y" help:"Don't ask."`
+	Timeout time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
+	Settle  time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
+	Reverse bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
+	DryRun  bool          `help:"Describe the switchover without performing it."`
+	Yes     bool          `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s Streams) error {
@@ -164,9 +164,9 @@ func startOf(ctx context.Context, cl *console.Client, name string) (string, erro
 // onTopics is a verb that says in words what it did.
 type onTopics struct {
 	named
-	Topic  []string `help:"Only this topic; repeatable. Default: all that the verb fits."`
-	DryRun bool     `help:"Only say what would become of which partitions."`
-	Yes    bool     `short:"y" help:"Don't ask."`
+	Topic  []string `help:"Only this topic; repeatable. Default: all affected topics."`
+	DryRun bool     `help:"List the affected partitions without changing them."`
+	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c onTopics) run(ctx context.Context, s Streams, verb, warning string) error {
@@ -236,9 +236,9 @@ func (c *mirrorAcceptGapCmd) Run(ctx context.Context, s Streams) error {
 
 type mirrorReopenCmd struct {
 	Target
-	Topic  []string `help:"Only this topic; repeatable. Default: all that a switchover closed."`
-	DryRun bool     `help:"Only say what would be opened."`
-	Yes    bool     `short:"y" help:"Don't ask."`
+	Topic  []string `help:"Only this topic; repeatable. Default: all fenced topics."`
+	DryRun bool     `help:"List the fenced partitions without reopening them."`
+	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorReopenCmd) Run(ctx context.Context, s Streams) error {

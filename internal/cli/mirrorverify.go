@@ -11,8 +11,8 @@ import (
 
 type mirrorVerifyCmd struct {
 	named
-	Last   bool   `help:"Show the last comparison instead, made by a command or in the background (mirror.verify.interval.ms)."`
-	Report string `help:"Write the report to FILE as JSON, and to FILE.txt for people." placeholder:"FILE"`
+	Last   bool   `help:"Show the latest manual or background verification instead of running one."`
+	Report string `help:"Write the report to FILE as JSON and to FILE.txt as text." placeholder:"FILE"`
 }
 
 func (c *mirrorVerifyCmd) Run(ctx context.Context, s Streams) error {

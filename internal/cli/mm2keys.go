@@ -211,14 +211,14 @@ func (f *mm2File) seconds(p *mm2Line, to string) (fate, why string) {
 type mirrorImportMM2Cmd struct {
 	Target
 	File    string  `arg:"" help:"MirrorMaker 2's properties file (connect-mirror-maker.properties)." type:"existingfile"`
-	Flow    string  `help:"The flow, A->B, whose target this cluster is; default: the only one that is enabled." placeholder:"A->B"`
+	Flow    string  `help:"Flow that targets this cluster. Default: the only enabled flow." placeholder:"A->B"`
 	Name    string  `help:"The mirror's name; default: the source's alias." placeholder:"NAME"`
-	Topics  *string `help:"Instead of the file's topics." placeholder:"RE"`
-	Exclude *string `help:"Instead of the file's topics.exclude." placeholder:"RE"`
-	Groups  *string `help:"Instead of the file's groups." placeholder:"RE"`
+	Topics  *string `help:"Override the file's topics." placeholder:"RE"`
+	Exclude *string `help:"Override the file's topics.exclude." placeholder:"RE"`
+	Groups  *string `help:"Override the file's groups." placeholder:"RE"`
 	Start   bool    `help:"Start the mirror too."`
-	DryRun  bool    `help:"Only show the mirror and what can't carry over."`
-	Yes     bool    `short:"y" help:"Don't ask."`
+	DryRun  bool    `help:"Show the resulting mirror and unsupported properties, without creating it."`
+	Yes     bool    `short:"y" help:"Do not ask for confirmation."`
 }
 
 // Run shows what becomes of each line, and makes the mirror.

@@ -15,7 +15,7 @@ import (
 type passwordFlags struct {
 	PasswordFile string `help:"File whose first line is the password; - is standard input." placeholder:"FILE" xor:"password"`
 	PasswordEnv  string `help:"Environment variable that holds the password." placeholder:"NAME" xor:"password"`
-	Password     string `help:"The password itself. Everybody on this machine can read it here, and the shell remembers it." placeholder:"TEXT" xor:"password"`
+	Password     string `help:"The password. Insecure: it appears in the process list and shell history." placeholder:"TEXT" xor:"password"`
 }
 
 // passwordBytesMax bounds what is read as one: more is another file than was meant.

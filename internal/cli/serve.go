@@ -27,12 +27,12 @@ const standbyMirror = "standby"
 
 // nodeFlags are the flags of a node.
 type nodeFlags struct {
-	DataDir   string   `help:"Folder for everything that the node keeps." placeholder:"DIR"`
-	Listen    string   `help:"Where Kafka clients connect (default 127.0.0.1:9092)." placeholder:"HOST:PORT"`
-	Advertise string   `help:"What clients are told to connect to (default: --listen)." placeholder:"HOST:PORT"`
-	HTTP      string   `help:"Where the HTTP API listens (default 127.0.0.1:9644; anyone who reaches it can change the node)." placeholder:"HOST:PORT"`
+	DataDir   string   `help:"Directory for logs, metadata and the vault." placeholder:"DIR"`
+	Listen    string   `help:"Plaintext Kafka listener; replaces any configured listeners (default 127.0.0.1:9092)." placeholder:"HOST:PORT"`
+	Advertise string   `help:"Address advertised to clients (default: --listen)." placeholder:"HOST:PORT"`
+	HTTP      string   `help:"HTTP API listener (default 127.0.0.1:9644). Unauthenticated unless http.token.file is set." placeholder:"HOST:PORT"`
 	NodeID    *int32   `help:"The node's id, 0 or more (default 1)." placeholder:"N"`
-	Join      string   `help:"HTTP address of a node whose cluster this one joins at its first start." placeholder:"HOST:PORT"`
+	Join      string   `help:"HTTP address of a node in the cluster to join on first start." placeholder:"HOST:PORT"`
 	Config    string   `help:"A server.properties file." type:"existingfile" placeholder:"FILE"`
 	Set       []string `help:"A setting, as in server.properties; repeatable." placeholder:"KEY=VALUE" sep:"none"`
 }

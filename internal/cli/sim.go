@@ -14,21 +14,21 @@ type simCmd struct {
 	exhaustFlags `embed:""`
 
 	Seed     uint64        `help:"The run's seed; with --search the first one."`
-	Steps    int           `help:"End the run after so many events; 0: at its end."`
-	Profile  string        `help:"The mixture of features and faults (${sim_profiles}); with --search also several, by commas, or all." default:"swarm"`
-	Mutation string        `help:"Switch one rule off, to see that it is found; list prints them."`
-	Mixture  string        `help:"With all rules on, the features and faults in which a mutation is looked for; with --search also several, by commas, or all, each with its profile." placeholder:"NAME"`
-	Keep     string        `help:"Only these actions of the plan, by number, as a shrunk run names them." placeholder:"N,N,..."`
-	Lines    int           `help:"Print only the newest lines of the story; 0: all." default:"0"`
-	Quiet    bool          `short:"q" help:"No story, only the outcome."`
-	Search   bool          `help:"Look through seeds until the time is used up or a run fails."`
+	Steps    int           `help:"Stop after this many events; 0 for no limit."`
+	Profile  string        `help:"Mix of features and faults (${sim_profiles}). --search also accepts a comma-separated list, or all." default:"swarm"`
+	Mutation string        `help:"Disable one rule to test the checkers; 'list' prints the names."`
+	Mixture  string        `help:"Use a mutation's features and faults with all rules enabled. --search also accepts a comma-separated list, or all." placeholder:"NAME"`
+	Keep     string        `help:"Run only these plan actions, as numbered in a shrunk run." placeholder:"N,N,..."`
+	Lines    int           `help:"Print only the last lines of the trace; 0 for all." default:"0"`
+	Quiet    bool          `short:"q" help:"Print only the result."`
+	Search   bool          `help:"Try seeds until one fails or --for has elapsed."`
 	For      time.Duration `help:"How long to search." default:"1m"`
-	Jobs     int           `short:"j" help:"Runs at a time." default:"1"`
-	Fresh    bool          `help:"Begin the search at a seed that nobody has run before."`
-	All      bool          `help:"Go on searching after a failure."`
-	Out      string        `help:"Folder for the stories of what failed, shrunk, and for their seeds." placeholder:"DIR"`
-	Shrink   int           `help:"Shrink a failure within so many runs; 0: don't." default:"300"`
-	Probes   string        `help:"Which rare branches were reached: print the table, or require that none is missing in it." enum:"none,print,require" default:"none"`
+	Jobs     int           `short:"j" help:"Number of parallel runs." default:"1"`
+	Fresh    bool          `help:"Start the search at a new seed."`
+	All      bool          `help:"Continue searching after a failure."`
+	Out      string        `help:"Directory for the seeds and shrunk traces of failures." placeholder:"DIR"`
+	Shrink   int           `help:"Maximum runs spent shrinking a failure; 0 disables shrinking." default:"300"`
+	Probes   string        `help:"Coverage of rare branches: none, print, or require (fail if any was not reached)." enum:"none,print,require" default:"none"`
 }
 
 // Run makes the run or the search. A failure is exit code 1.

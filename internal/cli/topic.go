@@ -40,7 +40,7 @@ func (t Target) admin() (*kadm.Client, func(), error) {
 type topicCreateCmd struct {
 	Target
 	Name        string            `arg:"" help:"The topic's name."`
-	Partitions  int32             `short:"p" help:"How many partitions; -1: the broker's default." default:"-1"`
+	Partitions  int32             `short:"p" help:"Number of partitions; -1 for the broker's default." default:"-1"`
 	Replication int16             `short:"r" help:"Replication factor; -1: the broker's default." default:"-1"`
 	Config      map[string]string `short:"c" help:"A topic setting; repeatable." placeholder:"KEY=VALUE" mapsep:"none"`
 }
@@ -198,9 +198,9 @@ func describeTopic(ctx context.Context, adm *kadm.Client, name string) (*topicDe
 type topicAlterCmd struct {
 	Target
 	Name       string            `arg:"" help:"The topic's name."`
-	Partitions int32             `short:"p" help:"The new number of partitions (it only grows)."`
+	Partitions int32             `short:"p" help:"New number of partitions; it can only increase."`
 	Config     map[string]string `short:"c" help:"Set a topic setting; repeatable." placeholder:"KEY=VALUE" mapsep:"none"`
-	Unset      []string          `help:"Give a topic setting back to its default; repeatable." placeholder:"KEY"`
+	Unset      []string          `help:"Reset a topic setting to its default; repeatable." placeholder:"KEY"`
 }
 
 func (c *topicAlterCmd) Run(ctx context.Context, s Streams) error {
@@ -255,7 +255,7 @@ func alterConfigs(ctx context.Context, adm *kadm.Client, topic string, set map[s
 type topicDeleteCmd struct {
 	Target
 	Name string `arg:"" help:"The topic's name."`
-	Yes  bool   `short:"y" help:"Don't ask."`
+	Yes  bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *topicDeleteCmd) Run(ctx context.Context, s Streams) error {

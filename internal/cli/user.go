@@ -21,10 +21,10 @@ const (
 
 // userCmd is `tidemark user …`.
 type userCmd struct {
-	List   userListCmd   `cmd:"" help:"List users and the mechanisms that they have a password for."`
-	Add    userAddCmd    `cmd:"" help:"Make a user."`
-	Passwd userPasswdCmd `cmd:"" help:"Change a user's password. Connections that are logged in stay."`
-	Remove userRemoveCmd `cmd:"" help:"Remove a user, or its password for some mechanisms. Connections that are logged in stay."`
+	List   userListCmd   `cmd:"" help:"List users and their SCRAM mechanisms."`
+	Add    userAddCmd    `cmd:"" help:"Create a user."`
+	Passwd userPasswdCmd `cmd:"" help:"Change a user's password. Existing connections stay open."`
+	Remove userRemoveCmd `cmd:"" help:"Remove a user, or some of its mechanisms. Existing connections stay open."`
 }
 
 // userRow is one credential as `user list` prints it.
@@ -199,7 +199,7 @@ type userAddCmd struct {
 	Target
 	credentialFlags
 	passwordFlags
-	Iterations int32 `help:"How often the password is hashed, 4096 to 16384 times." default:"8192"`
+	Iterations int32 `help:"SCRAM iterations, 4096 to 16384." default:"8192"`
 }
 
 func (c *userAddCmd) Run(ctx context.Context, s Streams) error {
@@ -230,7 +230,7 @@ type userPasswdCmd struct {
 	Target
 	credentialFlags
 	passwordFlags
-	Iterations int32 `help:"How often the password is hashed, 4096 to 16384 times; 0: as before." default:"0"`
+	Iterations int32 `help:"SCRAM iterations, 4096 to 16384; 0 keeps the current value." default:"0"`
 }
 
 func (c *userPasswdCmd) Run(ctx context.Context, s Streams) error {
@@ -263,7 +263,7 @@ func (c *userPasswdCmd) Run(ctx context.Context, s Streams) error {
 type userRemoveCmd struct {
 	Target
 	credentialFlags
-	Yes bool `short:"y" help:"Don't ask."`
+	Yes bool `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *userRemoveCmd) Run(ctx context.Context, s Streams) error {

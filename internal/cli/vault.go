@@ -17,11 +17,11 @@ import (
 
 // vaultCmd is `tidemark vault …`.
 type vaultCmd struct {
-	List   vaultListCmd   `cmd:"" help:"List what cuts removed, on all nodes."`
+	List   vaultListCmd   `cmd:"" help:"List records saved from log truncations on all nodes."`
 	Show   vaultShowCmd   `cmd:"" help:"Show one entry's manifest."`
 	Export vaultExportCmd `cmd:"" help:"Write one entry's records to standard output, or to a topic."`
-	Replay vaultReplayCmd `cmd:"" help:"Write one entry's records into its topic again, or into another; repeating it writes nothing twice."`
-	Purge  vaultPurgeCmd  `cmd:"" help:"Remove entries for good."`
+	Replay vaultReplayCmd `cmd:"" help:"Produce an entry's records to a topic. Repeating it creates no duplicates."`
+	Purge  vaultPurgeCmd  `cmd:"" help:"Permanently delete entries."`
 }
 
 // nodeEntry is a vault entry and the node that keeps it.
@@ -80,7 +80,7 @@ func (a entryArg) entry(ctx context.Context, s Streams) (nodeEntry, error) {
 
 type vaultListCmd struct {
 	Target
-	Topic string `help:"Only this topic's." placeholder:"NAME"`
+	Topic string `help:"Only entries of this topic." placeholder:"NAME"`
 }
 
 func (c *vaultListCmd) Run(ctx context.Context, s Streams) error {
@@ -132,8 +132,8 @@ func (c *vaultShowCmd) Run(ctx context.Context, s Streams) error {
 
 type vaultExportCmd struct {
 	entryArg
-	Format  string `help:"json: one record a line; segments: the raw batches, as in a segment file." enum:"json,segments" default:"json"`
-	ToTopic string `help:"Write the records into this topic instead, as vault replay does; it is made if it is missing." placeholder:"NAME"`
+	Format  string `help:"json (one record per line) or segments (raw batches)." enum:"json,segments" default:"json"`
+	ToTopic string `help:"Replay the records to this topic instead, creating it if needed." placeholder:"NAME"`
 }
 
 func (c *vaultExportCmd) Run(ctx context.Context, s Streams) error {
@@ -152,9 +152,9 @@ type vaultPurgeCmd struct {
 	Target
 	ID        []string      `arg:"" optional:"" help:"The entries' ids, as vault list prints them."`
 	Topic     string        `help:"All entries of this topic." placeholder:"NAME"`
-	OlderThan time.Duration `help:"Only entries that are older." placeholder:"DURATION"`
-	DryRun    bool          `help:"Only say what would go."`
-	Yes       bool          `short:"y" help:"Don't ask."`
+	OlderThan time.Duration `help:"Only entries older than this." placeholder:"DURATION"`
+	DryRun    bool          `help:"Show what would be deleted, without deleting it."`
+	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *vaultPurgeCmd) Run(ctx context.Context, s Streams) error {

@@ -15,13 +15,13 @@ import (
 
 type vaultReplayCmd struct {
 	entryArg
-	Topic            string `help:"The topic to write into (default: the one that the records come from)." placeholder:"NAME"`
-	Partition        int32  `help:"The partition to write into (default: the one that the records come from)." default:"-1" placeholder:"N"`
-	Create           bool   `help:"Make the topic if it is missing."`
-	OpenTransactions bool   `help:"Also records of transactions of which the entry has no end."`
-	Again            bool   `help:"Also if the entry was replayed there before and the topic no longer has what was written."`
-	DryRun           bool   `help:"Only say what would be written."`
-	Yes              bool   `short:"y" help:"Don't ask."`
+	Topic            string `help:"Destination topic (default: the original)." placeholder:"NAME"`
+	Partition        int32  `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
+	Create           bool   `help:"Create the topic if it does not exist."`
+	OpenTransactions bool   `help:"Include records of transactions that have no commit or abort marker in the entry."`
+	Again            bool   `help:"Repeat a completed replay, writing the records that the topic no longer has."`
+	DryRun           bool   `help:"Show what would be written, without writing it."`
+	Yes              bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *vaultReplayCmd) Run(ctx context.Context, s Streams) error {

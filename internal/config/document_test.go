@@ -14,10 +14,10 @@ import (
 func document() string {
 	var b strings.Builder
 	b.WriteString("# Configuration\n\n" +
-		"Made from the tables in `internal/config` by `TIDEMARK_UPDATE_DOCS=1 go test ./internal/config`; a test keeps it in step.\n\n" +
-		"A node reads `--config server.properties` (Java properties, Kafka's names), then flags and `--set key=value`; the later source wins.\n" +
-		"`tidemark config keys [WORD]` lists the same. An unknown key stops the start with the nearest known one; a key of Kafka's that means nothing here is a warning, and one whose\n" +
-		"meaning can't be kept (tiered storage, Kerberos, authorizers of one's own) stops the start with the reason. Keys marked † are this project's own.\n")
+		"Generated from `internal/config` by `TIDEMARK_UPDATE_DOCS=1 go test ./internal/config`; do not edit.\n\n" +
+		"A node reads `--config server.properties` (Java properties, Kafka's names), then `--set key=value`, then flags; the later source wins.\n" +
+		"`tidemark config keys [WORD]` searches this list. An unknown key stops startup and suggests the closest match. A Kafka key with no effect logs a warning.\n" +
+		"A key that needs an unsupported feature (tiered storage, Kerberos, a custom authorizer) stops startup. Keys marked † are specific to Tidemark.\n")
 	section := func(title string, keys []key) {
 		fmt.Fprintf(&b, "\n## %s\n\n| key | default | allowed | what it does |\n| --- | --- | --- | --- |\n", title)
 		for _, k := range keys {
@@ -36,7 +36,7 @@ func document() string {
 	}
 	section("Node", keysNode())
 	section("Network", keysNet())
-	section("Log-ins and permissions", keysSecurity())
+	section("Authentication and authorization", keysSecurity())
 	section("Topics", keysTopic())
 	section("Log", keysLog())
 	section("Fetch", keysFetch())
@@ -55,7 +55,7 @@ func document() string {
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.name, def, k.rule.allowed(), k.doc)
 	}
-	b.WriteString("\n## Without effect\n\nKeys that are known and change nothing here; a start with one of them says so in a warning. A name that ends with a dot is a prefix.\n\n| key | why |\n| --- | --- |\n")
+	b.WriteString("\n## Without effect\n\nThese keys are accepted and ignored, with a warning at startup. A name that ends with a dot is a prefix.\n\n| key | why |\n| --- | --- |\n")
 	for _, name := range slices.Sorted(maps.Keys(ignoredReasons)) {
 		fmt.Fprintf(&b, "| `%s` | %s |\n", name, ignoredReasons[name])
 	}

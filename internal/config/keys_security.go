@@ -29,23 +29,23 @@ var kafkaAuthorizers = []string{"org.apache.kafka.metadata.authorizer.StandardAu
 func keysSecurity() []key {
 	return []key{
 		{name: "authorizer", def: "off", rule: words("off", "acl"), bind: func(b *Broker) any { return &b.Security.Authorizer }, own: true,
-			doc: "Who decides what clients may do: off lets everybody do everything, acl asks the cluster's ACLs (kafka-acls), as Kafka's StandardAuthorizer."},
+			doc: "off allows every request; acl enforces ACLs like Kafka's StandardAuthorizer."},
 		{name: "authorizer.class.name", def: "", rule: words(append([]string{""}, kafkaAuthorizers...)...), bind: func(b *Broker) any { return &b.Security.AuthorizerClass },
-			doc: "Kafka's name of authorizer: its own authorizer class means acl; others can't be loaded."},
+			doc: "Either of Kafka's built-in classes means authorizer=acl. Custom classes are not supported."},
 		{name: "super.users", def: "", rule: text(), bind: func(b *Broker) any { return &b.Security.SuperUsersText },
-			doc: "Principals that may do everything, separated by semicolons: User:CN=broker1;User:admin. The nodes of a cluster must be among them, or have CLUSTER_ACTION."},
+			doc: "Principals that bypass ACLs, separated by semicolons: User:CN=broker1;User:admin. Brokers must be listed or have CLUSTER_ACTION."},
 		{name: "allow.everyone.if.no.acl.found", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.Security.AllowIfNoACL },
-			doc: "Whether resources that no ACL is about are open to everybody."},
+			doc: "Allow everyone to access resources that have no ACLs."},
 		{name: "sasl.enabled.mechanisms", def: "SCRAM-SHA-512,SCRAM-SHA-256", rule: someOf("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"), bind: func(b *Broker) any { return &b.Security.Mechanisms },
-			doc: "Mechanisms that listeners of protocol SASL_PLAINTEXT and SASL_SSL take. PLAIN is taken over TLS alone, and checks the password against the user's SCRAM credential. Kafka's default is GSSAPI."},
+			doc: "Mechanisms accepted on SASL listeners. PLAIN requires TLS and is checked against the user's SCRAM credential. Kafka's default is GSSAPI."},
 		{name: "sasl.mechanism.inter.broker.protocol", def: "SCRAM-SHA-512", rule: words("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"), bind: func(b *Broker) any { return &b.Security.InterBrokerMechanism },
-			doc: "Mechanism by which this node logs in at other brokers, where the listener between brokers wants it."},
+			doc: "SASL mechanism for connections to other brokers."},
 		{name: "sasl.jaas.config", def: "", rule: text(), bind: func(b *Broker) any { return &b.Security.JAAS }, sensitive: true,
-			doc: "This node's own log-in at other brokers: org.apache.kafka.common.security.scram.ScramLoginModule required username=\"...\" password=\"...\";"},
+			doc: "This node's credentials for other brokers: org.apache.kafka.common.security.scram.ScramLoginModule required username=\"...\" password=\"...\";"},
 		{name: "connections.max.reauth.ms", def: "0", rule: longs(0), bind: func(b *Broker) any { return &b.Security.MaxReauthMs },
-			doc: "How long a log-in lasts before the client must renew it (KIP-368); 0: as long as its connection."},
+			doc: "Time after which a client must reauthenticate (KIP-368); 0 for never."},
 		{name: "connection.failed.authentication.delay.ms", def: "100", rule: longs(0), bind: func(b *Broker) any { return &b.Security.FailureDelayMs },
-			doc: "How long the answer to a log-in that failed is held back."},
+			doc: "Delay before responding to a failed authentication."},
 	}
 }
 

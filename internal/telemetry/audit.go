@@ -22,12 +22,12 @@ type Security struct {
 func newSecurity(r prometheus.Registerer) *Security {
 	const p = "kafka_server_socketservermetrics_"
 	return &Security{
-		LogIns:           counterVec(r, p+"successful_authentication_total", "Log-ins by SASL that succeeded, renewals included, by listener and mechanism.", "listener", "mechanism"),
-		FailedLogIns:     counterVec(r, p+"failed_authentication_total", "Log-ins by SASL that were refused, by listener and mechanism; OTHER is a mechanism that isn't taken.", "listener", "mechanism"),
-		FailedHandshakes: counterVec(r, p+"failed_tls_handshake_total", "TLS handshakes of clients that failed, for a certificate that isn't trusted among others, by listener.", "listener"),
-		Denials:          counterVec(r, "tidemark_security_denials_total", "Operations of clients that the ACLs denied, by operation and type of resource. What a list leaves out for lack of permission isn't counted.", "operation", "resource"),
-		HTTPRefused:      counterVec(r, "tidemark_http_refused_total", "Requests that the HTTP API refused, by reason: token (none, or a wrong one), rights (a token for reading alone) or site (another site's page).", "reason"),
-		Untold:           counter(r, "tidemark_security_untold_lines_total", "Audit lines left out of the log because there were too many. What they would have said is in the other counters."),
+		LogIns:           counterVec(r, p+"successful_authentication_total", "Successful SASL authentications and reauthentications, by listener and mechanism.", "listener", "mechanism"),
+		FailedLogIns:     counterVec(r, p+"failed_authentication_total", "Failed SASL authentications, by listener and mechanism (OTHER if unsupported).", "listener", "mechanism"),
+		FailedHandshakes: counterVec(r, p+"failed_tls_handshake_total", "Failed TLS handshakes, by listener.", "listener"),
+		Denials:          counterVec(r, "tidemark_security_denials_total", "Operations denied by ACLs, by operation and resource type. Filtered listings are not counted.", "operation", "resource"),
+		HTTPRefused:      counterVec(r, "tidemark_http_refused_total", "Rejected HTTP requests, by reason: token (missing or wrong), rights (read-only token) or site (cross-origin).", "reason"),
+		Untold:           counter(r, "tidemark_security_untold_lines_total", "Audit log lines suppressed by the rate limit. The failures are still counted."),
 	}
 }
 

@@ -64,10 +64,10 @@ func NewPartitionCollector(walk func() iter.Seq[PartitionStat]) prometheus.Colle
 		epoch:      d("kafka_cluster_partition_leaderepoch", "Leader epoch of a partition.", by...),
 		partitions: d("kafka_server_replicamanager_partitioncount", "Partitions on this broker."),
 		leaders:    d("kafka_server_replicamanager_leadercount", "Partitions that this broker leads."),
-		under:      d("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here whose ISR lacks a replica."),
+		under:      d("kafka_server_replicamanager_underreplicatedpartitions", "Partitions led here that have an out-of-sync replica."),
 		minISR:     d("kafka_server_replicamanager_underminisrpartitioncount", "Partitions led here whose ISR is below its minimum."),
-		atMinISR:   d("kafka_server_replicamanager_atminisrpartitioncount", "Partitions led here whose ISR is just its minimum: one replica less stops acks=all writes."),
-		lag:        d("kafka_server_replicafetchermanager_maxlag", "Most committed records that a replica here lacks of its leader's, as the leader said last."),
+		atMinISR:   d("kafka_server_replicamanager_atminisrpartitioncount", "Partitions led here whose ISR is exactly at min.insync.replicas."),
+		lag:        d("kafka_server_replicafetchermanager_maxlag", "Maximum lag of a local follower behind its leader's last known high watermark, in records."),
 		leaderless: d("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions of this broker that nobody leads."),
 		offline:    d("kafka_server_replicamanager_offlinereplicacount", "Replicas of this broker that have failed."),
 	}
@@ -135,14 +135,14 @@ func NewMirrorCollector(walk func() iter.Seq[MirrorStat]) prometheus.Collector {
 	}
 	return &mirrorCollector{
 		walk:        walk,
-		records:     d("lag_records", "Records of the source that this node lacks (offsets between the two ends)."),
-		bytes:       d("lag_bytes", "Bytes of the source that this node lacks, estimated from what was mirrored."),
-		age:         d("lag_seconds", "Age of the oldest source record that this node lacks, by when its existence was first seen."),
+		records:     d("lag_records", "Mirror lag in offsets, against the source's last known end."),
+		bytes:       d("lag_bytes", "Estimated mirror lag in bytes."),
+		age:         d("lag_seconds", "Time since the mirror learned of the oldest record that it has not yet copied."),
 		state:       d("state", "1 for the state that the partition is in.", "state"),
 		sourceEnd:   d("source_end_offset", "The source's high watermark as last seen."),
 		end:         d("end_offset", "Next offset of the mirrored partition here."),
 		sourceEpoch: d("source_leader_epoch", "The source's leader epoch as last seen."),
-		loss:        d("loss_seconds", "A failover now has every write that the source took earlier than so many seconds ago; -1: not known."),
+		loss:        d("loss_seconds", "Recovery point: a failover now would keep every source write older than this; -1 if unknown."),
 	}
 }
 

@@ -83,12 +83,12 @@ func newTopics(r prometheus.Registerer) *Topics {
 		MessagesIn:       counterVec(r, p+"messagesin_total", "Records that clients wrote, by topic.", "topic"),
 		BytesIn:          counterVec(r, p+"bytesin_total", "Bytes of record batches that clients wrote, by topic.", "topic"),
 		BytesOut:         counterVec(r, p+"bytesout_total", "Bytes of record batches that clients read, by topic.", "topic"),
-		ProduceRequests:  counterVec(r, p+"totalproducerequests_total", "Partitions' parts of Produce requests, by topic.", "topic"),
-		FetchRequests:    counterVec(r, p+"totalfetchrequests_total", "Partitions' parts of Fetch requests that had records, by topic.", "topic"),
-		FailedProduce:    counterVec(r, p+"failedproducerequests_total", "Partitions' parts of Produce requests that failed, by error.", "error"),
-		FailedFetch:      counterVec(r, p+"failedfetchrequests_total", "Partitions' parts of Fetch requests that failed, by error.", "error"),
-		InvalidTimestamp: counter(r, p+"invalidtimestamprecords_total", "Batches refused for their time."),
-		InvalidCRC:       counter(r, p+"invalidmessagecrcrecords_total", "Batches refused for their checksum."),
+		ProduceRequests:  counterVec(r, p+"totalproducerequests_total", "Partition writes, by topic.", "topic"),
+		FetchRequests:    counterVec(r, p+"totalfetchrequests_total", "Partition fetches that returned records, by topic.", "topic"),
+		FailedProduce:    counterVec(r, p+"failedproducerequests_total", "Failed partition writes, by error.", "error"),
+		FailedFetch:      counterVec(r, p+"failedfetchrequests_total", "Failed partition fetches, by error.", "error"),
+		InvalidTimestamp: counter(r, p+"invalidtimestamprecords_total", "Batches rejected for an invalid timestamp."),
+		InvalidCRC:       counter(r, p+"invalidmessagecrcrecords_total", "Batches rejected for an invalid checksum."),
 	}
 }
 
@@ -110,9 +110,9 @@ func newRequests(r prometheus.Registerer) *Requests {
 	const p = "kafka_network_requestmetrics_"
 	q := &Requests{
 		Count:  counterVec(r, p+"requests_total", "Requests, by API and version.", "request", "version"),
-		Closed: counterVec(r, p+"closed_total", "Requests answered by closing the connection, by API.", "request"),
+		Closed: counterVec(r, p+"closed_total", "Requests that caused the connection to be closed, by API.", "request"),
 		TimeMs: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: p + "totaltimems", Help: "Time a request was handled, its waiting included, in milliseconds, by API.",
+			Name: p + "totaltimems", Help: "Total request time in milliseconds, including waiting, by API.",
 			Buckets: []float64{0.1, 0.5, 1, 5, 10, 50, 100, 500, 1000, 5000, 30000},
 		}, []string{"request"}),
 	}
@@ -139,12 +139,12 @@ func newLog(r prometheus.Registerer) *Log {
 			Buckets: []float64{0.1, 0.5, 1, 2, 5, 10, 20, 50, 100, 500, 1000},
 		}),
 		OfflineDirs:      gauge(r, "kafka_log_logmanager_offlinelogdirectorycount", "Log dirs that failed and are offline."),
-		CompactionRuns:   counter(r, "kafka_log_logcleaner_runs_total", "Compactions that ended well."),
+		CompactionRuns:   counter(r, "kafka_log_logcleaner_runs_total", "Successful compactions."),
 		CompactedBytes:   counter(r, "kafka_log_logcleaner_bytes_read_total", "Bytes read by compactions."),
 		CompactionErrors: counter(r, "kafka_log_logcleaner_uncleanable_total", "Compactions that failed."),
 		RetentionRemoved: counter(r, "tidemark_log_retention_segments_removed_total", "Segments that retention removed."),
-		NoSpace:          counter(r, "tidemark_log_no_space_total", "Appends refused because the disk was full."),
-		CutRecords:       counterVec(r, "tidemark_log_cut_records_total", "Records that cuts removed, by cause and by who ordered the cut: SOURCE, LEADER (in this cluster) or METADATA.", "cause", "ordered_by"),
+		NoSpace:          counter(r, "tidemark_log_no_space_total", "Appends rejected because the disk was full."),
+		CutRecords:       counterVec(r, "tidemark_log_cut_records_total", "Records truncated, by cause and initiator: SOURCE, LEADER (in this cluster) or METADATA.", "cause", "ordered_by"),
 	}
 	r.MustRegister(l.FlushMs)
 	return l
@@ -165,7 +165,7 @@ func newMeta(r prometheus.Registerer) *Meta {
 			Buckets: []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5},
 		}),
 		Unknown:  counter(r, "tidemark_metadata_txn_unknown_total", "Metadata transactions whose outcome had to be looked up."),
-		Refused:  counter(r, "tidemark_metadata_txn_refused_total", "Metadata transactions that found another state than they were judged against."),
+		Refused:  counter(r, "tidemark_metadata_txn_refused_total", "Metadata transactions rejected by a conflicting change."),
 		Revision: gauge(r, "tidemark_metadata_image_revision", "Revision of this node's metadata image."),
 	}
 	r.MustRegister(m.TxnSeconds)
@@ -194,16 +194,16 @@ func newMirror(r prometheus.Registerer) *Mirror {
 	return &Mirror{
 		Bytes:           counterVec(r, p+"bytes_total", "Bytes of record batches mirrored, by mirror and topic.", "mirror", "topic"),
 		Batches:         counterVec(r, p+"batches_total", "Record batches mirrored, by mirror and topic.", "mirror", "topic"),
-		Cuts:            counterVec(r, p+"cuts_total", "Cuts that the source's history asked for, by cause.", "mirror", "cause"),
+		Cuts:            counterVec(r, p+"cuts_total", "Truncations required to match the source, by cause.", "mirror", "cause"),
 		Failures:        counterVec(r, p+"failures_total", "Times a partition went to FAILED, by reason.", "mirror", "reason"),
 		Promotions:      counterVec(r, p+"promotions_total", "Partitions promoted.", "mirror"),
-		VerifyEnd:       gaugeVec(r, p+"verify_last_end_seconds", "When the last comparison with the source ended, in seconds since 1970.", "mirror"),
-		VerifyDifferent: gaugeVec(r, p+"verify_different_partitions", "Partitions in which the last comparison found a difference.", "mirror"),
-		VerifyUnproved:  gaugeVec(r, p+"verify_unproved_partitions", "Partitions that the last comparison could not finish.", "mirror"),
+		VerifyEnd:       gaugeVec(r, p+"verify_last_end_seconds", "Unix time at which the last verification ended.", "mirror"),
+		VerifyDifferent: gaugeVec(r, p+"verify_different_partitions", "Partitions that differed in the last verification.", "mirror"),
+		VerifyUnproved:  gaugeVec(r, p+"verify_unproved_partitions", "Partitions that the last verification could not finish.", "mirror"),
 		VerifyBytes:     counterVec(r, p+"verify_bytes_total", "Bytes compared with the source.", "mirror"),
-		SplitBrain:      gaugeVec(r, p+"split_brain_partitions", "Partitions failed over whose old source has taken writes or elected since.", "mirror"),
+		SplitBrain:      gaugeVec(r, p+"split_brain_partitions", "Promoted partitions whose old source has since accepted writes or elected a leader.", "mirror"),
 		SourceThrottle:  counterVec(r, p+"source_throttle_seconds_total", "Time that fetchers waited because of a client quota at the source.", "mirror"),
-		EpochRaises:     counterVec(r, p+"epoch_raises_total", "Local leader epochs raised because a batch's epoch had passed them.", "mirror"),
+		EpochRaises:     counterVec(r, p+"epoch_raises_total", "Times the local leader epoch was raised above a mirrored batch's epoch.", "mirror"),
 	}
 }
 

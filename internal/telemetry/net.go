@@ -29,16 +29,16 @@ func NewNetCollector(read func() NetStat) prometheus.Collector {
 		c.rows = append(c.rows, netRow{prometheus.NewDesc(p+name, help, nil, nil), kind, value})
 	}
 	add(prometheus.GaugeValue, "connection_count", "Open connections.", func(s *NetStat) int64 { return s.Open })
-	add(prometheus.CounterValue, "connection_creation_total", "Connections let in.", func(s *NetStat) int64 { return s.Accepted })
-	add(prometheus.CounterValue, "connection_refused_total", "Connections closed at once for a limit.", func(s *NetStat) int64 { return s.Refused })
-	add(prometheus.CounterValue, "request_total", "Requests received whole.", func(s *NetStat) int64 { return s.Requests })
+	add(prometheus.CounterValue, "connection_creation_total", "Connections accepted.", func(s *NetStat) int64 { return s.Accepted })
+	add(prometheus.CounterValue, "connection_refused_total", "Connections rejected by a connection limit.", func(s *NetStat) int64 { return s.Refused })
+	add(prometheus.CounterValue, "request_total", "Complete requests received.", func(s *NetStat) int64 { return s.Requests })
 	add(prometheus.CounterValue, "incoming_byte_total", "Bytes of requests received.", func(s *NetStat) int64 { return s.BytesIn })
-	add(prometheus.CounterValue, "outgoing_byte_total", "Bytes of answers written.", func(s *NetStat) int64 { return s.BytesOut })
+	add(prometheus.CounterValue, "outgoing_byte_total", "Bytes of responses sent.", func(s *NetStat) int64 { return s.BytesOut })
 	add(prometheus.CounterValue, "expired_connections_killed_total", "Connections closed for being idle.", func(s *NetStat) int64 { return s.Idle })
-	add(prometheus.CounterValue, "stalled_connections_killed_total", "Connections closed in the middle of a frame or an answer.", func(s *NetStat) int64 { return s.Stalled })
-	add(prometheus.CounterValue, "malformed_total", "Connections closed for what the client sent.", func(s *NetStat) int64 { return s.Faulty })
+	add(prometheus.CounterValue, "stalled_connections_killed_total", "Connections closed for stalling during a request or response.", func(s *NetStat) int64 { return s.Stalled })
+	add(prometheus.CounterValue, "malformed_total", "Connections closed for a malformed request.", func(s *NetStat) int64 { return s.Faulty })
 	add(prometheus.CounterValue, "handler_panics_total", "Panics of request handlers, each a bug.", func(s *NetStat) int64 { return s.Panics })
-	add(prometheus.CounterValue, "memorypool_waits_total", "Requests that waited for room in the request memory.", func(s *NetStat) int64 { return s.Wait })
+	add(prometheus.CounterValue, "memorypool_waits_total", "Requests that waited for request memory.", func(s *NetStat) int64 { return s.Wait })
 	return c
 }
 

@@ -18,9 +18,9 @@ func newReplication(r prometheus.Registerer) *Replication {
 		ISRShrinks: counter(r, "kafka_server_replicamanager_isrshrinks_total", "Times the ISR of a partition led here lost a replica."),
 		ISRExpands: counter(r, "kafka_server_replicamanager_isrexpands_total", "Times the ISR of a partition led here gained a replica."),
 		BytesIn:    counter(r, "kafka_server_brokertopicmetrics_replicationbytesin_total", "Bytes of record batches fetched from leaders of this cluster."),
-		BytesOut:   counter(r, "kafka_server_brokertopicmetrics_replicationbytesout_total", "Bytes of record batches given to followers."),
-		Diverged:   counter(r, "tidemark_replication_divergences_total", "Fetches of followers that were told where their history departs from the leader's."),
-		Elections:  counterVec(r, "tidemark_controller_elections_total", "Leaders elected by this broker as the controller, by why they may lead.", "kind"),
-		Unclean:    counter(r, "kafka_controller_controllerstats_uncleanleaderelections_total", "Leaders elected by this broker that may lack committed records."),
+		BytesOut:   counter(r, "kafka_server_brokertopicmetrics_replicationbytesout_total", "Bytes of record batches sent to followers."),
+		Diverged:   counter(r, "tidemark_replication_divergences_total", "Follower fetches that received a diverging epoch."),
+		Elections:  counterVec(r, "tidemark_controller_elections_total", "Leader elections performed by this broker as controller, by kind.", "kind"),
+		Unclean:    counter(r, "kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean leader elections performed by this broker."),
 	}
 }

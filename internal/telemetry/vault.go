@@ -21,10 +21,10 @@ func NewVaultCollector(look func() VaultStat) prometheus.Collector {
 	}
 	return &vaultCollector{
 		look:    look,
-		entries: d("entries", "Cuts whose records the vault keeps."),
-		bytes:   d("bytes", "Bytes that the vault keeps."),
-		limit:   d("max_bytes", "Bound of the vault (vault.max.bytes); -1: none. A full vault stops cuts (R29)."),
-		dropped: d("dropped_records_total", "Uncommitted records dropped unkept since the start, because the vault was full (R29)."),
+		entries: d("entries", "Entries in the vault."),
+		bytes:   d("bytes", "Size of the vault in bytes."),
+		limit:   d("max_bytes", "Vault size limit (vault.max.bytes); -1 for none. A full vault blocks truncation."),
+		dropped: d("dropped_records_total", "Uncommitted records dropped because the vault was full."),
 	}
 }
 

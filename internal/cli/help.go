@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
+
+const description = "A Kafka-compatible broker and disaster-recovery standby for Apache Kafka.\n\n" +
+	"Exit codes: 0 done, 1 failed, 2 invalid usage, 3 condition not met."
+
+// helpSection is a heading in a list of commands.
+type helpSection struct{ title, commands string }
+
+// helpSections groups the subcommands of a command, by its path.
+var helpSections = map[string][]helpSection{
+	"": {
+		{"Run a node:", "serve standby demo"},
+		{"Disaster recovery:", "mirror vault events"},
+		{"Administration:", "cluster topic group user acl"},
+		{"Diagnostics:", "config log meta sim"},
+	},
+	"mirror": {
+		{"Set up:", "create import-mm2 start alter pause resume accept-gap delete"},
+		{"Inspect:", "list status check describe groups verify wait"},
+		{"Change the primary:", "drill failover switchover preview failback abandon reopen"},
+	},
+}
+
+// helpExamples holds example arguments for a command, by its path.
+var helpExamples = map[string][]string{
+	"serve":               {"--data-dir ./data", "--config server.properties --node-id 2 --join n1:9644"},
+	"standby":             {"--source kafka1:9092 --data-dir ./data", "--source kafka1:9093 --source-config client.properties"},
+	"mirror create":       {"dr --source kafka1:9092 --topics 'orders.*'"},
+	"mirror status":       {"standby --watch", "standby -o json"},
+	"mirror wait":         {"standby --max-lag 1000 --timeout 1h"},
+	"mirror verify":       {"standby --report audit.json"},
+	"mirror failover":     {"standby --dry-run", "standby --consistent", "standby --topic orders --yes"},
+	"mirror failback":     {"standby-back --plan 3f09ce0f0b0b", "standby --rollback"},
+	"mirror switchover":   {"standby --reverse --timeout 5m"},
+	"mirror drill":        {"standby friday", "delete friday"},
+	"vault replay":        {"100-105-63989bff3337 --topic recovered --create"},
+	"events":              {"--since 1h --kind CUT", "--watch"},
+	"topic create":        {"orders -p 6 -r 3 -c min.insync.replicas=2"},
+	"group reset-offsets": {"billing --to earliest --dry-run"},
+	"acl add":             {"--allow-principal User:alice --producer --topic orders"},
+	"cluster restore":     {"metadata.backup --config server.properties"},
+}
+
+// printHelp lists one level of commands, in sections, and adds examples. Sections are assigned
+// here rather than by struct tags because kong would pass a tag on to all subcommands.
+func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
+	node := ctx.Selected()
+	if node == nil {
+		node = ctx.Model.Node
+	}
+	path := commandPath(node)
+	var order []string
+	for _, section := range helpSections[path] {
+		names := strings.Fields(section.commands)
+		order = append(order, names...)
+		for _, child := range node.Children {
+			if slices.Contains(names, child.Name) {
+				child.Group = &kong.Group{Key: section.title, Title: section.title}
+			}
+		}
+	}
+	slices.SortStableFunc(node.Children, func(a, b *kong.Node) int {
+		return slices.Index(order, a.Name) - slices.Index(order, b.Name)
+	})
+	if examples := helpExamples[path]; len(examples) > 0 {
+		prefix := "\n  tidemark " + path + " "
+		node.Detail += "\n\nExamples:\n" + prefix + strings.Join(examples, prefix)
+	}
+	options.Compact, options.NoExpandSubcommands = true, true
+	return kong.DefaultHelpPrinter(options, ctx)
+}
+
+// commandPath is a command's name as it is typed, without aliases.
+func commandPath(node *kong.Node) string {
+	if node.Parent == nil {
+		return ""
+	}
+	return strings.TrimSpace(commandPath(node.Parent) + " " + node.Name)
+}
