@@ -67,7 +67,7 @@ func (l *Login) Lifetime() time.Duration { return l.v.opts.Lifetime }
 func (l *Login) Begin(mechanism string) error {
 	switch {
 	case l.failed.Load(), l.mechanism != "":
-		return l.fail(wire.Errorf(wire.ErrIllegalSaslState, "A handshake comes before the log-in, and once."))
+		return l.fail(wire.Errorf(wire.ErrIllegalSaslState, "Exactly one SASL handshake must precede authentication."))
 	case !slices.Contains(l.offered, mechanism):
 		// The connection may not go on: the client learns what there is and connects anew.
 		return l.fail(wire.Errorf(wire.ErrUnsupportedSaslMechanism, "Mechanism %q isn't taken here; %s is.", mechanism, strings.Join(l.offered, ", ")))

@@ -49,7 +49,7 @@ func (p *Partition) Append(ctx context.Context, raw []byte, req api.AppendReques
 	case err != nil:
 		return api.AppendResult{}, outcomeOf(err)
 	case !settled:
-		return api.AppendResult{}, wire.Errorf(wire.ErrRequestTimedOut, "the in-sync replicas of %s didn't answer in time; the batch stays in the log", p.tp)
+		return api.AppendResult{}, wire.Errorf(wire.ErrRequestTimedOut, "the in-sync replicas of %s did not acknowledge in time; the batch stays in the log", p.tp)
 	}
 	return op.res, op.err
 }
@@ -181,10 +181,10 @@ func (p *Partition) tellRoom(err error) {
 	switch isFull := errors.Is(err, log.ErrNoSpace); {
 	case isFull && !p.full:
 		p.full = true
-		p.env.logger.Warn("the disk is full: appends are refused until there is room", "partition", p.tp.String(), "err", err)
+		p.env.logger.Warn("the disk is full: appends are rejected until space is freed", "partition", p.tp.String(), "err", err)
 	case err == nil && p.full:
 		p.full = false
-		p.env.logger.Info("the disk has room again: appends are taken", "partition", p.tp.String())
+		p.env.logger.Info("disk space is available again: accepting appends", "partition", p.tp.String())
 	}
 }
 
@@ -201,7 +201,7 @@ func (p *Partition) storageFault(err error) error {
 	case errors.Is(err, log.ErrNoSpace):
 		p.env.metrics.Log.NoSpace.Inc()
 		p.dir.room.refused()
-		return wire.Errorf(wire.ErrKafkaStorageError, "the disk of %s is full: nothing was written, writing goes on when there is room", p.tp)
+		return wire.Errorf(wire.ErrKafkaStorageError, "the disk of %s is full: nothing was written; writes resume when space is freed", p.tp)
 	case errors.Is(err, log.ErrOffline), errors.Is(err, log.ErrClosed):
 		p.goOffline(err)
 		return p.offline

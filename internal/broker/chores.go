@@ -63,7 +63,7 @@ func (c *chores) removeLater(d *logDir, folder string, delay types.Millis) {
 			folder = filepath.Join(d.path, folder)
 		}
 		if err := d.fs.RemoveAll(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			c.logger.Error("folder of a deleted partition can't be removed", "folder", folder, "err", err)
+			c.logger.Error("cannot remove the directory of a deleted partition", "folder", folder, "err", err)
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	if b.server != nil {
 		// What doesn't end in time is cut off: that is the caller's choice, not a fault.
 		if err := b.server.Shutdown(ctx); err != nil {
-			b.logger.Warn("requests were cut off by the shutdown", "err", err)
+			b.logger.Warn("requests were interrupted by the shutdown", "err", err)
 		}
 	}
 	if running != nil {

@@ -118,7 +118,7 @@ func isRefusal(err error) bool {
 
 func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *slog.Logger) (d *logDir, err error) {
 	if err := fsys.MkdirAll(path); err != nil {
-		return nil, fmt.Errorf("log dir %s: can't be made, check the path and its permissions: %w", path, err)
+		return nil, fmt.Errorf("log dir %s: cannot create it, check the path and its permissions: %w", path, err)
 	}
 	if err := fsys.SyncDir(filepath.Dir(filepath.Clean(path))); err != nil {
 		return nil, fmt.Errorf("log dir %s: its parent can't be synced: %w", path, err)
@@ -126,7 +126,7 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 	lock, err := fsys.Lock(filepath.Join(path, lockFile))
 	switch {
 	case errors.Is(err, vfs.ErrLocked):
-		return nil, &DirRefused{Dir: path, Reason: "another process is using it: stop that one, or choose another folder with --data-dir"}
+		return nil, &DirRefused{Dir: path, Reason: "another process is using it: stop that one, or choose another directory with --data-dir"}
 	case err != nil:
 		return nil, fmt.Errorf("log dir %s: can't be written, check its owner and permissions: %w", path, err)
 	}
@@ -180,7 +180,7 @@ func (d *logDir) readState(l *slog.Logger) (err error) {
 func (d *logDir) readIdentity(cfg *config.Broker) error {
 	m, ok, err := log.ReadMetaProperties(d.fs, d.path)
 	if err != nil {
-		return fmt.Errorf("log dir %s: %w; whose folder it is can't be told: write the file anew, as it is in another log dir of this node but with a directory.id of its own (version, cluster.id, node.id, directory.id), or restore it from a copy",
+		return fmt.Errorf("log dir %s: %w; cannot determine which node owns this directory: restore meta.properties, or recreate it with this node's version, cluster.id and node.id and a unique directory.id",
 			d.path, err)
 	}
 	if !ok {
@@ -192,7 +192,7 @@ func (d *logDir) readIdentity(cfg *config.Broker) error {
 			"it belongs to node %d and this is node %d; give the right --data-dir, or start with --node-id %d", m.NodeID, cfg.NodeID, m.NodeID)}
 	}
 	if cfg.ClusterID != "" && m.ClusterID != cfg.ClusterID {
-		return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("it belongs to cluster %s and cluster.id says %s; give the right --data-dir, or leave cluster.id out", m.ClusterID, cfg.ClusterID)}
+		return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("it belongs to cluster %s but cluster.id is %s; correct --data-dir, or unset cluster.id", m.ClusterID, cfg.ClusterID)}
 	}
 	d.clusterID, d.id = m.ClusterID, m.DirectoryID
 	if d.id == "" {
@@ -208,7 +208,7 @@ func (d *logDir) missesIdentity(cfg *config.Broker) error {
 	if d.found[log.MetaPropertiesFile] || !d.found[seenRevisionFile] {
 		return nil
 	}
-	return fmt.Errorf("log dir %s: meta.properties is missing in a folder that isn't new: put it back from a copy, or write it anew in four lines (version=1, cluster.id=, node.id=%d, directory.id=); a start with a wrong cluster or directory id names the right one", d.path, cfg.NodeID)
+	return fmt.Errorf("log dir %s: meta.properties is missing from a directory that holds data: restore it, or recreate its four lines (version=1, cluster.id=, node.id=%d, directory.id=); if an id is wrong, the startup error names the right one", d.path, cfg.NodeID)
 }
 
 // settleClusterID finds the one cluster id of all dirs. At the first start it

@@ -203,7 +203,7 @@ func TestALostMetaPropertiesIsWrittenAnew(t *testing.T) {
 	}
 	other := types.TopicID{9}.String()
 	f(other, other, "the metadata store holds cluster "+cluster)
-	f(cluster, other, "it belongs to data folder "+dir)
+	f(cluster, other, "it belongs to data directory "+dir)
 	if err := vfs.WriteAtomic(w.fs, "/data/meta.properties", log.FormatMetaProperties(log.MetaProperties{ClusterID: cluster, NodeID: 1, DirectoryID: dir})); err != nil {
 		t.Fatal(err)
 	}

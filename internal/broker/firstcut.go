@@ -58,9 +58,9 @@ func (p *Partition) firstCut() error {
 		switch lacks := p.lacksCompacted(at); {
 		case lacks && p.mayFollow() && (p.record.IsMirror() || !p.record.InISR(p.env.nodeID)):
 			// Else its leader counts on what an in-sync replica holds.
-			at, note = p.log.View().LogStart, note+"; compaction here had reached above: the whole log is copied anew"
+			at, note = p.log.View().LogStart, note+"; this is below the compacted range, so the whole log is copied again"
 		case lacks:
-			p.env.logger.Warn("the log is cut below what its compaction has reached: older records of keys may be missing, what replaced them is in the vault", "partition", p.tp.String(), "at", at, "compacted", p.log.Cleaned())
+			p.env.logger.Warn("log truncated below the compacted range: older values of keys may be missing, and the newer ones are in the vault", "partition", p.tp.String(), "at", at, "compacted", p.log.Cleaned())
 		}
 		r, err := p.log.Cut(at, log.CutReason{Cause: cause, Order: log.OrderedByMetadata, Note: note, Timelines: checkpoint, LeaderHighWatermark: -1})
 		if err != nil {
@@ -70,7 +70,7 @@ func (p *Partition) firstCut() error {
 		if r.From < r.To {
 			p.trail.cut(r.LogEnd)
 		}
-		p.env.logger.Warn("log cut to the partition's timelines", "partition", p.tp.String(), "cause", string(cause), "from", r.From, "to", r.To, "vault", r.KeptID)
+		p.env.logger.Warn("log truncated to match the partition's timelines", "partition", p.tp.String(), "cause", string(cause), "from", r.From, "to", r.To, "vault", r.KeptID)
 		p.env.metrics.Log.CutRecords.WithLabelValues(string(cause), string(log.OrderedByMetadata)).Add(float64(r.To - r.From))
 		return nil
 	}
@@ -90,7 +90,7 @@ func (p *Partition) unknownHistory(why string) error {
 		why = "its timeline checkpoint can't be read"
 	}
 	folder := filepath.Join(p.dir.path, p.tp.String())
-	return fmt.Errorf("TIMELINE_UNKNOWN: %s: the log holds records whose history the metadata doesn't name, and no other replica has them; put %s back from a copy, or stop the node and move %s away: the partition then begins empty, and tidemark log dump prints the folder's records",
+	return fmt.Errorf("TIMELINE_UNKNOWN: %s: the log has records of an unknown timeline, and no other replica has them; restore %s, or stop the node and move %s away: the partition then starts empty, and tidemark log dump can still read the old directory",
 		why, filepath.Join(folder, log.TimelineFile), folder)
 }
 
@@ -112,7 +112,7 @@ func (p *Partition) firstCutCause(owed timeline.Owed) (log.Cause, string) {
 func (p *Partition) cutEverything(owed timeline.Owed) error {
 	before := p.log.View()
 	checkpoint := timeline.Checkpoint{List: p.record.Timelines, LeaderEpoch: p.record.LeaderEpoch}.Format()
-	r, err := p.log.Restart(0, log.CutReason{Cause: log.CauseTimeline, Order: log.OrderedByMetadata, Note: "first cut before following: " + owed.Why, Timelines: checkpoint, LeaderHighWatermark: -1})
+	r, err := p.log.Restart(0, log.CutReason{Cause: log.CauseTimeline, Order: log.OrderedByMetadata, Note: "timeline truncation before following: " + owed.Why, Timelines: checkpoint, LeaderHighWatermark: -1})
 	p.tellCut(r, log.CauseTimeline, log.OrderedByMetadata, before)
 	if err != nil {
 		return p.storageFault(err)

@@ -80,7 +80,7 @@ func (s *forkSet) claim(id meta.PartitionID, w waitingFork) (*forkMaking, error)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, over := s.spent[id]; over {
-		return nil, errors.New("this fork was made before, or given up")
+		return nil, errors.New("this fork already exists or was cancelled")
 	}
 	if earlier, ok := s.waiting[id]; ok {
 		if earlier.making == nil {
@@ -219,7 +219,7 @@ func (n mirrorNode) makeFork(ctx context.Context, p *Partition, r mirror.ForkReq
 func forkFault(err error) error {
 	switch {
 	case vfs.IsNoSpace(err):
-		return fmt.Errorf("%w; there is no room on the disk: make some, or fork fewer topics (--topics)", err)
+		return fmt.Errorf("%w; the disk is full: free some space, or fork fewer topics (--topics)", err)
 	case vfs.IsNoHandle(err):
 		return fmt.Errorf("%w; there is no file handle left: raise the limit of the node (ulimit -n, LimitNOFILE), or fork fewer topics (--topics)", err)
 	case vfs.IsNoLink(err):
@@ -380,7 +380,7 @@ func (d *logDir) takeFork(id meta.PartitionID, tp types.TopicPartition) error {
 }
 
 // errForkLost is matched by the error of a fork's replica without its folder.
-var errForkLost = errors.New("the folder of this fork is gone, and with it the mirror's records in it")
+var errForkLost = errors.New("this fork's directory and its records are missing")
 
 // lostFork is the error for a partition that has no folder here and is a drill's fork,
 // held by this replica in sync: empty it would pass for what a failover finds. Taken

@@ -269,7 +269,7 @@ func TestADiskThatRefusesAFork(t *testing.T) {
 	}{
 		{faultfs.Link, syscall.EMLINK, "delete earlier drills"},
 		{faultfs.Link, syscall.EMFILE, "raise the limit"},
-		{faultfs.Link, syscall.ENOSPC, "make some"},
+		{faultfs.Link, syscall.ENOSPC, "free some space"},
 		{faultfs.Link, &os.LinkError{Op: "link", Err: syscall.EOPNOTSUPP}, "delete earlier drills"},
 		{faultfs.Create, syscall.ENFILE, "raise the limit"},
 	} {

@@ -29,7 +29,7 @@ func TestAForkWhoseFolderIsLost(t *testing.T) {
 			_, err := appendTo(t, mustPartition(t, b, r.Name.Topic, 0), 1, "x")
 			wantCode(t, "a write to the fork", err, wire.ErrKafkaStorageError)
 			said := (mirrorNode{b}).Prove(testContext(t), r.As, []byte("k"), []byte("v"), time.Minute)
-			if said == nil || api.CodeOf(err) == 0 || !strings.Contains(said.Error(), "the folder of this fork is gone") || !strings.Contains(said.Error(), "mirror drill delete d") {
+			if said == nil || api.CodeOf(err) == 0 || !strings.Contains(said.Error(), "this fork's directory and its records are missing") || !strings.Contains(said.Error(), "mirror drill delete d") {
 				t.Errorf("the drill is told %v", said)
 			}
 			if folders := forksOnDisk(t, w.fs); len(folders) > 0 {

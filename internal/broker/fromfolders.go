@@ -56,7 +56,7 @@ func BackupOfFolders(fsys vfs.FS, cfg *config.Broker, now types.Millis) (b *back
 			}
 			seen[name] = folder
 			if err := keep(fsys, folder, tp, topics); err != nil {
-				return nil, nil, fmt.Errorf("%s can't be taken over: %w; move it out of the log dir to go on without it, its records stay readable (tidemark log dump)", folder, err)
+				return nil, nil, fmt.Errorf("cannot restore %s: %w; move it out of the log dir to continue without it (tidemark log dump can still read it)", folder, err)
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func BackupOfFolders(fsys vfs.FS, cfg *config.Broker, now types.Millis) (b *back
 	kvs, empty := recordsOf(cluster, topics, cfg.NodeID, now)
 	image, _ := meta.Load(cluster, kvs, 1)
 	for fault := range image.Faults() {
-		return nil, nil, fmt.Errorf("what the folders say makes no metadata: %w", fault)
+		return nil, nil, fmt.Errorf("cannot build valid metadata from the log directories: %w", fault)
 	}
 	b, err = backup.Of(cluster, kvs, 1)
 	if err != nil {
@@ -132,7 +132,7 @@ func appliedIn(fsys vfs.FS, folder string) (c timeline.Checkpoint, err error) {
 	}
 	r, err := log.VerifyDir(fsys, folder)
 	if err == nil && r.LogEnd > 0 {
-		err = fmt.Errorf("it holds records and no %s, so that nothing says whose history they are", log.TimelineFile)
+		err = fmt.Errorf("it holds records and no %s, so their timeline is unknown", log.TimelineFile)
 	}
 	return c, err
 }

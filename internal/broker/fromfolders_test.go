@@ -55,8 +55,8 @@ func TestBackupOfFolders(t *testing.T) {
 	f("/d/a-3 can't be taken over: its topic id is", func(fsys *vfs.Mem, _ *config.Broker) {
 		putFile(t, fsys, "/d/a-3/partition.metadata", log.FormatPartitionMetadata(other))
 	})
-	f("/d/a-0 can't be taken over", func(fsys *vfs.Mem, _ *config.Broker) { putFile(t, fsys, "/d/a-0/"+log.TimelineFile, []byte("x")) })
-	f("/d/b-0 can't be taken over", func(fsys *vfs.Mem, _ *config.Broker) { putFile(t, fsys, "/d/b-0/x", nil) })
+	f("cannot restore /d/a-0", func(fsys *vfs.Mem, _ *config.Broker) { putFile(t, fsys, "/d/a-0/"+log.TimelineFile, []byte("x")) })
+	f("cannot restore /d/b-0", func(fsys *vfs.Mem, _ *config.Broker) { putFile(t, fsys, "/d/b-0/x", nil) })
 	f("is above", func(fsys *vfs.Mem, _ *config.Broker) {
 		putFile(t, fsys, "/d/a-2147483647/partition.metadata", log.FormatPartitionMetadata(id))
 	})

@@ -120,7 +120,7 @@ func (b *Broker) askToJoin(ctx context.Context, r member.JoinRequest) (member.Jo
 	client := &http.Client{Transport: transport}
 	resp, err := client.Do(req)
 	if err != nil {
-		return answer, fmt.Errorf("--join %s: no answer: %w; name the HTTP API (default port 9644) of a node that runs", b.cfg.MetadataJoin, err)
+		return answer, fmt.Errorf("--join %s: no response: %w; use the HTTP API (default port 9644) of a running node", b.cfg.MetadataJoin, err)
 	}
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
@@ -137,7 +137,7 @@ func (b *Broker) askToJoin(ctx context.Context, r member.JoinRequest) (member.Jo
 		return answer, fmt.Errorf("--join %s: %s; is it the HTTP API of a tidemark node?", b.cfg.MetadataJoin, resp.Status)
 	}
 	if err := json.Unmarshal(data, &answer); err != nil {
-		return answer, fmt.Errorf("--join %s: the answer can't be read: %w", b.cfg.MetadataJoin, err)
+		return answer, fmt.Errorf("--join %s: invalid response: %w", b.cfg.MetadataJoin, err)
 	}
 	return answer, nil
 }

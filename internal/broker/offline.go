@@ -74,7 +74,7 @@ func (b *Broker) vaultOffline(dir string, cause error) {
 			return
 		}
 	}
-	b.logger.Error("the vault can't be written: no log is cut on this node before it is started again, with a disk that works", "dir", dir, "err", cause)
+	b.logger.Error("cannot write to the vault: truncation is blocked on this node; repair the disk and restart", "dir", dir, "err", cause)
 }
 
 // couldNotOpen follows an error of opening, behind goOffline: is it the disk, and when is the
@@ -100,7 +100,7 @@ func (p *Partition) couldNotOpen(err error) {
 	if isFork {
 		return // its error says what to do
 	}
-	p.env.logger.Warn("partition will be opened again later; to have it copied anew from the other replicas, stop the node and move its folder away",
+	p.env.logger.Warn("partition will be reopened later; to copy it again from the other replicas, stop the node and move its directory away",
 		"partition", p.tp.String(), "inMs", int64(wait), "file", file.Path)
 }
 
@@ -118,7 +118,7 @@ func (p *Partition) blame(cause error) {
 		p.dir.fail(cause)
 	case p.dir.failure() == nil:
 		p.env.logger.Error("a file of an open log can't be read: the partition is offline here until the node is started again, and another replica in sync leads it; "+
-			"where the file stays so, stop the node and move the partition's folder away, to have it copied anew from the other replicas",
+			"if the file stays unreadable, stop the node and move the partition's directory away to copy it again from the other replicas",
 			"partition", p.tp.String(), "file", file, "err", cause)
 	}
 }
@@ -202,7 +202,7 @@ func (b *Broker) standAside(list []control.Unusable) {
 			refused = refused || errors.Is(err, ErrRefused)
 			if err != nil && !errors.Is(err, ErrRefused) {
 				if b.chores.ctx.Err() == nil {
-					b.logger.Warn("the metadata can't be told of partitions that are offline here; trying again", "partitions", len(changes), "err", err)
+					b.logger.Warn("cannot record offline partitions in the metadata store; retrying", "partitions", len(changes), "err", err)
 				}
 				return
 			}

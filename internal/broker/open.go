@@ -29,7 +29,7 @@ func (p *Partition) show(rec *meta.PartitionRecord, rev meta.Revision, topic con
 	p.showAgain = func() { p.show(rec, rev, topic, leading) }
 	p.asks.Store(pressing)
 	if first {
-		p.env.logger.Error("partition can't be opened; trying again when there is room", "partition", p.tp.String(), "err", err)
+		p.env.logger.Error("cannot open partition; retrying when disk space is available", "partition", p.tp.String(), "err", err)
 	}
 }
 
@@ -181,7 +181,7 @@ func (p *Partition) delete() string {
 	p.dir.checkpoints.Detach(p.tp)
 	folder, err := p.log.Delete()
 	if err != nil {
-		p.env.logger.Error("folder of a deleted partition stays", "partition", p.tp.String(), "err", err)
+		p.env.logger.Error("directory of a deleted partition was not removed", "partition", p.tp.String(), "err", err)
 		if vfs.IsDiskFault(err) {
 			p.dir.fail(fmt.Errorf("%w: %w", log.ErrOffline, err))
 		}

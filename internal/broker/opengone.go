@@ -23,7 +23,7 @@ func (p *Partition) tellGone(rec *meta.PartitionRecord) {
 	if high <= 0 || !p.dir.clean && (rec.LeaderEpoch <= 0 || !had) {
 		return // after a crash the file may speak of a deleted topic of this name
 	}
-	p.env.logger.Error("the partition's folder is gone, and with it this replica's records: it begins empty; if the folder was moved, stop the node and put it back",
+	p.env.logger.Error("the partition's directory is missing, so this replica starts empty; if it was moved, stop the node and restore it",
 		"partition", p.tp.String(), "dir", p.dir.path, "highWatermark", int64(high))
 }
 
@@ -45,10 +45,10 @@ func (d *logDir) distrustLosses(l *slog.Logger) {
 	short, err := d.checkpoints.Shortened(epoch)
 	switch {
 	case err != nil:
-		distrust("whether logs have lost records can't be told", "err", err)
+		distrust("cannot determine whether logs have lost records", "err", err)
 	case len(short) > 0:
 		first := short[0]
-		distrust("partitions' files are gone or shorter", "partitions", len(short), "first", first.Folder, "bytes", first.Was, "found", first.Found)
+		distrust("partition files are missing or truncated", "partitions", len(short), "first", first.Folder, "bytes", first.Was, "found", first.Found)
 	}
 	var lost []string
 	for _, tp := range d.checkpoints.WithRecords() {
@@ -57,7 +57,7 @@ func (d *logDir) distrustLosses(l *slog.Logger) {
 		}
 	}
 	if len(lost) > 0 {
-		distrust("folders of partitions are gone", "partitions", len(lost), "first", lost[0])
+		distrust("partition directories are missing", "partitions", len(lost), "first", lost[0])
 	}
 }
 
@@ -75,5 +75,5 @@ func (p *Partition) wrongID(rec *meta.PartitionRecord) error {
 		return nil
 	}
 	return &log.CorruptError{File: filepath.Join(folder, log.PartitionMetadataFile), Pos: -1,
-		Reason: "it names another topic, and the timelines in the folder are this one's: write topic_id: " + p.id.String() + " into it again"}
+		Reason: "it names another topic, and the timelines in the directory are this one's: write topic_id: " + p.id.String() + " into it again"}
 }

@@ -22,7 +22,7 @@ func TestAFolderThatIsGoneIsTold(t *testing.T) {
 	createTopic(t, b, "kept", 1)
 	mustAppend(t, mustPartition(t, b, "kept", 0), "z")
 	closeNode(t, b)
-	if h.says("folder is gone") {
+	if h.says("directory is missing") {
 		t.Error("a new topic's folder is called gone")
 	}
 	for _, folder := range []string{"/data/a-0", "/data/empty-0"} {
@@ -110,7 +110,7 @@ func TestADamagedTimelineCheckpointIsNamed(t *testing.T) {
 		t.Error("a partition is served whose history nobody knows")
 	}
 	eventually(t, "the file and the way out are told", func() bool {
-		return h.says("timeline checkpoint can't be read") && h.says("put "+name+" back") && h.says("move /data/a-0 away")
+		return h.says("timeline checkpoint can't be read") && h.says("restore "+name) && h.says("move /data/a-0 away")
 	})
 	closeNode(t, b)
 	if err := vfs.WriteAtomic(w.fs, name, good); err != nil {
@@ -161,7 +161,7 @@ func TestATopicMadeAgainIsNotCalledGone(t *testing.T) {
 			v, open := p.View()
 			return open && p.id == id && v.LogEnd == 1
 		})
-		if h.says("folder is gone") {
+		if h.says("directory is missing") {
 			t.Errorf("clean %v: records of a deleted topic are called gone", clean)
 		}
 		closeNode(t, b)

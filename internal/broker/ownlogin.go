@@ -31,7 +31,7 @@ func (b *Broker) securePeers(cfg *source.Config) error {
 		cfg.TLS.Certificates, cfg.TLS.GetClientCertificate = nil, own.GetClientCertificate
 	}
 	if cfg.SASL != nil {
-		cfg.SASL.Advice = fmt.Sprintf("this node's own log-in at other brokers is sasl.jaas.config: give it the password that the cluster has for %s, or the cluster that one: tidemark user passwd %s",
+		cfg.SASL.Advice = fmt.Sprintf("this node authenticates to other brokers with sasl.jaas.config: set the cluster's password for %s there, or change it with tidemark user passwd %s",
 			cfg.SASL.Username, cfg.SASL.Username)
 		cfg.SASL.OtherAdvice = "sasl.mechanism.inter.broker.protocol must be one that every broker has in sasl.enabled.mechanisms"
 		b.ownLogIn = cfg.SASL

@@ -92,7 +92,7 @@ func (p *Partition) tailDiffers(s *serving, own *replica.Log, from types.Offset,
 	if differs {
 		probeEpochTwice.Reached()
 		p.env.metrics.Replication.Diverged.Inc()
-		p.env.logger.Error("a leader epoch was given out twice: a follower holds other records in it, which it cuts; was the metadata put back?",
+		p.env.logger.Error("a leader epoch was reused: a follower has different records in it and will truncate them; was the metadata restored from a snapshot?",
 			"partition", p.tp.String(), "follower", req.Replica, "leaderEpoch", req.ReplicaTail.Epoch, "from", int64(d.End), "below", int64(from))
 	}
 	return d, differs

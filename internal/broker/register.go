@@ -188,7 +188,7 @@ func (b *Broker) keepLease() {
 			b.lease.extend(from, left)
 		} else if errors.Is(err, metastore.ErrLeaseNotFound) {
 			b.lease.serves.Store(0)
-			b.logger.Warn("the registration has lapsed; registering anew")
+			b.logger.Warn("the registration has expired; registering again")
 			err = b.registerOnce(b.ctx)
 		}
 		cancel()

@@ -81,5 +81,5 @@ func (b *Broker) addLogIn(props map[string]string) bool {
 
 // refuseToDial says what another broker can't be reached without.
 func (b *Broker) refuseToDial(_ context.Context, address string) (net.Conn, error) {
-	return nil, fmt.Errorf("%s: listener %s wants a log-in and this node has none: set sasl.jaas.config, or another inter.broker.listener.name", address, b.interBroker)
+	return nil, fmt.Errorf("%s: listener %s requires SASL and this node has no credentials: set sasl.jaas.config, or another inter.broker.listener.name", address, b.interBroker)
 }

@@ -42,13 +42,13 @@ func TestWhatANodeThatCantStartSays(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f("corrupt meta.properties", func(w *world) *world { write(w, "what=ever\n"); return w }, "meta.properties", "write the file anew", "/data")
+	f("corrupt meta.properties", func(w *world) *world { write(w, "what=ever\n"); return w }, "meta.properties", "or recreate it", "/data")
 	f("lost meta.properties", func(w *world) *world {
 		if err := w.fs.Remove("/data/meta.properties"); err != nil {
 			t.Fatal(err)
 		}
 		return w
-	}, "meta.properties is missing", "put it back from a copy", "node.id=1", "/data")
+	}, "meta.properties is missing", "restore it, or recreate", "node.id=1", "/data")
 	f("another node's folder", func(w *world) *world { return w.with("node.id=7") }, "it belongs to node 1", "start with --node-id 1")
 	f("another cluster's folder", func(w *world) *world {
 		other := w.with()
@@ -111,7 +111,7 @@ func TestWhatANodeThatCantStartSays(t *testing.T) {
 	f("metadata that went back and went on, and whoever saw to that is gone", func(w *world) *world {
 		wentOnWithout(t, w)
 		return w
-	}, "METADATA_WENT_BACK", "what it holds of revision", "tidemark cluster restore --in-place")
+	}, "METADATA_WENT_BACK", "its content at revision", "tidemark cluster restore --in-place")
 	f("metadata from before a restore", func(w *world) *world {
 		id := clusterOf(t, w)
 		before := w.store.Backup()

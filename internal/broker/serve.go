@@ -276,8 +276,8 @@ var (
 	errNoRecord    = wire.Errorf(wire.ErrKafkaStorageError, "the partition's metadata can't be read")
 	errNotLeading  = errNotLeader("this broker doesn't lead the partition")
 	errOwesCut     = errNotLeader("the partition's history is being aligned")
-	errHeld        = errNotLeader("the partition's history is being cut")
-	errGroupsAhead = errNotLeader("committed offsets of groups are yet to follow a cut of the partition")
+	errHeld        = errNotLeader("the partition's log is being truncated")
+	errGroupsAhead = errNotLeader("committed offsets have not yet been lowered to the truncated log end")
 	errLapsed      = errNotLeader("this broker's registration has lapsed")
 )
 

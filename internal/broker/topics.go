@@ -94,7 +94,7 @@ func (t *topics) createRequest(r api.CreateTopic, configs map[string]string) (co
 	}
 	if len(r.Assignments) > 0 {
 		if r.Partitions != -1 || r.ReplicationFactor != -1 {
-			return req, wire.Errorf(wire.ErrInvalidRequest, "A topic with replica assignments must not say partitions or replication factor.")
+			return req, wire.Errorf(wire.ErrInvalidRequest, "A topic with replica assignments must not specify partitions or replication factor.")
 		}
 		req.Assignment = make([][]types.BrokerID, len(r.Assignments))
 		for n, replicas := range r.Assignments {

@@ -30,7 +30,7 @@ func (v vaultView) Name() types.TopicPartition {
 	return types.TopicPartition{Topic: api.ViewPrefix + tp.Topic, Partition: tp.Partition}
 }
 
-var errViewReadOnly = wire.Errorf(wire.ErrPolicyViolation, "This topic shows what cuts removed and is read-only; tidemark vault purge removes entries.")
+var errViewReadOnly = wire.Errorf(wire.ErrPolicyViolation, "This topic is a read-only view of truncated records; tidemark vault purge removes entries.")
 
 // Append implements api.Partition.
 func (v vaultView) Append(context.Context, []byte, api.AppendRequest) (api.AppendResult, error) {

@@ -50,16 +50,16 @@ func (b *Broker) ReplaceNode(ctx context.Context, id types.BrokerID, dryRun bool
 			continue
 		}
 		if m.Healthy {
-			return out, fmt.Errorf("node %d isn't registered, but its member %s of the metadata quorum answers at %s: stop that process first", id, m.ID, m.Client)
+			return out, fmt.Errorf("node %d isn't registered, but its metadata quorum member %s still responds at %s: stop that process first", id, m.ID, m.Client)
 		}
 		out.Member = m.ID
 		if dryRun {
 			break
 		}
 		if err := b.quorum.RemoveMember(ctx, m.ID); err != nil {
-			return out, fmt.Errorf("the id of node %d is free, but its member %s of the metadata quorum can't be taken out: %w; ask again once a majority of the members is up", id, m.ID, err)
+			return out, fmt.Errorf("the id of node %d is free, but its metadata quorum member %s cannot be removed: %w; retry once a majority of the members is up", id, m.ID, err)
 		}
-		b.logger.Info("a lost node's member was taken out of the metadata quorum", "node", id, "member", m.ID)
+		b.logger.Info("a lost node was removed from the metadata quorum", "node", id, "member", m.ID)
 	}
 	return out, nil
 }
@@ -91,7 +91,7 @@ func (b *Broker) MayAdd(ctx context.Context, id types.BrokerID) (member.Addition
 		out.NodeID = freeNodeID(image)
 	}
 	if known, ok := image.Node(out.NodeID); ok && len(known.Record.Directories) > 0 {
-		return out, fmt.Errorf("node id %d: %w: it belongs to data folder %s; choose another id, or tidemark cluster replace %d if that node is lost for good",
+		return out, fmt.Errorf("node id %d: %w: it belongs to data directory %s; choose another id, or tidemark cluster replace %d if that node is permanently lost",
 			out.NodeID, control.ErrNodeIDInUse, strings.Join(known.Record.Directories, ", "), out.NodeID)
 	}
 	if b.quorum == nil {
@@ -119,7 +119,7 @@ func (b *Broker) MayAdd(ctx context.Context, id types.BrokerID) (member.Addition
 	// A new voter counts at once: those that answer must be a majority with it, should it fail to come up.
 	out.Voter = len(all) < b.quorum.VotersMax()
 	if out.Voter && healthy < (len(all)+1)/2+1 && len(all) > 1 {
-		return out, fmt.Errorf("only %d of %d members of the metadata quorum answer: one more voter would leave no margin; bring the others up, or take those that are lost out (tidemark cluster remove)", healthy, len(all))
+		return out, fmt.Errorf("only %d of %d members of the metadata quorum respond, too few to add a voter safely; start the others, or remove the lost ones (tidemark cluster remove)", healthy, len(all))
 	}
 	out.TLS = b.cfg.MetadataSSLTruststoreLocation != ""
 	return out, nil

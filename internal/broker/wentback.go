@@ -15,7 +15,7 @@ import (
 )
 
 // wayOfWentBack is what an operator does whose metadata went back.
-const wayOfWentBack = "What it says of in-sync replicas may have ceased to be true. If it is the right store, " +
+const wayOfWentBack = "Its in-sync replica sets may be out of date. If it is the right store, " +
 	"stop all nodes and run tidemark cluster restore --in-place with this node's settings: partitions then elect the best of all replicas' logs"
 
 // noticeRestore compares the metadata with what this node's log dirs have
@@ -43,30 +43,30 @@ func (b *Broker) noticeRestore(ctx context.Context, image *meta.Image) error {
 		d.trusts.Store(trusts && !isNewer)
 		switch {
 		case isNewer && (trusts || d.seen.unreadable) && !b.env.rules.TrustOldMetadata:
-			return &DirRefused{Dir: d.path, Reason: "METADATA_WENT_BACK: " + newer + ": the metadata store was put back to an earlier state, or it is another store. " + wayOfWentBack}
+			return &DirRefused{Dir: d.path, Reason: "METADATA_WENT_BACK: " + newer + ": the metadata store was rolled back to an earlier state, or it is another store. " + wayOfWentBack}
 		case left && now.restore != "" && !b.env.rules.TrustOldMetadata:
-			return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("METADATA_WENT_BACK: the metadata at revision %d came from restore %s, and this folder has followed a later one (%s): "+
-				"the store was put back to before that restore, or it is another store. "+wayOfWentBack, now.revision, now.restore, d.entered.restore)}
+			return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("METADATA_WENT_BACK: the metadata at revision %d came from restore %s, and this directory has followed a later one (%s): "+
+				"the store was rolled back to before that restore, or it is another store. "+wayOfWentBack, now.revision, now.restore, d.entered.restore)}
 		case follows && !trusts && !left: // it has entered metadata from this backup before
 			b.tellRestore(image, d)
 		case follows && !left || d.isNew() && d.entered.restore == "" || b.env.rules.TrustOldMetadata:
 		case seen.unreadable:
-			b.logger.Warn("how far this log dir has followed the metadata can't be read: folders that the metadata doesn't know are set aside, not deleted", "dir", d.path)
+			b.logger.Warn("cannot read this log dir's metadata checkpoint: unknown partition directories are set aside, not deleted", "dir", d.path)
 		case d.seen.restore+d.entered.restore != "" && neverRestored(image):
-			return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("METADATA_WENT_BACK: the metadata at revision %d came from no backup, and this folder has followed metadata that did (restore %s): "+
-				"the store was put back to before that restore, or it is another store. "+wayOfWentBack, now.revision, cmp.Or(d.entered.restore, d.seen.restore))}
+			return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("METADATA_WENT_BACK: the metadata at revision %d came from no backup, and this directory has followed metadata that did (restore %s): "+
+				"the store was rolled back to before that restore, or it is another store. "+wayOfWentBack, now.revision, cmp.Or(d.entered.restore, d.seen.restore))}
 		case seen.restore != now.restore || left: // or nobody can read which it came from
 			b.tellRestore(image, d)
 		case seen.revision <= now.revision:
-			what := fmt.Sprintf("what it holds of revision %d isn't what this folder followed then", seen.revision)
+			what := fmt.Sprintf("its content at revision %d differs from what this directory recorded", seen.revision)
 			if o, ok := seen.stranger(now.offices); ok {
-				what = fmt.Sprintf("a node registered in it at revision %d of which this folder knows nothing, though it has followed the store up to %d", o.taken, seen.revision)
+				what = fmt.Sprintf("a node registered in it at revision %d of which this directory knows nothing, though it has followed the store up to %d", o.taken, seen.revision)
 			}
-			return &DirRefused{Dir: d.path, Reason: "METADATA_WENT_BACK: the metadata store has another past than this folder: " + what +
-				"; the store was put back to an earlier state and has gone on from there, or it is another store. " + wayOfWentBack}
+			return &DirRefused{Dir: d.path, Reason: "METADATA_WENT_BACK: the metadata store's history differs from this directory's: " + what +
+				"; the store was rolled back and has changed since, or it is another store. " + wayOfWentBack}
 		default:
-			return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("METADATA_WENT_BACK: the metadata store is at revision %d and this folder has followed it up to %d: "+
-				"it was put back to an earlier state, or it is another store. "+wayOfWentBack,
+			return &DirRefused{Dir: d.path, Reason: fmt.Sprintf("METADATA_WENT_BACK: the metadata store is at revision %d and this directory has followed it up to %d: "+
+				"it was rolled back to an earlier state, or it is another store. "+wayOfWentBack,
 				now.revision, seen.revision)}
 		}
 	}
@@ -145,11 +145,11 @@ func neverRestored(image *meta.Image) bool {
 func (b *Broker) tellRestore(image *meta.Image, d *logDir) {
 	c, ok := image.Cluster()
 	if !ok || c.Record.Restore == nil {
-		b.logger.Error("the record of the cluster can't be read, which says what backup the metadata came from; folders that it doesn't know are set aside, not deleted", "dir", d.path)
+		b.logger.Error("cannot read the cluster record to check for a restore; unknown partition directories are set aside, not deleted", "dir", d.path)
 		return
 	}
 	r := c.Record.Restore
-	b.logger.Warn("the metadata came from a backup: topics made since are set aside as stray folders, and a partition has no leader before all of its replicas have told what they hold",
+	b.logger.Warn("the metadata came from a backup: newer topics are set aside as stray directories, and each partition waits for all its replicas before electing a leader",
 		"dir", d.path, "followedTo", d.seen.revision, "backupRevision", r.Revision,
 		"backupTaken", time.UnixMilli(int64(r.TakenAt)).UTC().Format(time.RFC3339), "restored", time.UnixMilli(int64(r.At)).UTC().Format(time.RFC3339))
 }

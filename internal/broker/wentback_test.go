@@ -160,7 +160,7 @@ func TestARestoreIsNotedAtOnce(t *testing.T) {
 		live() // its own past is no other
 	}
 	w.store.Restore(first)
-	refused("it was put back to an earlier state")
+	refused("it was rolled back to an earlier state")
 	other := w.with("node.id=2")
 	other.fs = vfs.NewMem()
 	b = other.open()
@@ -168,7 +168,7 @@ func TestARestoreIsNotedAtOnce(t *testing.T) {
 		createTopic(t, b, fmt.Sprint("other-", i), 1)
 	}
 	closeNode(t, b)
-	refused("another past than this folder")
+	refused("history differs from this directory's")
 	w.store.Restore(never)
 	refused("came from no backup")
 
@@ -180,7 +180,7 @@ func TestARestoreIsNotedAtOnce(t *testing.T) {
 	recoverAs("restore-3")
 	live()
 	w.store.Restore(second)
-	refused("came from restore restore-2, and this folder has followed a later one (restore-3)")
+	refused("came from restore restore-2, and this directory has followed a later one (restore-3)")
 	recoverAs("restore-4")
 	live()
 }

@@ -146,7 +146,7 @@ func (c *aclAddCmd) Run(ctx context.Context, s Streams) error {
 		// again finishes what was interrupted.
 		for i, b := range wanted {
 			if err := createACL(ctx, adm, b); err != nil {
-				return c.reach(fmt.Errorf("%s: %w (%d of %d entries are made)", b, err, i, len(wanted)))
+				return c.reach(fmt.Errorf("%s: %w (%d of %d ACLs were created)", b, err, i, len(wanted)))
 			}
 		}
 	}

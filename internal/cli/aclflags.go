@@ -198,7 +198,7 @@ func (c *aclEntries) bindings(r *aclResources) ([]acl.Binding, error) {
 		return nil, err
 	}
 	if len(who) == 0 {
-		return nil, fmt.Errorf("%w: say who: --allow-principal or --deny-principal", errUsage)
+		return nil, fmt.Errorf("%w: specify --allow-principal or --deny-principal", errUsage)
 	}
 	pattern, err := r.pattern()
 	if err != nil || pattern != acl.Literal && pattern != acl.Prefixed {
@@ -248,7 +248,7 @@ func (c *aclEntries) removal(r *aclResources) ([]acl.Filter, error) {
 	}
 	if len(who) == 0 {
 		if len(c.Operation) > 0 || c.Producer || c.Consumer {
-			return nil, fmt.Errorf("%w: say whose entries: --allow-principal or --deny-principal; without operations too, all entries of the resources go", errUsage)
+			return nil, fmt.Errorf("%w: specify --allow-principal or --deny-principal, or omit the operations too to remove all ACLs of the resources", errUsage)
 		}
 		return r.filters()
 	}

@@ -31,7 +31,7 @@ type clusterBackupCmd struct {
 
 func (c *clusterBackupCmd) Run(ctx context.Context, s Streams) error {
 	if _, err := os.Stat(c.File); err == nil && !c.Force {
-		return fmt.Errorf("%s is there already; choose another name, or add --force", c.File)
+		return fmt.Errorf("%s already exists; choose another name, or add --force", c.File)
 	}
 	cl, err := c.client()
 	if err != nil {
@@ -82,7 +82,7 @@ type clusterRestoreCmd struct {
 
 func (c *clusterRestoreCmd) Run(ctx context.Context, s Streams) error {
 	if given := c.given(c.File != "", c.InPlace); given != 1 {
-		return fmt.Errorf("%w: name the backup, or say one of --in-place, --from-database and --from-folders", errUsage)
+		return fmt.Errorf("%w: name the backup, or use one of --in-place, --from-database and --from-folders", errUsage)
 	}
 	cfg, _, err := c.resolve()
 	if err != nil {
@@ -101,8 +101,8 @@ func (c *clusterRestoreCmd) Run(ctx context.Context, s Streams) error {
 	if cfg.Metadata == "embedded" {
 		where = "the metadata in " + broker.MetadataDir(cfg)
 	}
-	warning := "This makes what is restored " + where + ". All nodes of the cluster must be stopped: one that goes on would be a second cluster with the same id. " +
-		"What happened since is gone from the metadata: topics made since are set aside in the log dirs, deleted ones come back empty, and partitions elect the best of their replicas' logs."
+	warning := "This makes what is restored " + where + ". All nodes of the cluster must be stopped: one left running would be a second cluster with the same id. " +
+		"Later metadata changes are lost: newer topics are set aside in the log dirs, deleted ones come back empty, and each partition elects its most complete replica."
 	if taken != nil {
 		warning += fmt.Sprintf("\nThe backup is of cluster %s at revision %d, taken %s.", taken.ClusterID, taken.Revision, time.UnixMilli(int64(taken.TakenAt)).UTC().Format(time.RFC3339))
 	}
@@ -134,7 +134,7 @@ func readBackup(path string) (*backup.Backup, error) {
 // sameCluster refuses log dirs of another cluster: their partitions would be strays.
 func sameCluster(cfg *config.Broker, id string) error {
 	if cfg.ClusterID != "" && cfg.ClusterID != id {
-		return fmt.Errorf("the backup is of cluster %s and cluster.id says %s", id, cfg.ClusterID)
+		return fmt.Errorf("the backup is of cluster %s but cluster.id is %s", id, cfg.ClusterID)
 	}
 	for _, dir := range cfg.LogDirs {
 		m, ok, err := log.ReadMetaProperties(vfs.OS(), dir)
@@ -143,7 +143,7 @@ func sameCluster(cfg *config.Broker, id string) error {
 		case err != nil:
 			return fmt.Errorf("log dir %s: %w", dir, err)
 		case m.ClusterID != id:
-			return fmt.Errorf("log dir %s belongs to cluster %s and the backup to %s; give the folders of a node of that cluster, or empty ones", dir, m.ClusterID, id)
+			return fmt.Errorf("log dir %s belongs to cluster %s and the backup to %s; give the directories of a node of that cluster, or empty ones", dir, m.ClusterID, id)
 		case m.NodeID != cfg.NodeID:
 			return fmt.Errorf("log dir %s belongs to node %d and this is node %d; add --node-id %d", dir, m.NodeID, cfg.NodeID, m.NodeID)
 		}
@@ -211,17 +211,17 @@ func tellRestored(s Streams, cfg *config.Broker, sum backup.Summary, moved strin
 		fmt.Fprintf(s.Out, "the metadata that was there before: %s\n", moved)
 	}
 	for _, key := range sum.Unreadable {
-		fmt.Fprintf(s.Err, "can't be read, and was put back as it is: %s\n", key)
+		fmt.Fprintf(s.Err, "unreadable key, restored unchanged: %s\n", key)
 	}
 	if len(sum.Mirrors) > 0 {
-		fmt.Fprintf(s.Out, "paused mirrors: %s; look at each (tidemark mirror describe) before tidemark mirror resume\n", strings.Join(sum.Mirrors, ", "))
+		fmt.Fprintf(s.Out, "paused mirrors: %s; check each (tidemark mirror describe) before tidemark mirror resume\n", strings.Join(sum.Mirrors, ", "))
 	}
 	if cfg.Metadata == "embedded" {
-		fmt.Fprintf(s.Out, "next: start node %d; then start the others, each with an empty metadata folder (move the old one away) and --join to node %d's HTTP address\n", cfg.NodeID, cfg.NodeID)
+		fmt.Fprintf(s.Out, "next: start node %d; then start the others, each with an empty metadata directory (move the old one away) and --join to node %d's HTTP address\n", cfg.NodeID, cfg.NodeID)
 	} else {
 		fmt.Fprintln(s.Out, "next: start the nodes")
 	}
-	fmt.Fprintf(s.Out, "partitions have leaders once all nodes with replicas (%s) are up; if one is lost for good: tidemark cluster recover\n", nodeList(sum.Nodes))
+	fmt.Fprintf(s.Out, "partitions have leaders once all nodes with replicas (%s) are up; if one is permanently lost: tidemark cluster recover\n", nodeList(sum.Nodes))
 }
 
 func nodeList(nodes []types.BrokerID) string {

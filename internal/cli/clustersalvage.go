@@ -39,7 +39,7 @@ func (f salvageFlags) source(s Streams, cfg *config.Broker, file string) (*backu
 		return readBackup(file)
 	}
 	if cfg.Metadata != "embedded" {
-		return nil, fmt.Errorf("%w: the metadata is in %s, not in a folder of this node: restore that etcd by its own means, then say --in-place", errUsage, cfg.Metadata)
+		return nil, fmt.Errorf("%w: the metadata is in %s, not on this node: restore that etcd with its own tools, then use --in-place", errUsage, cfg.Metadata)
 	}
 	if f.FromDatabase {
 		return fromDatabase(s, cfg)
@@ -74,7 +74,7 @@ func fromDatabase(s Streams, cfg *config.Broker) (*backup.Backup, error) {
 func fromFolders(s Streams, cfg *config.Broker) (*backup.Backup, error) {
 	alone, err := embed.WasLone(broker.MetadataDir(cfg))
 	if err == nil && (!alone || cfg.MetadataJoin != "") {
-		err = fmt.Errorf("the metadata in %s was one copy of several, and other nodes may hold replicas that no folder here tells of: "+
+		err = fmt.Errorf("the metadata in %s was one copy of several, and other nodes may hold partitions that this node does not: "+
 			"make a member that is whole the only one (tidemark cluster reset), or restore from a database (--from-database)", broker.MetadataDir(cfg))
 	}
 	if err != nil {
@@ -85,7 +85,7 @@ func fromFolders(s Streams, cfg *config.Broker) (*backup.Backup, error) {
 		return nil, err
 	}
 	for _, name := range empty {
-		fmt.Fprintf(s.Err, "%s has no folder and begins empty\n", name)
+		fmt.Fprintf(s.Err, "%s has no directory and begins empty\n", name)
 	}
 	return taken, nil
 }
@@ -94,9 +94,9 @@ func fromFolders(s Streams, cfg *config.Broker) (*backup.Backup, error) {
 func (f salvageFlags) warning() string {
 	switch {
 	case f.FromDatabase:
-		return "\nThe database follows its log by a moment: changes of that moment, such as a topic just made, may be missing."
+		return "\nThe database lags slightly behind its write-ahead log: the latest changes, such as a topic just created, may be missing."
 	case f.FromFolders:
-		return "\nThe log dirs know names, ids and records, and nothing else: topics' settings, ACLs, users, quotas and mirrors are gone. " +
+		return "\nThe log dirs hold only names, ids and records: topic settings, ACLs, users, quotas and mirrors are lost. " +
 			"Topics come back with endless retention, and what a mirror wrote comes back writable: set retention, cleanup.policy and security again before clients return."
 	}
 	return ""

@@ -48,7 +48,7 @@ func (c *clusterAddCmd) Run(ctx context.Context, s Streams) error {
 	}
 	fmt.Fprintf(s.Out, "cluster %s can take node %d in: %s\nOn the new machine:\n\n  %s\n", a.ClusterID, a.NodeID, role, startLine(int32(a.NodeID), a.Join, a.Metadata, a.TLS))
 	for _, m := range a.Unhealthy {
-		fmt.Fprintf(s.Err, "member %s (%s) doesn't answer\n", m.ID, orDash(m.Name))
+		fmt.Fprintf(s.Err, "member %s (%s) is not responding\n", m.ID, orDash(m.Name))
 	}
 	if c.Wait > 0 {
 		return awaitNode(ctx, s.Err, cl, int32(a.NodeID), a.Voter, c.Wait)
@@ -136,13 +136,13 @@ func (c *clusterReplaceCmd) Run(ctx context.Context, s Streams) error {
 	if err != nil {
 		return err
 	}
-	warning := fmt.Sprintf("This gives the id of node %d to the next machine that comes with it. Its folders must never be started again. "+
+	warning := fmt.Sprintf("This releases the id of node %d for a new machine. The old data directories must never be started again. "+
 		"%d partitions have a replica on it: the new node copies them from the others.", c.Node, r.Replicas)
 	if r.Only > 0 {
-		warning += fmt.Sprintf(" %d of them have no other replica: THEIR RECORDS ARE LOST, and they begin anew, empty.", r.Only)
+		warning += fmt.Sprintf(" %d of them have no other replica: THEIR RECORDS ARE LOST, and they restart empty.", r.Only)
 	}
 	if r.Member != "" {
-		warning += " Its member " + r.Member + " of the metadata quorum is taken out."
+		warning += " Its member " + r.Member + " of the metadata quorum is removed."
 	}
 	if err := confirm(s, c.Yes, warning, fmt.Sprint(c.Node)); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (c *clusterReplaceCmd) Run(ctx context.Context, s Streams) error {
 			join = b.HTTP
 		}
 	}
-	fmt.Fprintf(s.Out, "On the new machine, with empty folders:\n\n  %s\n", startLine(c.Node, join, metadata, tlsUsed(st)))
+	fmt.Fprintf(s.Out, "On the new machine, with empty directories:\n\n  %s\n", startLine(c.Node, join, metadata, tlsUsed(st)))
 	return nil
 }
 
@@ -185,7 +185,7 @@ func (c *clusterForgetCmd) Run(ctx context.Context, s Streams) error {
 	if err := cl.Forget(ctx, c.Node); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Out, "forgot node %d: any folder may take the id\n", c.Node)
+	fmt.Fprintf(s.Out, "forgot node %d: its id can be reused\n", c.Node)
 	return nil
 }
 
@@ -203,7 +203,7 @@ func (c *clusterRecoverCmd) Run(ctx context.Context, s Streams) error {
 		fmt.Fprintln(s.Out, "no partition waits for a replica after a restore")
 		return nil
 	}
-	warning := fmt.Sprintf("%d partitions came from a backup and wait for what nodes %s hold. This lets them go on without: records that only those nodes have are lost.",
+	warning := fmt.Sprintf("%d restored partitions are waiting for nodes %s. This elects leaders without them: records that only those nodes have are lost.",
 		st.Recovery.Waiting, nodeList(st.Recovery.For))
 	if err := confirm(s, c.Yes, warning, "recover"); err != nil {
 		return err

@@ -12,7 +12,7 @@ func confirm(s Streams, yes bool, warning, want string) error {
 	if err := askable(s, yes); err != nil || yes {
 		return err
 	}
-	fmt.Fprintf(s.Err, "%s\nType %q to go on: ", warning, want)
+	fmt.Fprintf(s.Err, "%s\nType %q to continue: ", warning, want)
 	line, err := bufio.NewReader(s.In).ReadString('\n')
 	if strings.TrimSpace(line) != want {
 		if err != nil {

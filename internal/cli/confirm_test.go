@@ -40,7 +40,7 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 		t.Helper()
 		seen[commandOf(t, args)] = true
 		code, out, errOut := command(t, "no\n", args...)
-		if strings.Contains(errOut, "to go on") {
+		if strings.Contains(errOut, "to continue") {
 			t.Errorf("%v asks first:\n%s", args, errOut)
 		}
 		if code == 0 && !strings.Contains(out+errOut, "no") || !strings.Contains(out+errOut, say) {

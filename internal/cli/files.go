@@ -25,7 +25,7 @@ func existingFile(ctx *kong.DecodeContext, target reflect.Value) error {
 	case err != nil:
 		return fmt.Errorf("the file can't be looked at, check its owner and permissions: %w", err)
 	case info.IsDir():
-		return fmt.Errorf("%s is a folder: name the file in it", path)
+		return fmt.Errorf("%s is a directory: name the file in it", path)
 	}
 	target.SetString(path)
 	return nil

@@ -120,7 +120,7 @@ func segmentFiles(path string) ([]string, error) {
 		return nil, err
 	}
 	if len(files) == 0 {
-		return nil, fmt.Errorf("%s holds no segment files (.log): name a partition's folder", path)
+		return nil, fmt.Errorf("%s holds no segment files (.log): name a partition's directory", path)
 	}
 	slices.Sort(files)
 	return files, nil

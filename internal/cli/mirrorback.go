@@ -99,7 +99,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s Streams) error {
 		}
 		plan = p.Plan
 	}
-	warning := fmt.Sprintf("This closes the topics of mirror %s to writes here, cuts what the plan %s shows (it is kept in the vaults), and copies them from the source from now on.", c.Name, plan)
+	warning := fmt.Sprintf("This makes the topics of mirror %s read-only here, moves the records in plan %s to the vault, and starts mirroring from the source.", c.Name, plan)
 	if err := confirm(s, c.Yes, warning, c.Name); err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (c *mirrorAbandonCmd) Run(ctx context.Context, s Streams) error {
 type mirrorAcceptGapCmd struct{ onTopics }
 
 func (c *mirrorAcceptGapCmd) Run(ctx context.Context, s Streams) error {
-	warning := fmt.Sprintf("The source of mirror %s no longer has records that are not here. This goes on behind them: what is held here goes to the vault, and the logs begin anew where the source's begin.", c.Name)
+	warning := fmt.Sprintf("The source of mirror %s has deleted records that were never copied. This skips them: the local logs move to the vault, and mirroring resumes at the source's log start.", c.Name)
 	return c.run(ctx, s, "accept-gap", warning)
 }
 

@@ -221,7 +221,7 @@ func (f *mm2File) expression(p *mm2Line) (string, error) {
 	parts := list(p.value)
 	for i, part := range parts {
 		if _, err := regexp.Compile(part); err != nil {
-			return "", fmt.Errorf("line %d: %s: %q is a Java expression that RE2 doesn't know: %w; say it otherwise with --topics, --exclude or --groups", p.Line, p.Key, part, err)
+			return "", fmt.Errorf("line %d: %s: the Java expression %q is not valid RE2: %w; override it with --topics, --exclude or --groups", p.Line, p.Key, part, err)
 		}
 		if len(parts) > 1 {
 			parts[i] = "(?:" + part + ")"

@@ -32,7 +32,7 @@ func (f *mm2File) fate(p *mm2Line) (fate, why string) {
 		}
 	}
 	if f.value(f.from+"->"+f.to+"."+key) != "" {
-		return mm2Other, "the flow says it for itself"
+		return mm2Other, "overridden by the flow's own setting"
 	}
 	return f.flowKey(p, key)
 }

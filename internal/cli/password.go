@@ -45,7 +45,7 @@ func (f *passwordFlags) password(s Streams, user string) (string, error) {
 	case text == "":
 		return "", fmt.Errorf("%w: the password is empty", errUsage)
 	case len(text) > passwordBytesMax:
-		return "", fmt.Errorf("%w: a password of more than %d bytes is not taken at a log-in", errUsage, passwordBytesMax)
+		return "", fmt.Errorf("%w: a password may not have more than %d bytes", errUsage, passwordBytesMax)
 	}
 	return text, nil
 }

@@ -121,7 +121,7 @@ func startNode(ctx context.Context, f *nodeFlags, s Streams) (*node, error) {
 			return nil, fmt.Errorf("http.read.token.file: %w", err)
 		}
 		if access.ReadToken == access.Token {
-			return nil, errors.New("http.read.token.file and http.token.file hold the same token: who has the one may do everything; `openssl rand -hex 32` makes another")
+			return nil, errors.New("http.read.token.file and http.token.file hold the same token, which would give readers full access; generate another with `openssl rand -hex 32`")
 		}
 	}
 	var ln net.Listener
@@ -227,7 +227,7 @@ func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
 	st, err := mirrors.Status(ctx, spec.Name)
 	switch {
 	case err == nil:
-		n.log.Info("mirror goes on as it was", "mirror", spec.Name, "state", st.State)
+		n.log.Info("using the existing mirror", "mirror", spec.Name, "state", st.State)
 		words, err := mirrors.Reconnect(ctx, spec)
 		for _, w := range words {
 			n.log.Warn("flags differ from the mirror's record", "mirror", spec.Name, "so", w)

@@ -281,7 +281,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, s Streams) error {
 	defer user.close()
 	wanted := user.having(asked)
 	if len(wanted) == 0 {
-		return fmt.Errorf("there is no user %s with such a password: tidemark user list shows who there is", user.name)
+		return fmt.Errorf("there is no user %s with such a credential: see tidemark user list", user.name)
 	}
 	if err := confirm(s, c.Yes, fmt.Sprintf("User %s can't log in any more by %s.", user.name, mechanismNames(wanted)), user.name); err != nil {
 		return err
@@ -293,7 +293,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, s Streams) error {
 	}
 	fmt.Fprintf(s.Out, "removed %s (%s)\n", user.name, mechanismNames(wanted))
 	if len(wanted) == len(user.has) {
-		fmt.Fprintf(s.Err, "what ACLs say of User:%s stays: tidemark acl list --principal User:%s\n", user.name, user.name)
+		fmt.Fprintf(s.Err, "the ACLs of User:%s remain: tidemark acl list --principal User:%s\n", user.name, user.name)
 	}
 	return nil
 }

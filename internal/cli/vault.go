@@ -75,7 +75,7 @@ func (a entryArg) entry(ctx context.Context, s Streams) (nodeEntry, error) {
 			return e, nil
 		}
 	}
-	return nodeEntry{}, fmt.Errorf("no vault entry %q on any node that answers (vault list shows what there is)", a.ID)
+	return nodeEntry{}, fmt.Errorf("no vault entry %q on any reachable node (see tidemark vault list)", a.ID)
 }
 
 type vaultListCmd struct {
@@ -188,7 +188,7 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s Streams) error {
 	if len(list) == 1 {
 		word = list[0].ID
 	}
-	warning := fmt.Sprintf("This removes %d entries (%s) from the vault for good: their records exist nowhere else in this cluster.", len(list), bytesText(bytes))
+	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault: their records exist nowhere else in this cluster.", len(list), bytesText(bytes))
 	if err := confirm(s, c.Yes, warning, word); err != nil {
 		return err
 	}
@@ -206,7 +206,7 @@ func (c *vaultPurgeCmd) chosen(all []nodeEntry) ([]nodeEntry, error) {
 	var missing []error
 	for _, id := range c.ID {
 		if !slices.ContainsFunc(all, func(e nodeEntry) bool { return e.ID == id }) {
-			missing = append(missing, fmt.Errorf("no vault entry %q on any node that answers", id))
+			missing = append(missing, fmt.Errorf("no vault entry %q on any reachable node", id))
 		}
 	}
 	before := types.Millis(time.Now().Add(-c.OlderThan).UnixMilli())

@@ -52,7 +52,7 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s Streams) error {
 			return c.print(s.Out, out, func() table { return replayTable(out) })
 		}
 	}
-	warning := fmt.Sprintf("This writes up to %d records of entry %s into %s-%d, behind what is there now. Consumers of the topic will read them.", e.Records, e.ID, c.Topic, c.Partition)
+	warning := fmt.Sprintf("This appends up to %d records of entry %s to %s-%d. Consumers of the topic will read them.", e.Records, e.ID, c.Topic, c.Partition)
 	if !c.DryRun {
 		if err := confirm(s, c.Yes, warning, c.Topic); err != nil {
 			return err
@@ -67,7 +67,7 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s Streams) error {
 		OpenTransactions: c.OpenTransactions, DryRun: c.DryRun,
 	})
 	if err != nil {
-		return fmt.Errorf("%w (%d records are written; the same command again goes on from there)", err, out.Replayed)
+		return fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
 	}
 	if !c.DryRun {
 		done := vault.Replay{Topic: c.Topic, TopicID: topicID, Partition: c.Partition, Records: out.Replayed + out.Present}
@@ -101,13 +101,13 @@ func (c *vaultReplayCmd) target(ctx context.Context, s Streams) (types.TopicID, 
 		return types.TopicID(topics[c.Topic].ID), nil
 	}
 	if c.DryRun {
-		return types.TopicID{}, fmt.Errorf("there is no topic %s yet; without --dry-run it would be made with %d partitions", c.Topic, c.Partition+1)
+		return types.TopicID{}, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions", c.Topic, c.Partition+1)
 	}
 	made, err := adm.CreateTopic(ctx, c.Partition+1, -1, nil, c.Topic)
 	if err != nil {
 		return types.TopicID{}, fmt.Errorf("make topic %s: %w", c.Topic, err)
 	}
-	fmt.Fprintf(s.Err, "topic %s made with %d partitions\n", c.Topic, c.Partition+1)
+	fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	return types.TopicID(made.ID), nil
 }
 

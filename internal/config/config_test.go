@@ -115,7 +115,7 @@ func TestResolveFailure(t *testing.T) {
 	f("log.cleanup.policy", "delete,shred", "compact")
 	f("listeners", "127.0.0.1:9092", "NAME://host:port")
 	f("listeners", "PLAINTEXT://h:1,PLAINTEXT://h:2", "twice")
-	f("listeners", "GSSAPI://h:1", "there isn't")
+	f("listeners", "GSSAPI://h:1", "correct its entry")
 	f("listeners", "PLAINTEXT://h:70000", "65535")
 	f("advertised.listeners", "PLAINTEXT://0.0.0.0:9092", "no host that a client could reach")
 	f("advertised.listeners", "OTHER://h:9092", "no listener OTHER")
@@ -244,7 +244,7 @@ func TestFromFile(t *testing.T) {
 	if _, err := FromFile(file + ".missing"); err == nil || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("missing file: %v", err)
 	}
-	if _, err := FromFile(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "folder") {
+	if _, err := FromFile(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "directory") {
 		t.Errorf("folder as file: %v", err)
 	}
 }

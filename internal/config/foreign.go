@@ -102,13 +102,13 @@ func refusal(k, v string) string {
 	case k == "ssl.principal.mapping.rules" && !strings.EqualFold(v, "DEFAULT"), k == "sasl.kerberos.principal.to.local.rules" && !strings.EqualFold(v, "DEFAULT"):
 		return "principals aren't mapped: ACLs would name other ones than meant"
 	case isForeignSASL(k):
-		return "this key of SASL has no counterpart here; log-ins take sasl.enabled.mechanisms and the cluster's SCRAM credentials"
+		return "this SASL key is not supported; authentication uses sasl.enabled.mechanisms and the cluster's SCRAM credentials"
 	case k == "principal.builder.class" && v != "":
 		return "classes can't be loaded"
 	case k == "ssl.keystore.type" && !strings.EqualFold(v, "PEM"), k == "ssl.truststore.type" && !strings.EqualFold(v, "PEM"):
 		return "only PEM files are read"
 	case k == "mirror.source.unsafe" && strings.EqualFold(v, "true"):
-		return "a source older than Kafka 2.1 can't be mirrored in this version: it doesn't say where its epochs end"
+		return "a source older than Kafka 2.1 can't be mirrored: it does not report where its leader epochs end"
 	case k == "mirror.groups.never.overwrite" && strings.EqualFold(v, "false"):
 		return "groups with members here are always left alone in this version"
 	case strings.HasPrefix(k, "listener.name."):

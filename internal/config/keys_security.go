@@ -90,10 +90,10 @@ func (b *Broker) betweenBrokers(fault func(name, allowed string)) {
 	}
 	switch {
 	case b.InterBrokerListener != "" && b.InterBrokerProtocol != "":
-		fault("security.inter.broker.protocol", "empty, because inter.broker.listener.name says which listener it is")
+		fault("security.inter.broker.protocol", "empty, because inter.broker.listener.name is set")
 	case b.InterBrokerListener != "" && !isListener(b.InterBrokerListener):
 		fault("inter.broker.listener.name", "the name of one of listeners, in its spelling, or empty")
 	case b.InterBrokerProtocol != "" && !isListener(b.InterBrokerProtocol):
-		fault("security.inter.broker.protocol", "the name of one of listeners; where they have names of their own, inter.broker.listener.name says which")
+		fault("security.inter.broker.protocol", "the name of one of listeners; for a custom name, use inter.broker.listener.name")
 	}
 }

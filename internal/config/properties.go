@@ -41,7 +41,7 @@ func ReadProperties(file string) ([]Property, error) {
 	case err != nil:
 		return nil, err
 	case st.IsDir():
-		return nil, fmt.Errorf("%s: is a folder, not a properties file", file)
+		return nil, fmt.Errorf("%s: is a directory, not a properties file", file)
 	case st.Size() > propertiesMaxBytes:
 		return nil, fmt.Errorf("%s: %d bytes, more than a properties file may have (%d)", file, st.Size(), propertiesMaxBytes)
 	}

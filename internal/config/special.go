@@ -32,7 +32,7 @@ func (b *Broker) special() []error {
 	}
 	for _, l := range b.Listeners {
 		if p := b.Protocol(l.Name); !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, p) {
-			fault("listeners", fmt.Sprintf("listeners of protocol PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL; %s is %s, which there isn't", l.Name, p))
+			fault("listeners", fmt.Sprintf("listeners of protocol PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL; %s resolves to %s, so correct its entry in listener.security.protocol.map", l.Name, p))
 		}
 		if b.HasTLS(l.Name) && b.SSLKeystoreLocation == "" {
 			fault("ssl.keystore.location", "a PEM file, because the listener "+l.Name+" speaks TLS")
@@ -47,13 +47,13 @@ func (b *Broker) special() []error {
 		}
 	}
 	if b.HTTPReadTokenFile != "" && b.HTTPTokenFile == "" {
-		fault("http.read.token.file", "empty, unless http.token.file is set too: without that one whoever reaches the API may do everything")
+		fault("http.read.token.file", "empty, unless http.token.file is set too: without it the API is unauthenticated")
 	}
 	if b.HTTPSSLKeyLocation != "" && b.HTTPSSLKeystoreLocation == "" {
 		fault("http.ssl.keystore.location", "a PEM file, because http.ssl.key.location names its key")
 	}
 	if b.HTTPSSLTruststoreLocation != "" && b.HTTPSSLKeystoreLocation == "" {
-		fault("http.ssl.keystore.location", "a PEM file, because http.ssl.truststore.location says that nodes' APIs speak TLS")
+		fault("http.ssl.keystore.location", "a PEM file, because http.ssl.truststore.location implies that the HTTP API uses TLS")
 	}
 	if b.Metadata != "embedded" && !strings.HasPrefix(b.Metadata, "etcd://") {
 		fault("metadata", "embedded, or etcd://host:port[,host:port...]")
@@ -94,7 +94,7 @@ func (b *Broker) relations(fault func(name, allowed string)) []error {
 		fault("queued.max.request.bytes", "-1, or at least socket.request.max.bytes")
 	}
 	if seen := slices.Clone(b.LogDirs); len(slices.Compact(sorted(seen))) != len(b.LogDirs) {
-		fault("log.dirs", "a list in which no folder appears twice")
+		fault("log.dirs", "a list in which no directory appears twice")
 	}
 	if b.Mirror.RetryBackoffMs > b.Mirror.RetryBackoffMaxMs {
 		fault("mirror.retry.backoff.ms", "at most mirror.retry.backoff.max.ms")

@@ -25,7 +25,7 @@ var errUnauthorized = errors.New("this node's API asks for its token: name the f
 	"(an Authorization header of \"Bearer TOKEN\"; the node's setting is http.token.file)")
 
 // errReadOnly is a request that the token for reading doesn't cover.
-var errReadOnly = errors.New("the token that was shown may only look, and this changes something or gives records or secrets away: show the other one (the node's http.token.file)")
+var errReadOnly = errors.New("this token is read-only and cannot change anything or export records or secrets: use the admin token (the node's http.token.file)")
 
 // errCrossOrigin is a change that another site's page had a browser ask for.
 var errCrossOrigin = errors.New("a page of another site may change nothing here")

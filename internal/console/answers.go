@@ -45,7 +45,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 func writeJSON(w http.ResponseWriter, status int, value any) {
 	b, err := json.Marshal(value)
 	if err != nil {
-		http.Error(w, `{"error":"the answer can't be written as JSON"}`, http.StatusInternalServerError)
+		http.Error(w, `{"error":"cannot encode the response as JSON"}`, http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -34,7 +34,7 @@ func NewClient(base string, creds Credentials) (*Client, error) {
 		return nil, fmt.Errorf("--api %q is no address: want http://HOST:PORT", base)
 	}
 	if u.Scheme == "http" && creds.CAFile != "" {
-		return nil, fmt.Errorf("--api %s speaks without TLS, and --ca-file says whom to trust with it: want https://%s", base, u.Host)
+		return nil, fmt.Errorf("--api %s does not use TLS, but --ca-file is set: want https://%s", base, u.Host)
 	}
 	transport, err := creds.Transport()
 	if err != nil {
@@ -66,7 +66,7 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (io
 		if errors.As(err, &dial) {
 			err = dial.Err
 		}
-		return nil, fmt.Errorf("no answer from %s: %w (is the node running? --api names its HTTP address)", c.base, err)
+		return nil, fmt.Errorf("no response from %s: %w (is the node running? --api names its HTTP address)", c.base, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp.Body, nil
@@ -88,7 +88,7 @@ func (c *Client) call(ctx context.Context, method, path string, body, out any) e
 	}
 	defer answer.Close()
 	if err := json.NewDecoder(answer).Decode(out); err != nil {
-		return fmt.Errorf("answer of %s%s: %w", c.base, path, err)
+		return fmt.Errorf("response from %s%s: %w", c.base, path, err)
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (c *Client) Verify(ctx context.Context, name string, progress func(mirror.V
 	for lines.Scan() {
 		var v mirror.Verify
 		if err := json.Unmarshal(lines.Bytes(), &v); err != nil {
-			return v, fmt.Errorf("answer of verify: %w", err)
+			return v, fmt.Errorf("verify response: %w", err)
 		}
 		if v.Done {
 			return v, nil
@@ -185,7 +185,7 @@ func (c *Client) copyTo(ctx context.Context, path string, w io.Writer) error {
 	}
 	defer body.Close()
 	if _, err := io.Copy(w, body); err != nil {
-		return fmt.Errorf("answer of %s%s: %w", c.base, path, err)
+		return fmt.Errorf("response from %s%s: %w", c.base, path, err)
 	}
 	return nil
 }

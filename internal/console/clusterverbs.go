@@ -140,7 +140,7 @@ func (c *Client) Backup(ctx context.Context, w io.Writer) (*backup.Backup, error
 	defer body.Close()
 	taken, err := backup.Read(io.TeeReader(body, w))
 	if err != nil {
-		return nil, fmt.Errorf("the node's answer: %w", err)
+		return nil, fmt.Errorf("the node's response: %w", err)
 	}
 	return taken, nil
 }

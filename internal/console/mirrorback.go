@@ -119,7 +119,7 @@ func reopen(m Mirrors, ctx context.Context, _ string, req TopicsRequest) ([]stri
 // startless refuses a start where none is compared: it would promise too much.
 func startless(req TopicsRequest) error {
 	if req.StartID != "" {
-		return fmt.Errorf("%w: startId belongs to an abandon, not to this verb", errInput)
+		return fmt.Errorf("%w: startId applies to abandon, not to this operation", errInput)
 	}
 	return nil
 }

@@ -111,7 +111,7 @@ type CompactionResult struct {
 
 // ErrCompactionOvertaken says that the segments were cut or deleted while the
 // compaction ran; it has changed nothing and may be started again.
-var ErrCompactionOvertaken = errors.New("compaction overtaken by a cut or a deletion")
+var ErrCompactionOvertaken = errors.New("compaction interrupted by a truncation or deletion")
 
 // StartCompaction (W) begins a compaction of what Cleanable names; nil if there
 // is nothing to do. It syncs the log first: only what the recovery point covers

@@ -173,7 +173,7 @@ func (l *Log) keep(ranges []RemovedRange, from, to types.Offset, c CutReason) (s
 	case errors.Is(err, ErrOffline): // a sync of the log's own bytes failed: the next one proves nothing
 		return "", l.fail("keep what a cut takes", err)
 	case err != nil:
-		return "", fmt.Errorf("keep records %d to %d before a cut: %w", from, to, err)
+		return "", fmt.Errorf("save records %d to %d to the vault before truncating: %w", from, to, err)
 	}
 	return id, nil
 }

@@ -26,7 +26,7 @@ var (
 	ErrSegmentRange = errors.New("batch spans more offsets than a segment can hold")
 	// ErrTopicID says that the folder belongs to another topic id than the
 	// one asked for (KAFKA-12257: leftover folders are never joined to a new topic).
-	ErrTopicID = errors.New("folder belongs to another topic id")
+	ErrTopicID = errors.New("directory belongs to another topic id")
 )
 
 // Why a follower append or a recovery stopped at a batch; package batch's

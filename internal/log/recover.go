@@ -104,7 +104,7 @@ func (p *opening) cutBecause(s *segment, reason error, bytes int64) {
 	p.r.TruncatedBytes += bytes
 	p.r.TruncatedAt = s.next
 	p.r.TruncatedBecause = fmt.Sprintf("%s at byte %d: %v", FileName(s.base, logSuffix), s.size, reason)
-	p.l.log.Warn("log is cut by recovery", "partition", p.l.o.TopicPartition.String(), "log_end", int64(s.next), "why", p.r.TruncatedBecause, "bytes", bytes)
+	p.l.log.Warn("log truncated during recovery", "partition", p.l.o.TopicPartition.String(), "log_end", int64(s.next), "why", p.r.TruncatedBecause, "bytes", bytes)
 }
 
 // scan walks one segment's bytes from the start and takes note of each batch.

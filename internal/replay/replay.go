@@ -92,7 +92,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	}
 	out := Result{Entry: r.Entry.ID, Topic: r.Topic, Partition: r.Partition, DryRun: r.DryRun, FirstOffset: types.NoOffset, LastOffset: types.NoOffset}
 	if r.Entry.DamagedBytes > 0 {
-		return out, fmt.Errorf("entry %s holds %d bytes that are no whole batch: export it as segments and look at them", r.Entry.ID, r.Entry.DamagedBytes)
+		return out, fmt.Errorf("entry %s holds %d bytes that are not a complete batch: export it with --format segments to inspect them", r.Entry.ID, r.Entry.DamagedBytes)
 	}
 	lists, err := lineage(&r.Entry)
 	if err != nil {

@@ -59,7 +59,7 @@ var knownClusterProbes = []string{
 	"broker says: fetch from a leader failed", "broker says: fetching from a leader again", "broker says: leaders could not be moved before the shutdown",
 	"broker says: leaders moved", "broker says: log cut to the leader's", "broker says: log dir goes offline", "broker says: log recovered",
 	"broker says: partition can't be served", "broker says: partition can't follow its leader; trying again",
-	"broker says: the registration can't be renewed", "broker says: the registration has lapsed; registering anew", "broker says: this broker is the controller",
+	"broker says: the registration can't be renewed", "broker says: the registration has expired; registering again", "broker says: this broker is the controller",
 	"broker says: unclean election: records may be lost", "broker says: folder of a partition that isn't this node's any more was set aside",
 	"consumer: truncated",
 	"disk: crash before a create", "disk: crash before a mkdir", "disk: crash before a remove", "disk: crash before a rename", "disk: crash before a sync",

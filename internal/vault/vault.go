@@ -70,7 +70,7 @@ type ErrFull struct {
 // Error says how much would have to go.
 func (e *ErrFull) Error() string {
 	if e.Err != nil {
-		return fmt.Sprintf("vault is full: no room on the disk for %d bytes beside %d kept: %v", e.Needed, e.Used, e.Err)
+		return fmt.Sprintf("vault is full: no disk space for %d bytes in addition to the %d stored: %v", e.Needed, e.Used, e.Err)
 	}
 	return fmt.Sprintf("vault is full: %d bytes needed, %d of %d used; purge %d bytes or raise vault.max.bytes", e.Needed, e.Used, e.Limit, e.Needed+e.Used-e.Limit)
 }

@@ -109,7 +109,7 @@ func TestJoin(t *testing.T) {
 		}
 	}
 	f("the node id is in use", harness.WithSetting("node.id", "2"), harness.WithSetting("metadata.join", api.Addr()))
-	f("no answer", harness.WithSetting("node.id", "4"), harness.WithSetting("metadata.join", freeAddr(t)))
+	f("no response", harness.WithSetting("node.id", "4"), harness.WithSetting("metadata.join", freeAddr(t)))
 	other := harness.StartBroker(t, harness.WithSetting("node.id", "9"))
 	other.Stop(t)
 	f("holds a cluster of its own", harness.WithDir(other.Dir), harness.WithSetting("node.id", "9"), harness.WithSetting("metadata.join", api.Addr()))

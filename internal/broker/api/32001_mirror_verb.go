@@ -37,7 +37,7 @@ func (c *Call) mirrorVerb(in *wire.MirrorVerbRequest) (kmsg.Response, error) {
 	case err != nil:
 		out.ErrorCode, out.Message = c.failed(wire.KeyMirrorVerb, err), err.Error()
 	case len(body) > wire.VerbBodyBytesMax:
-		out.ErrorCode, out.Message = wire.ErrMessageTooLarge, "the answer is too large: ask for fewer topics at a time"
+		out.ErrorCode, out.Message = wire.ErrMessageTooLarge, "the response is too large: request fewer topics at a time"
 	default:
 		out.Body = body
 	}

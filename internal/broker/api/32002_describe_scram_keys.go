@@ -21,7 +21,7 @@ import (
 func (c *Call) describeScramKeys(in *wire.ScramKeysRequest) (kmsg.Response, error) {
 	out := &wire.ScramKeysResponse{}
 	if c.Access == nil {
-		out.ErrorCode, out.Message = wire.ErrSecurityDisabled, "users' keys are given only where an authorizer says to whom: set authorizer=acl at this cluster"
+		out.ErrorCode, out.Message = wire.ErrSecurityDisabled, "SCRAM credentials are shared only when ACLs are enforced: set authorizer=acl at this cluster"
 		return out, nil
 	}
 	if !c.Req.Secure {

@@ -21,7 +21,7 @@ func (c *Call) saslAuthenticate(in *kmsg.SASLAuthenticateRequest) (kmsg.Response
 	out := kmsg.NewPtrSASLAuthenticateResponse()
 	login := c.Req.Login
 	if login == nil {
-		err := wire.Errorf(wire.ErrIllegalSaslState, "This listener takes no log-ins.")
+		err := wire.Errorf(wire.ErrIllegalSaslState, "This listener does not use SASL.")
 		out.ErrorCode, out.ErrorMessage = int16(CodeOf(err)), MessageOf(err)
 		return out, nil
 	}

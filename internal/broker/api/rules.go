@@ -62,7 +62,7 @@ func openRules() []rule {
 func (s *Server) guarded(c *Call, e entry, in kmsg.Request) (*wire.Response, error) {
 	r, ok := s.rules[e.key]
 	if !ok {
-		return nil, fmt.Errorf("%w: no rule says who may ask %s", ErrClose, e.key)
+		return nil, fmt.Errorf("%w: no authorization rule exists for %s", ErrClose, e.key)
 	}
 	if r.guard == nil {
 		return e.encode(c, in)

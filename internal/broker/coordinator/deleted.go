@@ -27,7 +27,7 @@ func (l *loop) lookForDeleted(ctx context.Context) {
 	clock.Go(ctx, &l.looks, func() {
 		image, err := l.c.o.Fresh(ctx)
 		if err != nil {
-			l.Logger.Warn("whether topics of committed offsets were deleted can't be told yet", "err", err)
+			l.Logger.Warn("cannot yet determine whether topics with committed offsets were deleted", "err", err)
 		}
 		gone := deletedOf(image, committed)
 		for _, d := range gone {

@@ -40,7 +40,7 @@ func newLoop(c *Coordinator, partition int32, epoch types.LeaderEpoch) *loop {
 // Run implements statelog.Loop.
 func (l *loop) Run() {
 	defer l.inbox.Shut(group.CodeResponse{Code: errcode.NotCoordinator})
-	l.Serve(l.live, func(err error) { l.Logger.Error("group coordinator loads its groups anew", "err", err) })
+	l.Serve(l.live, func(err error) { l.Logger.Error("group coordinator is reloading its groups", "err", err) })
 }
 
 // live is one life of the table: from the load to the end of the loop or a failure.

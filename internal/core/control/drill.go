@@ -11,7 +11,7 @@ import (
 var (
 	ErrDrillExists = errors.New("the drill exists")
 	ErrDrillLevel  = errors.New("the cluster's level holds no drills")
-	ErrDrillOver   = errors.New("the drill isn't being made any more")
+	ErrDrillOver   = errors.New("the drill is no longer being created")
 )
 
 // BeginDrill reserves a drill's name: from now on its topics can be written, unseen

@@ -327,7 +327,7 @@ func TestDrillsThatAreRefused(t *testing.T) {
 	wantError(t, err, control.ErrInvalidRequest, "fewer brokers")
 	// Clients that want such a topic are told whose it is.
 	_, err = control.CreateTopic(c.image, topicRequest("drill.d.t0", 1, 1), me, limits)
-	wantError(t, err, control.ErrTopicExists, "drill d, which is being made")
+	wantError(t, err, control.ErrTopicExists, "drill d, which is being created")
 }
 
 // TestDrillsInAnyOrder: makers, droppers and controllers that act on images of any age.

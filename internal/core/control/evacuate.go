@@ -42,7 +42,7 @@ func Evacuate(image *meta.Image, id types.BrokerID) (moves []Evacuation, left in
 		}
 		next, ok := replacement(sites, target, load)
 		if !ok {
-			return nil, left, fmt.Errorf("%w: partition %d of topic id %s has %d replicas, and no other broker is there to take broker %d's",
+			return nil, left, fmt.Errorf("%w: partition %d of topic id %s has %d replicas, and no other broker is available to replace broker %d",
 				ErrInvalidReplication, p.ID.Number, p.ID.Topic, len(target), id)
 		}
 		load[next]++

@@ -64,7 +64,7 @@ func checkFeature(image *meta.Image, present int16, c FeatureChange, supported m
 	case c.Level < own.Min || c.Level > own.Max:
 		return fmt.Errorf("%w: %s %d: the broker that was asked supports %d to %d", ErrFeatureLevel, c.Name, c.Level, own.Min, own.Max)
 	case c.Level < present && !c.Down:
-		return fmt.Errorf("%w: %s is at level %d: to go down to %d say so (downgrade)", ErrFeatureLevel, c.Name, present, c.Level)
+		return fmt.Errorf("%w: %s is at level %d: lowering it to %d requires an explicit downgrade", ErrFeatureLevel, c.Name, present, c.Level)
 	case c.Level > present && c.Down:
 		return fmt.Errorf("%w: %s is at level %d: %d is no downgrade", ErrFeatureLevel, c.Name, present, c.Level)
 	case c.Level < present && c.Name == meta.FeatureMetadata && !c.Unsafe:

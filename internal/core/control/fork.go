@@ -87,7 +87,7 @@ func FinishDrill(image *meta.Image, run meta.DrillMark, topics []ForkedTopic, me
 					registrations[m.ID] = m.BrokerEpoch
 					plan.If = append(plan.If, meta.CreateRevisionIs(image.Keys().Broker(m.ID), meta.Revision(m.BrokerEpoch)))
 				} else if epoch != m.BrokerEpoch {
-					return meta.Plan{}, fmt.Errorf("%s-%d: broker %d was registered anew meanwhile: %w", t.Name, n, m.ID, ErrNotRegistered)
+					return meta.Plan{}, fmt.Errorf("%s-%d: broker %d has registered again since: %w", t.Name, n, m.ID, ErrNotRegistered)
 				}
 			}
 		}

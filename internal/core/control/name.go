@@ -35,7 +35,7 @@ func nameIsFree(image *meta.Image, name string) error {
 	if n, taken := image.NameEntry(name); taken {
 		if n.Record != nil {
 			if t, ok := image.TopicEntry(n.Record.ID); ok && t.Record != nil && image.IsDropped(name) {
-				return fmt.Errorf("topic %s: %w: it is part of drill %s, which is being made or deleted", name, ErrTopicExists, t.Record.Drill.Name)
+				return fmt.Errorf("topic %s: %w: it is part of drill %s, which is being created or deleted", name, ErrTopicExists, t.Record.Drill.Name)
 			}
 		}
 		return fmt.Errorf("topic %s: %w", name, ErrTopicExists)

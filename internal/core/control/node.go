@@ -40,15 +40,15 @@ func MayJoin(image *meta.Image, id types.BrokerID, folders []string) error {
 	}
 	n := entry.Record
 	if overlap(folders, n.Replaced) {
-		return fmt.Errorf("node id %d: %w: this data folder (%s) was the node's before it was replaced; start it with another node id, or empty the folder",
+		return fmt.Errorf("node id %d: %w: this data directory (%s) was the node's before it was replaced; start it with another node id, or empty the directory",
 			id, ErrNodeReplaced, strings.Join(folders, ", "))
 	}
 	if len(n.Directories) == 0 || overlap(folders, n.Directories) {
 		return nil
 	}
 	if held, _ := holds(image, id); held > 0 {
-		return fmt.Errorf("node id %d: %w: it belongs to data folder %s, which holds replicas of %d partitions, and this is folder %s; "+
-			"start the node with its own folder (is the disk mounted?), or, if that is lost for good, let this one take its place: tidemark cluster replace %d",
+		return fmt.Errorf("node id %d: %w: it belongs to data directory %s, which holds replicas of %d partitions, and this is directory %s; "+
+			"start the node with its own directory (is the disk mounted?), or, if that is permanently lost, let this one take its place: tidemark cluster replace %d",
 			id, ErrOtherFolder, strings.Join(n.Directories, ", "), held, strings.Join(folders, ", "), id)
 	}
 	return nil

@@ -204,7 +204,7 @@ func TestUpdateFeatures(t *testing.T) {
 	if ok, err := update(control.FeatureChange{Name: meta.FeatureMetadata, Level: 2}); !ok || err != nil {
 		t.Fatalf("level 2: %v, %v", ok, err)
 	}
-	f(control.FeatureChange{Level: 1}, "say so")
+	f(control.FeatureChange{Level: 1}, "explicit downgrade")
 	f(control.FeatureChange{Level: 1, Down: true}, "unsafe")
 	f(control.FeatureChange{Level: 3, Down: true}, "no downgrade")
 	stale, _, err := control.UpdateFeatures(c.image, []control.FeatureChange{{Name: meta.FeatureMetadata, Level: 1, Down: true, Unsafe: true}}, is(1, 3), one)

@@ -16,7 +16,7 @@ import (
 // cluster's feature levels (ErrFeatureLevel).
 func RegisterBroker(image *meta.Image, broker meta.BrokerRecord, lease meta.LeaseID) ([]meta.Plan, error) {
 	if broker.ID < 0 || broker.DirectoryID == "" || broker.Incarnation == "" || len(broker.Endpoints) == 0 {
-		return nil, fmt.Errorf("broker %d needs a folder id, an incarnation and an endpoint: %w", broker.ID, ErrInvalidRequest)
+		return nil, fmt.Errorf("broker %d needs a directory id, an incarnation and an endpoint: %w", broker.ID, ErrInvalidRequest)
 	}
 	if err := MayJoin(image, broker.ID, foldersOf(&broker)); err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func mayEnd(old *meta.Broker, id types.BrokerID, folders []string) error {
 		e := old.Record.Endpoints[0]
 		where = fmt.Sprintf("the broker at %s:%d", e.Host, e.Port)
 	}
-	return fmt.Errorf("node id %d: %w by %s (folder %s, this one is %s); choose another node id, or stop that broker and wait until its lease ends",
+	return fmt.Errorf("node id %d: %w by %s (directory %s, this one is %s); choose another node id, or stop that broker and wait until its lease ends",
 		id, ErrNodeIDInUse, where, old.Record.DirectoryID, strings.Join(folders, ", "))
 }
 

@@ -185,7 +185,7 @@ func summarizeLevels(levels map[string]int16) string {
 
 func summarizeNode(r *NodeRecord) string {
 	if len(r.Directories) == 0 {
-		return "waits for a new folder"
+		return "waits for a new directory"
 	}
 	return "folders " + strings.Join(r.Directories, ",")
 }

@@ -183,7 +183,7 @@ func Read(r io.Reader) (*Backup, error) {
 		return nil, err
 	}
 	if end.SHA256 != want {
-		return nil, fmt.Errorf("%w: its digest is %s and its last line says %s: it was changed", ErrDamaged, want, end.SHA256)
+		return nil, fmt.Errorf("%w: its digest is %s but should be %s: it was changed", ErrDamaged, want, end.SHA256)
 	}
 	if lines.in.Scan() {
 		return nil, fmt.Errorf("%w: something follows the last line", ErrDamaged)

@@ -19,7 +19,7 @@ import (
 var errLogCut = errors.New("its log lost its end")
 
 // errLogGap: the files of the log don't follow each other from its snapshot on.
-var errLogGap = errors.New("its log lacks a file")
+var errLogGap = errors.New("a write-ahead log file is missing")
 
 // errLogEmptied: a file of the log lacks what every one begins with.
 var errLogEmptied = errors.New("a file of its log holds nothing")

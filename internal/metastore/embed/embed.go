@@ -136,7 +136,7 @@ func Start(ctx context.Context, o Options) (_ *Server, err error) {
 	case s.place != nil:
 		err = s.startClient(ctx)
 	case o.Join != nil && exists(filepath.Join(o.Dir, etcdFolder)):
-		err = fmt.Errorf("metadata folder %s holds a cluster of its own; to join another one, start with an empty folder (this node's own cluster would be given up)", o.Dir)
+		err = fmt.Errorf("metadata directory %s holds a cluster of its own; to join another one, start with an empty directory (this node's own cluster would be given up)", o.Dir)
 	case o.Join != nil:
 		err = s.join(ctx)
 	default:
@@ -207,18 +207,18 @@ func (s *Server) awaitReady(ctx context.Context, e *embed.Etcd) error {
 		case <-e.Server.ReadyNotify():
 			return nil
 		case err := <-e.Err():
-			return s.errEnded(e, fmt.Errorf("metadata folder %s: etcd ended while it started: %w", s.o.Dir, err))
+			return s.errEnded(e, fmt.Errorf("metadata directory %s: etcd stopped during startup: %w", s.o.Dir, err))
 		case <-e.Server.StopNotify():
 			return s.errRemoved()
 		case <-s.ended.done:
 			return endedFault(s.o.Dir, freeBytes(s.o.Dir), s.ended.err)
 		case <-tell.C:
-			s.o.Logger.Warn("metadata: waiting for a quorum of its members; start the others, or, if they are lost for good, "+
+			s.o.Logger.Warn("metadata: waiting for a quorum of its members; start the others, or, if they are permanently lost, "+
 				"make this one the only member (tidemark cluster reset)", "members", s.otherPeers(e))
 			wait = min(2*wait, quorumTellMax)
 			tell.Reset(wait)
 		case <-ctx.Done():
-			return fmt.Errorf("metadata folder %s: etcd was not ready in time (other members: %v): %w", s.o.Dir, s.otherPeers(e), ctx.Err())
+			return fmt.Errorf("metadata directory %s: etcd was not ready in time (other members: %v): %w", s.o.Dir, s.otherPeers(e), ctx.Err())
 		}
 	}
 }
@@ -241,8 +241,8 @@ func (s *Server) otherPeers(e *embed.Etcd) []string {
 }
 
 func (s *Server) errRemoved() error {
-	return fmt.Errorf("metadata folder %s: this member was removed from the cluster, or ended by itself; "+
-		"to take part again, move the folder away and start with --join", s.o.Dir)
+	return fmt.Errorf("metadata directory %s: this member was removed from the cluster, or ended by itself; "+
+		"to take part again, move the directory away and start with --join", s.o.Dir)
 }
 
 // errEnded is why a member ended that reported err. A member that stops by

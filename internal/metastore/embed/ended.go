@@ -45,9 +45,9 @@ func isNoSpace(err error) bool {
 // endedFault says why the member of a folder has ended while it ran, and the way out.
 func endedFault(dir string, free int64, err error) error {
 	if isNoSpace(err) {
-		return fmt.Errorf("metadata folder %s: its disk is full (%d MiB left) and the metadata store has ended: make room and start the node again (%w)", dir, free>>20, err)
+		return fmt.Errorf("metadata directory %s: its disk is full (%d MiB left) and the metadata store has stopped: free space and start the node again (%w)", dir, free>>20, err)
 	}
-	return fmt.Errorf("metadata folder %s: the metadata store has ended (%w): look at the disk and start the node again; if it doesn't start, it says what can be done", dir, err)
+	return fmt.Errorf("metadata directory %s: the metadata store has stopped (%w): check the disk and start the node again", dir, err)
 }
 
 // watchEnding tells of an etcd that ended by itself.

@@ -45,11 +45,11 @@ func openFolder(dir, name string) (*folderLock, error) {
 func folderError(dir string, err error) error {
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("metadata folder %s can't be used: %w; give it to user id %d, or start as its owner", dir, err, os.Getuid())
+		return fmt.Errorf("metadata directory %s can't be used: %w; give it to user id %d, or start as its owner", dir, err, os.Getuid())
 	case errors.Is(err, unix.ENOTDIR) || errors.Is(err, fs.ErrExist):
-		return fmt.Errorf("metadata folder %s can't be used: something in its path is not a folder: %w", dir, err)
+		return fmt.Errorf("metadata directory %s can't be used: something in its path is not a directory: %w", dir, err)
 	}
-	return fmt.Errorf("metadata folder %s can't be used: %w", dir, err)
+	return fmt.Errorf("metadata directory %s can't be used: %w", dir, err)
 }
 
 // folderLock keeps other processes out of a folder.
@@ -64,7 +64,7 @@ func acquire(dir string) (*folderLock, error) {
 		defer f.Close()
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			pid, _ := io.ReadAll(io.LimitReader(f, 32))
-			return nil, fmt.Errorf("metadata folder %s is %w (process id %s); stop it, or choose another folder",
+			return nil, fmt.Errorf("metadata directory %s is %w (process id %s); stop it, or choose another directory",
 				dir, ErrInUse, strings.TrimSpace(string(pid)))
 		}
 		return nil, folderError(dir, err)
@@ -93,7 +93,7 @@ func claim(dir, name string) error {
 		return folderError(dir, err)
 	}
 	if got := strings.TrimSpace(string(have)); got != name {
-		return fmt.Errorf("metadata folder %s %w: it was made by %q, this is %q; choose another folder or the node id it was made with",
+		return fmt.Errorf("metadata directory %s %w: it was created by %q, this is %q; use another directory or the original node id",
 			dir, ErrOtherNode, got, name)
 	}
 	return nil

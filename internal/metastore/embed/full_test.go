@@ -59,7 +59,7 @@ func TestADiskThatIsReallyFull(t *testing.T) {
 	cmd.Env = append(os.Environ(), fillerEnv+"="+dir)
 	out, err := cmd.CombinedOutput()
 	said := string(out)
-	if err == nil || !strings.Contains(said, "ended: metadata folder "+dir+": its disk is full") || !strings.Contains(said, "make room") ||
+	if err == nil || !strings.Contains(said, "ended: metadata directory "+dir+": its disk is full") || !strings.Contains(said, "free space") ||
 		!strings.Contains(said, "no space left on device") || strings.Contains(said, "goroutine ") {
 		t.Fatalf("%v\n%s", err, said)
 	}

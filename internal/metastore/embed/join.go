@@ -52,7 +52,7 @@ func (s *Server) join(ctx context.Context) error {
 // askToJoin carries the question and notes the answer.
 func (s *Server) askToJoin(ctx context.Context) error {
 	if s.o.Join == nil {
-		return fmt.Errorf("metadata folder %s: this node began to join a cluster and was not taken in; start it with --join, or move the folder away", s.o.Dir)
+		return fmt.Errorf("metadata directory %s: this node did not finish joining a cluster; start it with --join, or move the directory away", s.o.Dir)
 	}
 	r := member.JoinRequest{Name: s.place.Name, PeerURL: s.peerURL(), ClientURL: s.clientURL(), Probe: true}
 	answer, err := s.o.Join(ctx, r)
@@ -316,7 +316,7 @@ func (s *Server) standIn() bool {
 	own := slices.IndexFunc(all, func(m etcd.Member) bool { return slices.Contains(m.Peers, s.peerURL()) })
 	switch {
 	case own >= 0 && all[own].Name != "": // it has run, and would come back without what it had
-		s.o.Logger.Warn("metadata: this node is a member and its folder doesn't know it; take the member out, then it takes a place anew", "remove", memberID(all[own].ID))
+		s.o.Logger.Warn("metadata: this node is a quorum member but has no member data; remove the member so that it can rejoin", "remove", memberID(all[own].ID))
 		return false
 	case own >= 0: // an earlier attempt stopped half-way
 	case len(all) >= VotersMax || slices.ContainsFunc(all, func(m etcd.Member) bool { return m.Learner }):
@@ -377,11 +377,11 @@ func (s *Server) awaitMembers(ctx context.Context, remote *etcd.Store) error {
 			return nil
 		}
 		if ctx.Err() != nil {
-			return s.explain(ctx, fmt.Errorf("metadata: the members don't answer: %w; start them, or correct the endpoints in %s/%s", err, s.o.Dir, placeFile))
+			return s.explain(ctx, fmt.Errorf("metadata: the members do not respond: %w; start them, or correct the endpoints in %s/%s", err, s.o.Dir, placeFile))
 		}
 		if time.Since(told) > quorumTell {
 			told = time.Now()
-			s.o.Logger.Warn("metadata: waiting for the members to answer", "err", s.explain(ctx, err))
+			s.o.Logger.Warn("metadata: waiting for the members to respond", "err", s.explain(ctx, err))
 		}
 		select {
 		case <-time.After(promotePause):
@@ -538,8 +538,8 @@ func (s *Server) admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 		// Without what the member had it would break what that one had promised: a majority
 		// could be made up that lacks what a majority has.
 		if m.Name != "" {
-			return member.JoinAnswer{}, fmt.Errorf("at %s there is member %s (%s) of this cluster's metadata already, and the node comes with an empty metadata folder; "+
-				"start it with that member's folder, or, if that is lost for good, take the member out first: tidemark cluster remove %s", r.PeerURL, memberID(m.ID), m.Name, memberID(m.ID))
+			return member.JoinAnswer{}, fmt.Errorf("at %s there is member %s (%s) of this cluster's metadata already, and the node comes with an empty metadata directory; "+
+				"start it with that member's directory, or, if that is permanently lost, take the member out first: tidemark cluster remove %s", r.PeerURL, memberID(m.ID), m.Name, memberID(m.ID))
 		}
 	}
 	if r.Probe {

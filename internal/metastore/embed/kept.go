@@ -43,6 +43,6 @@ func (s *Server) errNotKept(id string) error {
 	if id == "" {
 		id = "ID"
 	}
-	return fmt.Errorf("metadata folder %s holds nothing, and this node's member had its data there: is the disk mounted? If it is lost for good, "+
+	return fmt.Errorf("metadata directory %s holds nothing, and this node's member had its data there: is the disk mounted? If it is permanently lost, "+
 		"take the member out through another node (tidemark cluster remove %s), move %s away and start with --join", folder, id, s.o.Dir)
 }

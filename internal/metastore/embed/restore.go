@@ -18,8 +18,8 @@ const restoringFolder = "restoring"
 
 // errHalfRestored is a folder in which Replace stopped half-way.
 func errHalfRestored(dir string) error {
-	return fmt.Errorf("metadata folder %s: a restore into it stopped half-way; run tidemark cluster restore again, "+
-		"or, to go back, move the content of its newest before-restore folder into it and remove the folder %s", dir, restoringFolder)
+	return fmt.Errorf("metadata directory %s: a restore into it stopped half-way; run tidemark cluster restore again, "+
+		"or, to go back, move the content of its newest before-restore directory into it and remove the directory %s", dir, restoringFolder)
 }
 
 // Replace makes new metadata, which fill writes into an empty store, that of a
@@ -111,7 +111,7 @@ func Edit(ctx context.Context, o Options, edit func(context.Context, metastore.S
 }
 
 func errNoMember(dir string) error {
-	return fmt.Errorf("%s holds no metadata member; name the folder of a node that was one", dir)
+	return fmt.Errorf("%s holds no metadata member; name the directory of a node that was one", dir)
 }
 
 // refuseAlive looks whether other members of a cluster answer, which is to be
@@ -131,5 +131,5 @@ func refuseAlive(ctx context.Context, o Options, p *place) error {
 	if len(alive) == 0 {
 		return nil
 	}
-	return fmt.Errorf("other members of this cluster's metadata answer at %s: stop all nodes first, or there would be two clusters with one id", strings.Join(alive, ", "))
+	return fmt.Errorf("other members of this cluster's metadata are running at %s: stop all nodes first, or there would be two clusters with one id", strings.Join(alive, ", "))
 }

@@ -38,7 +38,7 @@ var ErrNoDatabase = errors.New("no database that can be read")
 func Salvage(dir string) (s Salvaged, err error) {
 	path := filepath.Join(dir, etcdFolder, "member", "snap", "db")
 	if !exists(path) {
-		return s, fmt.Errorf("metadata folder %s: %w: there is no %s", dir, ErrNoDatabase, path)
+		return s, fmt.Errorf("metadata directory %s: %w: there is no %s", dir, ErrNoDatabase, path)
 	}
 	lock, err := acquire(dir)
 	if err != nil {
@@ -46,7 +46,7 @@ func Salvage(dir string) (s Salvaged, err error) {
 	}
 	defer func() { err = errors.Join(err, lock.release()) }()
 	if s, err = readDatabase(path); err != nil {
-		return s, fmt.Errorf("metadata folder %s: %w: %s: %w", dir, ErrNoDatabase, path, err)
+		return s, fmt.Errorf("metadata directory %s: %w: %s: %w", dir, ErrNoDatabase, path, err)
 	}
 	return s, nil
 }

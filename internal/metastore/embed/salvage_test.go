@@ -111,7 +111,7 @@ func TestDamagedLogs(t *testing.T) {
 		d.cut(files[len(files)-1], 200)
 	})
 	f("the last file lost", "lost its end", func(d *damaged) { d.remove(d.walFiles()[1:]...) })
-	f("the first file lost", "lacks a file", func(d *damaged) { d.remove(d.walFiles()[0]) })
+	f("the first file lost", "log file is missing", func(d *damaged) { d.remove(d.walFiles()[0]) })
 	f("all files lost", "holds none", func(d *damaged) { d.remove(d.walFiles()...) })
 	f("the log's folder lost", "holds none", func(d *damaged) { d.remove(d.member("wal")) })
 	f("damaged in the midst", "", func(d *damaged) {

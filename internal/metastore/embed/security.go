@@ -58,7 +58,7 @@ func (o Options) mayListen() error {
 	if o.Plaintext || isLoopback(o.Host) {
 		return nil
 	}
-	return fmt.Errorf("%w: this node's metadata member would listen on %s without TLS, and who reaches it can read and change everything; "+
+	return fmt.Errorf("%w: this node's metadata member would listen on %s without TLS, giving full access to anyone who can connect; "+
 		"set metadata.ssl.keystore.location and metadata.ssl.truststore.location on every node, or, on a network that only the nodes reach, metadata.plaintext=true", ErrPlaintext, o.Host)
 }
 
@@ -80,8 +80,8 @@ func (o Options) sameScheme(p *place) error {
 	if p.TLS {
 		have, want = want, have
 	}
-	return fmt.Errorf("metadata folder %s: its member has run %s and the settings (metadata.ssl.*) say %s; to change a cluster, stop all nodes, "+
-		"make one of them the only member (tidemark cluster reset), start it with the new settings, and join the others with empty metadata folders", o.Dir, have, want)
+	return fmt.Errorf("metadata directory %s: its member has run %s and the settings (metadata.ssl.*) say %s; to change a cluster, stop all nodes, "+
+		"make one of them the only member (tidemark cluster reset), start it with the new settings, and join the others with empty metadata directories", o.Dir, have, want)
 }
 
 // probe looks at the members as this node will speak to them, before it asks to be one.

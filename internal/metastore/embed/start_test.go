@@ -169,14 +169,14 @@ func TestRefusedFolders(t *testing.T) {
 		}
 		return dir
 	})
-	f("a file", nil, "not a folder", func(t *testing.T, dir string) string {
+	f("a file", nil, "not a directory", func(t *testing.T, dir string) string {
 		path := filepath.Join(dir, "file")
 		if err := os.WriteFile(path, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return path
 	})
-	f("below a file", nil, "not a folder", func(t *testing.T, dir string) string {
+	f("below a file", nil, "not a directory", func(t *testing.T, dir string) string {
 		path := filepath.Join(dir, "file")
 		if err := os.WriteFile(path, nil, 0o600); err != nil {
 			t.Fatal(err)

@@ -84,7 +84,7 @@ func Probe(ctx context.Context, endpoint string, cfg *tls.Config) error {
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", host)
 	if err != nil {
-		return fmt.Errorf("%s: nobody answers there: %w", host, err)
+		return fmt.Errorf("%s: cannot connect: %w", host, err)
 	}
 	defer conn.Close()
 	if deadline, ok := ctx.Deadline(); ok {

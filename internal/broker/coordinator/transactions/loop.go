@@ -42,7 +42,7 @@ func newLoop(c *Coordinator, partition int32, epoch types.LeaderEpoch) *loop {
 // says what was decided.
 func (l *loop) Run() {
 	defer l.inbox.Shut(transaction.CodeResponse{Code: errcode.NotCoordinator})
-	l.Serve(l.live, func(err error) { l.Logger.Warn("transaction coordinator loads its ids anew", "err", err) })
+	l.Serve(l.live, func(err error) { l.Logger.Warn("transaction coordinator is reloading its state", "err", err) })
 }
 
 // live is one life of the table: from the load to the end of the loop or a failure.

@@ -48,7 +48,7 @@ func (l *loop) look(ctx context.Context, f func(now types.Millis, t *transaction
 // which would lead partitions of the state topic and serve nothing, there is none.
 func (c *Coordinator) FindCoordinator(ctx context.Context, id string) (types.BrokerID, error) {
 	if c.o.Image().FeatureLevel(meta.FeatureTransactions) == 0 {
-		return types.NoBroker, wire.Errorf(wire.ErrCoordinatorNotAvailable, "Transactions are served from %s 1 on: run tidemark cluster upgrade once all nodes run this program.", meta.FeatureTransactions)
+		return types.NoBroker, wire.Errorf(wire.ErrCoordinatorNotAvailable, "Transactions require %s 1: run tidemark cluster upgrade once all nodes run this version.", meta.FeatureTransactions)
 	}
 	return c.topic.Leader(ctx, id)
 }
