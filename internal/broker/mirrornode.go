@@ -99,13 +99,14 @@ func (b *Broker) startMirrors(groups mirror.Groups) (*mirror.Mirrors, error) {
 		Node: mirrorNode{b}, Groups: groups, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs[0].forNotes(), ReportDir: filepath.Join(b.dirs[0].path, reportsFolder),
 		Events: events, EventHistory: history, Vault: b.vault, IDs: b.fresh,
-		Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
+		Storage: mirrorStorage{b}, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 	})
 	vaultStat := func() telemetry.VaultStat {
 		u := b.vault.Usage()
 		return telemetry.VaultStat{Entries: u.Entries, Bytes: u.Bytes, MaxBytes: u.MaxBytes, DroppedRecords: u.DroppedRecords}
 	}
-	if err := errors.Join(b.metrics.Register(telemetry.NewMirrorCollector(m.Stats)), b.metrics.Register(telemetry.NewVaultCollector(vaultStat))); err != nil {
+	if err := errors.Join(b.metrics.Register(telemetry.NewMirrorCollector(m.Stats)),
+		b.metrics.Register(telemetry.NewReadinessCollector(mirror.Readiness(m))), b.metrics.Register(telemetry.NewVaultCollector(vaultStat))); err != nil {
 		m.Close()
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
 )
 
 // mirrorCmd is `tidemark mirror …`.
@@ -27,6 +28,8 @@ type mirrorCmd struct {
 	Reopen     mirrorReopenCmd     `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
 	Failover   mirrorFailoverCmd   `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
 	Status     mirrorStatusCmd     `cmd:"" help:"Show each partition's state and lag."`
+	Check      mirrorCheckCmd      `cmd:"" help:"Check whether applications would work here if the source died now."`
+	Refetch    mirrorRefetchCmd    `cmd:"" help:"Restore old records that the source has and the standby has lost."`
 	Describe   mirrorDescribeCmd   `cmd:"" help:"Show a mirror's settings, the health of each sync, and group offsets."`
 	Verify     mirrorVerifyCmd     `cmd:"" help:"Compare the mirror with its source, batch by batch."`
 	Groups     mirrorGroupsCmd     `cmd:"" help:"Compare group offsets with the source's and explain differences."`
@@ -118,6 +121,9 @@ func nameIsFree(ctx context.Context, cl *console.Client, name string) error {
 
 // printStatus prints a mirror with its partitions.
 func (t Target) printStatus(s Streams, st mirror.Status) error {
+	if t.Output != "json" && t.Output != "yaml" && (len(st.Partitions) > 0 || st.State == "RUNNING") {
+		printVerdict(s.Err, st.Verdict, st.Readiness)
+	}
 	if err := t.print(s.Out, st, func() table { return statusTable(st) }); err != nil {
 		return err
 	}
@@ -250,6 +256,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s Streams) error {
 	}
 	if c.DryRun || !c.Yes {
 		// What it would cost is said before it is asked for.
+		printVerdict(s.Err, st.Verdict, st.Readiness)
 		tellLoss(s, st, c.Topic)
 		if c.Consistent {
 			if err := c.preview(ctx, s, cl); err != nil || c.DryRun {
@@ -271,11 +278,12 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s Streams) error {
 	for _, line := range st.Message {
 		fmt.Fprintln(s.Err, line)
 	}
+	printVerdict(s.Err, st.Verdict, st.Readiness)
 	if err := c.print(s.Out, st, func() table { return promotionTable(st) }); err != nil {
 		return err
 	}
 	if n := unpromoted(st, c.Topic); n > 0 {
-		return fmt.Errorf("%d partitions are not failed over: see STATE and REASON; run the command again", n)
+		return fmt.Errorf("%d partitions are not writable: fix the causes named above, then run the command again", n)
 	}
 	fmt.Fprintf(s.Err, "failed over in %s\n", time.Since(begin).Round(time.Millisecond))
 	return nil
@@ -312,7 +320,7 @@ func (c *mirrorFailoverCmd) preview(ctx context.Context, s Streams, cl *console.
 func unpromoted(st mirror.Status, topics []string) int {
 	n := 0
 	for _, p := range st.Partitions {
-		if p.Promotion == nil && (len(topics) == 0 || slices.Contains(topics, p.Topic)) {
+		if !p.IsWritable() && (len(topics) == 0 || slices.Contains(topics, p.Topic)) {
 			n++
 		}
 	}
@@ -396,6 +404,14 @@ func (c *mirrorDescribeCmd) Run(ctx context.Context, s Streams) error {
 		if w := d.Switchover; w != nil && w.Message != "" {
 			fmt.Fprintln(s.Out, w.Message)
 		}
+		if d.Verdict != nil {
+			fmt.Fprintln(s.Out, verdictLine(d.Verdict))
+		}
+		for _, n := range d.Readiness {
+			if n.Level != verdict.Pass {
+				printNote(s.Out, strings.ToUpper(string(n.Level)), n)
+			}
+		}
 		fmt.Fprintf(s.Out, "%s\n\n", replicationText(d.Replication))
 		for _, show := range []table{syncTable(d), groupTable(d.Groups)} {
 			if err := show.write(s.Out, c.Output == "wide"); err != nil {
@@ -431,7 +447,14 @@ func (c *mirrorWaitCmd) Run(ctx context.Context, s Streams) error {
 	defer cancel()
 	p := newProgress(s, "mirror "+c.Name)
 	defer p.end()
-	var missing string
+	if c.For == "caught-up" {
+		// A check makes the node ask the source again. Status reports any error.
+		fresh, cancel := context.WithTimeout(ctx, c.Timeout/2)
+		_, _ = cl.Check(fresh, c.Name)
+		cancel()
+	}
+	missing := "the node did not respond"
+	var last *verdict.Verdict
 	var first int64 = -1
 	err = watch(ctx, 200*time.Millisecond, func() (bool, error) {
 		st, err := cl.Status(ctx, c.Name)
@@ -441,12 +464,15 @@ func (c *mirrorWaitCmd) Run(ctx context.Context, s Streams) error {
 			}
 			return false, err
 		}
-		missing = c.missing(st)
+		missing, last = c.missing(st), st.Verdict
 		lag := lagBytes(st)
 		first = max(first, lag)
 		p.at(first-lag, first)
 		return missing == "", nil
 	})
+	if c.For == "caught-up" && last != nil && len(last.Notes) > 0 {
+		printVerdict(s.Err, last, nil)
+	}
 	if err == nil && missing != "" {
 		return fmt.Errorf("%w after %s: %s", errUnmet, c.Timeout, missing)
 	}
@@ -480,6 +506,9 @@ func (c *mirrorWaitCmd) missing(st mirror.Status) string {
 		case c.For == "caught-up" && p.LagRecords > c.MaxLag:
 			return fmt.Sprintf("%s lacks %d records", name, p.LagRecords)
 		}
+	}
+	if n, blocked := st.Verdict.Blocker(); blocked && c.For == "caught-up" {
+		return fmt.Sprintf("%s: %s", n.Area, n.Detail)
 	}
 	return ""
 }

@@ -35,6 +35,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s Streams) error {
 	for _, line := range report.Message {
 		fmt.Fprintln(s.Err, line)
 	}
+	printVerdict(s.Err, report.Verdict, report.Readiness)
 	if c.Output == "table" || c.Output == "wide" {
 		for _, show := range []table{drillStepTable(report), drillGroupTable(report)} {
 			if len(show.rows) == 0 {

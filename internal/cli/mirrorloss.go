@@ -43,7 +43,9 @@ func lossText(p mirror.PartitionStatus) string {
 	case l.MadeAgain:
 		return name + ": the source has deleted the topic and made it again: what was written to the new one isn't here"
 	case !l.Known:
-		return name + ": what the source has is not known: nothing was fetched since the mirror started"
+		return name + ": what the source has is not known: the partition is unavailable here, or has not fetched from it"
+	case l.BelowStart > 0:
+		return fmt.Sprintf("%s: at most %d records are missing, %d of them below the log start", name, l.Records, l.BelowStart)
 	case l.Records > 0:
 		return fmt.Sprintf("%s: here up to offset %d, the source up to %d (epoch %d) when last seen at %s: at most %d records, %d ms",
 			name, p.End-1, l.SrcEnd-1, l.SrcEpoch, millisText(int64(l.SeenAt)), l.Records, l.Ms)

@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/console"
+	"tidemark/internal/core/types"
 )
 
 type mirrorVerifyCmd struct {
@@ -33,15 +37,63 @@ func (c *mirrorVerifyCmd) Run(ctx context.Context, s Streams) error {
 	if err != nil {
 		return err
 	}
+	if v.NotHere > 0 && v.Error == "" {
+		if err := c.verifyElsewhere(ctx, s, &v); err != nil {
+			return err
+		}
+	}
 	var r *mirror.VerifyReport
 	if c.Report != "" && v.Error == "" {
 		last, err := cl.LastVerify(ctx, c.Name)
 		if err != nil {
 			return err
 		}
+		last.Result = v
 		r = &last
 	}
-	return c.show(s, v, r)
+	if err := c.show(s, v, r); err != nil {
+		return err
+	}
+	// A paused or failed-over mirror syncs nothing: the comparison is all the evidence there is.
+	if n, blocked := v.Verdict.Blocker(); blocked {
+		if st, err := cl.Status(ctx, c.Name); err != nil || st.State != "PAUSED" && !failedOver(st) {
+			return fmt.Errorf("%w: the records are equal, but the verdict is %s: %s: %s", errUnmet, v.Verdict.State, n.Area, n.Detail)
+		}
+	}
+	return nil
+}
+
+func failedOver(st mirror.Status) bool {
+	return !slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool { return p.Promotion == nil })
+}
+
+// verifyElsewhere has other nodes compare their replicas until every partition is covered.
+func (c *mirrorVerifyCmd) verifyElsewhere(ctx context.Context, s Streams, v *mirror.Verify) error {
+	covered, first := map[types.TopicPartition]bool{}, true
+	for _, p := range v.Partitions {
+		covered[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = true
+	}
+	return c.eachNode(ctx, s, func(_ types.BrokerID, cl *console.Client) error {
+		if first || v.NotHere <= 0 {
+			first = false
+			return nil
+		}
+		other, err := cl.Verify(ctx, c.Name, func(mirror.Verify) {})
+		if err != nil {
+			return err
+		}
+		v.Equal, v.Error, v.Bytes = v.Equal && other.Equal, cmp.Or(v.Error, other.Error), v.Bytes+other.Bytes
+		for _, p := range other.Partitions {
+			tp := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+			if !covered[tp] {
+				v.NotHere--
+			}
+			if !covered[tp] || p.Difference != "" || p.Error != "" {
+				covered[tp], v.Partitions = true, append(v.Partitions, p)
+			}
+		}
+		return nil
+	})
 }
 
 // show prints a comparison, writes its report if that is asked for, and says what it found.
@@ -64,13 +116,20 @@ func (c *mirrorVerifyCmd) show(s Streams, v mirror.Verify, r *mirror.VerifyRepor
 	if v.NotHere > 0 {
 		fmt.Fprintf(s.Err, "%d partitions of the mirror have no replica on this node: verify on the nodes that have one (--api)\n", v.NotHere)
 	}
+	printVerdict(s.Err, v.Verdict, nil)
+	skipped := slices.IndexFunc(v.Partitions, func(p mirror.VerifyPartition) bool { return p.Error != "" })
 	switch {
 	case v.Error != "":
 		return fmt.Errorf("%w: verify could not finish: %s", errUnmet, v.Error)
+	case skipped >= 0 && !slices.ContainsFunc(v.Partitions, func(p mirror.VerifyPartition) bool { return p.Difference != "" }):
+		p := v.Partitions[skipped]
+		return fmt.Errorf("%w: not everything was compared: %s-%d: %s", errUnmet, p.Topic, p.Partition, p.Error)
 	case !v.Equal:
 		return fmt.Errorf("%w: the two sides differ", errUnmet)
 	case len(v.Partitions) == 0 && v.NotHere > 0:
 		return fmt.Errorf("%w: nothing was compared on this node", errUnmet)
+	case v.NotHere > 0:
+		return fmt.Errorf("%w: %d partitions were not compared", errUnmet, v.NotHere)
 	case len(v.Partitions) == 0:
 		return fmt.Errorf("%w: nothing was compared: the mirror has no partition yet; tidemark mirror status %s says why", errUnmet, c.Name)
 	}
@@ -92,6 +151,9 @@ func verifyTable(v mirror.Verify) table {
 	out := table{columns: []string{"TOPIC", "PARTITION", "FROM", "VERIFIED-TO", "BATCHES", "BYTES", "DIFFERENCE", "ERROR", "SHA-256"}, wideFrom: 7}
 	for _, p := range v.Partitions {
 		diff := p.Difference
+		if diff == "" && p.Error != "" {
+			diff = "not compared: " + p.Error
+		}
 		if diff == "" {
 			diff = "none" + p.RecordEqualText()
 		}

@@ -14,9 +14,11 @@ import (
 
 	"tidemark/internal/await"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/refetch"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/mem"
@@ -388,4 +390,12 @@ func TestClientSpeaksTheAPI(t *testing.T) {
 	if err := c.VaultExport(ctx, "e1", vault.Segments, &out); err != nil || out.String() != "exported as segments" {
 		t.Errorf("export: %q, %v", out.String(), err)
 	}
+}
+
+func (f *fakeMirrors) Check(_ context.Context, name string) (verdict.Check, error) {
+	return verdict.Assess(verdict.Evidence{Mirror: name}), nil
+}
+
+func (f *fakeMirrors) Refetch(context.Context, string, refetch.Request) ([]refetch.Result, error) {
+	return nil, mirror.ErrState
 }

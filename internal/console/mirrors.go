@@ -147,6 +147,9 @@ func (s *Server) mirrorVerify(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		v.Error, v.Equal = err.Error(), false
 	}
+	if check, err := s.node.Mirrors().Check(r.Context(), r.PathValue("name")); err == nil {
+		v.Verdict = &check.Verdict
+	}
 	send(v)
 	return nil
 }

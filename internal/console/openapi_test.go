@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/refetch"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/vault"
 )
@@ -104,6 +106,12 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("SwitchoverStatus", mirror.SwitchoverStatus{})
 	f("PartitionStatus", mirror.PartitionStatus{})
 	f("Promotion", mirror.Promotion{})
+	f("Verdict", verdict.Verdict{})
+	f("Check", verdict.Check{})
+	f("RefetchRequest", refetch.Request{})
+	f("RefetchResult", refetch.Result{})
+	f("Refetched", Refetched{})
+	f("Note", verdict.Note{})
 	f("Loss", mirror.Loss{})
 	f("SplitBrainAlarm", mirror.SplitBrainAlarm{})
 	f("AlarmProducer", mirror.AlarmProducer{})

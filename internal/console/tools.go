@@ -5,6 +5,8 @@ import (
 	"net/http"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/core/verdict"
 )
 
 // MirrorTools are what an operator has around a mirror's life, beside its verbs.
@@ -13,6 +15,10 @@ type MirrorTools interface {
 	LastVerify(name string) (mirror.VerifyReport, error)
 	// Alter changes what a mirror copies, where from, and how; or only says what it would change.
 	Alter(ctx context.Context, name string, a mirror.Alteration) (mirror.Altered, error)
+	// Check reports whether applications would work here if the source died now.
+	Check(ctx context.Context, name string) (verdict.Check, error)
+	// Refetch restores records that the source has below this node's log starts.
+	Refetch(ctx context.Context, name string, req refetch.Request) ([]refetch.Result, error)
 	// Groups tells of each mirrored group offset.
 	Groups(ctx context.Context, name string) ([]mirror.GroupSync, error)
 }
@@ -21,6 +27,8 @@ func (s *Server) toolRoutes() []route {
 	return []route{
 		{"GET", "/api/v1/mirrors/{name}/verify", s.mirrorLastVerify},
 		{"GET", "/api/v1/mirrors/{name}/groups", s.mirrorGroups},
+		{"GET", "/api/v1/mirrors/{name}/check", s.mirrorCheck},
+		{"POST", "/api/v1/mirrors/{name}/refetch", s.mirrorRefetch},
 		{"PATCH", "/api/v1/mirrors/{name}", s.mirrorAlter},
 	}
 }

@@ -129,12 +129,14 @@ func (l *Log) FinishRefetch(r *Refetch) error {
 	})
 }
 
-// Discard removes the copy. It is for a log that is gone before FinishRefetch can run.
+// Discard removes the copy, so that FinishRefetch replaces nothing. Repeating it does nothing.
 func (r *Refetch) Discard() {
+	r.sealed = false
 	if r.copy != nil {
 		r.copy.CloseUnclean()
+		r.copy = nil
+		_ = r.options.FS.RemoveAll(r.options.Dir) // startup removes it otherwise
 	}
-	_ = r.options.FS.RemoveAll(r.options.Dir) // startup removes it otherwise
 }
 
 // continues checks that the log's records from End on follow the copy.

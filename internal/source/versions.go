@@ -30,6 +30,7 @@ var apis = []apiRange{
 	{18, "ApiVersions", 0, 3, false},
 	{23, "OffsetForLeaderEpoch", 2, 4, true},
 	{32, "DescribeConfigs", 0, 4, false},
+	{48, "DescribeClientQuotas", 0, 1, false},
 	{36, "SaslAuthenticate", 0, 2, false},
 	{int16(wire.KeyAddPartitionsToTxn), "AddPartitionsToTxn", 4, 5, false},
 	{int16(wire.KeyWriteTxnMarkers), "WriteTxnMarkers", 1, 2, false},

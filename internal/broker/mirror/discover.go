@@ -30,6 +30,7 @@ func (r *run) discover() {
 			_, _ = clock.Wait(r.ctx, clock.Forever, r.woken) // the loop looks at the context
 			continue
 		}
+		asked := r.configsDue.Swap(false)
 		m, err := r.refresh(r.ctx)
 		if err != nil {
 			fails++
@@ -40,7 +41,7 @@ func (r *run) discover() {
 		fails = 0
 		topics := r.takeTopics(r.ctx, m)
 		r.refreshed(m)
-		if clock.Since(r.ctx, configsAt) >= millis(s.ConfigSyncMs) {
+		if asked || clock.Since(r.ctx, configsAt) >= millis(s.ConfigSyncMs) {
 			configsAt = clock.Now(r.ctx)
 			r.syncConfigs(r.ctx, topics)
 		}
@@ -214,6 +215,7 @@ func (r *run) takeTopics(ctx context.Context, m *source.Metadata) []string {
 	} else {
 		r.noteFault(syncTopics, errors.New(words))
 	}
+	r.health.note(syncTopics, scopeNotes(r.name, m, f))
 	r.health.say(syncTopics, leftOut(left))
 	return names
 }

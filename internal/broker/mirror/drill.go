@@ -72,6 +72,11 @@ func (m *Mirrors) Drill(ctx context.Context, name string, r DrillRequest) (Drill
 	if err != nil {
 		return DrillReport{}, err
 	}
+	st, err := m.StatusEverywhere(ctx, name)
+	if err != nil {
+		return DrillReport{}, err
+	}
+	d.report.Verdict, d.report.Readiness = st.Verdict, st.Readiness
 	if r.DryRun {
 		return d.tryOut(ctx)
 	}
@@ -274,7 +279,7 @@ func (d *drill) rehearse(ctx context.Context) error {
 	err := d.ask(ctx, partDrillRehearse, func(p *drilled, a *drillAnswer) {
 		answered++
 		p.made, p.point.LeaderEpoch = a.Made, a.LeaderEpoch
-		p.shown.Loss = lossOf(&a.Made)
+		p.shown.Loss = lossOf(&a.Made).covering(a.Coverage)
 	})
 	return d.allAnswered(answered, err)
 }
@@ -390,7 +395,7 @@ func (d *drill) tell() {
 		d.req.Drill, d.mirror, len(d.list), len(d.topics), groups, d.report.Prefix, d.report.FailoverMs, proved, len(d.list))
 	lines := []string{head}
 	if d.report.Loss != nil {
-		lines = append(lines, "A failover now would have lacked this: "+d.report.Loss.Statement)
+		lines = append(lines, d.report.Loss.Statement)
 	}
 	lines = append(lines, fmt.Sprintf("`mirror drill delete %s` removes the fork.", d.req.Drill))
 	d.report.Message = append(lines, d.report.Message...)

@@ -93,6 +93,7 @@ type drillOffset struct {
 
 // drillAnswer is what a broker says of one partition, or of one group.
 type drillAnswer struct {
+	Coverage meta.Coverage `json:"coverage,omitzero"`
 	forkPoint
 	Broker      types.BrokerID       `json:"broker"`
 	BrokerEpoch types.BrokerEpoch    `json:"brokerEpoch"`
@@ -216,6 +217,9 @@ func (m *Mirrors) rehearseOne(ctx context.Context, part Partition, a drillAsk) (
 		}
 		done, err := c.rehearse(o, core.PromoteRequest{TimelineID: m.o.IDs.Fresh(), Step: r.settings.Load().PromotionStep, Now: m.o.Node.Now()})
 		answer.Made, answer.LeaderEpoch = done.Made, rec.LeaderEpoch
+		if err == nil {
+			answer.Coverage = c.coverage(rec.Mirror, o.Log().View().LogStart)
+		}
 		return err
 	})
 	return answer, err

@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // Forks is what a node does for drills: folders that hold a mirror's records by hard
@@ -67,6 +68,9 @@ type DrillReport struct {
 	// logs, too, and a failover's are open. -1 for a dry run.
 	FailoverMs float64     `json:"failoverMs"`
 	Steps      []DrillStep `json:"steps"`
+	// Verdict says whether the copy is complete; Readiness holds the items of `mirror check`.
+	Verdict   *verdict.Verdict `json:"verdict,omitempty"`
+	Readiness []verdict.Note   `json:"readiness,omitempty"`
 	// Loss is what a failover now would have lacked.
 	Loss       *LossSum         `json:"loss,omitempty"`
 	Partitions []DrillPartition `json:"partitions"`

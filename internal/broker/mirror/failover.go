@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,19 +59,22 @@ func (m *Mirrors) failover(ctx context.Context, p part) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	st, err := m.Status(ctx, name)
+	took := clock.Since(ctx, began)
+	st, err := m.statusOf(ctx, name, topics)
+	for n := 0; err == nil && len(faults) == 0 && n < writablePolls && slices.ContainsFunc(st.Partitions, awaitsReplicas) && pause(ctx, writablePoll); n++ {
+		st, err = m.statusOf(ctx, name, topics)
+		took = clock.Since(ctx, began)
+	}
 	if err != nil {
 		return st, err
 	}
-	st.Partitions = slices.DeleteFunc(st.Partitions, func(p PartitionStatus) bool { return len(topics) > 0 && !slices.Contains(topics, p.Topic) })
 	for i := range st.Partitions {
 		p := &st.Partitions[i]
 		if why := faults[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; why != "" {
 			p.Reason = why
 		}
 	}
-	st.Loss = sumLoss(st.Partitions)
-	st.Message = append(failoverMessage(name, st.Partitions, clock.Since(ctx, began)), m.returningWords(name, p.StartID)...)
+	st.Message = append(failoverMessage(name, st.Partitions, took), m.returningWords(name, p.StartID)...)
 	m.log.Info("failed over", "mirror", name, "partitions", len(st.Partitions), "incomplete", len(faults), "says", strings.Join(st.Message, " "))
 	return st, nil
 }
@@ -412,6 +416,7 @@ func (r *run) preparePromotion(ctx context.Context, p *promoting) (*awaited, err
 		if err != nil || done.Outcome == core.AlreadyPromoted {
 			return err
 		}
+		r.keepCoverage(p.id, &done.Record, c.coverage(rec.Mirror, o.Log().View().LogStart))
 		out = newAwaited(p.id, rev, done.Record)
 		return nil
 	})
@@ -483,6 +488,10 @@ func (r *run) afterPromotion(ctx context.Context, topics []string, faults map[ty
 		if !held || (len(topics) > 0 && !slices.Contains(topics, part.Name().Topic)) {
 			continue
 		}
+		if err := diskFull(r.m.o.Storage, p.ID); err != nil {
+			faults[part.Name()] = err.Error()
+			continue
+		}
 		if err := awaitServing(ctx, part, p.Record.LeaderEpoch); err != nil {
 			faults[part.Name()] = "it is promoted, and doesn't serve yet: " + err.Error()
 			continue
@@ -533,9 +542,9 @@ func failoverMessage(mirror string, list []PartitionStatus, took time.Duration) 
 	var lines []string
 	for _, p := range list {
 		name := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
-		if p.Promotion == nil {
+		if !p.IsWritable() {
 			undone++
-			lines = append(lines, fmt.Sprintf("%s is not writable: %s", name, orNone(p.Reason)))
+			lines = append(lines, fmt.Sprintf("%s is not writable: %s", name, orNone(cmp.Or(p.NotWritable, p.Reason))))
 			continue
 		}
 		promoted++

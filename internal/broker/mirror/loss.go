@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // Loss says what one partition lacks of its source if it is failed over now, or
@@ -29,6 +30,12 @@ type Loss struct {
 	// MadeAgain: the source's topic was deleted and made again. What was written to the new
 	// one isn't here and isn't counted; Known is false.
 	MadeAgain bool `json:"madeAgain,omitempty"`
+	// BelowStart is the part of Records that lies below the log start; Ms does not bound
+	// its age. Omitted offsets were left out by choice and are not part of Records.
+	BelowStart int64 `json:"belowStart,omitempty"`
+	Omitted    int64 `json:"omitted,omitempty"`
+	// SourceDeleted is set if the source has deleted the topic.
+	SourceDeleted bool `json:"sourceDeleted,omitempty"`
 }
 
 // LossSum is the loss of all partitions of a mirror.
@@ -42,6 +49,10 @@ type LossSum struct {
 	MadeAgain int `json:"madeAgain,omitempty"`
 	// SeenAt is when the source was last seen, of the partition for which that is longest ago; -1: never.
 	SeenAt types.Millis `json:"seenAt"`
+	// BelowStart and Omitted add up the partitions'; SourceDeleted counts partitions.
+	BelowStart    int64 `json:"belowStart,omitempty"`
+	Omitted       int64 `json:"omitted,omitempty"`
+	SourceDeleted int   `json:"sourceDeleted,omitempty"`
 	// Statement says it in words.
 	Statement string `json:"statement"`
 }
@@ -72,7 +83,7 @@ func lossOf(made *meta.PromotionRecord) *Loss {
 	if made.SourceMadeAgain {
 		return l.madeAgain()
 	}
-	return l
+	return l.covering(made.Coverage)
 }
 
 // madeAgain is the loss of a partition whose topic the source has made again: the
@@ -91,6 +102,10 @@ func sumLoss(list []PartitionStatus) *LossSum {
 			continue
 		}
 		said++
+		if l.SourceDeleted {
+			sum.SourceDeleted++
+			continue
+		}
 		if !l.Known {
 			sum.Unknown++
 			if l.MadeAgain {
@@ -102,6 +117,8 @@ func sumLoss(list []PartitionStatus) *LossSum {
 			sum.Behind++
 		}
 		sum.Records += l.Records
+		sum.BelowStart += l.BelowStart
+		sum.Omitted += l.Omitted
 		sum.Ms = max(sum.Ms, l.Ms)
 		if sum.SeenAt < 0 || l.SeenAt < sum.SeenAt {
 			sum.SeenAt = l.SeenAt
@@ -117,23 +134,21 @@ func sumLoss(list []PartitionStatus) *LossSum {
 // words says the loss in one or two sentences.
 func (s *LossSum) words(partitions int) string {
 	var out []string
-	never := s.Unknown - s.MadeAgain
-	switch {
-	case never == partitions:
-		return "What the source had is not known: nothing was fetched from it since the mirror started."
-	case s.Unknown == partitions:
-	case s.Records == 0:
-		out = append(out, fmt.Sprintf("Of what the source was seen to have, nothing is missing; what it took in the last %s (since %s) can't be counted from here.", spanText(s.Ms), utc(s.SeenAt)))
-	default:
-		out = append(out, fmt.Sprintf("Of what the source was seen to have, at most %d records in %d of %d partitions are missing (transaction markers are counted, too), the oldest written %s before; what it took since %s can't be counted from here.",
-			s.Records, s.Behind, partitions, spanText(s.Ms), utc(s.SeenAt)))
+	say := func(applies bool, format string, args ...any) {
+		if applies {
+			out = append(out, fmt.Sprintf(format, args...))
+		}
 	}
-	if never > 0 {
-		out = append(out, fmt.Sprintf("Of %d partitions nothing is known: nothing was fetched of them since the mirror started.", never))
-	}
-	if s.MadeAgain > 0 {
-		out = append(out, fmt.Sprintf("Of %d partitions the source has deleted the topic and made it again: what was written to the new one is not here, and not counted.", s.MadeAgain))
-	}
+	unknown, known := s.Unknown-s.MadeAgain, partitions-s.Unknown-s.SourceDeleted
+	say(unknown > 0, "The loss is not known for %d of %d partitions: they are unavailable here, or have not fetched from the source.", unknown, partitions)
+	say(s.MadeAgain > 0, "The source recreated the topics of %s; writes to the new topics are not here and not counted.", verdict.Count(s.MadeAgain, "partition"))
+	say(s.Records > 0, "At most %d records in %d of %d partitions are missing (transaction markers count too).", s.Records, s.Behind, partitions)
+	say(s.BelowStart > 0, "%d of them are below the log start here.", s.BelowStart)
+	say(s.Records > s.BelowStart, "The lag is %s.", spanText(s.Ms))
+	say(s.Records > 0, "Writes to the source after %s are not counted.", utc(s.SeenAt))
+	say(known > 0 && s.Records == 0, "%s caught up as of %s (%s earlier); a failover can lose later writes.", verdict.Count(known, "mirrored partition"), utc(s.SeenAt), spanText(s.Ms))
+	say(s.Omitted > 0, "Up to %d older records are left out by the chosen start position or retention.", s.Omitted)
+	say(s.SourceDeleted > 0, "The source deleted the topics of %s; their copies are kept.", verdict.Count(s.SourceDeleted, "partition"))
 	return strings.Join(out, " ")
 }
 
@@ -158,6 +173,8 @@ func lossLine(name types.TopicPartition, end types.Offset, l *Loss) string {
 		return fmt.Sprintf("%s: the source has deleted the topic and made it again; what was written to the new one is not here", name)
 	case !l.Known:
 		return fmt.Sprintf("%s: never fetched since the adoption; what the source had is not known", name)
+	case l.BelowStart > 0:
+		return fmt.Sprintf("%s: at most %d records are missing, %d of them below the log start", name, l.Records, l.BelowStart)
 	case l.Records > 0:
 		return fmt.Sprintf("%s: taken up to offset %d; the source had records up to %d (epoch %d) at %s: at most %d records are missing, the oldest written %s before the failover",
 			name, end-1, l.SrcEnd-1, l.SrcEpoch, utc(l.SeenAt), l.Records, spanText(l.Ms))

@@ -59,13 +59,14 @@ func TestSumLoss(t *testing.T) {
 			}
 		}
 	}
-	f([]PartitionStatus{behind, whole, unknown}, "at most 3 records in 1 of 3 partitions", "700 ms", "Of 1 partitions nothing is known")
-	f([]PartitionStatus{whole}, "nothing is missing", "10 ms")
+	f([]PartitionStatus{behind, whole, unknown}, "At most 3 records in 1 of 3 partitions", "700 ms", "not known for 1 of 3")
+	f([]PartitionStatus{whole}, "caught up", "10 ms")
+	f([]PartitionStatus{whole, {Loss: &Loss{Known: true, Ms: 9000, SourceDeleted: true}}}, "(10 ms earlier)", "deleted the topics of 1 partition")
 	f([]PartitionStatus{unknown}, "not known")
 	again := PartitionStatus{Loss: whole.Loss.madeAgain()}
-	f([]PartitionStatus{again}, "Of 1 partitions the source has deleted the topic and made it again")
-	f([]PartitionStatus{again, behind, unknown}, "at most 3 records in 1 of 3", "Of 1 partitions nothing is known", "Of 1 partitions the source has deleted")
-	if got := sumLoss([]PartitionStatus{again}).Statement; strings.Contains(got, "nothing is missing") || strings.Contains(got, "nothing was fetched") {
+	f([]PartitionStatus{again}, "recreated the topics of 1 partition")
+	f([]PartitionStatus{again, behind, unknown}, "At most 3 records in 1 of 3", "not known for 1 of 3", "recreated")
+	if got := sumLoss([]PartitionStatus{again}).Statement; strings.Contains(got, "caught up") || strings.Contains(got, "not known") {
 		t.Error(got)
 	}
 }

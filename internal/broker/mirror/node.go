@@ -114,6 +114,8 @@ type Options struct {
 	// empty; nil: a Kafka client. Jitter draws from [0, n); nil: at random. Both are the simulator's.
 	Connect func(cfg *source.Config, clusterID string) Source
 	Jitter  func(n int64) int64
+	// Storage is nil on a node without real disks.
+	Storage Storage
 	// Secured: the listener that other clusters' mirrors are told of wants TLS or a log-in.
 	Secured bool
 	// IDs names starts, timelines, drills, and topics of sources that don't name them.

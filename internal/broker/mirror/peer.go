@@ -98,6 +98,8 @@ type outcome struct {
 	Settled *settled `json:"settled,omitempty"`
 	// Status is how the partition stands, as its leader knows it.
 	Status *PartitionStatus `json:"status,omitempty"`
+	// Evidence is the responding broker's own, of no partition.
+	Evidence *nodeEvidence `json:"evidence,omitempty"`
 	// Switchover is the mirror's, of no partition, from the broker that is at work at it.
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
 }

@@ -86,28 +86,35 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) PartitionStat
 		if rec.Fence != nil {
 			p.Reason = closedWords(topic, rec.Fence)
 		}
-		p.Promotion = promotionOf(rec)
+		p.Promotion, p.NotWritable = promotionOf(rec), notWritable(&m.o, e)
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 		if n := len(rec.Promotions); n > 0 {
 			p.Loss = lossOf(&rec.Promotions[n-1])
 		}
 		if r := m.run(mi.Name); r != nil {
+			if p.Promotion != nil {
+				if cov, ok := r.coverages.Load(promotionID{e.ID, p.Promotion.PromotedEpoch}); ok {
+					p.Loss.covering(cov.(meta.Coverage))
+				}
+			}
 			if p.SplitBrain = r.watch.alarmOf(e.ID); p.SplitBrain != nil {
 				p.Reason = "SPLIT_BRAIN: " + p.SplitBrain.words()
 			}
 		}
 		return p
 	}
+	var cov meta.Coverage
 	copied, seenAt := mi.Copied, mi.SourceSeenAt
 	if r := m.run(mi.Name); r != nil {
 		if c := r.copier(e.ID); c != nil {
 			c.describe(&p)
+			cov = c.coverage(mi, p.Start)
 			if s := c.status.Load(); s != nil {
 				copied, seenAt = copied || s.Facts.Copied, max(seenAt, s.Facts.SeenAt, c.sightedAt())
 			}
 		}
 	}
-	p.Loss = lossNow(&p, copied, seenAt, m.o.Node.Now())
+	p.Loss = lossNow(&p, copied, seenAt, m.o.Node.Now()).covering(cov)
 	if r, _ := core.ReasonOf(p.Reason); r == core.TopicIDMismatch || core.MadeAgain(mi) {
 		p.Loss = p.Loss.madeAgain()
 	}
@@ -172,7 +179,7 @@ func promotionOf(rec *meta.PartitionRecord) *Promotion {
 	made := rec.Promotions[n-1]
 	return &Promotion{
 		LastMirroredEpoch: made.LastMirroredEpoch, LastMirroredOffset: made.LogEnd,
-		SrcEndLastSeen: made.SourceEnd, SrcEndSeenAt: made.SourceSeenAt, PromotedEpoch: made.PromotedEpoch,
+		SrcEndLastSeen: made.SourceEnd, SrcEndSeenAt: made.SourceSeenAt, PromotedEpoch: made.PromotedEpoch, At: made.At,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/broker/mirror/inspect"
 	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
@@ -31,6 +32,11 @@ type run struct {
 	topicFaults atomic.Pointer[[]topicFault]
 	// configs holds the result of the last config sync, by topic.
 	configs atomic.Pointer[map[string]topicconfig.Result]
+	// configsDue and inspectDue ask for a round before its interval is over.
+	configsDue atomic.Bool
+	inspectDue chan struct{}
+	// coverages holds meta.Coverage by promotionID, below meta.LevelSourceState.
+	coverages sync.Map
 
 	client   Source // nil if the client properties can't be used
 	trouble  error  // why client is nil
@@ -63,7 +69,7 @@ type run struct {
 func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r := &run{
 		m: m, name: rec.Name, made: rec, health: newHealthBook(m.ctx), woken: make(chan struct{}, 1), promoting: make(chan struct{}, 1),
-		told: map[types.TopicPartition]types.LeaderEpoch{}, copiers: map[meta.PartitionID]*copier{}, fetchers: map[fetcherKey]*fetcher{},
+		inspectDue: make(chan struct{}, 1), told: map[types.TopicPartition]types.LeaderEpoch{}, copiers: map[meta.PartitionID]*copier{}, fetchers: map[fetcherKey]*fetcher{},
 	}
 	r.ctx, r.cancel = context.WithCancel(m.ctx)
 	r.promoting <- struct{}{}
@@ -163,6 +169,9 @@ func (r *run) start() {
 	r.spawn(func() {
 		r.syncEvery(syncScram, func(s *config.Mirror) types.Millis { return s.ScramSyncMs }, r.syncScram)
 	})
+	if client, ok := r.client.(inspect.Client); ok {
+		r.spawn(func() { r.inspectLoop(client) })
+	}
 	r.spawn(r.verifyLoop)
 	r.spawn(r.watch.loop)
 	if r.record.Load().Want == meta.WantStopped {

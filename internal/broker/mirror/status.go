@@ -52,6 +52,11 @@ type Status struct {
 	Verified *VerifySummary `json:"verified,omitempty"`
 	// Switchover is the newest one of the present start; nil for none.
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
+	// Verdict says whether the copy is complete; Readiness holds the items of `mirror check`.
+	Verdict   *verdict.Verdict `json:"verdict,omitempty"`
+	Readiness []verdict.Note   `json:"readiness,omitempty"`
+
+	scoped bool // Partitions are those of selected topics
 }
 
 // PartitionStatus is one mirrored partition. Offsets are -1 where unknown.
@@ -85,8 +90,12 @@ type PartitionStatus struct {
 	Promotion *Promotion `json:"promotion,omitempty"`
 	// Loss is what a failover now would lack, or lacked when it was made.
 	Loss *Loss `json:"loss,omitempty"`
+	// NotWritable says why a promoted partition rejects writes; empty if it accepts them.
+	NotWritable string `json:"notWritable,omitempty"`
 	// SplitBrain is set if the old source moved after the failover.
 	SplitBrain *SplitBrainAlarm `json:"splitBrain,omitempty"`
+
+	unreported bool // no leader reported on it
 }
 
 // Promotion is what a failover took, and what the source was last seen to have.
@@ -98,6 +107,7 @@ type Promotion struct {
 	SrcEndLastSeen     types.Offset      `json:"srcEndLastSeen"`
 	SrcEndSeenAt       types.Millis      `json:"srcEndSeenAt"`
 	PromotedEpoch      types.LeaderEpoch `json:"promotedEpoch"`
+	At                 types.Millis      `json:"at"`
 }
 
 // Description is `mirror describe`: the status, the spec without secrets, and the health of each sync.
@@ -153,6 +163,8 @@ type Verify struct {
 	// NotHere are the mirror's partitions of which this node has no replica: ask another node for them.
 	NotHere int    `json:"notHere"`
 	Error   string `json:"error,omitempty"`
+	// Verdict is the mirror's when the comparison ended.
+	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }
 
 // VerifyPartition is how far one partition is proved equal.

@@ -23,6 +23,13 @@ type topicConfigs struct {
 	err error
 }
 
+// configsDenied is the error code with which the source responded to DescribeConfigs.
+type configsDenied source.Code
+
+func (e configsDenied) Error() string {
+	return fmt.Sprintf("the source responds %s to DescribeConfigs", source.Code(e))
+}
+
 // topicsPerDescribe bounds one DescribeConfigs request.
 const topicsPerDescribe = 500
 
@@ -47,7 +54,7 @@ func (r *run) sourceConfigs(ctx context.Context, topics []string) map[string]top
 			case err != nil:
 				out[name] = topicConfigs{err: err}
 			case !ok || tc.Code != 0:
-				out[name] = topicConfigs{at: tc, err: fmt.Errorf("the source answers %s to DescribeConfigs", tc.Code)}
+				out[name] = topicConfigs{err: configsDenied(tc.Code)}
 			case exists:
 				out[name] = topicConfigs{at: tc}
 			default:

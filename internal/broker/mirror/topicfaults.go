@@ -36,11 +36,19 @@ func (r *run) refusal(image *meta.Image, here *meta.Topic) error {
 // topicsTrouble says what is in the way of the mirror's topics, as an image has them: a
 // failback ends a refusal at once, and the next look at the source is seconds away. Empty if nothing is.
 func (r *run) topicsTrouble(image *meta.Image) string {
+	var words []string
+	for _, f := range r.currentFaults(image) {
+		words = append(words, f.topic+": "+f.err.Error())
+	}
+	return strings.Join(words, "; ")
+}
+
+// currentFaults returns the faults of the last discovery that still hold in an image.
+func (r *run) currentFaults(image *meta.Image) (faults []topicFault) {
 	list := r.topicFaults.Load()
 	if list == nil {
-		return ""
+		return nil
 	}
-	var words []string
 	for _, f := range *list {
 		err := f.err
 		var refused *topicRefusal
@@ -52,10 +60,10 @@ func (r *run) topicsTrouble(image *meta.Image) string {
 			err = r.refusal(image, here)
 		}
 		if err != nil {
-			words = append(words, f.topic+": "+err.Error())
+			faults = append(faults, topicFault{f.topic, err})
 		}
 	}
-	return strings.Join(words, "; ")
+	return faults
 }
 
 // syncs gives the health of each sync by name, as an image has it.

@@ -62,6 +62,8 @@ type verification struct {
 	// background: only what is led here, one partition's failure ends no other's
 	// comparison, and a difference is looked at twice.
 	background bool
+	// lagging: a partition did not catch up in time, so later ones are not waited for.
+	lagging bool
 }
 
 // Verify fetches both sides and compares them batch by batch: offsets, epoch, CRC,
@@ -104,16 +106,23 @@ func (m *Mirrors) newVerification(name string) (*verification, error) {
 
 // run compares all partitions. In the background the failure of one is its own.
 func (v *verification) run(ctx context.Context, name string) error {
-	for _, p := range v.partitions(v.m.o.Node.Image(), name) {
+	image := v.m.o.Node.Image()
+	for _, p := range v.partitions(image, name) {
 		err := v.partition(ctx, p)
 		switch {
 		case err == nil:
-		case ctx.Err() != nil || !v.background:
+		case ctx.Err() != nil || !v.background && errors.As(err, new(*source.Error)):
 			return fmt.Errorf("verify %s: %w", p.tp, err)
 		default:
 			v.result.Partitions[len(v.result.Partitions)-1].Error = err.Error()
 		}
 	}
+	absent, err := v.absent(ctx, image)
+	if err != nil {
+		return fmt.Errorf("verify: list the source's topics: %w", err)
+	}
+	v.result.Partitions = append(v.result.Partitions, absent...)
+	v.result.Equal = v.result.Equal && !slices.ContainsFunc(v.result.Partitions, func(p VerifyPartition) bool { return p.Error != "" })
 	v.result.Done = true
 	return nil
 }
@@ -257,6 +266,9 @@ func (v *verification) compare(ctx context.Context, p *verified, out *VerifyPart
 	end, err := v.bound(ctx, p, source.Latest)
 	if err != nil {
 		return err
+	}
+	if *from == types.NoOffset {
+		out.Error = v.uncovered(ctx, p, start, end)
 	}
 	view, open := p.part.View()
 	if !open {

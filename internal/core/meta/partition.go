@@ -206,6 +206,18 @@ type PromotionRecord struct {
 	// SourceMadeAgain: the source's topic had been deleted and made again, so that what the
 	// new one held is not here, and not counted.
 	SourceMadeAgain bool `json:"sourceMadeAgain,omitempty" level:"4"`
+	// Coverage is what the two log ends alone do not show.
+	Coverage Coverage `json:"coverage,omitzero" level:"5"`
+}
+
+// Coverage says how a mirrored log differs from its source's apart from lag.
+type Coverage struct {
+	// BelowStart counts the source's offsets that are missing below the log start; Omitted
+	// counts those left out there by the chosen start position or retention.
+	BelowStart int64 `json:"belowStart,omitempty"`
+	Omitted    int64 `json:"omitted,omitempty"`
+	// SourceDeleted is set if the source has deleted the topic.
+	SourceDeleted bool `json:"sourceDeleted,omitempty"`
 }
 
 // Clone copies the record so that no slice or pointer is shared. Whoever wants

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+
+	"tidemark/internal/core/types"
 )
 
 // namesShown bounds the names in one sentence.
@@ -33,4 +36,29 @@ func Count[N ~int | ~int64](n N, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Span writes a duration in the largest unit that keeps two digits.
+func Span(d types.Millis) string {
+	switch {
+	case d < 10_000:
+		return fmt.Sprintf("%d ms", max(d, 0))
+	case d < 600_000:
+		return fmt.Sprintf("%d s", d/1000)
+	case d < 36_000_000:
+		return fmt.Sprintf("%d min", d/60_000)
+	}
+	return fmt.Sprintf("%d h", d/3_600_000)
+}
+
+// briefRunes bounds an error quoted in a note.
+const briefRunes = 400
+
+// Brief makes an error's text one bounded line without control characters.
+func Brief(text string) string {
+	runes := []rune(strings.Join(strings.FieldsFunc(text, unicode.IsControl), " "))
+	if len(runes) > briefRunes {
+		return string(runes[:briefRunes]) + "…"
+	}
+	return string(runes)
 }

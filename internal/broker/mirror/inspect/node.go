@@ -1,0 +1,84 @@
+package inspect
+
+import (
+	"fmt"
+	"net"
+	"slices"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// Listeners compares a node's listeners with the one through which the mirror reaches the source.
+func Listeners(node *config.Broker, src *source.Config) (notes []verdict.Note) {
+	say := func(level verdict.Level, fix, format string, args ...any) {
+		notes = append(notes, verdict.Note{Area: verdict.Listeners, Level: level, Detail: fmt.Sprintf("node %d ", node.NodeID) + fmt.Sprintf(format, args...), Fix: fix})
+	}
+	protocol := "PLAINTEXT"
+	if src.TLS != nil {
+		protocol = "SSL"
+	}
+	if src.SASL != nil {
+		protocol = "SASL_" + protocol
+	}
+	switch {
+	case !slices.ContainsFunc(node.Listeners, func(l config.Listener) bool { return node.Protocol(l.Name) == protocol }):
+		say(verdict.Fail, "restart it with --set listeners="+protocol+"://HOST:PORT", "has no %s listener, which the source's clients use", protocol)
+	case src.SASL != nil && !slices.Contains(node.Security.Mechanisms, src.SASL.Mechanism):
+		say(verdict.Fail, "restart it with --set sasl.enabled.mechanisms="+src.SASL.Mechanism, "does not offer SASL/%s, which the source's clients use", src.SASL.Mechanism)
+	case protocol == "SASL_PLAINTEXT" && src.SASL.Mechanism == "PLAIN":
+		say(verdict.Fail, "move the clients to SASL_SSL or SCRAM", "offers SASL/PLAIN only over TLS; the source's clients use it without")
+	case protocol == "SSL" && (len(src.TLS.Certificates) > 0 || src.TLS.GetClientCertificate != nil) && node.SSLClientAuth == "none":
+		say(verdict.Fail, "restart it with --set ssl.client.auth=required", "does not ask for the certificates that the source's clients present")
+	}
+	for _, l := range node.Listeners {
+		if protocol == "PLAINTEXT" || node.Protocol(l.Name) != "PLAINTEXT" {
+			continue
+		}
+		level := verdict.Fail
+		if l.Host == "localhost" || net.ParseIP(l.Host).IsLoopback() {
+			level = verdict.Warn
+		}
+		say(level, "remove that listener, or make it "+protocol, "serves a %s source's data without security on %s", protocol, l)
+	}
+	if len(notes) == 0 {
+		notes = []verdict.Note{{Area: verdict.Listeners, Level: verdict.Pass, Detail: protocol + " is served, as at the source"}}
+	}
+	return notes
+}
+
+// Disk is the state of one log directory.
+type Disk struct {
+	Path string
+	// Free is the space left on its file system, Used the size of its logs.
+	Free, Used int64
+	// Fault says why it takes no writes, or why Free is unknown.
+	Fault error
+}
+
+// Free space below which the disk item fails, and below which it warns.
+const (
+	freeLeast = 128 << 20
+	freeLow   = 1 << 30
+)
+
+// Disks assesses a node's headroom. backlog is the estimated size of what it has yet to mirror.
+func Disks(node types.BrokerID, disks []Disk, backlog int64) (notes []verdict.Note) {
+	for _, d := range disks {
+		left := d.Free - backlog/int64(len(disks))
+		n := verdict.Note{Area: verdict.Disk, Level: verdict.Warn, Fix: "free space in " + d.Path + ", or grow its volume",
+			Detail: fmt.Sprintf("node %d has %d MiB free for %d MiB of logs and %d MiB still to mirror", node, d.Free>>20, d.Used>>20, backlog>>20)}
+		switch {
+		case d.Fault != nil:
+			n.Level, n.Detail = verdict.Fail, fmt.Sprintf("node %d: %s", node, verdict.Brief(d.Fault.Error()))
+		case left < freeLeast:
+			n.Level = verdict.Fail
+		case left >= max(freeLow, d.Used/5):
+			n.Level, n.Detail, n.Fix = verdict.Pass, fmt.Sprintf("node %d has %d GiB free", node, d.Free>>30), ""
+		}
+		notes = append(notes, n)
+	}
+	return notes
+}

@@ -1,0 +1,159 @@
+// Package inspect gathers the readiness evidence that no sync produces: what the source hides
+// from the mirror's user, which features it uses, and how this node's listeners and disks compare.
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// Client is the read-only part of a source client that an inspection uses.
+type Client interface {
+	Config() *source.Config
+	Metadata(ctx context.Context, topics []string) (*source.Metadata, error)
+	ACLs(ctx context.Context) ([]source.ACL, error)
+	Quotas(ctx context.Context) (int, error)
+	BrokerSettings(ctx context.Context, broker types.BrokerID) (map[string]string, error)
+}
+
+// Scope is what a mirror was asked to copy.
+type Scope struct {
+	// Topics is the mirror's topic expression; Includes also applies its exclusions.
+	Topics   string
+	Includes func(topic string) bool
+}
+
+// probeSuffix ends the name of a topic that does not exist. Kafka omits the topics that a
+// user may not describe from listings, but denies a request for any such name, existing or not.
+const probeSuffix = "tidemark-permission-probe"
+
+// Source inspects the source. An error means that its visibility could not be determined.
+func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) ([]verdict.Note, error) {
+	names, prefixes := literals(scope.Topics)
+	names = slices.DeleteFunc(names, func(name string) bool { return !scope.Includes(name) })
+	asked := append([]string{}, names...)
+	for _, prefix := range prefixes {
+		asked = append(asked, prefix+probeSuffix)
+	}
+	md, err := c.Metadata(ctx, asked)
+	if err != nil {
+		return nil, err
+	}
+	notes := topicNotes(c.Config(), md, names)
+	entries, err := c.ACLs(ctx)
+	switch {
+	case isDenied(err):
+		notes = append(notes, verdict.Note{Area: verdict.Groups, Level: verdict.Warn, Kind: verdict.Hidden,
+			Detail: c.Config().Principal() + " may not describe the cluster, so the source may hide groups", Fix: c.Config().GrantCommand("Describe", source.ClusterResource)})
+	case source.IsRetriable(err):
+		return nil, err
+	default:
+		notes = append(notes, denials(c.Config(), entries, scope)...)
+	}
+	if !slices.ContainsFunc(notes, func(n verdict.Note) bool { return n.Kind != "" }) {
+		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Pass, Detail: "the mirror's user sees every topic and group in scope"})
+	}
+	return append(notes, features(ctx, c, md, node)...), nil
+}
+
+func isDenied(err error) bool {
+	var e *source.Error
+	return errors.As(err, &e) && e.Code == errcode.ClusterAuthorizationFailed
+}
+
+// topicNotes reads the response to the named topics and the probes.
+func topicNotes(cfg *source.Config, md *source.Metadata, names []string) (notes []verdict.Note) {
+	var absent []string
+	for _, t := range md.Topics {
+		named, denied := slices.Contains(names, t.Name), t.Code == errcode.TopicAuthorizationFailed
+		switch prefix := strings.TrimSuffix(t.Name, probeSuffix); {
+		case named && denied:
+			notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Fail, Kind: verdict.Missing,
+				Detail: fmt.Sprintf("%s may not describe topic %s, which --topics names", cfg.Principal(), verdict.Names([]string{t.Name})), Fix: cfg.GrantCommand("Read", source.TopicResource(t.Name))})
+		case named && t.Code == errcode.UnknownTopicOrPartition:
+			absent = append(absent, t.Name)
+		case denied:
+			on := source.TopicResource("*")
+			if prefix != "" {
+				on = source.TopicResource(prefix) + " --resource-pattern-type prefixed"
+			}
+			notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden,
+				Detail: fmt.Sprintf("%s may not describe every topic matching %q, so the source may hide some; grant more or narrow --topics", cfg.Principal(), prefix+"*"), Fix: cfg.GrantCommand("Read", on)})
+		}
+	}
+	if len(absent) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Detail: "named in --topics but not found at the source: " + verdict.Names(absent)})
+	}
+	return notes
+}
+
+// denials reports DENY entries that hide topics in scope from the mirror's user.
+func denials(cfg *source.Config, entries []source.ACL, scope Scope) []verdict.Note {
+	var hidden []string
+	for _, e := range entries {
+		denies := e.Permission == int8(acl.Deny) && e.Resource == int8(acl.Topic) && (e.Operation == int8(acl.Describe) || e.Operation == int8(acl.All))
+		if denies && (e.Principal == cfg.Principal() || e.Principal == "User:*") && scope.Includes(e.Name) {
+			hidden = append(hidden, e.Name)
+		}
+	}
+	if len(hidden) == 0 {
+		return nil
+	}
+	return []verdict.Note{{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden,
+		Detail: fmt.Sprintf("DENY ACLs hide these topics or prefixes from %s: %s", cfg.Principal(), verdict.Names(hidden)), Fix: "remove those ACLs, or add the topics to --exclude"}}
+}
+
+// features reports what the source offers its clients and this node does not.
+func features(ctx context.Context, c Client, md *source.Metadata, node *config.Broker) (notes []verdict.Note) {
+	warn := func(detail, fix string) {
+		notes = append(notes, verdict.Note{Area: verdict.Features, Level: verdict.Warn, Detail: detail, Fix: fix})
+	}
+	quotas, err := c.Quotas(ctx)
+	if quotas > 0 {
+		warn("the source has "+verdict.Count(quotas, "client quota")+"; quotas are not enforced here", "")
+	}
+	for _, b := range md.Brokers[:min(len(md.Brokers), 1)] {
+		settings, settingsErr := c.BrokerSettings(ctx, b.ID)
+		for _, what := range unserved(settings, node) {
+			warn("the source enables "+what+", which clients cannot use here", "")
+		}
+		err = errors.Join(settingsErr, err)
+	}
+	switch {
+	case isDenied(err):
+		warn("quotas and authentication mechanisms were not checked: "+c.Config().Principal()+" may not read the cluster's configs", c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
+	case err != nil:
+		warn("not fully checked: "+verdict.Brief(err.Error()), "")
+	case len(notes) == 0:
+		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no quotas, delegation tokens or other SASL mechanisms at the source"}}
+	}
+	return notes
+}
+
+func unserved(settings map[string]string, node *config.Broker) []string {
+	found := map[string]bool{}
+	for key, value := range settings {
+		if key == "delegation.token.secret.key" || key == "delegation.token.master.key" {
+			found["delegation tokens"] = true
+		}
+		if strings.HasSuffix(key, "sasl.enabled.mechanisms") {
+			for _, mechanism := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
+				if !slices.Contains(node.Security.Mechanisms, mechanism) {
+					found["SASL/"+verdict.Brief(mechanism)] = true
+				}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}

@@ -1,0 +1,45 @@
+package verdict
+
+import "slices"
+
+// Check says whether applications would work on the standby if the source died now.
+type Check struct {
+	Mirror string `json:"mirror"`
+	// Ready is true if no item fails.
+	Ready   bool    `json:"ready"`
+	Verdict Verdict `json:"verdict"`
+	// Items has at least one note for each area, the worst first.
+	Items []Note `json:"items"`
+}
+
+var areas = []Area{Data, Topics, Settings, Groups, ExactlyOnce, Permissions, Users, Listeners, ACLs, Replication, Disk, Features}
+
+// Severity orders the levels: 0 for pass, 1 for warn, 2 for fail.
+func (l Level) Severity() int { return slices.Index([]Level{Pass, Warn, Fail}, l) }
+
+// newCheck groups notes, which are sorted worst first. An area passes only by a note that says so.
+func newCheck(mirror string, v Verdict, notes []Note) Check {
+	c := Check{Mirror: mirror, Verdict: v}
+	for _, area := range areas {
+		of := slices.DeleteFunc(slices.Clone(notes), func(n Note) bool { return n.Area != area })
+		switch {
+		case len(of) == 0:
+			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded", Fix: "tidemark mirror describe " + mirror}}
+		case of[0].Level == Pass:
+			for _, n := range of[1:min(len(of), namesShown)] {
+				of[0].Detail += "; " + n.Detail
+			}
+			of[0].Fix, of = "", of[:1]
+		default:
+			of = slices.DeleteFunc(of, func(n Note) bool { return n.Level == Pass })
+		}
+		c.Items = append(c.Items, of...)
+	}
+	c.Ready = len(c.Failures()) == 0
+	return c
+}
+
+// Failures returns the items that fail.
+func (c Check) Failures() []Note {
+	return slices.DeleteFunc(slices.Clone(c.Items), func(n Note) bool { return n.Level != Fail })
+}

@@ -1,0 +1,84 @@
+package verdict
+
+import (
+	"cmp"
+	"fmt"
+
+	"tidemark/internal/core/types"
+)
+
+// Partition is what a partition's leader knows about both ends of its log.
+type Partition struct {
+	Name string
+	// Unavailable says why the partition cannot serve here; Doubt why its source's offsets
+	// are unknown or its log is not known to agree with them.
+	Unavailable, Doubt string
+	// Recreated is set if the source has a new topic of this name, which is not copied.
+	Recreated bool
+	// SeenAt is when the source's offsets were last confirmed, -1 if never; Age is how long
+	// that was before the assessment, or before the partition's failover.
+	SeenAt, Age types.Millis
+	// Behind counts the source's offsets above the log end, the oldest missing for BehindMs.
+	Behind   int64
+	BehindMs types.Millis
+	// BelowStart counts the source's offsets below the log start; Omitted counts those left
+	// out there by a chosen start position or retention instead.
+	BelowStart, Omitted int64
+}
+
+// tally collects the partitions that share one finding.
+type tally struct {
+	names   []string
+	records int64
+	why     string // the first one's
+}
+
+func (t *tally) add(applies bool, name string, records int64, why string) {
+	if applies {
+		t.names, t.records, t.why = append(t.names, name), t.records+records, cmp.Or(t.why, Brief(why))
+	}
+}
+
+// data assesses the partitions, and returns the time of the oldest evidence.
+func (e Evidence) data() (notes []Note, asOf types.Millis) {
+	var unavailable, recreated, below, behind, doubted, stale, omitted tally
+	var lag, age types.Millis
+	asOf = e.At
+	for _, p := range e.Partitions {
+		serves := p.Unavailable == "" && !p.Recreated
+		if p.SeenAt < 0 {
+			p.Doubt = cmp.Or(p.Doubt, "nothing has been fetched from the source")
+		}
+		unavailable.add(p.Unavailable != "", p.Name, 0, p.Unavailable)
+		recreated.add(p.Recreated, p.Name, 0, "")
+		below.add(p.BelowStart > 0, p.Name, p.BelowStart, "")
+		behind.add(p.Behind > 0, p.Name, p.Behind, "")
+		doubted.add(serves && p.Doubt != "", p.Name, 0, p.Doubt)
+		stale.add(serves && p.Doubt == "" && p.Age > e.MaxAge, p.Name, 0, "")
+		omitted.add(p.Omitted > 0, p.Name, p.Omitted, "")
+		asOf, lag, age = min(asOf, p.SeenAt), max(lag, p.BehindMs), max(age, p.Age)
+	}
+	say := func(t tally, level Level, kind Kind, fix, format string, args ...any) {
+		if len(t.names) > 0 {
+			notes = append(notes, Note{Area: Data, Level: level, Kind: kind, Detail: Names(t.names) + ": " + fmt.Sprintf(format, args...), Fix: fix})
+		}
+	}
+	status, lagLevel := "tidemark mirror status "+e.Mirror, Pass
+	if lag > e.RPO {
+		lagLevel = Fail
+	}
+	say(unavailable, Fail, Missing, "tidemark cluster status", "unavailable here: %s", unavailable.why)
+	say(recreated, Fail, Missing, status, "the source recreated the topic, and the new one is not mirrored")
+	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", Count(below.records, "record"))
+	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", Count(behind.records, "record"), Span(lag), Span(e.RPO))
+	say(doubted, Fail, Unproven, status, "%s", doubted.why)
+	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", Span(age))
+	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", Count(omitted.records, "older record"))
+	if len(e.Partitions) == 0 {
+		return []Note{{Area: Data, Level: Fail, Kind: Unproven, Detail: "no partition is mirrored", Fix: "tidemark mirror describe " + e.Mirror}}, types.NoTimestamp
+	}
+	if len(notes) == 0 {
+		notes = []Note{{Area: Data, Level: Pass, Detail: fmt.Sprintf("%s caught up as of %s ago (RPO %s)", Count(len(e.Partitions), "partition"), Span(age), Span(e.RPO))}}
+	}
+	return notes, asOf
+}

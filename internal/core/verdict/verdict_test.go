@@ -1,0 +1,68 @@
+package verdict
+
+import (
+	"strings"
+	"testing"
+)
+
+func healthy() Evidence {
+	e := Evidence{Mirror: "m", At: 100_000, RPO: 30_000, MaxAge: 5000, Partitions: []Partition{{Name: "t-0", SeenAt: 99_900, Age: 100}}}
+	for _, area := range []Area{Topics, Settings, Groups} {
+		e.Syncs = append(e.Syncs, Sync{Area: area, LastSuccess: 99_000, MaxAge: 5000})
+	}
+	return e
+}
+
+func TestAssess(t *testing.T) {
+	note := func(n Note) func(*Evidence) { return func(e *Evidence) { e.Notes = []Note{n} } }
+	for name, c := range map[string]struct {
+		change        func(*Evidence)
+		want          State
+		ready, blocks bool
+		says          string
+	}{
+		"healthy":         {func(*Evidence) {}, Complete, true, false, ""},
+		"no partition":    {func(e *Evidence) { e.Partitions = nil }, Unknown, false, true, "no partition"},
+		"never fetched":   {func(e *Evidence) { e.Partitions[0].SeenAt = -1 }, Unknown, false, true, "nothing has been fetched"},
+		"stale offsets":   {func(e *Evidence) { e.Partitions[0].Age = 25_000 }, Unknown, false, true, "25 s old"},
+		"lost head":       {func(e *Evidence) { e.Partitions[0].BelowStart = 100 }, Incomplete, false, true, "100 records below"},
+		"chosen head":     {func(e *Evidence) { e.Partitions[0].Omitted = 7 }, Complete, true, false, "7 older records"},
+		"lag within RPO":  {func(e *Evidence) { e.Partitions[0].Behind = 1 }, Incomplete, true, false, "1 record behind"},
+		"lag beyond RPO":  {func(e *Evidence) { e.Partitions[0].Behind, e.Partitions[0].BehindMs = 2, 31_000 }, Incomplete, false, false, "31 s"},
+		"offline":         {func(e *Evidence) { e.Partitions[0].Unavailable, e.Syncs = "NO_LEADER", nil }, Incomplete, false, true, "unavailable here"},
+		"recreated":       {func(e *Evidence) { e.Partitions[0].Recreated = true }, Incomplete, false, true, "recreated"},
+		"sync never ran":  {func(e *Evidence) { e.Syncs = e.Syncs[:2] }, Unknown, false, true, "no sync has succeeded"},
+		"sync stale":      {func(e *Evidence) { e.Syncs[1].LastSuccess = 50_000 }, Unknown, false, true, "50 s old"},
+		"one node's sync": {func(e *Evidence) { e.Syncs = append(e.Syncs, Sync{Area: Groups, Error: "a\x1b\nb"}) }, Unknown, false, true, "failed: a b"},
+		"missing topic":   {note(Note{Area: Topics, Level: Fail, Detail: "x"}), Incomplete, false, true, "x"},
+		"hidden topics":   {note(Note{Area: Topics, Level: Warn, Kind: Hidden, Detail: "x"}), Unknown, true, false, "x"},
+		"open listener":   {note(Note{Area: Listeners, Level: Fail}), Complete, false, false, ""},
+	} {
+		e := healthy()
+		c.change(&e)
+		got := Assess(e)
+		v := got.Verdict
+		if _, blocks := v.Blocker(); v.State != c.want || got.Ready != c.ready || blocks != c.blocks ||
+			(len(v.Notes) > 0) != (c.says != "") || c.says != "" && !strings.Contains(v.Notes[0].Detail, c.says) {
+			t.Errorf("%s: ready %v, %+v", name, got.Ready, v)
+		}
+	}
+}
+
+func TestNothingPassesWithoutEvidence(t *testing.T) {
+	got := Assess(Evidence{})
+	for _, item := range got.Items {
+		if item.Level == Pass {
+			t.Errorf("%+v", item)
+		}
+	}
+	if len(got.Items) != len(areas) || got.Verdict.AsOf != -1 || Assess(healthy()).Verdict.AsOf != 99_000 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestNames(t *testing.T) {
+	if got, want := Names([]string{"g", "f", "e", "d", "c", "b", "b", "a\x1b"}), `"a\x1b", b, c, d, e and 2 more`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

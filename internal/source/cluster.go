@@ -1,0 +1,53 @@
+package source
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/types"
+)
+
+// Quotas counts the users and clients that have a quota at the source.
+func (c *Client) Quotas(ctx context.Context) (n int, err error) {
+	err = c.anyBroker(ctx, func(cn *conn) error {
+		kr, err := cn.ask(ctx, kmsg.NewPtrDescribeClientQuotasRequest())
+		if err != nil {
+			return err
+		}
+		resp := kr.(*kmsg.DescribeClientQuotasResponse)
+		if resp.ErrorCode != 0 {
+			return answerError(cn.address, "DescribeClientQuotas", Code(resp.ErrorCode), text(resp.ErrorMessage))
+		}
+		n = len(resp.Entries)
+		return nil
+	})
+	return n, err
+}
+
+// BrokerSettings returns the configs that are set on a source broker. Secrets have empty values.
+func (c *Client) BrokerSettings(ctx context.Context, broker types.BrokerID) (map[string]string, error) {
+	cn, err := c.brokerConn(ctx, broker, purposeRequests)
+	if err != nil {
+		return nil, err
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(broker))}}
+	kr, err := cn.ask(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	settings := map[string]string{}
+	for _, r := range kr.(*kmsg.DescribeConfigsResponse).Resources {
+		if r.ErrorCode != 0 {
+			return nil, answerError(cn.address, "DescribeConfigs", Code(r.ErrorCode), text(r.ErrorMessage))
+		}
+		for _, e := range r.Configs {
+			if !e.IsDefault && e.Source != kmsg.ConfigSourceDefaultConfig {
+				settings[e.Name] = text(e.Value)
+			}
+		}
+	}
+	return settings, nil
+}
