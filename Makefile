@@ -101,8 +101,7 @@ vet:
 	$(GO) vet -tags upgrade ./test/upgrade/
 	$(GO) vet -tags faults ./internal/cli
 
-lint: ## staticcheck, pinned in tools/go.mod
-	$(GO) tool -modfile=tools/go.mod staticcheck ./...
-	$(GO) tool -modfile=tools/go.mod staticcheck -tags kafka ./test/kafka/... ./test/perf/...
+lint: ## staticcheck (pinned in tools/go.mod) on the Go files added after the first release
+	GO=$(GO) tools/lint
 
 ci: fmt-check vet test kafka ## formatting, vet, tests and Kafka tests; .ci/run runs these and more
