@@ -100,8 +100,9 @@ func (c *copier) saw(start, end types.Offset) {
 // said: an incremental fetch answers only for partitions that have changed.
 // NoTimestamp if never.
 func (c *copier) sightedAt() types.Millis {
+	f := c.attached.Load() // first: a fetcher stores sighted before it detaches
 	at := c.sighted.Load()
-	if f := c.attached.Load(); f != nil && c.seen.Load() != nil && f.seenAt.Load() > c.joined.Load() {
+	if f != nil && c.seen.Load() != nil && f.seenAt.Load() > c.joined.Load() {
 		at = max(at, f.seenAt.Load())
 	}
 	if at <= 0 {

@@ -257,6 +257,7 @@ func (f *fetcher) join(tp types.TopicPartition, w *want) {
 	if w.fetch.Peek {
 		p.MaxBytes = peekBytes
 	}
+	f.detach(f.wants[tp]) // keeps the time until which the previous request was confirmed
 	f.wants[tp] = w
 	w.c.joined.Store(int64(f.run.m.o.Node.Now()))
 	w.c.attached.Store(f)
