@@ -97,7 +97,7 @@ func (b *Broker) startMirrors(groups mirror.Groups) (*mirror.Mirrors, error) {
 	b.events = events
 	m := mirror.New(mirror.Options{
 		Node: mirrorNode{b}, Groups: groups, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
-		FS: b.dirs[0].forNotes(), ReportDir: filepath.Join(b.dirs[0].path, reportsFolder),
+		FS: b.dirs[0].forNotes(), ReportDir: filepath.Join(b.dirs[0].path, reportsFolder), HistoryDir: filepath.Join(b.dirs[0].path, "transactions"),
 		Events: events, EventHistory: history, Vault: b.vault, IDs: b.fresh,
 		Storage: mirrorStorage{b}, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 	})

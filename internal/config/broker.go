@@ -179,6 +179,7 @@ type Mirror struct {
 	EpochHeadroom       int32 // R21
 	PromotionStep       int32 // R23
 	MetadataRefreshMs   types.Millis
+	TransactionSampleMs types.Millis
 	GroupSyncMs         types.Millis
 	ConfigSyncMs        types.Millis
 	ThrottleBytesPerSec int64 // -1: none

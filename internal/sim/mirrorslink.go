@@ -214,7 +214,7 @@ func (l *link) Groups(ctx context.Context) ([]src.GroupListing, error) {
 }
 
 // GroupOffsets implements mirror.Source: whoever coordinates a group answers for it.
-func (l *link) GroupOffsets(ctx context.Context, groups []string) map[string]src.GroupOffsets {
+func (l *link) GroupOffsets(ctx context.Context, groups []string, _ bool) map[string]src.GroupOffsets {
 	out := map[string]src.GroupOffsets{}
 	for _, g := range groups {
 		answer := src.GroupOffsets{Err: &src.Error{Kind: src.ErrAnswer, Code: src.CodeNotCoordinator, Sentence: "nobody coordinates the group"}}

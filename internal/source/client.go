@@ -46,8 +46,9 @@ type Client struct {
 	clusterID    string // pinned, or empty
 	brokers      map[types.BrokerID]Broker
 	links        map[linkKey]*link
-	coordinators map[string]types.BrokerID // by group
-	rotation     int                       // where the next search for any broker begins
+	coordinators map[string]types.BrokerID         // by group
+	listed       map[types.BrokerID][]GroupListing // each broker's last complete list
+	rotation     int                               // where the next search for any broker begins
 	closed       bool
 }
 
@@ -80,6 +81,7 @@ func Open(cfg *Config, o Options) *Client {
 	c := &Client{
 		cfg: cfg, log: o.Logger, budget: o.Budget, clusterID: o.ClusterID, agent: cleanVersion(o.SoftwareVersion),
 		brokers: map[types.BrokerID]Broker{}, links: map[linkKey]*link{}, coordinators: map[string]types.BrokerID{},
+		listed: map[types.BrokerID][]GroupListing{},
 	}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)

@@ -123,7 +123,7 @@ func TestConfigsAndGroups(t *testing.T) {
 	if err != nil || len(groups) != 5 || groups[0].ID != "g0" {
 		t.Fatalf("groups: got %+v, %v", groups, err)
 	}
-	offsets := c.GroupOffsets(ctx, names)
+	offsets := c.GroupOffsets(ctx, names, false)
 	for i, g := range names {
 		o := offsets[g]
 		if o.Err != nil || o.Offsets[types.TopicPartition{Topic: "c"}] != (CommittedOffset{types.Offset(10 + i), 0, "m"}) {
@@ -132,7 +132,7 @@ func TestConfigsAndGroups(t *testing.T) {
 	}
 	c.forgetCoordinator("g3")
 	k.RehashCoordinators()
-	if o := c.GroupOffsets(ctx, []string{"g3"})["g3"]; o.Err != nil || len(o.Offsets) != 1 {
+	if o := c.GroupOffsets(ctx, []string{"g3"}, true)["g3"]; o.Err != nil || len(o.Offsets) != 1 {
 		t.Errorf("after the coordinators moved: got %+v", o)
 	}
 }

@@ -1,12 +1,17 @@
 package source
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 )
 
@@ -20,26 +25,59 @@ type GroupListing struct {
 	Type string
 }
 
-// Groups lists the groups of every live broker of the source. A broker that
-// can't be asked is an error: a list with holes would look like deleted groups.
+// AllGroups is the ACL resource that matches every group.
+const AllGroups Resource = "--group '*'"
+
+// listGroupsGrace is how long the other brokers may take once one has listed its groups.
+const listGroupsGrace = 5 * time.Second
+
+// Groups lists the groups of every live broker of the source. With an error, the list has
+// those of the brokers that responded, and a missing group must not be taken as deleted.
 func (c *Client) Groups(ctx context.Context) ([]GroupListing, error) {
-	var out []GroupListing
-	for _, id := range c.liveBrokers() {
-		kr, address, err := c.askAt(ctx, id, kmsg.NewPtrListGroupsRequest())
-		if err != nil {
-			return nil, err
-		}
-		resp := kr.(*kmsg.ListGroupsResponse)
-		if resp.ErrorCode != 0 {
-			return nil, answerError(address, "ListGroups", Code(resp.ErrorCode), "")
-		}
-		for _, g := range resp.Groups {
-			out = append(out, GroupListing{ID: g.Group, ProtocolType: g.ProtocolType, State: g.GroupState, Type: g.GroupType})
-			c.setCoordinator(g.Group, id) // only a group's coordinator lists it
-		}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	startGrace := sync.OnceValue(func() *time.Timer { return time.AfterFunc(listGroupsGrace, cancel) })
+	brokers := c.liveBrokers()
+	lists, errs := make([][]GroupListing, len(brokers)), make([]error, len(brokers))
+	var work sync.WaitGroup
+	for i, id := range brokers {
+		work.Add(1)
+		go func() {
+			defer work.Done()
+			if lists[i], errs[i] = c.groupsAt(ctx, id); errs[i] == nil {
+				startGrace()
+			} else if ctx.Err() != nil {
+				errs[i] = &Error{Kind: ErrTimeout, Broker: fmt.Sprint("broker ", id), Op: "ListGroups", Sentence: "no response in time"}
+			}
+		}()
 	}
+	work.Wait()
+	startGrace().Stop()
+	out := slices.Concat(lists...)
 	slices.SortFunc(out, func(a, b GroupListing) int { return strings.Compare(a.ID, b.ID) })
-	return slices.CompactFunc(out, func(a, b GroupListing) bool { return a.ID == b.ID }), nil
+	return slices.CompactFunc(out, func(a, b GroupListing) bool { return a.ID == b.ID }), cmp.Or(errs...)
+}
+
+// groupsAt lists one broker's groups. If it is still loading some, the result has an error
+// and the groups that it was last known to coordinate.
+func (c *Client) groupsAt(ctx context.Context, id types.BrokerID) ([]GroupListing, error) {
+	kr, address, err := c.askAt(ctx, id, kmsg.NewPtrListGroupsRequest())
+	if err != nil {
+		return nil, err
+	}
+	resp := kr.(*kmsg.ListGroupsResponse)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var out []GroupListing
+	for _, g := range resp.Groups {
+		out = append(out, GroupListing{ID: g.Group, ProtocolType: g.ProtocolType, State: g.GroupState, Type: g.GroupType})
+		c.coordinators[g.Group] = id // only a group's coordinator lists it
+	}
+	if resp.ErrorCode != 0 {
+		return append(out, c.listed[id]...), answerError(address, "ListGroups", Code(resp.ErrorCode), "")
+	}
+	c.listed[id] = out
+	return out, nil
 }
 
 func (c *Client) liveBrokers() []types.BrokerID {
@@ -77,11 +115,13 @@ type CommittedOffset struct {
 type GroupOffsets struct {
 	Err     error
 	Offsets map[types.TopicPartition]CommittedOffset
+	// Unstable are the partitions whose offset an open transaction may still change.
+	Unstable []types.TopicPartition
 }
 
 // GroupOffsets asks the groups' coordinators for all committed offsets. Every
-// named group has an entry in the result.
-func (c *Client) GroupOffsets(ctx context.Context, groups []string) map[string]GroupOffsets {
+// named group has an entry in the result. stable sets RequireStable (Kafka 2.5 and later).
+func (c *Client) GroupOffsets(ctx context.Context, groups []string, stable bool) map[string]GroupOffsets {
 	out := make(map[string]GroupOffsets, len(groups))
 	byBroker := map[types.BrokerID][]string{}
 	for _, g := range groups {
@@ -93,7 +133,7 @@ func (c *Client) GroupOffsets(ctx context.Context, groups []string) map[string]G
 		byBroker[id] = append(byBroker[id], g)
 	}
 	for id, ids := range byBroker {
-		c.fetchOffsets(ctx, id, ids, out)
+		c.fetchOffsets(ctx, id, ids, stable, out)
 	}
 	return out
 }
@@ -137,7 +177,7 @@ func (c *Client) coordinator(ctx context.Context, group string) (types.BrokerID,
 const groupsPerRequest = 200
 
 // fetchOffsets asks one coordinator for its groups and puts the answers into out.
-func (c *Client) fetchOffsets(ctx context.Context, id types.BrokerID, groups []string, out map[string]GroupOffsets) {
+func (c *Client) fetchOffsets(ctx context.Context, id types.BrokerID, groups []string, stable bool, out map[string]GroupOffsets) {
 	cn, err := c.brokerConn(ctx, id, purposeRequests)
 	if err != nil {
 		c.failGroups(groups, err, out)
@@ -155,6 +195,7 @@ func (c *Client) fetchOffsets(ctx context.Context, id types.BrokerID, groups []s
 	for chunk := range slices.Chunk(groups, step) {
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.SetVersion(version)
+		req.RequireStable = stable
 		req.Group, req.Topics = chunk[0], nil // null: all topics (v2)
 		if version >= 8 {
 			for _, g := range chunk {
@@ -185,7 +226,9 @@ func (c *Client) takeOffsets(broker string, groups []string, resp *kmsg.OffsetFe
 		code := Code(resp.ErrorCode)
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				if p.ErrorCode != 0 && code == 0 {
+				if Code(p.ErrorCode) == errcode.UnstableOffsetCommit {
+					g.Unstable = append(g.Unstable, types.TopicPartition{Topic: t.Topic, Partition: p.Partition})
+				} else if p.ErrorCode != 0 && code == 0 {
 					code = Code(p.ErrorCode)
 				}
 				g.add(t.Topic, p.Partition, p.Offset, p.LeaderEpoch, p.Metadata)
@@ -202,7 +245,9 @@ func (c *Client) takeOffsets(broker string, groups []string, resp *kmsg.OffsetFe
 		code := Code(rg.ErrorCode)
 		for _, t := range rg.Topics {
 			for _, p := range t.Partitions {
-				if p.ErrorCode != 0 && code == 0 {
+				if Code(p.ErrorCode) == errcode.UnstableOffsetCommit {
+					g.Unstable = append(g.Unstable, types.TopicPartition{Topic: t.Topic, Partition: p.Partition})
+				} else if p.ErrorCode != 0 && code == 0 {
 					code = Code(p.ErrorCode)
 				}
 				g.add(t.Topic, p.Partition, p.Offset, p.LeaderEpoch, p.Metadata)

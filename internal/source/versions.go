@@ -34,6 +34,7 @@ var apis = []apiRange{
 	{36, "SaslAuthenticate", 0, 2, false},
 	{int16(wire.KeyAddPartitionsToTxn), "AddPartitionsToTxn", 4, 5, false},
 	{int16(wire.KeyWriteTxnMarkers), "WriteTxnMarkers", 1, 2, false},
+	{int16(wire.KeyListTransactions), "ListTransactions", 0, 0, false},
 	{keyDescribeProducers, "DescribeProducers", 0, 0, false},
 	{int16(wire.KeyListClusterMirrors), "ListClusterMirrors", 0, 0, false},
 	{int16(wire.KeyDescribeClusterMirrors), "DescribeClusterMirrors", 0, 0, false},

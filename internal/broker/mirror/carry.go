@@ -114,6 +114,11 @@ func (c *copier) onLog(o Owned, e core.Effect, checkpoint []byte) error {
 		c.tellCut(o, before, r, reason.Cause, err)
 		return err
 	case core.RaiseLogStart:
+		if e.Vouched {
+			if e.At = c.run.history.logStart(c.tp, e.At); e.At <= before.LogStart {
+				return nil // the next fetch response asks again
+			}
+		}
 		reason := log.CutReason{Cause: log.CauseLogStart, Order: log.OrderedBySource, Note: "mirror " + c.run.name + ": the source's log start", LeaderHighWatermark: types.NoOffset}
 		r, err := o.Log().RaiseLogStart(e.At, e.Vouched, reason)
 		if err == nil && r.KeptID != "" {

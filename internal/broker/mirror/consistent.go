@@ -22,14 +22,18 @@ import (
 // sinceMost is how long before the last complete sight markers are looked at.
 const sinceMost = types.Millis(600_000)
 
+// sinceMargin is added because transactions that cannot be ordered move the cut further back.
+const sinceMargin = types.Millis(60_000)
+
 // cutsMax bounds the partitions of one consistent failover: the cut is one metadata record.
 const cutsMax = 50_000
 
 // consistent is a cut that was found.
 type consistent struct {
-	id    string
-	facts []core.TxnFacts
-	cuts  []types.Offset
+	id     string
+	facts  []core.TxnFacts
+	cuts   []types.Offset
+	groups meta.CutGroups
 }
 
 // PreviewConsistent finds the cut of a consistent failover of the topics, all if none are
@@ -66,18 +70,24 @@ func (m *Mirrors) failoverConsistent(ctx context.Context, name string, order Fai
 		// What it makes while it is being ordered to end would be promoted at its log ends.
 		return Status{}, fmt.Errorf("mirror %s has no partition yet that a cut could be found for: wait until its topics are there, or fail over without --consistent: %w", name, ErrState)
 	}
+	var groups meta.CutGroups
 	if len(left) > 0 {
 		c, err := m.orderCut(ctx, name, topics, start, plan)
 		if err != nil {
 			return Status{}, err
 		}
-		plan = c.id
+		plan, groups = c.id, c.groups
 	}
 	p := order.part(name, start)
 	if len(left) > 0 {
 		p.CutID = plan // what was promoted at it already waits for no cut
 	}
-	return m.failover(ctx, p)
+	st, err := m.failover(ctx, p)
+	if cut := m.presentCut(name); cut != nil && (cut.Groups.Covered || len(cut.Groups.Warnings) > 0) {
+		groups = cut.Groups
+	}
+	st.Message = append(st.Message, groupsMessage(groups)...)
+	return st, err
 }
 
 // orderCut has the record say the cut that the topics are promoted at: the one that is
@@ -126,7 +136,7 @@ func (m *Mirrors) underWay(name string, topics []string) (*consistent, error) {
 	if !ok || e.Record.Cut == nil || e.Record.Cut.StartID != e.Record.StartID {
 		return nil, nil
 	}
-	c, pending := &consistent{id: e.Record.Cut.ID}, false
+	c, pending := &consistent{id: e.Record.Cut.ID, groups: e.Record.Cut.Groups}, false
 	var late []string // asked for, and not in the cut
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
@@ -154,8 +164,8 @@ func (m *Mirrors) underWay(name string, topics []string) (*consistent, error) {
 	return c, nil
 }
 
-// findCut asks all leaders twice: when the source was seen complete, then for the transactions since.
-func (m *Mirrors) findCut(ctx context.Context, name string, topics []string) (*consistent, error) {
+// findCutHere asks all leaders twice: when the source was seen complete, then for the transactions since.
+func (m *Mirrors) findCutHere(ctx context.Context, name string, topics []string) (*consistent, error) {
 	p := part{Mirror: name, Topics: topics, StartID: m.startOf(name), Since: -1}
 	before := m.o.Node.Now()
 	seen, err := m.askTxns(ctx, p)
@@ -164,7 +174,7 @@ func (m *Mirrors) findCut(ctx context.Context, name string, topics []string) (*c
 	}
 	after := m.o.Node.Now()
 	ahead := m.clocksAhead(seen, before, after)
-	p.Since = lookBack(shifted(seen, ahead))
+	p.Since = max(lookBack(shifted(seen, ahead))-sinceMargin, 0)
 	looks, err := m.askTxns(ctx, p)
 	if err != nil {
 		return nil, err
@@ -173,11 +183,13 @@ func (m *Mirrors) findCut(ctx context.Context, name string, topics []string) (*c
 	if len(c.facts) > cutsMax {
 		return nil, fmt.Errorf("mirror %s: a consistent failover takes %d partitions at a time, these are %d: name topics: %w", name, cutsMax, len(c.facts), ErrSpec)
 	}
-	cuts, refusal := core.ConsistentCuts(c.facts)
-	if refusal != nil {
-		return nil, fmt.Errorf("mirror %s: %w: %w", name, refusal, ErrState)
+	r := m.awaitRun(ctx, name)
+	if r == nil {
+		return nil, fmt.Errorf("mirror %s is not running on this node: %w", name, ErrState)
 	}
-	c.cuts, c.id = cuts, core.CutsID(c.facts, cuts)
+	if err := r.history.decide(c); err != nil {
+		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, ErrState)
+	}
 	return c, nil
 }
 
@@ -256,6 +268,9 @@ func lookBack(facts []core.TxnFacts) types.Millis {
 func (m *Mirrors) writeCut(ctx context.Context, name string, topics []string, start string, c *consistent) error {
 	image := m.o.Node.Image()
 	cut := &meta.ConsistentCut{ID: c.id, At: m.o.Node.Now(), Offsets: map[string][]types.Offset{}}
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
+		cut.Groups = c.groups
+	}
 	for i := range c.facts {
 		tp := c.facts[i].TopicPartition
 		t, ok := image.TopicByName(tp.Topic)
@@ -340,6 +355,7 @@ func (m *Mirrors) previewCut(ctx context.Context, name string, topics []string, 
 			len(list), cut, out.amount())
 	}
 	out.Message = append(out.Message, head, "Transactions that are open then are aborted.")
+	out.Message = append(out.Message, groupsMessage(c.groups)...)
 	if i := slices.IndexFunc(out.Partitions, func(pp PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
 		out.Message = append(out.Message, fmt.Sprintf("A plan is needed, for %d partitions, %s-%d first: %s. Without the plan: leave the topic out, or fail over without --consistent.",
 			len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))
@@ -488,6 +504,9 @@ func (r *run) followCut(ctx context.Context) error {
 	}
 	if len(cuts) == 0 {
 		return nil
+	}
+	if err := r.m.restoreGroups(ctx, r.name); err != nil {
+		return err
 	}
 	lowered, err := r.m.o.Groups.ClampAll(ctx, cuts)
 	r.groups.tellLowered(lowered)

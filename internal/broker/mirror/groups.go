@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tidemark/internal/broker/coordinator"
@@ -20,7 +20,9 @@ import (
 // groupSync copies the offsets that groups commit at the source (DESIGN §6.3): only into
 // groups without members here, and never beyond our log end.
 type groupSync struct {
-	run *run
+	run     *run
+	rounds  atomic.Uint64
+	writing chan struct{} // one token; see lockWrites
 
 	mu sync.Mutex
 	// guards the following
@@ -40,6 +42,7 @@ type syncedGroup struct {
 	pending    map[types.TopicPartition]bool // beyond our log end
 	written    bool                          // everything but pending is here
 	hasMembers bool
+	round      uint64 // the newest that read source
 	err        string
 }
 
@@ -65,7 +68,11 @@ func (s *syncedGroup) isCurrent(offsets map[types.TopicPartition]source.Committe
 // groupsPerRound bounds the groups that one OffsetFetch round asks about at a time.
 const groupsPerRound = 1000
 
-func newGroupSync(r *run) *groupSync { return &groupSync{run: r, groups: map[string]*syncedGroup{}} }
+func newGroupSync(r *run) *groupSync {
+	g := &groupSync{run: r, groups: map[string]*syncedGroup{}, writing: make(chan struct{}, 1)}
+	g.writing <- struct{}{}
+	return g
+}
 
 // loop syncs every mirror.group.sync.ms while the mirror runs.
 func (g *groupSync) loop() {
@@ -77,50 +84,17 @@ func (g *groupSync) loop() {
 		if _, met := g.run.health.last(syncMetadata); !met {
 			continue // the source has not been reached yet
 		}
-		if err := g.sync(g.run.ctx); err != nil {
-			fails++
+		if reached, err := g.sync(g.run.ctx, false); err != nil {
 			g.run.noteFault(syncGroups, err)
-			pause(g.run.ctx, g.run.backoff(fails))
+			if !reached {
+				fails++
+				pause(g.run.ctx, g.run.backoff(fails))
+			}
 			continue
 		}
 		fails = 0
 		g.run.health.ok(syncGroups)
 	}
-}
-
-// sync is one round: which groups there are, what they have committed, and what of it is new.
-func (g *groupSync) sync(ctx context.Context) error {
-	listed, err := g.run.client.Groups(ctx)
-	if err != nil {
-		return err
-	}
-	f := g.run.filter.Load()
-	var names []string
-	for _, l := range listed {
-		if f.group(l.ID) && !strings.EqualFold(l.Type, "share") && !strings.EqualFold(l.Type, "streams") {
-			names = append(names, l.ID)
-			g.note(l.ID, func(s *syncedGroup) { s.kind = strings.ToLower(l.Type) })
-		}
-	}
-	g.forgetOthers(names)
-	g.beginRound()
-	var faults []string
-	for chunk := range slices.Chunk(names, groupsPerRound) {
-		fetched := g.run.client.GroupOffsets(ctx, chunk)
-		for _, name := range slices.Sorted(maps.Keys(fetched)) {
-			if err := g.take(ctx, name, fetched[name]); err != nil {
-				faults = append(faults, fmt.Sprintf("group %s: %v", name, err))
-			}
-		}
-	}
-	if err := g.settleDoubts(ctx); err != nil {
-		faults = append(faults, err.Error())
-	}
-	if len(faults) > 0 {
-		slices.Sort(faults)
-		return errors.New(strings.Join(faults[:min(len(faults), 5)], "; "))
-	}
-	return nil
 }
 
 // forgetOthers drops what is known of groups that the source no longer lists.
@@ -135,32 +109,36 @@ func (g *groupSync) forgetOthers(names []string) {
 	}
 }
 
-// take writes what a group has committed at the source, as far as it is new.
-func (g *groupSync) take(ctx context.Context, name string, at source.GroupOffsets) error {
-	if at.Err != nil {
-		g.note(name, func(s *syncedGroup) { s.err = at.Err.Error() })
-		return at.Err
-	}
+// hasNews removes the offsets of topics that are not mirrored, and reports whether the rest must be written.
+func (g *groupSync) hasNews(name string, offsets groupOffsets, round uint64) (news bool) {
 	f := g.run.filter.Load()
-	maps.DeleteFunc(at.Offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.topic(tp.Topic) })
-	g.mu.Lock()
-	s := g.groups[name]
-	now := clock.Now(g.run.ctx)
-	current := s.isCurrent(at.Offsets, now)
-	if current {
-		s.at, s.err = now, ""
-	}
-	g.mu.Unlock()
-	if current || len(at.Offsets) == 0 {
-		return nil
-	}
-	return g.write(ctx, name, at.Offsets)
+	maps.DeleteFunc(offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.topic(tp.Topic) })
+	g.note(name, func(s *syncedGroup) {
+		now := clock.Now(g.run.ctx)
+		if news = !s.isCurrent(offsets, now); !news {
+			s.at, s.err, s.round = now, "", max(s.round, round)
+		}
+	})
+	return news && len(offsets) > 0
 }
 
-// write offers offsets to the coordinator.
-func (g *groupSync) write(ctx context.Context, name string, offsets map[types.TopicPartition]source.CommittedOffset) error {
+// write offers offsets to the coordinator, unless a later round has read newer ones.
+func (g *groupSync) write(ctx context.Context, name string, offsets groupOffsets, round uint64) error {
+	unlock, err := g.lockWrites(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var stale bool
+	g.note(name, func(s *syncedGroup) { stale = s.round > round })
+	if stale {
+		return nil
+	}
 	list := make([]coordinator.OffsetAndMeta, 0, len(offsets))
 	for _, tp := range inOrder(offsets, itself) {
+		if g.isPinned(name, tp) {
+			continue
+		}
 		o := offsets[tp]
 		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
 	}
@@ -174,8 +152,9 @@ func (g *groupSync) write(ctx context.Context, name string, offsets map[types.To
 		s.source, s.written, s.hasMembers, s.err = offsets, err == nil && !elsewhere, res.HasMembers, ""
 		if s.written {
 			s.at = clock.Now(g.run.ctx)
-			s.offered = s.at
+			s.offered, s.round = s.at, max(s.round, round)
 		}
+		waited := s.pending
 		s.pending = map[types.TopicPartition]bool{}
 		if err != nil {
 			s.err = err.Error()
@@ -184,7 +163,10 @@ func (g *groupSync) write(ctx context.Context, name string, offsets map[types.To
 			s.written = false // to be tried again once they are gone
 		}
 		for _, p := range res.Pending {
-			s.pending[p.TopicPartition] = true
+			// What the source commits after a partition's promotion is not about this log.
+			if _, rec := partitionByName(g.run.m.o.Node.Image(), p.TopicPartition); rec == nil || !rec.Writable || waited[p.TopicPartition] {
+				s.pending[p.TopicPartition] = true
+			}
 		}
 	})
 	return err
@@ -231,7 +213,10 @@ func (g *groupSync) writeWaiting(ctx context.Context, ends map[types.TopicPartit
 	for name, s := range g.groups {
 		for tp := range s.pending {
 			if _, taken := ends[tp]; taken && !s.hasMembers {
-				waiting[name] = s.source
+				if waiting[name] == nil {
+					waiting[name] = groupOffsets{}
+				}
+				waiting[name][tp] = s.source[tp]
 			}
 		}
 	}
@@ -253,6 +238,10 @@ func (g *groupSync) writeTaken(ctx context.Context, name string, offsets map[typ
 		o := offsets[tp]
 		end, ok := ends[tp]
 		if !ok {
+			continue
+		}
+		if g.isPinned(name, tp) {
+			g.note(name, func(s *syncedGroup) { delete(s.pending, tp) })
 			continue
 		}
 		m := coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata}

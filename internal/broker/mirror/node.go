@@ -84,6 +84,7 @@ type Owned interface {
 type Groups interface {
 	SyncOffsets(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta) (coordinator.SyncResult, error)
 	SyncOffsetsWithin(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta, ends map[types.TopicPartition]types.Offset) (coordinator.SyncResult, error)
+	RestoreOffsets(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta) error
 	ClampAll(ctx context.Context, cuts []coordinator.Cut) ([]coordinator.Lowered, error)
 	ClampAt(ctx context.Context, cuts []coordinator.Cut, offices []coordinator.Office) ([]coordinator.Lowered, error)
 	ListCommitted(ctx context.Context, group string) ([]coordinator.OffsetAndMeta, error)
@@ -101,6 +102,8 @@ type Options struct {
 	// FS and ReportDir are where reports of verifications go; an empty folder: nowhere.
 	FS        vfs.FS
 	ReportDir string
+	// HistoryDir, on FS, holds the mirrors' transaction histories; if empty, none are kept.
+	HistoryDir string
 	// Events keeps the event log over restarts, nil for none; EventHistory are the
 	// lines that it has from earlier. Vault is read for the cuts that it knows of; nil for none.
 	Events       EventSink

@@ -38,7 +38,7 @@ func (m *Mirrors) FailoverOf(ctx context.Context, name string, o FailoverOrder) 
 	if err := m.mayFailOver(name, o); err != nil {
 		return Status{}, err
 	}
-	start := m.startOf(name)
+	start, consistent := m.startOf(name), m.presentCut(name) != nil
 	if e, _ := m.o.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
 		err := m.update(ctx, name, func(rec *meta.MirrorRecord) error {
 			if err := isPresent(rec, o.StartID, o.Topics...); err != nil {
@@ -55,7 +55,13 @@ func (m *Mirrors) FailoverOf(ctx context.Context, name string, o FailoverOrder) 
 			return Status{}, err
 		}
 	}
-	return m.failover(ctx, o.part(name, start))
+	var warnings []string
+	if len(m.unpromotedOf(name, o.Topics)) > 0 || !consistent {
+		warnings = m.plainFailoverWarnings(name, o.Topics)
+	}
+	st, err := m.failover(ctx, o.part(name, start))
+	st.Message = append(st.Message, warnings...)
+	return st, err
 }
 
 // part is what the brokers do of an order in the mirror's present start.

@@ -94,6 +94,11 @@ type outcome struct {
 	Txns   *txnLook       `json:"txns,omitempty"`
 	// Open are transactions without a marker in the log, of the part that asks for ends.
 	Open []openTxn `json:"open,omitempty"`
+	// Stalled, in the same part, reports that the leader is not fetching from the source.
+	Stalled bool `json:"stalled,omitempty"`
+	// Point and Restored belong to a consistent failover, and to no partition.
+	Point    *peerPoint     `json:"point,omitempty"`
+	Restored *restoredGroup `json:"restored,omitempty"`
 	// Settled is a coordinator's, for a partition of __transaction_state.
 	Settled *settled `json:"settled,omitempty"`
 	// Status is how the partition stands, as its leader knows it.
@@ -198,6 +203,12 @@ func (m *Mirrors) doPart(ctx context.Context, what string, p part) ([]outcome, e
 	switch what {
 	case partGroupsCut:
 		return nil, m.groupsCutHere(ctx, p)
+	case partGroupsFinal:
+		return nil, m.finalSyncHere(ctx, p)
+	case partGroupsRestore:
+		return m.restoreHere(ctx, p)
+	case partPoint:
+		return m.pointHere(ctx, p)
 	case partGroupsTaken:
 		return nil, m.groupsTakenHere(ctx, p)
 	}

@@ -42,6 +42,7 @@ type run struct {
 	trouble  error  // why client is nil
 	looks    *lookups
 	groups   *groupSync
+	history  *txnHistory
 	watch    *watcher
 	throttle *throttle
 	health   *healthBook
@@ -75,6 +76,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.promoting <- struct{}{}
 	r.looks = newLookups(r)
 	r.groups = newGroupSync(r)
+	r.history = &txnHistory{run: r}
 	r.watch = newWatcher(r)
 	r.setRecord(rec)
 	r.throttle = newThrottle(r.ctx, r.settings.Load().ThrottleBytesPerSec)
@@ -163,6 +165,9 @@ func (r *run) start() {
 	r.spawn(r.looks.loop)
 	r.spawn(r.discover)
 	r.spawn(r.groups.loop)
+	if r.history.supported() {
+		r.spawn(r.history.loop)
+	}
 	r.spawn(func() {
 		r.syncEvery(syncACLs, func(s *config.Mirror) types.Millis { return s.ACLSyncMs }, r.syncACLs)
 	})

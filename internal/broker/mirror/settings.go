@@ -21,6 +21,7 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	"mirror.promotion.step":             func(to, from *config.Mirror) { to.PromotionStep = from.PromotionStep },
 	"mirror.metadata.refresh.ms":        func(to, from *config.Mirror) { to.MetadataRefreshMs = from.MetadataRefreshMs },
 	"mirror.group.sync.ms":              func(to, from *config.Mirror) { to.GroupSyncMs = from.GroupSyncMs },
+	"mirror.transaction.sample.ms":      func(to, from *config.Mirror) { to.TransactionSampleMs = from.TransactionSampleMs },
 	"mirror.config.sync.ms":             func(to, from *config.Mirror) { to.ConfigSyncMs = from.ConfigSyncMs },
 	"mirror.config.exclude":             func(to, from *config.Mirror) { to.ConfigExclude = from.ConfigExclude },
 	"mirror.retention.ms":               func(to, from *config.Mirror) { to.RetentionMs = from.RetentionMs },

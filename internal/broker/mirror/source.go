@@ -29,7 +29,7 @@ type Source interface {
 	Producers(ctx context.Context, broker types.BrokerID, list []types.TopicPartition) (map[types.TopicPartition][]source.Producer, error)
 	FetchAt(ctx context.Context, broker types.BrokerID, p source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error)
 	Groups(ctx context.Context) ([]source.GroupListing, error)
-	GroupOffsets(ctx context.Context, groups []string) map[string]source.GroupOffsets
+	GroupOffsets(ctx context.Context, groups []string, stable bool) map[string]source.GroupOffsets
 	Verb(ctx context.Context, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error)
 	// NewSession makes a fetch session with a broker.
 	NewSession(broker types.BrokerID, o source.SessionOptions) Session

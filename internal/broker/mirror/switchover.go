@@ -110,7 +110,7 @@ func (m *Mirrors) Switchover(ctx context.Context, name string, r SwitchoverReque
 		err = s.complete(ends)
 	}
 	if err == nil {
-		err = s.syncGroups(ctx)
+		err = s.syncGroups(ctx, ends)
 	}
 	if err == nil {
 		err = s.order(ctx)
@@ -129,6 +129,7 @@ func (m *Mirrors) Switchover(ctx context.Context, name string, r SwitchoverReque
 		return st, err
 	}
 	st.Message = append(st.Message, s.abortedWords()...)
+	st.Message = append(st.Message, s.groupWarnings()...)
 	st.Message = append(st.Message, s.lookAgain(ctx, ends)...)
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
@@ -366,7 +367,7 @@ func (m *Mirrors) endsHere(p part) []outcome {
 		v, open := l.part.View()
 		// After the view: a promoted log may have records of its own by then.
 		if rec, _ := m.o.Node.Image().Partition(l.id.Topic, l.id.Number); open && rec != nil && rec.IsMirror() {
-			o := outcome{TopicPartition: l.tp, Plan: &PartitionPlan{LogEnd: v.HighWatermark}}
+			o := outcome{TopicPartition: l.tp, Plan: &PartitionPlan{LogEnd: v.HighWatermark}, Stalled: m.isStalled(p.Mirror, l.id)}
 			if at := l.part.Log(); at != nil {
 				o.Open = openOf(at)
 			}
@@ -534,14 +535,6 @@ func (s *sides) reopen() string {
 			return fmt.Sprintf("%s, but its source stays closed to writes (%v): `tidemark mirror reopen` there opens it", runsOn, err)
 		}
 	}
-}
-
-// syncGroups copies the groups' offsets once more, now that all records are here.
-func (s *sides) syncGroups(ctx context.Context) error {
-	if err := s.r.groups.sync(ctx); err != nil {
-		return fmt.Errorf("group offsets: %w", err)
-	}
-	return nil
 }
 
 // lookAgain tells what the source has taken since it was drained.

@@ -151,6 +151,8 @@ type MirrorOffset struct {
 	LeaderEpoch types.LeaderEpoch
 	Metadata    string
 	LogEnd      types.Offset
+	// Delete removes the group's offset instead.
+	Delete bool
 }
 
 // Clamp lowers committed offsets of every group to where a partition was cut

@@ -29,6 +29,11 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 	for i, m := range ev.Offsets {
 		tp := types.TopicPartition{Topic: m.Topic, Partition: m.Partition}
 		switch {
+		case m.Delete && (g == nil || g.offsets[tp] == nil):
+			results[i] = MirrorUnchanged
+		case m.Delete:
+			results[i] = MirrorApplied
+			writes = append(writes, offsetWrite{tp: tp})
 		case m.Offset < 0 || m.Offset > m.LogEnd:
 			results[i] = MirrorPending
 		case t.holdsAlready(g, tp, m, now):
@@ -75,7 +80,7 @@ const replacedKept types.Millis = 10 * 60_000
 func (g *group) noteReplaced(writes []offsetWrite, now types.Millis) {
 	for _, w := range writes {
 		o := g.offsets[w.tp]
-		if o == nil || o.latest() == nil {
+		if o == nil || o.latest() == nil || w.value == nil {
 			continue
 		}
 		was, above := o.latest().Offset, o.atMost(now)

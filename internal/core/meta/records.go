@@ -244,6 +244,8 @@ type ConsistentCut struct {
 	// Compacted are the partitions, by topic id, of which the operator was told that
 	// their compaction has reached beyond the cut (docs/internals/adr/0027).
 	Compacted map[string][]int32 `json:"compacted,omitempty"`
+	// Groups are the consumer offsets that belong to the cut.
+	Groups CutGroups `json:"groups,omitzero" level:"5"`
 }
 
 // BrokerConfigRecord holds dynamic settings of one broker, or of all.

@@ -1,0 +1,136 @@
+package offsetlog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+const (
+	fetchBytes = 1 << 20
+	// bulkBytes is the response size from which the reader waits for the mirror's throttle.
+	// Smaller ones pass, because all of the failover point waits for this topic.
+	bulkBytes   = 256 << 10
+	maxThrottle = time.Minute
+)
+
+// fetchLoop reads the offsets topic up to each sample.
+func (r *Reader) fetchLoop(ctx context.Context) {
+	sessions := map[types.BrokerID]*source.Session{}
+	for progress := false; ctx.Err() == nil; {
+		if !progress || r.o.Mirror.Interval() <= 0 {
+			if _, err := clock.Wait(ctx, clock.Forever, r.sampled); err != nil {
+				return
+			}
+		}
+		unread := r.unread()
+		brokers := slices.Sorted(maps.Keys(unread))
+		for _, id := range brokers {
+			if sessions[id] == nil {
+				sessions[id] = r.o.Client.NewSession(id, source.SessionOptions{})
+			}
+		}
+		read, errs := make([]bool, len(brokers)), make([]error, len(brokers))
+		_ = clock.Each(ctx, len(brokers), len(brokers), func(i int) { // fails only if ctx ends
+			read[i], errs[i] = r.fetch(ctx, sessions[brokers[i]], unread[brokers[i]])
+		})
+		progress = slices.Contains(read, true)
+		r.mu.Lock()
+		if r.fetchErr = cmp.Or(errs...); r.fetchErr != nil {
+			r.fetchErr = fmt.Errorf("cannot read the source's %s: %w", txnhistory.OffsetsTopic, r.fetchErr)
+		}
+		r.history.Bound()
+		r.mu.Unlock()
+	}
+}
+
+// unread lists, by leader, the partitions that differ from the last sample or were never fetched.
+func (r *Reader) unread() map[types.BrokerID][]source.FetchPartition {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := map[types.BrokerID][]source.FetchPartition{}
+	for n, p := range r.topic.Partitions {
+		tp, l := txnhistory.OffsetsPartition(n), r.history.Logs[n]
+		if end, sampled := r.sourceEnds[tp]; sampled && (end != l.End || !l.Loaded) {
+			out[p.Leader] = append(out[p.Leader], source.FetchPartition{
+				TopicPartition: tp, TopicID: r.topic.ID, Offset: l.End, CurrentEpoch: p.LeaderEpoch, LastEpoch: l.LastEpoch, MaxBytes: fetchBytes,
+			})
+		}
+	}
+	return out
+}
+
+// fetch sends one request and reports whether another should follow at once.
+func (r *Reader) fetch(ctx context.Context, session *source.Session, list []source.FetchPartition) (more bool, err error) {
+	for _, p := range list {
+		session.Set(p)
+		defer session.Remove(p.TopicPartition)
+	}
+	a, err := session.Fetch(ctx, source.FetchLimits{MaxBytes: fetchBytes})
+	if err != nil {
+		return false, err
+	}
+	for i := range a.Partitions {
+		behind, failure := r.apply(ctx, session.Broker(), &a.Partitions[i])
+		more, err = more || behind, cmp.Or(err, failure)
+	}
+	a.Release()
+	r.o.Mirror.Throttle(ctx, a.RecordBytes, a.RecordBytes >= bulkBytes)
+	return more, cmp.Or(err, clock.Sleep(ctx, min(a.Throttle, maxThrottle)))
+}
+
+// apply takes one partition of a response and reports whether it advanced and has more to read.
+func (r *Reader) apply(ctx context.Context, leader types.BrokerID, p *source.FetchedPartition) (behind bool, err error) {
+	if p.Diverging != nil || p.Code == source.CodeOffsetOutOfRange {
+		return false, r.reload(ctx, leader, p)
+	}
+	batches, err := decode(p.Records)
+	err = cmp.Or(p.Err, err)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case p.Code == source.CodeTopicAuthorizationFailed:
+		r.deny(clock.Now(ctx))
+		return false, nil
+	case p.Code != 0:
+		return false, fmt.Errorf("partition %d: %w", p.Partition, p.Code)
+	case int(p.Partition) >= len(r.history.Logs) || r.history.Logs[p.Partition].End != p.Asked.Offset:
+		return false, nil
+	}
+	l := r.history.Logs[p.Partition]
+	if err != nil {
+		l.Loaded = false // skipping the record could restore a wrong offset
+		return false, fmt.Errorf("partition %d: %w", p.Partition, err)
+	}
+	r.deniedAt = time.Time{}
+	end := max(p.HighWatermark, r.sourceEnds[p.TopicPartition]) // a session omits an unchanged one
+	l.Append(batches, end)
+	return l.End > p.Asked.Offset && l.End < end, nil
+}
+
+// reload reads a partition again from its start, because the source no longer has our position.
+func (r *Reader) reload(ctx context.Context, leader types.BrokerID, p *source.FetchedPartition) error {
+	starts, err := r.o.Client.ListOffsets(ctx, leader, []source.OffsetQuery{{TopicPartition: p.TopicPartition, CurrentEpoch: p.Asked.CurrentEpoch, Timestamp: source.Earliest}})
+	if err != nil {
+		return err
+	}
+	start := starts[p.TopicPartition]
+	if start.Code != 0 {
+		return fmt.Errorf("partition %d: %w", p.Partition, start.Code)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if int(p.Partition) < len(r.history.Logs) {
+		r.history.Logs[p.Partition] = txnhistory.NewLog(start.Offset)
+		r.history.Samples.Forget(p.TopicPartition)
+	}
+	return nil
+}

@@ -1,0 +1,178 @@
+// Package offsetlog follows a source cluster's __consumer_offsets topic and samples its high
+// watermarks, so that a consistent failover can include consumer offsets. Every standby node
+// runs one Reader per mirror. What the observations mean is decided in core/txnhistory.
+package offsetlog
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/mirror"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+	"tidemark/internal/vfs"
+)
+
+// Mirror is what a Reader needs from its mirror.
+type Mirror interface {
+	// Now is the node's wall clock.
+	Now() types.Millis
+	// Interval is the time between samples; 0 suspends the reader.
+	Interval() time.Duration
+	// Partitions lists the partitions that are being copied.
+	Partitions() []types.TopicPartition
+	// MayHaveTransactions is false if no mirrored partition has an open transaction.
+	MayHaveTransactions() bool
+	// Ends returns the standby's log ends, NoOffset where a leader did not respond.
+	Ends(ctx context.Context) map[types.TopicPartition]types.Offset
+	// Throttle charges fetched bytes to the mirror's limit and, if asked, waits until they are paid for.
+	Throttle(ctx context.Context, bytes int64, wait bool)
+}
+
+// Options configure a Reader.
+type Options struct {
+	Mirror Mirror
+	// Client is used by the reader alone, so that samples never queue behind other requests.
+	Client *source.Client
+	// FS and File locate the checkpoint, which is only used if it has the same Generation.
+	FS         vfs.FS
+	File       string
+	Generation string
+}
+
+// The reasons why offsets are not covered, other than a failed request.
+var (
+	ErrDenied  = errors.New("the mirror's user may not read " + txnhistory.OffsetsTopic)
+	ErrLoading = errors.New("this node has not finished reading the source's " + txnhistory.OffsetsTopic)
+)
+
+// maintainEvery is the time between trimming and checkpointing the history.
+const maintainEvery = 10 * time.Second
+
+// Reader owns one mirror's transaction history on one node. It is safe for concurrent use.
+type Reader struct {
+	o       Options
+	sampled chan struct{} // wakes the fetch loop
+
+	mu sync.Mutex
+	// guards the following
+	history       txnhistory.History
+	topic         source.Topic // the offsets topic; no partitions while it does not exist
+	sourceEnds    map[types.TopicPartition]types.Offset
+	transactional bool // once set, the mirrored partitions are sampled too
+	deniedAt      time.Time
+	fetchErr      error
+	checkpointErr error
+	outOfReach    bool
+}
+
+// Open returns a reader with the history of its checkpoint, if there is a valid one.
+func Open(o Options) *Reader {
+	r := &Reader{o: o, sampled: make(chan struct{}, 1)}
+	r.history, r.checkpointErr = readCheckpoint(o.FS, o.File, o.Generation)
+	r.transactional = len(r.history.Samples.Columns) > len(r.history.Logs)
+	return r
+}
+
+// Start follows the source. stop waits for a last checkpoint and closes the client.
+func (r *Reader) Start(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	clock.Go(ctx, &work, func() { r.run(ctx) })
+	return func() {
+		cancel()
+		r.o.Client.Close()
+		clock.Join(ctx, &work)
+	}
+}
+
+func (r *Reader) run(ctx context.Context) {
+	var work sync.WaitGroup
+	clock.Go(ctx, &work, func() { (&sampler{Reader: r}).loop(ctx) })
+	clock.Go(ctx, &work, func() { r.fetchLoop(ctx) })
+	saved := types.Millis(-1)
+	for clock.Sleep(ctx, maintainEvery) == nil {
+		if r.o.Mirror.Interval() > 0 {
+			r.trim(ctx)
+		}
+		saved = r.checkpoint(saved)
+	}
+	clock.Join(ctx, &work)
+	r.checkpoint(-1)
+}
+
+func (r *Reader) trim(ctx context.Context) {
+	r.mu.Lock()
+	transactional := r.transactional
+	r.mu.Unlock()
+	var ends map[types.TopicPartition]types.Offset
+	if transactional {
+		ends = r.o.Mirror.Ends(ctx)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.history.Trim(ends)
+	r.outOfReach = !r.history.Reaches()
+}
+
+// State is a reader's condition.
+type State struct {
+	// Uncovered is why consumer offsets would not be part of a consistent failover, or nil.
+	Uncovered error
+	// ReadUntil is when the offsets topic last had nothing unread, -1 if never.
+	ReadUntil types.Millis
+	// OutOfReach reports that the mirror lags further than the history goes back.
+	OutOfReach bool
+	// CheckpointErr is the last failure to read or write the checkpoint.
+	CheckpointErr error
+	// Keys are the offsets that are known to be committed in transactions.
+	Keys []txnhistory.Key
+}
+
+// State returns the reader's present condition.
+func (r *Reader) State() State {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state()
+}
+
+func (r *Reader) state() State {
+	s := State{ReadUntil: r.history.ReadUntil(), OutOfReach: r.outOfReach, CheckpointErr: r.checkpointErr, Keys: r.history.Keys()}
+	switch {
+	case r.history.Covered():
+	case !r.deniedAt.IsZero():
+		s.Uncovered = ErrDenied
+	case r.fetchErr != nil:
+		s.Uncovered = r.fetchErr
+	default:
+		s.Uncovered = ErrLoading
+	}
+	return s
+}
+
+// Point finds the consistent failover point of the partitions, and the state it was found in.
+func (r *Reader) Point(parts []mirror.TxnFacts) (txnhistory.Point, State, *mirror.Refusal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p, refusal := r.history.Point(parts)
+	return p, r.state(), refusal
+}
+
+// LogStart is txnhistory.History.LogStart. Shards call it, so it returns 0 rather than wait.
+func (r *Reader) LogStart(tp types.TopicPartition, start types.Offset) types.Offset {
+	if !r.mu.TryLock() {
+		return 0
+	}
+	defer r.mu.Unlock()
+	return r.history.LogStart(r.o.Mirror.Now(), tp, start)
+}
+
+// deny discards the logs, which would otherwise hold the failover point back forever.
+// The caller holds mu.
+func (r *Reader) deny(now time.Time) {
+	r.deniedAt, r.history.Logs, r.topic = now, nil, source.Topic{}
+}

@@ -1,0 +1,203 @@
+package offsetlog
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/mirror"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+const (
+	// requestTimeout keeps one unresponsive broker from stopping the samples of the others.
+	requestTimeout = 5 * time.Second
+	// Leaders are looked up every metadataMaxAge, and after a failure every metadataMinAge.
+	metadataMinAge = time.Second
+	metadataMaxAge = 30 * time.Second
+	deniedRetry    = 10 * time.Second
+	suspendedPoll  = 100 * time.Millisecond
+	// perPartition lengthens the interval of large mirrors, to bound the load on the source.
+	perPartition = 500 * time.Microsecond
+)
+
+// sampler records the source's high watermarks. ListOffsets is not subject to fetch quotas.
+type sampler struct {
+	*Reader
+	brokers  []source.Broker
+	leaders  map[types.TopicPartition]source.Partition
+	lookedUp time.Time
+	stale    bool // a partition gave no high watermark
+}
+
+func (s *sampler) loop(ctx context.Context) {
+	for wait := time.Duration(0); clock.Sleep(ctx, wait) == nil; {
+		interval := s.o.Mirror.Interval()
+		if interval <= 0 {
+			wait = suspendedPoll
+			continue
+		}
+		partitions := s.partitions()
+		s.sample(ctx, partitions)
+		wait = max(interval, time.Duration(len(partitions))*perPartition)
+	}
+}
+
+// partitions lists the mirrored partitions to sample: none until transactions are seen.
+func (s *sampler) partitions() []types.TopicPartition {
+	s.mu.Lock()
+	transactional := s.transactional || s.history.Transactional()
+	s.mu.Unlock()
+	if !transactional && !s.o.Mirror.MayHaveTransactions() {
+		return nil
+	}
+	s.mu.Lock()
+	s.transactional = true
+	s.mu.Unlock()
+	return s.o.Mirror.Partitions()
+}
+
+// sample reads all high watermarks, then the undecided transactions, then the watermarks again.
+func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) {
+	age := clock.Since(ctx, s.lookedUp)
+	refresh := age > metadataMaxAge || s.stale && age > metadataMinAge
+	if refresh || len(s.leaders) == 0 && len(mirrored) > 0 {
+		s.findLeaders(ctx, mirrored)
+	}
+	var rounds []txnhistory.Round
+	sent := s.tick(ctx)
+	topic, absent := s.findOffsetsTopic(ctx, refresh)
+	if absent { // no group has ever committed, which is the same as one empty partition
+		rounds = append(rounds, txnhistory.Round{Sent: sent, Received: s.o.Mirror.Now(), Ends: map[types.TopicPartition]types.Offset{txnhistory.OffsetsPartition(0): 0}})
+	}
+	queries := s.queries(mirrored, topic)
+	last := s.round(ctx, queries)
+	var ongoing mirror.Ongoing
+	if len(mirrored) > 0 && len(last.Ends) > 0 {
+		rounds, ongoing = append(rounds, last), s.ongoing(ctx)
+		last = s.round(ctx, queries)
+	} else {
+		ongoing.Sent = last.Sent
+	}
+	s.stale = len(last.Ends) < len(mirrored)+len(topic.Partitions)
+	if len(rounds) == 0 && len(last.Ends) == 0 {
+		return // an outage must not displace the samples from before it
+	}
+	s.mu.Lock()
+	s.history.Samples.Add(ongoing, append(rounds, last)...)
+	s.sourceEnds = last.Ends
+	s.mu.Unlock()
+	select {
+	case s.sampled <- struct{}{}:
+	default:
+	}
+}
+
+// tick returns a time later than any taken before: within one millisecond there is no order.
+func (s *sampler) tick(ctx context.Context) types.Millis {
+	_ = clock.Sleep(ctx, time.Millisecond) // if ctx has ended, so does the request that follows
+	return s.o.Mirror.Now()
+}
+
+func (s *sampler) findLeaders(ctx context.Context, mirrored []types.TopicPartition) {
+	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	s.lookedUp = clock.Now(ctx)
+	names := make([]string, len(mirrored))
+	for i, tp := range mirrored {
+		names[i] = tp.Topic
+	}
+	slices.Sort(names)
+	md, err := s.o.Client.Metadata(ctx, slices.Compact(names))
+	if err != nil {
+		return // the mirror's metadata sync reports it
+	}
+	s.brokers, s.leaders = md.Brokers, map[types.TopicPartition]source.Partition{}
+	for _, t := range md.Topics {
+		for _, p := range t.Partitions {
+			s.leaders[types.TopicPartition{Topic: t.Name, Partition: p.Partition}] = p
+		}
+	}
+}
+
+// findOffsetsTopic returns the offsets topic, or reports that the source has just said it has none.
+func (s *sampler) findOffsetsTopic(ctx context.Context, refresh bool) (topic source.Topic, absent bool) {
+	s.mu.Lock()
+	topic, deniedAt := s.topic, s.deniedAt
+	s.mu.Unlock()
+	if len(topic.Partitions) > 0 && !refresh || clock.Since(ctx, deniedAt) < deniedRetry {
+		return topic, false
+	}
+	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	md, err := s.o.Client.Metadata(ctx, []string{txnhistory.OffsetsTopic})
+	if err != nil || len(md.Topics) != 1 || md.Topics[0].Name != txnhistory.OffsetsTopic {
+		return topic, false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch t := md.Topics[0]; t.Code {
+	case source.CodeTopicAuthorizationFailed:
+		s.deny(clock.Now(ctx))
+	case source.CodeUnknownTopicOrPartition:
+		absent = s.history.SetAbsent()
+	case source.CodeNone:
+		s.topic = t
+		s.history.SetPartitions(len(t.Partitions))
+	}
+	return s.topic, absent
+}
+
+func (s *sampler) queries(mirrored []types.TopicPartition, offsets source.Topic) map[types.BrokerID][]source.OffsetQuery {
+	out := map[types.BrokerID][]source.OffsetQuery{}
+	add := func(tp types.TopicPartition, p source.Partition) {
+		out[p.Leader] = append(out[p.Leader], source.OffsetQuery{TopicPartition: tp, CurrentEpoch: p.LeaderEpoch, Timestamp: source.Latest})
+	}
+	for _, tp := range mirrored {
+		if p, ok := s.leaders[tp]; ok {
+			add(tp, p)
+		}
+	}
+	for n, p := range offsets.Partitions {
+		add(txnhistory.OffsetsPartition(n), p)
+	}
+	delete(out, types.NoBroker)
+	return out
+}
+
+// round asks all leaders at once. A partition that fails is missing from the result.
+func (s *sampler) round(ctx context.Context, queries map[types.BrokerID][]source.OffsetQuery) txnhistory.Round {
+	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	brokers := slices.Sorted(maps.Keys(queries))
+	responses := make([]map[types.TopicPartition]source.OffsetAnswer, len(brokers))
+	r := txnhistory.Round{Sent: s.tick(ctx), Ends: map[types.TopicPartition]types.Offset{}}
+	_ = clock.Each(ctx, len(brokers), len(brokers), func(i int) {
+		responses[i], _ = s.o.Client.ListOffsets(ctx, brokers[i], queries[brokers[i]])
+	})
+	r.Received = s.o.Mirror.Now()
+	for i, broker := range brokers {
+		for _, q := range queries[broker] {
+			if a, ok := responses[i][q.TopicPartition]; ok && a.Code == 0 {
+				r.Ends[q.TopicPartition] = a.Offset
+			}
+		}
+	}
+	return r
+}
+
+// ongoing asks all transaction coordinators at once. A failure only means less evidence.
+func (s *sampler) ongoing(ctx context.Context) mirror.Ongoing {
+	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	responses := make([][]types.ProducerID, len(s.brokers))
+	sent := s.tick(ctx)
+	_ = clock.Each(ctx, len(s.brokers), len(s.brokers), func(i int) {
+		responses[i], _ = s.o.Client.OngoingProducers(ctx, s.brokers[i].ID)
+	})
+	return mirror.Ongoing{Sent: sent, Received: s.o.Mirror.Now(), Producers: slices.Concat(responses...)}
+}
