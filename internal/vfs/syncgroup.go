@@ -23,7 +23,7 @@ const (
 // file: fsync reports every file's own fault, whatever a syncfs reported to others.
 type syncGroup struct {
 	// all syncs the whole file system; false if it can't or shouldn't.
-	all func() bool
+	all func(waiters int) bool
 
 	mu sync.Mutex
 	// guards the following
@@ -70,7 +70,7 @@ func (g *syncGroup) lead(own func() error) error {
 	g.waiting = nil
 	g.mu.Unlock()
 	verdict := syncOwn
-	if len(crowd)+1 >= syncGroupMin && g.all() {
+	if len(crowd)+1 >= syncGroupMin && g.all(len(crowd)+1) {
 		verdict = syncedByLeader
 	}
 	for _, told := range crowd {

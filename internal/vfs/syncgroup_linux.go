@@ -14,7 +14,11 @@ import (
 
 // syncDirtyMax is how many unwritten bytes the system may hold for a syncfs to
 // be cheaper than the fsyncs that it replaces.
-const syncDirtyMax = 256 << 20
+// The limit grows with their number, by about what a disk writes in the time of one fsync.
+const (
+	syncDirtyMax       = 256 << 20
+	syncDirtyPerWaiter = 1 << 20
+)
 
 // syncGroups holds one group for each file system, by device number.
 var syncGroups sync.Map // uint64 → *syncGroup
@@ -35,13 +39,17 @@ func groupOf(f *os.File) *syncGroup {
 // newSyncGroup makes the group of the file system that dir is on. It keeps dir
 // open: a syncfs reports each fault of the file system once to each open file.
 func newSyncGroup(dir string) *syncGroup {
+	never := &syncGroup{all: func(int) bool { return false }}
+	if !reportsSyncFaults(dir) {
+		return never
+	}
 	root, err := os.Open(dir)
-	if err != nil || !reportsSyncFaults() {
-		return &syncGroup{all: func() bool { return false }}
+	if err != nil {
+		return never
 	}
 	var faulty atomic.Bool // from the first fault on, every file answers for itself
-	return &syncGroup{all: func() bool {
-		if faulty.Load() || dirtyBytes() > syncDirtyMax {
+	return &syncGroup{all: func(waiters int) bool {
+		if faulty.Load() || dirtyBytes() > min(int64(waiters)*syncDirtyPerWaiter, syncDirtyMax) {
 			return false
 		}
 		if err := unix.Syncfs(int(root.Fd())); err != nil {
@@ -51,17 +59,29 @@ func newSyncGroup(dir string) *syncGroup {
 	}}
 }
 
-// reportsSyncFaults says whether syncfs tells of failed writes: since Linux 5.8.
-func reportsSyncFaults() bool {
+// reportsSyncFaults says whether syncfs tells of failed writes on the file system of dir.
+func reportsSyncFaults(dir string) bool {
 	var u unix.Utsname
-	if err := unix.Uname(&u); err != nil {
+	var st unix.Statfs_t
+	if unix.Uname(&u) != nil || unix.Statfs(dir, &st) != nil {
 		return false
 	}
 	release := u.Release[:]
 	if i := bytes.IndexByte(release, 0); i >= 0 {
 		release = release[:i]
 	}
-	return releaseAtLeast(string(release), 5, 8)
+	return syncfsEqualsFsync(string(release), uint32(st.Type))
+}
+
+// syncfsEqualsFsync reports whether syncfs is as strong as an fsync of each file. Older
+// kernels drop the result of the file system's own sync step, and file systems such as FUSE
+// may not pass syncfs on to their storage.
+func syncfsEqualsFsync(release string, fsType uint32) bool {
+	switch fsType {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC:
+		return releaseAtLeast(release, 5, 17)
+	}
+	return false
 }
 
 // releaseAtLeast compares a kernel release such as 6.1.0-13-amd64.

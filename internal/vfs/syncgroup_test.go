@@ -15,7 +15,7 @@ func TestSyncGroupCoversEveryWrite(t *testing.T) {
 	f := func(name string, wholeWorks func(n int64) bool) {
 		t.Helper()
 		var clock, wholeBegan, wholes, owns atomic.Int64
-		g := &syncGroup{all: func() bool {
+		g := &syncGroup{all: func(int) bool {
 			began := clock.Add(1)
 			if !wholeWorks(wholes.Add(1)) {
 				return false
@@ -58,7 +58,7 @@ func TestSyncGroupCoversEveryWrite(t *testing.T) {
 // TestSyncGroupReportsOwnFault gives a file's fault to the one that synced it.
 func TestSyncGroupReportsOwnFault(t *testing.T) {
 	broken := errors.New("broken")
-	g := &syncGroup{all: func() bool { return false }}
+	g := &syncGroup{all: func(int) bool { return false }}
 	var work sync.WaitGroup
 	var faults atomic.Int64
 	for i := range 100 {
