@@ -16,6 +16,7 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -85,6 +86,10 @@ type Options struct {
 	Look time.Duration
 	// UnsafeNoSync leaves out fsync, for tests that don't crash.
 	UnsafeNoSync bool
+
+	// Tests change the quota and how often it is checked.
+	quotaBytes   int64
+	reclaimEvery time.Duration
 }
 
 // Server is the node's part in the metadata quorum: a lone member without a
@@ -145,6 +150,7 @@ func Start(ctx context.Context, o Options) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.work.Go(s.reclaimLoop)
 	return s, nil
 }
 
@@ -164,6 +170,7 @@ func (o Options) withDefaults() Options {
 	if o.Look <= 0 {
 		o.Look = syncEvery
 	}
+	o.quotaBytes, o.reclaimEvery = cmp.Or(o.quotaBytes, quotaBytes), cmp.Or(o.reclaimEvery, time.Second)
 	return o
 }
 
@@ -306,7 +313,7 @@ func (s *Server) config(p *place) *embed.Config {
 	}
 	cfg.TickMs, cfg.ElectionMs = uint(tick.Milliseconds()), uint(election.Milliseconds())
 	cfg.MaxTxnOps, cfg.MaxRequestBytes = MaxTxnOps, requestBytesMax
-	cfg.QuotaBackendBytes = quotaBytes
+	cfg.QuotaBackendBytes = o.quotaBytes
 	cfg.AutoCompactionMode, cfg.AutoCompactionRetention = embed.CompactorModePeriodic, history
 	cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotEntries, snapshotEntries/2
 	cfg.WatchProgressNotifyInterval = time.Minute

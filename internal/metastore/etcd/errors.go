@@ -12,7 +12,8 @@ import (
 	"tidemark/internal/metastore"
 )
 
-// definite maps what etcd says when it has not written and will not.
+// definite maps what etcd says when it has not written and will not. NOSPACE is not among
+// them: etcd applies the transaction that exceeds its quota and then returns that error.
 var definite = []struct{ etcd, ours error }{
 	{rpctypes.ErrTooManyOps, metastore.ErrTxnTooLarge},
 	{rpctypes.ErrRequestTooLarge, metastore.ErrTxnTooLarge},
@@ -20,7 +21,6 @@ var definite = []struct{ etcd, ours error }{
 	{rpctypes.ErrEmptyKey, metastore.ErrInvalidTxn},
 	{rpctypes.ErrLeaseNotFound, metastore.ErrLeaseNotFound},
 	{rpctypes.ErrCompacted, metastore.ErrCompacted},
-	{rpctypes.ErrNoSpace, metastore.ErrUnavailable},
 	{rpctypes.ErrTooManyRequests, metastore.ErrUnavailable},
 	{rpctypes.ErrCorrupt, metastore.ErrUnavailable},
 }
