@@ -188,6 +188,11 @@ func (p *Partition) received(a follow.Answer) {
 		later = true // the record of the leader's epoch, or ours, is on its way
 	case replica.VerdictBroken:
 		err = fmt.Errorf("broker %d's answer: %s", p.followed, v.Why)
+		if d, reused := replica.ReusedEpoch(&own, a.Reply); reused && p.record.Writable && !p.record.InISR(p.env.nodeID) {
+			p.tellFollowFault(fmt.Errorf("%w: a leader epoch was reused, so its records here are truncated", err))
+			a.Reply.Diverging, p.agreed = d, 0
+			err = p.cutTo(a, d.End)
+		}
 	default:
 		// Invariant I-215: a session within the cluster needs no other transaction and no other question.
 		assert.That(false, "I-215: %s: verdict %v", p.tp, v.Kind)
