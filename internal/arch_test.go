@@ -24,6 +24,7 @@ var edges = map[string][]string{
 	"internal/broker/coordinator/...": {"internal/broker/coordinator/...", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/log", "internal/batch", "internal/telemetry", "internal/core/...", "internal/config", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/controller/...":  {"internal/metastore", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/follow/...":      {"internal/clock", "internal/source", "internal/batch", "internal/core/...", "internal/assert", "internal/probe"},
+	"internal/broker/monitor":         {"internal/core/..."},
 	"internal/broker/ids":             {"internal/core/types"},
 	"internal/broker/mirror/...":      {"internal/broker/mirror/...", "internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log", "internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config", "internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
 	"internal/broker":                 {"internal/..."},

@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/monitor"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -80,6 +81,7 @@ type Broker struct {
 	registered atomic.Bool
 	// controller is this node's part in the cluster's office.
 	controller *controller.Controller
+	elected    monitor.Elections
 
 	shards     []*shard
 	partitions sync.Map // meta.PartitionID → *Partition
@@ -150,7 +152,7 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	b := &Broker{
-		cfg: cfg, opts: opts, logger: opts.Logger, fs: opts.FS, metrics: metrics(),
+		cfg: cfg, opts: opts, logger: opts.Logger, fs: withReserve(opts.FS), metrics: metrics(),
 		ctx: ctx, cancel: cancel, started: clock.Now(ctx), done: make(chan struct{}), fresh: fresh, process: fresh.Fresh(),
 	}
 	b.gate, b.counts = newGate(b.metrics.Requests), newAPIMetrics(b.metrics)
@@ -180,8 +182,10 @@ func (b *Broker) start(ctx context.Context) error {
 		do   func(context.Context) error
 	}{
 		{"open the log dirs", b.openDirs},
+		{"prepare the disk reserve", b.guardDirs},
 		{"listen", b.listen},
 		{"open the metadata store", b.openStore},
+		{"allocate the disk reserve", b.keepReserve},
 		{"find the cluster", b.adoptCluster},
 		{"read the metadata", b.readImage},
 		{"open the vault", b.openVault},

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/group"
-	"tidemark/internal/core/types"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/wire"
 )
@@ -25,7 +25,6 @@ func newPartitionCollector(b *Broker) prometheus.Collector {
 					st.LogStart, st.LogEnd, st.HighWatermark = v.LogStart, v.LogEnd, v.HighWatermark
 				}
 				if r, _ := image.Partition(p.id, p.tp.Partition); r != nil {
-					st.Leaderless = r.Leader == types.NoBroker
 					st.UnderReplicated = st.Leader && len(r.ISR) < len(r.Replicas)
 					st.UnderMinISR = st.Leader && len(r.ISR) < r.MinISRNow()
 					st.AtMinISR = st.Leader && len(r.ISR) == r.MinISRNow()
@@ -36,7 +35,7 @@ func newPartitionCollector(b *Broker) prometheus.Collector {
 				}
 			}
 		}
-	})
+	}, func() int { return len(control.Outages(b.Image())) })
 }
 
 // newGroupCollector makes the gauges of the groups that this node coordinates.

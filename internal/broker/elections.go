@@ -56,6 +56,11 @@ func (e *elections) ElectLeaders(ctx context.Context, partitions []meta.Partitio
 	return errs
 }
 
+// ForceElections runs an unclean election of each partition, and returns an error or nil for each.
+func (b *Broker) ForceElections(ctx context.Context, partitions []meta.PartitionID) []error {
+	return (&elections{b}).ElectLeaders(ctx, partitions, true)
+}
+
 // awaitLeader waits until the controller has elected somebody.
 func (e *elections) awaitLeader(ctx context.Context, id meta.PartitionID) error {
 	for {

@@ -125,12 +125,16 @@ func (b *Broker) officeChanged(image *meta.Image, c control.Change) {
 	if c.Kind == control.ElectedUnclean {
 		b.metrics.Replication.Unclean.Inc()
 	}
+	b.elected.Add(c.Kind, name)
 	switch c.Kind {
 	case "":
 		b.logger.Debug("ISR settled", "partition", name, "isr", c.Record.ISRIDs(), "elr", c.Record.ELRIDs())
 	case control.ElectedRestored:
 		b.logger.Info("leader elected after the restore", "partition", name, "leader", c.Record.Leader, "leaderEpoch", c.Record.LeaderEpoch,
 			"logs", control.ReportsOf(image, c.Partition))
+	case control.ElectedRecovered:
+		b.logger.Info("best log elected after a crash of all in-sync replicas", "partition", name, "leader", c.Record.Leader,
+			"leaderEpoch", c.Record.LeaderEpoch, "logs", control.ReportsOf(image, c.Partition))
 	case control.ElectedUnclean:
 		b.logger.Error("unclean election: records may be lost", "partition", name, "leader", c.Record.Leader,
 			"leaderEpoch", c.Record.LeaderEpoch, "inSyncBefore", c.Old.ISRIDs(), "logs", control.ReportsOf(image, c.Partition))

@@ -39,6 +39,9 @@ func (r *room) taken() {
 // lacksRoom says that writes to the dir are refused, or nil. After a refusal it tries
 // whether there is room again: clients that were sent elsewhere would never tell.
 func (d *logDir) lacksRoom() error {
+	if d.onReserve() {
+		return d.errFull()
+	}
 	r := &d.room
 	if !r.lacking.Load() {
 		return nil
@@ -51,9 +54,13 @@ func (d *logDir) lacksRoom() error {
 		r.looking.Store(false)
 	}
 	if r.lacking.Load() {
-		return fmt.Errorf("the disk of log dir %s is full: writes are refused until there is room", d.path)
+		return d.errFull()
 	}
 	return nil
+}
+
+func (d *logDir) errFull() error {
+	return fmt.Errorf("the disk of log dir %s is full: writes are refused until there is room", d.path)
 }
 
 // tryRoom writes and removes a file. What a crash leaves of it is written over.

@@ -268,6 +268,7 @@ func (b *Broker) startServices(ctx context.Context) error {
 	s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
 	b.showAllCoordinators(s)
 	b.startChores()
+	b.startMonitors()
 	b.registerMetrics()
 	b.gate.release(api.NewServer(b.apiDeps()))
 	return ctx.Err()

@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/console"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
@@ -29,6 +30,7 @@ type clusterCmd struct {
 	Backup       clusterBackupCmd       `cmd:"" help:"Save a running cluster's metadata to a file."`
 	Restore      clusterRestoreCmd      `cmd:"" help:"Restore metadata. All nodes must be stopped."`
 	Recover      clusterRecoverCmd      `cmd:"" help:"After a restore or reset, elect leaders without waiting for lost replicas."`
+	Elect        clusterElectCmd        `cmd:"" help:"Force an election of leaderless partitions without their missing replicas; records may be lost."`
 	Reset        clusterResetCmd        `cmd:"" help:"After permanent quorum loss, make this stopped node the only metadata member."`
 }
 
@@ -43,6 +45,9 @@ func (c *clusterStatusCmd) Run(ctx context.Context, s Streams) error {
 		return c.print(s.Out, st, nil)
 	}
 	fmt.Fprintf(s.Out, "cluster %s, controller %d, %s\n\n", st.ClusterID, st.Controller, levelsText(st))
+	if len(st.Leaderless) > 0 {
+		fmt.Fprintf(s.Out, "OFFLINE: %s.\nList the leaderless partitions with `tidemark cluster elect --dry-run`.\n\n", control.SummarizeOutages(st.Leaderless))
+	}
 	if err := brokerTable(st).write(s.Out, c.Output == "wide"); err != nil {
 		return err
 	}

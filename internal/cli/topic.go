@@ -25,12 +25,12 @@ type topicCmd struct {
 }
 
 // admin connects to the target's Kafka address.
-func (t Target) admin() (*kadm.Client, func(), error) {
+func (t Target) admin(extra ...kgo.Opt) (*kadm.Client, func(), error) {
 	opts, err := t.clientOptions()
 	if err != nil {
 		return nil, nil, err
 	}
-	cl, err := kgo.NewClient(append(opts, kgo.RetryTimeout(requestWait))...)
+	cl, err := kgo.NewClient(slices.Concat(opts, []kgo.Opt{kgo.RetryTimeout(requestWait)}, extra)...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: --bootstrap %s: %w", errUsage, t.Bootstrap, err)
 	}
@@ -143,9 +143,12 @@ func (c *topicDescribeCmd) Run(ctx context.Context, s Streams) error {
 		return err
 	}
 	defer closeClient()
-	d, err := describeTopic(ctx, adm, c.Name)
+	d, err := c.describeTopic(ctx, adm, c.Name)
 	if err != nil {
 		return c.reach(err)
+	}
+	if slices.ContainsFunc(d.Partitions, func(p partitionDescription) bool { return p.Leader < 0 }) {
+		fmt.Fprintf(s.Err, "Partitions with leader -1 are offline and their offsets are unknown; `tidemark cluster elect --topic=%s --dry-run` shows why.\n", d.Name)
 	}
 	return c.print(s.Out, d, func() table {
 		out := table{columns: []string{"PARTITION", "LEADER", "EPOCH", "START", "END", "REPLICAS", "ISR"}}
@@ -157,7 +160,7 @@ func (c *topicDescribeCmd) Run(ctx context.Context, s Streams) error {
 	})
 }
 
-func describeTopic(ctx context.Context, adm *kadm.Client, name string) (*topicDescription, error) {
+func (c *topicDescribeCmd) describeTopic(ctx context.Context, adm *kadm.Client, name string) (*topicDescription, error) {
 	topics, err := adm.ListTopics(ctx, name)
 	if err != nil {
 		return nil, err
@@ -166,20 +169,18 @@ func describeTopic(ctx context.Context, adm *kadm.Client, name string) (*topicDe
 	if t.Err != nil {
 		return nil, fmt.Errorf("topic %s: %w", name, t.Err)
 	}
-	starts, err := adm.ListStartOffsets(ctx, name)
+	starts, err := c.listOffsets(ctx, adm, t, (*kadm.Client).ListStartOffsets)
 	if err != nil {
 		return nil, err
 	}
-	ends, err := adm.ListEndOffsets(ctx, name)
+	ends, err := c.listOffsets(ctx, adm, t, (*kadm.Client).ListEndOffsets)
 	if err != nil {
 		return nil, err
 	}
 	d := &topicDescription{Name: name, ID: t.ID.String(), Configs: map[string]string{}}
 	for _, p := range t.Partitions.Sorted() {
-		start, _ := starts.Lookup(name, p.Partition)
-		end, _ := ends.Lookup(name, p.Partition)
 		d.Partitions = append(d.Partitions, partitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
-			Replicas: p.Replicas, ISR: p.ISR, Start: start.Offset, End: end.Offset})
+			Replicas: p.Replicas, ISR: p.ISR, Start: offsetOrUnknown(starts, p), End: offsetOrUnknown(ends, p)})
 	}
 	configs, err := adm.DescribeTopicConfigs(ctx, name)
 	if err != nil {
@@ -193,6 +194,32 @@ func describeTopic(ctx context.Context, adm *kadm.Client, name string) (*topicDe
 		}
 	}
 	return d, nil
+}
+
+// listOffsets lists a topic's offsets without waiting for its leaderless partitions.
+func (c *topicDescribeCmd) listOffsets(ctx context.Context, adm *kadm.Client, t kadm.TopicDetail,
+	list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
+	partitions := t.Partitions.Sorted()
+	if !slices.ContainsFunc(partitions, func(p kadm.PartitionDetail) bool { return p.Leader < 0 }) {
+		return list(adm, ctx, t.Topic)
+	}
+	once, closeClient, err := c.admin(kgo.RequestRetries(0))
+	if err != nil {
+		return nil, err
+	}
+	defer closeClient()
+	offsets, err := list(once, ctx, t.Topic)
+	if slices.ContainsFunc(partitions, func(p kadm.PartitionDetail) bool { return p.Leader >= 0 && offsetOrUnknown(offsets, p) < 0 }) {
+		return offsets, err
+	}
+	return offsets, nil
+}
+
+func offsetOrUnknown(offsets kadm.ListedOffsets, p kadm.PartitionDetail) int64 {
+	if o, ok := offsets.Lookup(p.Topic, p.Partition); ok && o.Err == nil {
+		return o.Offset
+	}
+	return -1
 }
 
 type topicAlterCmd struct {

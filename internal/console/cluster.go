@@ -38,6 +38,8 @@ type Membership interface {
 	// do without the replicas that are missing.
 	Recovery() member.Recovery
 	AcceptLoss(ctx context.Context) (int, error)
+	// ForceElections runs an unclean election of each partition, and returns an error or nil for each.
+	ForceElections(ctx context.Context, partitions []meta.PartitionID) []error
 	// Features are the levels that this node's program supports; UpdateFeatures finalizes levels.
 	Features() meta.Features
 	UpdateFeatures(ctx context.Context, changes []control.FeatureChange, dryRun bool) error
@@ -60,6 +62,8 @@ type Cluster struct {
 	Recovery member.Recovery `json:"recovery"`
 	// Closed are the partitions that switchovers have closed to clients' writes here.
 	Closed []mirror.Closed `json:"closed"`
+	// Leaderless are the partitions without a leader.
+	Leaderless []control.Outage `json:"leaderless"`
 }
 
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
@@ -77,6 +81,7 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 	c.Levels, _ = image.FinalizedFeatures()
 	c.Supported, c.Recovery = s.node.Membership().Features(), s.node.Membership().Recovery()
 	c.Closed = mirror.ClosedForSwitchover(image, types.Millis(time.Now().UnixMilli()))
+	c.Leaderless = control.Outages(image)
 	var err error
 	if c.Members, err = s.node.Membership().Members(r.Context()); err != nil {
 		return err

@@ -155,6 +155,7 @@ func (s *Server) routes() []route {
 		{"GET", "/api/v1/cluster/backup", s.clusterBackup},
 		{"POST", "/api/v1/cluster/features", s.clusterFeatures},
 		{"POST", "/api/v1/cluster/recover", s.clusterRecover},
+		{"POST", "/api/v1/cluster/elect", s.clusterElect},
 		{"GET", "/api/v1/meta", s.meta},
 		{"GET", "/api/v1/events", s.events},
 		{"GET", "/api/v1/vault", s.vaultList},

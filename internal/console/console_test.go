@@ -99,6 +99,9 @@ func (fakeMembership) Backup(ctx context.Context) (*backup.Backup, error) {
 	return backup.Take(ctx, s, "cluster")
 }
 
+func (fakeMembership) ForceElections(_ context.Context, ids []meta.PartitionID) []error {
+	return make([]error, len(ids))
+}
 func (fakeMembership) Recovery() member.Recovery               { return member.Recovery{Waiting: 2} }
 func (fakeMembership) AcceptLoss(context.Context) (int, error) { return 2, nil }
 func (fakeMembership) Features() meta.Features                 { return meta.Features{"f": {Min: 1, Max: 2}} }
@@ -319,6 +322,9 @@ func TestStatusCodes(t *testing.T) {
 	f(200, "", "POST", "/api/v1/cluster/features", `{"levels":{"f":2}}`)
 	f(409, "feature level", "POST", "/api/v1/cluster/features", `{"levels":{"f":3}}`)
 	f(400, "no feature", "POST", "/api/v1/cluster/features", `{}`)
+	f(200, `"elected":[]`, "POST", "/api/v1/cluster/elect", "{}")
+	f(400, `needs a topic`, "POST", "/api/v1/cluster/elect", `{"partition":0}`)
+	f(404, `does not exist`, "POST", "/api/v1/cluster/elect", `{"topic":"absent"}`)
 	f(200, `"partitions":2`, "POST", "/api/v1/cluster/recover", "")
 	f(200, `"waiting":2`, "GET", "/api/v1/cluster", "")
 	f(200, `"entries"`, "GET", "/api/v1/meta", "")

@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/core/control"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore/member"
@@ -152,6 +153,10 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("JoinAnswer", member.JoinAnswer{})
 	f("Replaced", member.Replaced{})
 	f("Addition", member.Addition{})
+	f("ElectRequest", ElectRequest{})
+	f("ElectResult", ElectResult{})
+	f("ElectedLeader", ElectedLeader{})
+	f("Outage", control.Outage{})
 	f("Recovery", member.Recovery{})
 	f("FeaturesRequest", FeaturesRequest{})
 	f("Accepted", Accepted{})

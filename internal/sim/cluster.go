@@ -300,7 +300,8 @@ func (c *cluster) push() {
 	c.k.after(2*time.Second, "clients go on", c.push)
 }
 
-// electStuck is the operator who allows an unclean election where all replicas are back and none may lead (R11).
+// electStuck is the operator who allows an unclean election where a replica cannot report its log.
+// Every other partition must recover without one (R11).
 func (c *cluster) electStuck() {
 	if c.k.now-c.healedAt < 20*time.Second {
 		return
@@ -310,7 +311,7 @@ func (c *cluster) electStuck() {
 		return
 	}
 	for p := range image.Partitions() {
-		if p.Record != nil && control.NeedsLeader(image, p.Record) && !p.Record.UncleanOnce {
+		if p.Record != nil && control.NeedsLeader(image, p.Record) && !p.Record.UncleanOnce && len(control.Diagnose(image, p).WaitingFor) > 0 {
 			c.k.probe("operator: unclean election after the faults")
 			id := p.ID
 			c.operate(c.k.dice("heal"), fmt.Sprintf("elect uncleanly for partition %d", id.Number), func(m *machine) error {

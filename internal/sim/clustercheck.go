@@ -25,6 +25,7 @@ type judge struct {
 	lives   map[types.BrokerEpoch]life
 	clean   map[types.BrokerEpoch]types.BrokerEpoch // what a registration says was kept
 	leaseOf map[types.BrokerID]*leaseSeen
+	newest  map[types.BrokerID]types.BrokerEpoch // each broker's last registration
 	seen    meta.Revision
 
 	revisions map[string]seenKey
@@ -114,6 +115,7 @@ type shadowLog struct {
 func newJudge(c *cluster) *judge {
 	return &judge{
 		c: c, ledgers: map[meta.PartitionID]*ledger{}, lives: map[types.BrokerEpoch]life{}, clean: map[types.BrokerEpoch]types.BrokerEpoch{},
+		newest:  map[types.BrokerID]types.BrokerEpoch{},
 		leaseOf: map[types.BrokerID]*leaseSeen{}, revisions: map[string]seenKey{}, vaults: map[string][][]byte{}, groups: map[string]*groupLedger{}, consumers: map[string]*consumerLedger{},
 	}
 }

@@ -95,6 +95,7 @@ func (j *judge) registered(kv meta.KV) {
 	if by, ok := j.c.registrations[string(kv.Value)]; ok {
 		j.lives[epoch] = by
 	}
+	j.newest[rec.ID] = epoch
 	j.clean[epoch] = rec.CleanShutdownEpoch
 	j.c.k.note("store", "broker %d is registered, epoch %d (kept since %d)", rec.ID, epoch, rec.CleanShutdownEpoch)
 }
@@ -144,6 +145,10 @@ func (j *judge) elected(l *ledger, old, rec *meta.PartitionRecord) {
 		}
 	}
 	if len(old.Replicas) > 1 && !old.UncleanOnce && !j.c.o.Unclean {
+		if j.allReturned(old) {
+			j.recovered(l, old, rec)
+			return
+		}
 		j.fail("UncleanNotAllowed", "partition %d: broker %d (registration %d) is elected in epoch %d; in sync were %v, eligible %v", l.id.Number, rec.Leader, rec.LeaderBrokerEpoch, rec.LeaderEpoch, old.ISR, old.ELR)
 		return
 	}

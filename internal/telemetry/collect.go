@@ -22,7 +22,6 @@ type PartitionStat struct {
 	UnderMinISR      bool
 	AtMinISR         bool
 	Lag              int64 // records that the leader has committed and this follower lacks
-	Leaderless       bool  // nobody leads it
 	Offline          bool  // its log dir, or it alone, has failed on this broker
 }
 
@@ -41,7 +40,8 @@ type MirrorStat struct {
 
 // partitionCollector turns PartitionStats into gauges at scrape time.
 type partitionCollector struct {
-	walk func() iter.Seq[PartitionStat]
+	walk            func() iter.Seq[PartitionStat]
+	countLeaderless func() int // over the whole cluster
 
 	size, segments, start, end, hw, epoch *prometheus.Desc
 	partitions, leaders, under, minISR    *prometheus.Desc
@@ -49,12 +49,14 @@ type partitionCollector struct {
 }
 
 // NewPartitionCollector makes the collector of the partitions that walk yields.
-func NewPartitionCollector(walk func() iter.Seq[PartitionStat]) prometheus.Collector {
+func NewPartitionCollector(walk func() iter.Seq[PartitionStat], countLeaderless func() int) prometheus.Collector {
 	by := []string{"topic", "partition"}
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(name, help, labels, nil)
 	}
 	return &partitionCollector{
+		countLeaderless: countLeaderless,
+
 		walk:       walk,
 		size:       d("kafka_log_log_size", "Bytes of a partition's segments.", by...),
 		segments:   d("kafka_log_log_numlogsegments", "Segments of a partition.", by...),
@@ -68,7 +70,7 @@ func NewPartitionCollector(walk func() iter.Seq[PartitionStat]) prometheus.Colle
 		minISR:     d("kafka_server_replicamanager_underminisrpartitioncount", "Partitions led here whose ISR is below its minimum."),
 		atMinISR:   d("kafka_server_replicamanager_atminisrpartitioncount", "Partitions led here whose ISR is exactly at min.insync.replicas."),
 		lag:        d("kafka_server_replicafetchermanager_maxlag", "Maximum lag of a local follower behind its leader's last known high watermark, in records."),
-		leaderless: d("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions of this broker that nobody leads."),
+		leaderless: d("kafka_controller_kafkacontroller_offlinepartitionscount", "Partitions of the cluster without a leader. Every node reports it: aggregate with max."),
 		offline:    d("kafka_server_replicamanager_offlinereplicacount", "Replicas of this broker that have failed."),
 	}
 }
@@ -82,7 +84,7 @@ func (c *partitionCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c *partitionCollector) Collect(ch chan<- prometheus.Metric) {
-	var partitions, leaders, under, minISR, leaderless, offline, atMinISR, lag float64
+	var partitions, leaders, under, minISR, offline, atMinISR, lag float64
 	one := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
@@ -100,7 +102,6 @@ func (c *partitionCollector) Collect(ch chan<- prometheus.Metric) {
 		minISR += asFloat(s.UnderMinISR)
 		atMinISR += asFloat(s.AtMinISR)
 		lag = max(lag, float64(s.Lag))
-		leaderless += asFloat(s.Leaderless)
 		offline += asFloat(s.Offline)
 	}
 	one(c.partitions, partitions)
@@ -109,7 +110,7 @@ func (c *partitionCollector) Collect(ch chan<- prometheus.Metric) {
 	one(c.minISR, minISR)
 	one(c.atMinISR, atMinISR)
 	one(c.lag, lag)
-	one(c.leaderless, leaderless)
+	one(c.leaderless, float64(c.countLeaderless()))
 	one(c.offline, offline)
 }
 

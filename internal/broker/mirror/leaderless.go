@@ -23,7 +23,7 @@ func describeLeaderless(image *meta.Image, e *meta.Partition, me control.Me, p *
 		return
 	}
 	if rec.Restored {
-		p.Reason = noLeader + ": the metadata was restored, and its replicas' logs are about to be compared"
+		p.Reason = noLeader + ": the metadata was restored, and its replicas' logs are about to be compared: " + control.Diagnose(image, e).Reason
 		return
 	}
 	for _, id := range rec.Replicas {
@@ -40,11 +40,11 @@ func describeLeaderless(image *meta.Image, e *meta.Partition, me control.Me, p *
 			return
 		}
 	}
-	if !rec.Writable {
+	outage := control.Diagnose(image, e)
+	if !rec.Writable && (len(outage.WaitingFor) > 0 || !outage.CanForce) {
 		p.State = meta.MirrorFailed
 	}
-	p.Reason = fmt.Sprintf("%s: no broker of its replicas %v that is here is surely intact (in sync %v, eligible %v): start one of those brokers again, or let another replica lead that may lack records: kafka-leader-election --election-type unclean --topic %s --partition %d",
-		noLeader, rec.Replicas, rec.ISRIDs(), rec.ELRIDs(), p.Topic, p.Partition)
+	p.Reason = noLeader + ": " + outage.Reason
 }
 
 // leaderless says of a partition that nobody leads at the source whether an election is
@@ -67,6 +67,6 @@ func leaderless(tp types.TopicPartition, md *source.Metadata, p *source.Partitio
 		at = md.Brokers[0].Address()
 	}
 	return core.SourceFailed{Reason: core.SourceNoLeader, Detail: fmt.Sprintf(
-		"%s, and none of its in-sync replicas %v is up (down: %v): start one of those brokers again, or let another replica lead there that may lack records: kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d",
+		"%s, and none of its in-sync replicas %v is up (down: %v): start one of those brokers again, or let another replica lead there that may lack records: kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d (on a Tidemark source: tidemark cluster elect)",
 		where, p.ISR, p.Offline, at, tp.Topic, tp.Partition)}
 }

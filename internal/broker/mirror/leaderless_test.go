@@ -37,7 +37,7 @@ func TestLeaderlessIsSaid(t *testing.T) {
 		}
 	}
 	f(paperTopic, 0, meta.MirrorMirroring, "")
-	f(topic, 0, meta.MirrorFailed, "eligible [2]): start one of those brokers again, or let another replica lead that may lack records: kafka-leader-election --election-type unclean --topic u --partition 0")
+	f(topic, 0, meta.MirrorFailed, "waiting for brokers [2]; start or repair them, or run `tidemark cluster elect --topic=u --partition 0")
 	f(topic, 1, meta.MirrorMirroring, "broker 1 can lead it here and is about to be elected")
 }
 

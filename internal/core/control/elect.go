@@ -120,7 +120,7 @@ func elected(image *meta.Image, old *meta.PartitionRecord, leader meta.ISRMember
 	next.Leader, next.LeaderBrokerEpoch = leader.ID, leader.BrokerEpoch
 	next.LeaderEpoch++
 	next.UncleanOnce = false
-	if kind == ElectedSole || kind == ElectedUnclean {
+	if kind == ElectedSole || kind == ElectedUnclean || kind == ElectedRecovered {
 		next.ISR, next.ELR = []meta.ISRMember{leader}, nil
 		return next
 	}

@@ -173,7 +173,7 @@ func (c *Change) elect(image *meta.Image, from *meta.PartitionRecord, m meta.ISR
 	assert.That(registered, "I-190: broker %d is elected for %v and isn't registered", m.ID, c.Partition)
 	clean := slices.Contains(c.Old.ISR, m) || slices.Contains(c.Old.ELR, m)
 	// Invariant I-191: a clean election's leader was in sync or eligible, and lost nothing since (R11).
-	assert.That(kind == ElectedSole || kind == ElectedUnclean || clean && intact(image, m),
+	assert.That(kind == ElectedSole || kind == ElectedUnclean || kind == ElectedRecovered && holdersAreBack(image, c.Old) || clean && intact(image, m),
 		"I-191: broker %d is elected for %v as %s", m.ID, c.Partition, kind)
 	c.Record = elected(image, from, meta.ISRMember{ID: m.ID, BrokerEpoch: epoch}, kind)
 	c.Kind = kind

@@ -8,7 +8,7 @@ import (
 )
 
 // lastResort finds a leader where neither ISR nor ELR has one: the only replica
-// that there is, or, where that is allowed, the best of the live ones (R11).
+// that there is, the best log after a crash of them all, or, where that is allowed, the best of the live ones (R11).
 func lastResort(image *meta.Image, t *meta.Topic, p *meta.Partition, policy Policy) (meta.ISRMember, ElectionKind, bool) {
 	alive := registeredOf(image, p.Record.Replicas)
 	switch {
@@ -17,7 +17,8 @@ func lastResort(image *meta.Image, t *meta.Topic, p *meta.Partition, policy Poli
 	case len(p.Record.Replicas) == 1:
 		return alive[0], ElectedSole, true
 	case !uncleanAllowed(t, p.Record, policy):
-		return meta.ISRMember{}, "", false
+		m, ok := recoverCrashed(image, p, policy)
+		return m, ElectedRecovered, ok
 	case len(alive) == 1:
 		return alive[0], ElectedUnclean, true
 	}
@@ -93,7 +94,7 @@ func ReportsOf(image *meta.Image, id meta.PartitionID) map[types.BrokerID]meta.L
 	return out
 }
 
-// WantsReport reports whether an unclean election of the partition waits for the
+// WantsReport reports whether a recovery or unclean election of the partition waits for the
 // reports of its replicas, of whom id is one.
 func WantsReport(image *meta.Image, t *meta.Topic, p *meta.Partition, id types.BrokerID, policy Policy) bool {
 	r := p.Record
@@ -103,7 +104,8 @@ func WantsReport(image *meta.Image, t *meta.Topic, p *meta.Partition, id types.B
 	if r.Restored {
 		return true
 	}
-	if !uncleanAllowed(t, r, policy) {
+	unclean := uncleanAllowed(t, r, policy)
+	if len(r.Replicas) == 1 || !unclean && !holdersAreBack(image, r) {
 		return false
 	}
 	for _, m := range slices.Concat(r.ISR, r.ELR) {
@@ -111,7 +113,7 @@ func WantsReport(image *meta.Image, t *meta.Topic, p *meta.Partition, id types.B
 			return false
 		}
 	}
-	return len(registeredOf(image, r.Replicas)) > 1
+	return !unclean || len(registeredOf(image, r.Replicas)) > 1
 }
 
 // Report writes what a broker says of its logs in place of what it said before. lease is its registration's.

@@ -1,0 +1,76 @@
+package broker
+
+import (
+	"context"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/clock"
+	"tidemark/internal/vfs"
+	"tidemark/internal/vfs/reserve"
+)
+
+const reservePollEvery = 100 * time.Millisecond
+
+// withReserve adds the disk reserve to a real file system.
+func withReserve(fsys vfs.FS) vfs.FS {
+	if disk, ok := fsys.(reserve.Disk); ok {
+		return reserve.New(disk, reserveClass)
+	}
+	return fsys
+}
+
+// reserveClass keeps segments, and their copies in compaction and the vault, out of the reserve.
+func reserveClass(name string) reserve.Class {
+	if !strings.Contains(filepath.Base(name), ".log") {
+		return reserve.Essential
+	}
+	if tp, _ := folderPartition(filepath.Base(filepath.Dir(name))); tp.Topic == coordinator.OffsetsTopic || tp.Topic == transactions.StateTopic {
+		return reserve.State
+	}
+	return reserve.Bulk
+}
+
+// guardDirs gives each locked log directory a reserve.
+func (b *Broker) guardDirs(context.Context) error {
+	if r, ok := b.fs.(*reserve.FS); ok {
+		for _, d := range b.dirs {
+			if err := r.Guard(d.path, 32<<20); err != nil {
+				b.logger.Warn("cannot prepare the disk reserve", "dir", d.path, "err", err)
+			}
+		}
+	}
+	return nil
+}
+
+// keepReserve allocates the reserves and maintains them until the node closes.
+func (b *Broker) keepReserve(context.Context) error {
+	r, ok := b.fs.(*reserve.FS)
+	if !ok {
+		return nil
+	}
+	failing := false
+	poll := func() {
+		err := r.Poll()
+		if err != nil && !failing {
+			b.logger.Warn("cannot maintain the disk reserve; a full disk may stop this node", "err", err)
+		}
+		failing = err != nil
+	}
+	poll()
+	b.work.Go(func() {
+		for clock.Sleep(b.ctx, reservePollEvery) == nil {
+			poll()
+		}
+	})
+	return nil
+}
+
+// onReserve reports whether only the reserve is left on the directory's disk.
+func (d *logDir) onReserve() bool {
+	r, ok := d.fs.(*reserve.FS)
+	return ok && r.Full(d.path)
+}

@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"time"
+
+	"tidemark/internal/broker/monitor"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/types"
+)
+
+const (
+	monitorEvery      types.Millis = 1000
+	storeMonitorEvery types.Millis = 30_000
+)
+
+// startMonitors connects package monitor to the node's state and its event log.
+func (b *Broker) startMonitors() {
+	var outages monitor.Outages
+	b.chores.every(monitorEvery, func() {
+		b.recordEvents(b.elected.Poll())
+		b.recordEvents(outages.Poll(control.Outages(b.Image())))
+	})
+	for _, d := range b.dirs {
+		disk := monitor.Disk{Path: d.path}
+		b.chores.every(monitorEvery, func() { b.recordEvents(disk.Poll(d.lacksRoom())) })
+	}
+	if external, ok := b.store.(monitor.Etcd); ok {
+		store, failing := monitor.Store{Etcd: external}, false
+		b.chores.every(storeMonitorEvery, func() {
+			events, err := store.Poll(b.chores.ctx, time.Now(), b.Image().Revision())
+			b.recordEvents(events)
+			if err != nil && !failing && b.chores.ctx.Err() == nil {
+				b.logger.Warn("cannot check the size and history of etcd", "err", err)
+			}
+			failing = err != nil
+		})
+	}
+}
+
+func (b *Broker) recordEvents(events []monitor.Event) {
+	for _, e := range events {
+		b.Mirrors().RecordNodeEvent(e.Kind, e.Message, e.Warning)
+	}
+}

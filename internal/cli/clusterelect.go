@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/console"
+)
+
+// clusterElectCmd is `tidemark cluster elect`.
+type clusterElectCmd struct {
+	Target
+	Topic     *string `help:"Only this topic (default: every leaderless partition)." placeholder:"NAME"`
+	Partition *int32  `help:"Only this partition of --topic." placeholder:"N"`
+	DryRun    bool    `help:"List the leaderless partitions and what they wait for, without electing."`
+	Yes       bool    `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *clusterElectCmd) Run(ctx context.Context, s Streams) error {
+	request := console.ElectRequest{Partition: c.Partition, DryRun: true}
+	if c.Topic != nil {
+		request.Topic = *c.Topic
+	}
+	if request.Topic == "" && (c.Topic != nil || c.Partition != nil) {
+		return fmt.Errorf("%w: name a topic with --topic", errUsage)
+	}
+	client, err := c.client()
+	if err != nil {
+		return err
+	}
+	result, err := client.Elect(ctx, request)
+	if err != nil {
+		return err
+	}
+	if c.DryRun || len(result.Leaderless) == 0 {
+		return c.report(s, result)
+	}
+	warning := fmt.Sprintf("This elects the best running replica of %d leaderless partitions. Committed records that only the missing replicas have are lost.", len(result.Leaderless))
+	if err := confirm(s, c.Yes, warning, "elect"); err != nil {
+		return err
+	}
+	request.DryRun = false
+	if result, err = client.Elect(ctx, request); err != nil {
+		return err
+	}
+	if err := c.report(s, result); err != nil || len(result.Leaderless) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: %d partitions still have no leader", errUnmet, len(result.Leaderless))
+}
+
+func (c *clusterElectCmd) report(s Streams, result console.ElectResult) error {
+	if len(result.Elected)+len(result.Leaderless) == 0 && (c.Output == "table" || c.Output == "wide") {
+		_, err := fmt.Fprintln(s.Out, "every selected partition has a leader")
+		return err
+	}
+	return c.print(s.Out, result, func() table {
+		out := table{columns: []string{"TOPIC", "PARTITION", "LEADER", "STATUS"}}
+		for _, e := range result.Elected {
+			out.rows = append(out.rows, []string{e.Topic, fmt.Sprint(e.Partition), fmt.Sprint(e.Leader), "elected"})
+		}
+		for _, o := range result.Leaderless {
+			out.rows = append(out.rows, []string{o.Topic, fmt.Sprint(o.Partition), "none", o.Reason})
+		}
+		return out
+	})
+}

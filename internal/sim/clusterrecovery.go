@@ -1,0 +1,58 @@
+package sim
+
+import (
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+)
+
+// allReturned reports whether every in-sync and eligible replica has registered again,
+// which permits an election without an operator (R11).
+func (j *judge) allReturned(old *meta.PartitionRecord) bool {
+	members := slices.Concat(old.ISR, old.ELR)
+	for _, m := range members {
+		if j.newest[m.ID] <= m.BrokerEpoch {
+			return false
+		}
+	}
+	return len(members) > 0
+}
+
+// recovered checks such an election: the leader has every committed batch that one of those
+// replicas still has (RecoveryKeepsBest). If it has them all, every guarantee stays in force.
+func (j *judge) recovered(l *ledger, old, rec *meta.PartitionRecord) {
+	j.c.k.probe("election: recovery after a crash")
+	leader := j.logOf(l, meta.ISRMember{ID: rec.Leader})
+	if leader == nil || j.lives[rec.LeaderBrokerEpoch].n != j.c.machine(rec.Leader).life {
+		j.promiseEnds(l, rec) // it crashed again after its report
+		return
+	}
+	lost := false
+	for _, offset := range slices.Sorted(maps.Keys(l.committed)) {
+		w := l.committed[offset]
+		if w.next <= leader.start || w.next <= leader.end && j.keeps(l, leader, w) {
+			continue
+		}
+		lost = true
+		for _, m := range slices.Concat(old.ISR, old.ELR) {
+			if other := j.logOf(l, m); other != nil && other.has(&w.shadowBatch) {
+				j.fail("RecoveryKeepsBest", "%s: broker %d is elected without %s, which broker %d has", j.nameOf(l.id), rec.Leader, w.shadowBatch, m.ID)
+				return
+			}
+		}
+	}
+	if lost {
+		j.promiseEnds(l, rec)
+	}
+}
+
+// logOf returns a running replica's log, or nil.
+func (j *judge) logOf(l *ledger, member meta.ISRMember) *shadowLog {
+	if m := j.c.machine(member.ID); m != nil && m.up() {
+		if h := m.held(l.id); h != nil && h.known {
+			return h.shadowLog
+		}
+	}
+	return nil
+}
