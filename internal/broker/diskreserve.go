@@ -38,7 +38,7 @@ func reserveClass(name string) reserve.Class {
 func (b *Broker) guardDirs(context.Context) error {
 	if r, ok := b.fs.(*reserve.FS); ok {
 		for _, d := range b.dirs {
-			if err := r.Guard(d.path, 32<<20); err != nil {
+			if err := r.Guard(d.path, b.cfg.LogDirReserveBytes); err != nil {
 				b.logger.Warn("cannot prepare the disk reserve", "dir", d.path, "err", err)
 			}
 		}

@@ -81,7 +81,21 @@ func (p *Partition) report() meta.LogReport {
 	case timeline.CutAt:
 		end = min(end, owed.At)
 	}
-	return meta.LogReport{LogEnd: end, LastEpoch: lastEpoch(v, end)}
+	return meta.LogReport{LogEnd: end, LastEpoch: lastEpoch(v, end), Earlier: earlierEpochs(v, end)}
+}
+
+// earlierEpochsMax keeps the reports of 5,000 partitions within one transaction.
+const earlierEpochsMax = 3
+
+// earlierEpochs lists the ends of the epochs that precede the last one below end.
+func earlierEpochs(v log.View, end types.Offset) (list []meta.EpochEnd) {
+	entries := v.History.Entries()
+	for i := len(entries) - 1; i > 0 && len(list) < earlierEpochsMax; i-- {
+		if entries[i].Start < end {
+			list = append(list, meta.EpochEnd{Epoch: entries[i-1].Epoch, End: entries[i].Start})
+		}
+	}
+	return list
 }
 
 // restoredReport tells the log as it is, where the record came from a backup: what

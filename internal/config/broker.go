@@ -93,6 +93,7 @@ type Broker struct {
 	LogFlushSchedulerMs         types.Millis
 	LogFlushCheckpointMs        types.Millis
 	LogFlushAcks                bool // an acks=all answer waits for a group commit to disk
+	LogDirReserveBytes          int64
 	LogPreallocate              bool
 	NumRecoveryThreadsPerDir    int32
 	NumShards                   int32

@@ -60,5 +60,6 @@ func extends(log, prefix meta.LogReport) bool {
 	if log.LogEnd <= prefix.LogEnd {
 		return false
 	}
-	return prefix.LastEpoch == types.NoLeaderEpoch || prefix.LastEpoch == log.LastEpoch
+	return prefix.LastEpoch == types.NoLeaderEpoch || prefix.LastEpoch == log.LastEpoch ||
+		slices.ContainsFunc(log.Earlier, func(e meta.EpochEnd) bool { return e.Epoch == prefix.LastEpoch && e.End >= prefix.LogEnd })
 }

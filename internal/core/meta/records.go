@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"slices"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 )
@@ -167,11 +168,19 @@ type LogReport struct {
 	// LastEpoch is the epoch of the last record, NoLeaderEpoch if there is none.
 	LastEpoch types.LeaderEpoch `json:"lastEpoch"`
 	LogEnd    types.Offset      `json:"logEnd"`
+	// Earlier are the ends of a few epochs before LastEpoch, newest first.
+	Earlier []EpochEnd `json:"earlier,omitempty" level:"5"`
 	// Offline: the log can't be opened, or its history can't be cut: it may not lead.
 	Offline bool `json:"offline,omitempty"`
 	// Restored is set if the record came from a backup: the log is then told as it
 	// is, without a cut, because the record may be older than what was cut already.
 	Restored *RestoredLog `json:"restored,omitempty"`
+}
+
+// EpochEnd is the offset after the last record of a leader epoch.
+type EpochEnd struct {
+	Epoch types.LeaderEpoch `json:"epoch"`
+	End   types.Offset      `json:"end"`
 }
 
 // RestoredLog is what a replica knows that a record from a backup may not know (R19).
@@ -185,8 +194,9 @@ type RestoredLog struct {
 // Equal reports whether both say the same.
 func (l LogReport) Equal(o LogReport) bool {
 	a, b := l.Restored, o.Restored
-	l.Restored, o.Restored = nil, nil
-	if l != o || (a == nil) != (b == nil) {
+	same := l.Topic == o.Topic && l.Partition == o.Partition && l.Revision == o.Revision &&
+		l.LastEpoch == o.LastEpoch && l.LogEnd == o.LogEnd && l.Offline == o.Offline && slices.Equal(l.Earlier, o.Earlier)
+	if !same || (a == nil) != (b == nil) {
 		return false
 	}
 	return a == nil || a.EpochMax == b.EpochMax && a.Timelines.Equal(b.Timelines)
