@@ -159,9 +159,6 @@ func leaderOf(c *copier, md *source.Metadata, t *source.Topic) (*looked, core.So
 		return nil, core.SourceFailed{Reason: r, Detail: fmt.Sprintf(format, args...)}
 	}
 	if t == nil || t.Code == source.CodeUnknownTopicOrPartition || (t.Code == 0 && int(c.tp.Partition) >= len(t.Partitions)) {
-		if len(md.Brokers) == 0 && md.Controller == types.NoBroker {
-			return fail(core.SourceLeaderMoved, "the source's broker has not loaded its metadata yet")
-		}
 		if c.gone++; c.gone < goneLooks {
 			return fail(core.SourceLeaderMoved, "the source does not show the partition")
 		}

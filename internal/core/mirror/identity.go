@@ -51,7 +51,11 @@ func (p *Partition) stopIfRecreated(own *Own, out *Effects) bool {
 	last, _ := own.LastEpoch()
 	noElection := p.source.LeaderEpoch >= 0 && p.source.LeaderEpoch <= last
 	shortened := p.cutAt() < own.LogEnd
-	if wasDeleted(p.rec.Mirror) || shortened && (noElection || p.gainedID(p.source)) {
+	// A restarting broker briefly hides its topics. If retention has left nothing to
+	// compare, an unchanged log start shows the same log: a new one starts at 0.
+	m := p.rec.Mirror
+	sameStart := m.Reason != recreated.text() && m.SourceStart > 0 && m.SourceStart == p.source.LogStart
+	if wasDeleted(m) && (shortened || !sameStart) || shortened && (noElection || p.gainedID(p.source)) {
 		p.failWith(recreated, out)
 		return true
 	}

@@ -431,6 +431,7 @@ func (p *Partition) ready(own *Own, out *Effects) {
 		rec := mirroring(p.rec, p.facts)
 		if gained {
 			rec.Mirror.SourceTopicID = p.source.TopicID
+			rec.LeaderEpoch++ // as for any change of the source (R22)
 			out.add(Tell{Code: TopicIDAccepted, Detail: fmt.Sprintf("the source's topic now has id %s and continues this copy", p.source.TopicID)})
 		}
 		p.propose(ForMirroring, rec, out)

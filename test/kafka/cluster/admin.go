@@ -23,9 +23,9 @@ func (c *Cluster) admin() *kadm.Client {
 	return adm
 }
 
-// awaitBrokers waits until all brokers have registered. It also records the
+// awaitBrokers waits until count brokers have registered. It also records the
 // cluster id, which a ZooKeeper cluster chooses itself.
-func (c *Cluster) awaitBrokers() {
+func (c *Cluster) awaitBrokers(count int) {
 	c.tb.Helper()
 	adm := c.admin()
 	defer adm.Close()
@@ -34,7 +34,7 @@ func (c *Cluster) awaitBrokers() {
 		if err != nil {
 			return err
 		}
-		if len(md.Brokers) < c.opts.Brokers || md.Controller < 0 {
+		if len(md.Brokers) < count || md.Controller < 0 {
 			return fmt.Errorf("%d brokers, controller %d", len(md.Brokers), md.Controller)
 		}
 		c.ClusterID = md.Cluster
