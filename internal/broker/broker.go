@@ -191,7 +191,7 @@ func (b *Broker) start(ctx context.Context) error {
 		{"open the vault", b.openVault},
 		{"open the partitions", b.openPartitions},
 		{"register", b.register},
-		{"settle the log-in between brokers", b.settleOwnLogIn},
+		{"set up inter-broker authentication", b.settleOwnLogIn},
 		{"start the services", b.startServices},
 	}
 	for _, s := range steps {
@@ -351,7 +351,7 @@ func (b *Broker) Done() <-chan struct{} { return b.done }
 // fail notes what makes the node useless.
 func (b *Broker) fail(err error) {
 	if b.failed.CompareAndSwap(nil, &err) {
-		b.logger.Error("node can't go on", "err", err)
+		b.logger.Error("node is stopping after a fatal error", "err", err)
 		close(b.done)
 	}
 }

@@ -243,7 +243,7 @@ func TestAFullDiskRefusesAndResumes(t *testing.T) {
 	if o := mustAppend(t, p, "z"); o != 1 {
 		t.Errorf("offset %d after the disk had room again", o)
 	}
-	if full, room := said.count("the disk is full"), said.count("the disk has room again"); full != 1 || room != 1 {
+	if full, room := said.count("the disk is full"), said.count("disk space is available again"); full != 1 || room != 1 {
 		t.Errorf("the log says %d times that the disk is full, and %d times that it has room again: want each once", full, room)
 	}
 }

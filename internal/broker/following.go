@@ -167,7 +167,7 @@ func (p *Partition) received(a follow.Answer) {
 	case replica.VerdictAccept:
 		if start := p.log.View().LogStart; p.lacksCompacted(own.LogEnd) {
 			p.agreed = 0
-			err = p.restartAt(start, "a crash interrupted a cut below its own compaction")
+			err = p.restartAt(start, "a crash interrupted a truncation below the compacted range")
 			break
 		}
 		if p.isHoled() {
@@ -187,7 +187,7 @@ func (p *Partition) received(a follow.Answer) {
 	case replica.VerdictEnd:
 		later = true // the record of the leader's epoch, or ours, is on its way
 	case replica.VerdictBroken:
-		err = fmt.Errorf("broker %d's answer: %s", p.followed, v.Why)
+		err = fmt.Errorf("broker %d's response: %s", p.followed, v.Why)
 		if d, reused := replica.ReusedEpoch(&own, a.Reply); reused && p.record.Writable && !p.record.InISR(p.env.nodeID) {
 			p.tellFollowFault(fmt.Errorf("%w: a leader epoch was reused, so its records here are truncated", err))
 			a.Reply.Diverging, p.agreed = d, 0
@@ -326,7 +326,7 @@ func (p *Partition) tellCut(r log.CutResult, cause log.Cause, order log.Order, b
 	if r.From < before.HighWatermark {
 		level = p.env.logger.Warn
 	}
-	level("log cut to the leader's", "partition", p.tp.String(), "cause", string(cause), "orderedBy", string(order), "from", r.From, "to", r.To,
+	level("log truncated to match the leader", "partition", p.tp.String(), "cause", string(cause), "orderedBy", string(order), "from", r.From, "to", r.To,
 		"highWatermark", before.HighWatermark, "vault", r.KeptID)
 }
 

@@ -52,7 +52,7 @@ func TestBackupOfFolders(t *testing.T) {
 			t.Errorf("%+v, %v, want %q", b, err, words)
 		}
 	}
-	f("/d/a-3 can't be taken over: its topic id is", func(fsys *vfs.Mem, _ *config.Broker) {
+	f("cannot restore /d/a-3: its topic id is", func(fsys *vfs.Mem, _ *config.Broker) {
 		putFile(t, fsys, "/d/a-3/partition.metadata", log.FormatPartitionMetadata(other))
 	})
 	f("cannot restore /d/a-0", func(fsys *vfs.Mem, _ *config.Broker) { putFile(t, fsys, "/d/a-0/"+log.TimelineFile, []byte("x")) })

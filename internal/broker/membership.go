@@ -148,7 +148,7 @@ func (b *Broker) Admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 	case b.quorum == nil:
 		return member.JoinAnswer{}, errForeignStore
 	case r.ClusterID != "" && r.ClusterID != b.clusterID:
-		return member.JoinAnswer{}, fmt.Errorf("its data folder belongs to cluster %s and this is cluster %s; start it with an empty folder", r.ClusterID, b.clusterID)
+		return member.JoinAnswer{}, fmt.Errorf("its data directory belongs to cluster %s and this is cluster %s; start it with an empty directory", r.ClusterID, b.clusterID)
 	}
 	folders := r.Directories
 	if len(folders) == 0 {

@@ -60,7 +60,7 @@ func (d *logDir) lacksRoom() error {
 }
 
 func (d *logDir) errFull() error {
-	return fmt.Errorf("the disk of log dir %s is full: writes are refused until there is room", d.path)
+	return fmt.Errorf("the disk of log dir %s is full: writes are rejected until space is freed", d.path)
 }
 
 // tryRoom writes and removes a file. What a crash leaves of it is written over.

@@ -59,7 +59,7 @@ func TestWhatANodeThatCantStartSays(t *testing.T) {
 			t.Fatal(err)
 		}
 		return other
-	}, "the metadata store holds cluster other", "give the folder of a node of that cluster")
+	}, "the metadata store holds cluster other", "give the directory of a node of that cluster")
 	f("lost metadata", func(w *world) *world {
 		w.store = mem.New()
 		t.Cleanup(func() { _ = w.store.Close() })

@@ -96,7 +96,7 @@ func (b *Broker) adoptCluster(ctx context.Context) error {
 	own, _, err := b.store.Get(ctx, meta.KeysOf(b.clusterID).Cluster())
 	if err == nil && own.ModRevision == 0 {
 		err = &DirRefused{Dir: b.dirs[0].path, Reason: fmt.Sprintf(
-			"it belongs to cluster %s and the metadata store holds cluster %s; give the folder of a node of that cluster, or an empty one", b.clusterID, first)}
+			"it belongs to cluster %s and the metadata store holds cluster %s; give the directory of a node of that cluster, or an empty one", b.clusterID, first)}
 	}
 	return err
 }
@@ -152,7 +152,7 @@ func (b *Broker) refuseLostMetadata() error {
 		for name := range d.found {
 			if _, ok := folderPartition(name); ok {
 				return &DirRefused{Dir: d.path, Reason: fmt.Sprintf(
-					"it holds partitions (%s, ...) but the metadata store knows nothing of cluster %s; restore the metadata (tidemark cluster restore FILE; without a backup, where this was the only node, --from-folders), or start with an empty folder", name, b.clusterID)}
+					"it holds partitions (%s, ...) but the metadata store knows nothing of cluster %s; restore the metadata (tidemark cluster restore FILE; without a backup, where this was the only node, --from-folders), or start with an empty directory", name, b.clusterID)}
 			}
 		}
 	}
@@ -198,7 +198,7 @@ func (b *Broker) clearFolders(image *meta.Image) {
 			case strings.HasSuffix(name, forkSuffix):
 				b.clearFork(image, d, name)
 			case strings.HasSuffix(name, straySuffix):
-				b.logger.Warn("stray folder is kept; remove it when it isn't needed", "folder", filepath.Join(d.path, name))
+				b.logger.Warn("stray directory is kept; remove it when it isn't needed", "folder", filepath.Join(d.path, name))
 			default:
 				b.clearFolder(image, d, name)
 			}
@@ -244,10 +244,10 @@ func (b *Broker) clearFolder(image *meta.Image, d *logDir, name string) {
 	}
 	to, err := d.setAside(name, suffix)
 	if err != nil {
-		b.logger.Error("stray folder can't be renamed", "folder", name, "err", err)
+		b.logger.Error("stray directory can't be renamed", "folder", name, "err", err)
 		return
 	}
-	b.logger.Warn("folder of a partition that isn't this node's any more was set aside", "folder", name, "to", to)
+	b.logger.Warn("directory of a partition no longer assigned to this node was set aside", "folder", name, "to", to)
 	if suffix == deleteSuffix {
 		d.checkpoints.Forget(tp) // else the next clean start would miss its folder
 		b.chores.removeLater(d, to, b.cfg.LogSegmentDeleteDelayMs)

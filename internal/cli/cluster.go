@@ -53,7 +53,7 @@ func (c *clusterStatusCmd) Run(ctx context.Context, s Streams) error {
 	}
 	fmt.Fprintln(s.Out)
 	if r := st.Recovery; r.Waiting > 0 {
-		fmt.Fprintf(s.Out, "%d partitions came from a backup and have no leader yet: they wait for nodes %s. Start those; if they are lost for good: tidemark cluster recover\n\n", r.Waiting, nodeList(r.For))
+		fmt.Fprintf(s.Out, "%d partitions came from a backup and have no leader yet: they wait for nodes %s. Start those; if they are permanently lost: tidemark cluster recover\n\n", r.Waiting, nodeList(r.For))
 	}
 	for _, closed := range st.Closed {
 		fmt.Fprintf(s.Out, "%s\n\n", closed.Message)
@@ -139,7 +139,7 @@ func (c *clusterRemoveCmd) Run(ctx context.Context, s Streams) error {
 	if !slices.ContainsFunc(st.Members, func(m member.Info) bool { return m.ID == c.Member }) {
 		return fmt.Errorf("the metadata quorum has no member %s: tidemark cluster status lists them", c.Member)
 	}
-	warning := "This takes member " + c.Member + " out of the metadata quorum. Its node can come back only with an empty metadata folder and --join."
+	warning := "This takes member " + c.Member + " out of the metadata quorum. Its node can come back only with an empty metadata directory and --join."
 	if err := confirm(s, c.Yes, warning, c.Member); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (c *clusterDecommissionCmd) Run(ctx context.Context, s Streams) error {
 			fmt.Fprintf(s.Err, "broker %d still holds %d partitions\n", c.Node, d.Left)
 		}
 		if time.Now().After(limit) {
-			return fmt.Errorf("%w: broker %d still holds %d partitions; the moves go on", errUnmet, c.Node, d.Left)
+			return fmt.Errorf("%w: broker %d still holds %d partitions; the reassignments continue", errUnmet, c.Node, d.Left)
 		}
 		select {
 		case <-time.After(decommissionPoll):
@@ -217,7 +217,7 @@ func (c *clusterResetCmd) Run(ctx context.Context, s Streams) error {
 		return err
 	}
 	warning := "This makes the metadata in " + dir + " the cluster's only copy. What the other members had and this one hadn't received is lost, " +
-		"and they must never be started on their folders again."
+		"and they must never be started on their directories again."
 	if err := confirm(s, c.Yes, warning, fmt.Sprint(cfg.NodeID)); err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (c *clusterResetCmd) Run(ctx context.Context, s Streams) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Out, "%s is the only metadata member now: start the node, and join the others with empty metadata folders and --join\n", dir)
-	fmt.Fprintln(s.Out, "partitions have leaders once all nodes with replicas are up; if one is lost for good: tidemark cluster recover")
+	fmt.Fprintf(s.Out, "%s is the only metadata member now: start the node, and join the others with empty metadata directories and --join\n", dir)
+	fmt.Fprintln(s.Out, "partitions have leaders once all nodes with replicas are up; if one is permanently lost: tidemark cluster recover")
 	return nil
 }

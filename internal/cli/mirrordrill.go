@@ -10,9 +10,9 @@ import (
 
 // mirrorDrillCmd is `tidemark mirror drill …`.
 type mirrorDrillCmd struct {
-	Make   mirrorDrillRunCmd    `cmd:"" name:"run" default:"withargs" help:"Make a writable, throw-away fork of mirrored topics and groups, and tell what a failover now would take at most, and lack. The mirror isn't touched."`
-	List   mirrorDrillListCmd   `cmd:"" help:"List the forks that drills made."`
-	Delete mirrorDrillDeleteCmd `cmd:"" help:"Delete a drill's topics, and with them its groups' offsets; give up one that is being made."`
+	Make   mirrorDrillRunCmd    `cmd:"" name:"run" default:"withargs" help:"Fork mirrored topics and groups, and report a failover's duration and data loss. Mirroring continues."`
+	List   mirrorDrillListCmd   `cmd:"" help:"List drills."`
+	Delete mirrorDrillDeleteCmd `cmd:"" help:"Delete a drill's topics and offsets, or cancel a drill in progress."`
 }
 
 type mirrorDrillRunCmd struct {
@@ -20,7 +20,7 @@ type mirrorDrillRunCmd struct {
 	Drill  string `arg:"" help:"The drill's name: its topics and groups begin with drill.NAME." name:"drill"`
 	Topics string `help:"RE2 expression of the mirror's topics to fork (whole names; default: all)." placeholder:"RE"`
 	Groups string `help:"RE2 expression of the groups whose offsets are copied (default: all)." placeholder:"RE"`
-	DryRun bool   `help:"Only say what would be forked, and what a failover now would lack."`
+	DryRun bool   `help:"Report what would be forked and the potential data loss, without forking."`
 }
 
 func (c *mirrorDrillRunCmd) Run(ctx context.Context, s Streams) error {
@@ -141,8 +141,8 @@ func (t Target) printDrills(s Streams, list []mirror.Drill) error {
 type mirrorDrillDeleteCmd struct {
 	Target
 	Drill  string `arg:"" help:"The drill's name."`
-	DryRun bool   `help:"Only say what would be deleted."`
-	Yes    bool   `short:"y" help:"Don't ask."`
+	DryRun bool   `help:"Show what would be deleted, without deleting it."`
+	Yes    bool   `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorDrillDeleteCmd) Run(ctx context.Context, s Streams) error {

@@ -13,7 +13,7 @@ import (
 
 type mirrorRefetchCmd struct {
 	named
-	Topic  []string `help:"Only this topic; repeatable. Default: all of the mirror's."`
+	Topic  []string `help:"Only this topic; repeatable. Default: all mirrored topics."`
 	DryRun bool     `help:"List the missing offsets without fetching them."`
 }
 

@@ -51,7 +51,7 @@ type fakeMembership struct{}
 
 func (fakeMembership) Admit(_ context.Context, r member.JoinRequest) (member.JoinAnswer, error) {
 	if r.ClusterID != "" && r.ClusterID != "cluster" {
-		return member.JoinAnswer{}, errors.New("its data folder belongs to cluster " + r.ClusterID)
+		return member.JoinAnswer{}, errors.New("its data directory belongs to cluster " + r.ClusterID)
 	}
 	return member.JoinAnswer{ClusterID: "cluster", Voter: true, Endpoints: []string{"http://127.0.0.1:1"}}, nil
 }

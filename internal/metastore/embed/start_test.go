@@ -163,7 +163,7 @@ func TestRefusedFolders(t *testing.T) {
 		start(t, embed.Options{Dir: dir, Name: "node-1"})
 		return dir
 	})
-	f("other node's", embed.ErrOtherNode, `made by "node-2"`, func(t *testing.T, dir string) string {
+	f("other node's", embed.ErrOtherNode, `created by "node-2"`, func(t *testing.T, dir string) string {
 		if err := start(t, embed.Options{Dir: dir, Name: "node-2"}).Close(); err != nil {
 			t.Fatal(err)
 		}
