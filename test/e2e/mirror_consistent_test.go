@@ -237,7 +237,7 @@ func TestConsistentFailoverOnReplicas(t *testing.T) {
 // TestConsistentFailoverIsRefused: what isn't known is said, with the way out, and nothing changes.
 func TestConsistentFailoverIsRefused(t *testing.T) {
 	src := newTxnSource(t, 2)
-	standby := startStandby(t)
+	standby := startStandby(t, harness.WithSetting("mirror.transaction.sample.ms", "-1")) // no history survives the restart
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
 	src.data(t, 7, 0, 0, "a", 0, 1)
 	src.commit(t, 7, 1, 0, 1)

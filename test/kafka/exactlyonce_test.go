@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -69,13 +70,13 @@ func (k sourceKill) run(t *testing.T) {
 	stopFeed := feedWords(t, kafka.Bootstrap(), "words", wordsPerSecond)
 	awaitMirrored(t, nodes[0], 100, "counts")
 	// Once the copier's output is mirrored this far, a point must have work of both applications.
-	target := totalEnd(ctx, t, kafka.Bootstrap(), "copies") + 8*wordsPerSecond
+	target := totalEnd(ctx, t, kafka.Bootstrap(), "copies") + 4*wordsPerSecond
 	awaitMirrored(t, nodes[0], target, "copies")
 	if k.restart {
 		nodes[0].kill()
 		nodes[0].start()
 		nodes[0].waitReady()
-		awaitMirrored(t, nodes[0], totalEnd(ctx, t, kafka.Bootstrap(), "copies")+3*wordsPerSecond, "copies")
+		awaitMirrored(t, nodes[0], totalEnd(ctx, t, kafka.Bootstrap(), "copies")+2*wordsPerSecond, "copies")
 	}
 	atSource := committedTotal(ctx, t, kafka.Bootstrap(), copies.Group)
 	kafka.KillAll()
@@ -146,10 +147,12 @@ func awaitMirrored(t *testing.T, n *node, offsets int64, topics ...string) {
 
 func totalEnd(ctx context.Context, t *testing.T, bootstrap, topic string) (sum int64) {
 	t.Helper()
-	ends, err := kadm.NewClient(client(t, bootstrap)).ListEndOffsets(ctx, topic)
-	if err != nil {
-		t.Fatal(err)
-	}
+	adm := kadm.NewClient(client(t, bootstrap))
+	var ends kadm.ListedOffsets
+	eventually(t, time.Minute, "end offsets of "+topic, func() (err error) {
+		ends, err = adm.ListEndOffsets(ctx, topic)
+		return errors.Join(err, ends.Error())
+	})
 	ends.Each(func(o kadm.ListedOffset) { sum += o.Offset })
 	return sum
 }

@@ -82,6 +82,11 @@ func (g *groupSync) list(ctx context.Context) []GroupSync {
 		}
 		out = append(out, describeGroup(name, s, here, notes, clock.Now(g.run.ctx))...)
 	}
+	for i, e := range out {
+		if e.Reason == groupDiffers && g.isPinned(e.Group, types.TopicPartition{Topic: e.Topic, Partition: e.Partition}) {
+			out[i].Reason = groupRestored
+		}
+	}
 	return out
 }
 

@@ -20,6 +20,9 @@ import (
 
 const partGroupsRestore = "groups-restore"
 
+// groupRestored is the reason of a GroupSync whose offset a consistent failover has set.
+const groupRestored = "RESTORED"
+
 // restoredGroup is a coordinator's confirmation. InUse: the group has members and was left alone.
 type restoredGroup struct {
 	Group string `json:"group"`

@@ -66,6 +66,9 @@ func (m *Mirrors) finalSyncHere(ctx context.Context, p part) error {
 	if r == nil {
 		return fmt.Errorf("mirror %s is not running on this node yet", p.Mirror)
 	}
+	if _, err := m.o.Groups.ClampAt(ctx, nil, p.Offices); err != nil { // fails until this node has loaded its groups
+		return err
+	}
 	client, err := r.source()
 	if err != nil {
 		return err

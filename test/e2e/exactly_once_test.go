@@ -1,0 +1,221 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/await"
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/test/copier"
+	"tidemark/test/e2e/harness"
+)
+
+var (
+	testCopier   = copier.Copier{Group: "copier", Input: "in", Output: "out", PerTransaction: 5, ValueBytes: 20_000}
+	fewOffsets   = harness.WithSetting("offsets.topic.num.partitions", "3")
+	quickSamples = map[string]string{"mirror.transaction.sample.ms": "10"}
+)
+
+// awaitSyncNote waits for a note of one of the mirror's syncs that contains text.
+func awaitSyncNote(t *testing.T, standby *harness.Broker, sync, text string) (found verdict.Note) {
+	t.Helper()
+	await.NoError(t, harness.Patience, "a note with "+text, func() error {
+		h := syncOf(describe(t, standby), sync)
+		for _, found = range h.Notes {
+			if strings.Contains(found.Detail, text) {
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", h)
+	})
+	return found
+}
+
+func awaitGroupAt(t *testing.T, b *harness.Broker, group, topic string, offset int64) {
+	t.Helper()
+	adm := b.Admin(t)
+	harness.Eventually(t, fmt.Sprint(group, " is at ", offset), func() bool { return committed(t, adm, group, topic, 0) == offset })
+}
+
+// laggingOutput leaves a standby with all 100 input records and a polled offset of 100,
+// but with only the start of the output. It returns the source.
+func laggingOutput(t *testing.T, standby *harness.Broker, opts ...kgo.Opt) *harness.Broker {
+	t.Helper()
+	src := harness.StartBroker(t, fewOffsets)
+	src.CreateTopic(t, "in", 1, nil)
+	src.CreateTopic(t, "out", 1, nil)
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}, Settings: quickSamples})
+	src.Produce(t, "in", 0, harness.Values("a", 20)...)
+	stop := testCopier.Start(t, []string{src.Addr}, opts...)
+	awaitGroupAt(t, standby, "copier", "in", 20)
+	awaitSyncNote(t, standby, "transactions", "need --consistent: copier")
+	stop()
+	src.Produce(t, "in", 0, harness.Values("b", 80)...)
+	awaitEnd(t, standby, "in", 0, 100)
+	awaitPlannedCuts(t, standby, 100, 24)
+	if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{"mirror.throttle.bytes.per.second": "5000"}}); err != nil {
+		t.Fatal(err)
+	}
+	stop = testCopier.Start(t, []string{src.Addr}, opts...)
+	awaitGroupAt(t, standby, "copier", "in", 100)
+	stop()
+	return src
+}
+
+// requireOffsetsMatchOutput fails over consistently and compares the group with its output.
+func requireOffsetsMatchOutput(t *testing.T, standby *harness.Broker) {
+	t.Helper()
+	var st mirror.Status
+	await.NoError(t, harness.Patience, "a consistent failover", func() (err error) {
+		st, err = standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+		return err
+	})
+	requireMessage(t, st, "were set to the consistent point: copier")
+	standby.Produce(t, "out", 0, "end")
+	output := len(stable(t, []string{standby.Addr}, "out", kgo.ReadCommitted())) - 1
+	if at := committed(t, standby.Admin(t), "copier", "in", 0); at != int64(output) || at < 20 || at == 100 {
+		t.Fatalf("the group is at %d with %d output records", at, output)
+	}
+}
+
+func requireMessage(t *testing.T, st mirror.Status, text string) {
+	t.Helper()
+	if all := strings.Join(st.Message, "\n"); !strings.Contains(all, text) {
+		t.Errorf("no %q in:\n%s", text, all)
+	}
+}
+
+func TestExactlyOnceWithLaggingOutput(t *testing.T) {
+	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
+		standby := startStandby(t, fewOffsets)
+		laggingOutput(t, standby, opts...) // the source stays up, and is polled during the failover
+		requireOffsetsMatchOutput(t, standby)
+		if g := groupOf(t, standby, "copier", "in"); g.Reason != "RESTORED" || g.Source != 100 {
+			t.Errorf("mirror groups: %+v", g)
+		}
+		commit(t, standby.Admin(t), "copier", "in", 77)
+		if _, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, ""); err != nil {
+			t.Fatal(err)
+		}
+		if at := committed(t, standby.Admin(t), "copier", "in", 0); at != 77 {
+			t.Errorf("repeating the failover moved the group from 77 to %d", at)
+		}
+	})
+}
+
+func TestExactlyOnceAfterStandbyRestart(t *testing.T) {
+	standby := startStandby(t, fewOffsets)
+	laggingOutput(t, standby).Stop(t)
+	requireOffsetsMatchOutput(t, standby.Restart(t))
+}
+
+func TestExactlyOnceFromAnotherNodesHistory(t *testing.T) {
+	c := harness.StartCluster(t, 3, append(slices.Clone(quick), fewOffsets)...)
+	laggingOutput(t, c.Nodes[1]).Stop(t)
+	c.Nodes[3].Stop(t)
+	if err := os.Truncate(filepath.Join(c.Nodes[3].Dir, "transactions", "m.history"), 100); err != nil {
+		t.Fatal(err)
+	}
+	node := c.Restart(t, 3)
+	awaitSyncNote(t, node, "transactions", "checksum mismatch")
+	requireOffsetsMatchOutput(t, node)
+}
+
+func TestExactlyOnceKeepsPurgedInput(t *testing.T) {
+	standby := startStandby(t, fewOffsets)
+	src := laggingOutput(t, standby)
+	alter := func(key string) {
+		if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{key: "-1"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var purge kadm.Offsets
+	purge.AddOffset("in", 0, 100, -1)
+	if _, err := src.Admin(t).DeleteRecords(harness.Context(t), purge); err != nil {
+		t.Fatal(err)
+	}
+	alter("mirror.throttle.bytes.per.second")
+	src.Produce(t, "in", 0, "after the purge")
+	awaitEnd(t, standby, "in", 0, 101)
+	if start := statusOf(t, standby, "in", 0).Start; start != 0 {
+		t.Errorf("the log starts at %d, and a failover may need earlier input", start)
+	}
+	alter("mirror.transaction.sample.ms")
+	harness.Eventually(t, "the idle partition's start follows once it is released", func() bool { return statusOf(t, standby, "in", 0).Start == 100 })
+}
+
+// The node that chose the point may die at once: the record alone must finish the failover.
+func TestExactlyOnceResumesFromTheRecord(t *testing.T) {
+	standby := startStandby(t, fewOffsets)
+	laggingOutput(t, standby).Stop(t)
+	image := standby.Image()
+	e, _ := image.Mirror("m")
+	in, _ := image.TopicByName("in")
+	out, _ := image.TopicByName("out")
+	rec := *e.Record
+	rec.Want = meta.WantStopped
+	rec.Cut = &meta.ConsistentCut{ID: "0123456789ab", StartID: rec.StartID, Offsets: map[string][]types.Offset{in.ID.String(): {100}, out.ID.String(): {5}}}
+	rec.Cut.Groups.Set("copier", types.TopicPartition{Topic: "in"}, meta.CutOffset{Offset: types.NoOffset})
+	epoch, _ := image.BrokerEpoch(standby.NodeID())
+	plan, err := control.UpdateMirror(image, rec, control.Me{ID: standby.NodeID(), Epoch: epoch})
+	if err == nil {
+		_, err = standby.Commit(harness.Context(t), plan)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	standby = standby.Restart(t)
+	harness.Eventually(t, "the output is writable", func() bool { return standby.RecordOf("out", 0).Writable })
+	if offsets, err := standby.Admin(t).FetchOffsets(harness.Context(t), "copier"); err != nil || len(offsets) > 0 {
+		t.Errorf("the group had no offset at the point, and has %v, %v", offsets, err)
+	}
+}
+
+func TestExactlyOnceGroupsAreNamedByPlainFailover(t *testing.T) {
+	standby := startStandby(t, fewOffsets)
+	src := laggingOutput(t, standby)
+	commit(t, src.Admin(t), "bystander", "in", 3)
+	awaitGroupAt(t, standby, "bystander", "in", 3)
+	src.Stop(t)
+	requireMessage(t, failover(t, standby), "Groups at risk: copier.")
+}
+
+func TestExactlyOnceWithoutPermission(t *testing.T) {
+	src := guardedBroker(t, fewOffsets)
+	src.CreateTopic(t, "in", 1, nil)
+	src.Produce(t, "in", 0, "a", "b")
+	for _, group := range []string{"app", "private", "unwanted"} {
+		commit(t, src.Admin(t), group, "in", 1)
+	}
+	setPassword(t, src, "dr", "secret")
+	grant(t, src, allowed("dr", acl.Read, acl.Topic, "in"), allowed("dr", acl.Describe, acl.Topic, "*"), allowed("dr", acl.DescribeConfigs, acl.Topic, "in"),
+		allowed("dr", acl.Describe, acl.Cluster, "kafka-cluster"), allowed("dr", acl.Describe, acl.Group, "app"))
+	standby := startStandby(t, fewOffsets)
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, src, "SASL_PLAINTEXT")}, Groups: "app|private", ClientConfig: map[string]string{
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256",
+		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="dr" password="secret";`,
+	}})
+	awaitGroupAt(t, standby, "app", "in", 1)
+	awaitSyncNote(t, standby, "groups", "3 groups visible to the mirror's user, 1 filtered out, 1 denied")
+	if n := awaitSyncNote(t, standby, "transactions", "may not read"); n.Level != verdict.Warn || !strings.Contains(n.Fix, "__consumer_offsets") {
+		t.Errorf("note: %+v", n)
+	}
+	st, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	requireMessage(t, st, "Consumer offsets are not covered: the mirror's user may not read __consumer_offsets")
+	requireMessage(t, st, "if they use transactions: app.")
+}
