@@ -146,10 +146,13 @@ type Session struct {
 	id    int32
 	epoch int32 // 0: the next request is full and opens a session
 
-	wanted   map[types.TopicPartition]*wantedPartition
-	order    []types.TopicPartition // of wanted, for full requests; rotated
-	dirty    []types.TopicPartition // to be sent in the next incremental request
-	gone     []forgotten
+	wanted map[types.TopicPartition]*wantedPartition
+	order  []types.TopicPartition // of wanted, for full requests; rotated
+	dirty  []types.TopicPartition // to be sent in the next incremental request
+	gone   []forgotten
+	// removed are the partitions of gone. One that returns before the next request never
+	// leaves the broker's session, so the broker does not repeat its offsets.
+	removed  map[types.TopicPartition]*wantedPartition
 	zeroIDs  int // wanted partitions without topic id
 	byID     map[types.TopicID]string
 	rotation int
@@ -195,7 +198,8 @@ func (c *Client) NewSession(broker types.BrokerID, o SessionOptions) *Session {
 	if o.Budget == nil {
 		o.Budget = c.budget
 	}
-	return &Session{c: c, broker: broker, budget: o.Budget, lane: purposeFetches + purpose(o.Lane), replica: o.Replica, wanted: map[types.TopicPartition]*wantedPartition{}, byID: map[types.TopicID]string{}}
+	return &Session{c: c, broker: broker, budget: o.Budget, lane: purposeFetches + purpose(o.Lane), replica: o.Replica, wanted: map[types.TopicPartition]*wantedPartition{}, byID: map[types.TopicID]string{},
+		removed: map[types.TopicPartition]*wantedPartition{}}
 }
 
 // Exchange sends a request's frame, without its size field, and gives the answer's.
@@ -268,6 +272,9 @@ func (s *Session) Set(p FetchPartition) {
 	}
 	if w == nil {
 		w = &wantedPartition{place: len(s.order), highWatermark: types.NoOffset, logStart: types.NoOffset}
+		if old := s.removed[p.TopicPartition]; old != nil && old.TopicID == p.TopicID && s.replica == nil {
+			w.highWatermark, w.logStart = old.highWatermark, old.logStart
+		}
 		s.wanted[p.TopicPartition] = w
 		s.order = append(s.order, p.TopicPartition)
 		if p.TopicID.IsZero() {
@@ -301,6 +308,7 @@ func (s *Session) Remove(tp types.TopicPartition) {
 	}
 	if s.epoch > 0 {
 		s.gone = append(s.gone, forgotten{tp.Topic, w.TopicID, tp.Partition})
+		s.removed[tp] = w
 	}
 }
 
@@ -525,6 +533,7 @@ func (s *Session) sent(asked []types.TopicPartition) {
 		}
 	}
 	s.dirty, s.gone = s.dirty[:0], s.gone[:0]
+	clear(s.removed)
 	if len(s.byID) > 2*len(s.wanted)+16 {
 		clear(s.byID)
 		for _, w := range s.wanted {
@@ -569,7 +578,8 @@ func (s *Session) answer(broker string, resp *kmsg.FetchResponse, f *frame) (*Fe
 			}
 			w.answered = s.answers
 			p := fetchedFrom(broker, w.FetchPartition, &rt.Partitions[j])
-			if p.Code == 0 && p.Err == nil && p.Diverging == nil {
+			// Kafka does not repeat the offsets that it sent with a divergence either.
+			if p.Code == 0 && p.Err == nil && (p.Diverging == nil || s.replica == nil) {
 				w.highWatermark, w.logStart = p.HighWatermark, p.LogStart
 			}
 			a.RecordBytes += int64(len(p.Records))
