@@ -10,7 +10,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka kafka-versions upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 all: fmt-check vet lint test
 
 help: ## this list
@@ -54,6 +54,11 @@ kafka: $(BIN) ## tests against a real Apache Kafka (needs JDK 17 and Maven; jars
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 25m ./test/kafka/...
 
 V ?= 2.1 2.8 3.9
+exactly-once: $(BIN) ## Kafka Streams and a franz-go copier through KILLS (default 20) kills of Kafka 3.9 and 4.4 (long)
+	test/kafka/fetch-kafka .cache/kafka 3.9
+	TIDEMARK_SOURCE_KILLS=$(or $(KILLS),20) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -v -timeout 90m -run '^TestExactlyOnceMatrix$$' ./test/kafka/
+
 kafka-versions: $(BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
 	TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \

@@ -257,6 +257,11 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s Streams) error {
 	if c.DryRun || !c.Yes {
 		// What it would cost is said before it is asked for.
 		printVerdict(s.Err, st.Verdict, st.Readiness)
+		for _, n := range st.Readiness {
+			if n.Area == verdict.ExactlyOnce && !c.Consistent { // names the groups that need --consistent
+				printNote(s.Err, "note", n)
+			}
+		}
 		tellLoss(s, st, c.Topic)
 		if c.Consistent {
 			if err := c.preview(ctx, s, cl); err != nil || c.DryRun {

@@ -27,6 +27,11 @@ func (h *txnHistory) uncovered(s offsetlog.State) error {
 	if h.run.m.o.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
 		return errLevelTooLow
 	}
+	for _, c := range h.run.all() {
+		if leader := c.leader.Load(); leader != nil && leader.isMirror {
+			return errors.New("the source is itself a mirror, and its offsets are not part of transactions")
+		}
+	}
 	return s.Uncovered
 }
 
