@@ -3,8 +3,10 @@ package sim
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/metastore"
 )
 
 // allReturned reports whether every in-sync and eligible replica has registered again,
@@ -55,4 +57,28 @@ func (j *judge) logOf(l *ledger, member meta.ISRMember) *shadowLog {
 		}
 	}
 	return nil
+}
+
+// clusterWideCrashes are runs in which all brokers crash together and some lose unsynced records.
+func clusterWideCrashes(o *ClusterOptions) {
+	quickRestarts(o)
+	o.PowerLoss = 0.5
+	o.Rates = map[string]float64{"write": 300, "read": 20, "crash-all": 8, "cut-link": 4}
+}
+
+// equalReports makes all reported logs look alike, so that the preferred replica wins.
+func equalReports(_ *storeLink, txn metastore.Txn) metastore.Txn {
+	txn.Then = slices.Clone(txn.Then)
+	for i, op := range txn.Then {
+		if !strings.Contains(op.Key, "/reports/") {
+			continue
+		}
+		if rec, err := meta.DecodeReport(op.Key, op.Value); err == nil {
+			for n := range rec.Logs {
+				rec.Logs[n].LastEpoch, rec.Logs[n].LogEnd = 0, 0
+			}
+			txn.Then[i].Value = rec.Encode()
+		}
+	}
+	return txn
 }
