@@ -23,18 +23,18 @@ func (c *Cluster) admin() *kadm.Client {
 	return adm
 }
 
-// awaitBrokers waits until count brokers have registered. It also records the
+// awaitBrokers waits until all brokers have registered. It also records the
 // cluster id, which a ZooKeeper cluster chooses itself.
-func (c *Cluster) awaitBrokers(count int) {
+func (c *Cluster) awaitBrokers() {
 	c.tb.Helper()
-	adm := c.admin()
-	defer adm.Close()
 	await.NoError(c.tb, startWait, "all brokers register", func() error {
+		adm := c.admin() // a client caches the list of brokers
+		defer adm.Close()
 		md, err := adm.BrokerMetadata(c.tb.Context())
 		if err != nil {
 			return err
 		}
-		if len(md.Brokers) < count || md.Controller < 0 {
+		if len(md.Brokers) < c.opts.Brokers || md.Controller < 0 {
 			return fmt.Errorf("%d brokers, controller %d", len(md.Brokers), md.Controller)
 		}
 		c.ClusterID = md.Cluster

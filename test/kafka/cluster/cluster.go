@@ -188,13 +188,9 @@ func Start(tb testing.TB, o Options) *Cluster {
 	}
 	c.each(func(n *Node) error { return c.format(n) })
 	tb.Cleanup(c.stopAll)
-	if !o.ZooKeeper {
-		c.each(func(n *Node) error { return c.start(n) })
-		return c
-	}
-	for _, n := range c.nodes { // of 2.1 brokers that start together, one can stay unknown to the controller
-		c.Restart(n.ID)
-		c.awaitBrokers(n.ID)
+	c.each(func(n *Node) error { return c.start(n) })
+	if o.ZooKeeper {
+		c.awaitBrokers()
 	}
 	return c
 }

@@ -119,7 +119,7 @@ func (c *Cluster) Upgrade(v Version, changes map[string]string) {
 	for _, n := range c.nodes[:c.opts.Brokers] {
 		c.reconfigure(n, changes)
 	}
-	c.awaitBrokers(c.opts.Brokers)
+	c.awaitBrokers()
 }
 
 func (c *Cluster) reconfigure(n *Node, changes map[string]string) {
