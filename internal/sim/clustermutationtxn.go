@@ -53,7 +53,7 @@ func txnMutations() []*Mutation {
 			}}},
 		{Name: "txn-compact-aborted", Rule: "KIP-98: compaction takes an aborted record for the newest of its key", Profile: "cluster-txn-compacted", Finds: []string{"TxnWhole", "AckedIsKept"},
 			Cluster: &clusterMutation{rules: broker.VirtualRules{Log: log.Rules{CompactAborted: true}}}},
-		{Name: "txn-markers-dropped", Rule: "KIP-98: compaction drops markers while records of their transactions are left", Profile: "cluster-txn-compacted", Finds: append([]string{"PANIC"}, whole...),
+		{Name: "txn-markers-dropped", Rule: "KIP-98: compaction drops markers while records of their transactions are left", Profile: "cluster-txn-compacted", Finds: append([]string{"PANIC", "AckedIsKept"}, whole...),
 			Cluster: &clusterMutation{rules: broker.VirtualRules{Log: log.Rules{DropMarkers: true}}}},
 		{Name: "txn-offsets-at-once", Rule: "KIP-98: a transaction's offsets are the group's before it has ended", Profile: "cluster-txn-offsets", Finds: append([]string{"CommitKept"}, whole...),
 			Cluster: &clusterMutation{rules: broker.VirtualRules{Groups: coordinator.Rules{OffsetsAtOnce: true}}}},

@@ -161,8 +161,11 @@ func mirrorsMutations() []*Mutation {
 				forks(o)
 				o.KIP1279 = true
 			}}),
-		startingAt(1796036867546223745, of("cuts-unawaited", "DESIGN §6.3: clients are answered before committed offsets have followed a cut", []string{"GroupNotAhead"},
-			&mirrorsMutation{rules: broker.MirrorRules{CutsUnawaited: true}})),
+		of("cuts-unawaited", "DESIGN §6.3: clients are answered before committed offsets have followed a cut", []string{"GroupNotAhead"},
+			&mirrorsMutation{rules: broker.MirrorRules{CutsUnawaited: true}, adjust: func(o *MirrorsOptions) {
+				coordinatorsMove(o)
+				o.Rates["commit"], o.Rates["failback"], o.Rates["crash"], o.Rates["restart-cleanly"] = 40, 8, 6, 10
+			}}),
 		of("cuts-anywhere", "I-250: a cut counts as followed though a coordinator has not loaded its groups", []string{"GroupNotAhead"},
 			&mirrorsMutation{rules: broker.MirrorRules{Mirror: mirror.Rules{CutsAnywhere: true}}, adjust: coordinatorsMove}),
 		startingAt(18, of("groups-stay", "DESIGN §6.3: a cut lowers no group's offset", []string{"GroupNotAhead"},

@@ -351,7 +351,7 @@ func (m *Mirrors) standing(p part, l led, rec *meta.PartitionRecord) (holds []me
 		return end("the mirror was started anew, in start %s, before this start had adopted anything", e.Record.StartID)
 	case p.StartID != "" && e.Record.StartID == p.StartID && e.Record.Want == meta.WantStopped:
 		return end("the mirror was failed over before this start had adopted anything")
-	case switchoverRunning(image, e.Record):
+	case switchoverRunning(image, e.Record) && !m.o.Rules.SwitchesNothing:
 		return end("a switchover of the mirror is in progress; run the command again when it has finished")
 	case rec != nil && rec.Mirror != nil && rec.Writable && inCut(e.Record, l.id, rec.Mirror.StartID):
 		return end("it was promoted at the consistent cut %s since this was ordered: order it anew", e.Record.Cut.ID)

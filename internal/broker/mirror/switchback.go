@@ -88,7 +88,7 @@ func (s *sides) order(ctx context.Context) error {
 			return err
 		}
 		next, err := s.ordered(rec)
-		if err == nil && rec.Want != meta.WantStopped {
+		if err == nil && rec.Want != meta.WantStopped && !s.m.o.Rules.SwitchesNothing {
 			err = s.checkScope()
 		}
 		if err != nil {

@@ -234,11 +234,32 @@ func (m *Mirrors) await(ctx context.Context, c *awaited) (applied bool, err erro
 }
 
 // Delete forgets a mirror that was never started or has been failed over.
+//
+// A running mirror without partitions is paused first. Another node may have created a topic
+// for it that this node's image does not show yet; after the pause the image shows it, and
+// no further one can be created.
 func (m *Mirrors) Delete(ctx context.Context, name string) error {
-	return deleteFault(name, m.commitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+	paused := false
+	err := m.update(ctx, name, func(rec *meta.MirrorRecord) error {
+		_, err := control.DeleteMirror(m.o.Node.Image(), name, m.o.Node.Me())
+		if err == nil && rec.Want == meta.WantRunning {
+			rec.Want, paused = meta.WantPaused, true
+		}
+		return err
+	})
+	if err != nil {
+		return deleteFault(name, err)
+	}
+	err = m.commitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		plan, err := control.DeleteMirror(image, name, m.o.Node.Me())
 		return []meta.Plan{plan}, err
-	}))
+	})
+	if paused && errors.Is(err, control.ErrMirrorInUse) {
+		if failed := m.update(ctx, name, toResume); failed != nil {
+			err = fmt.Errorf("%w (it was paused and could not be resumed: %w)", err, failed)
+		}
+	}
+	return deleteFault(name, err)
 }
 
 // deleteFault says what is in the way of forgetting a mirror.
