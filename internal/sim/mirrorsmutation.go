@@ -163,8 +163,9 @@ func mirrorsMutations() []*Mutation {
 			}}),
 		of("cuts-unawaited", "DESIGN §6.3: clients are answered before committed offsets have followed a cut", []string{"GroupNotAhead"},
 			&mirrorsMutation{rules: broker.MirrorRules{CutsUnawaited: true}, adjust: func(o *MirrorsOptions) {
-				coordinatorsMove(o)
-				o.Rates["commit"], o.Rates["failback"], o.Rates["crash"], o.Rates["restart-cleanly"] = 40, 8, 6, 10
+				losses(o) // and the leader that truncates often cannot reach the group's coordinator
+				o.Brokers, o.Replicas, o.MinISR, o.Partitions, o.Messages = 2, 1, 1, 2, Messages{}
+				o.Rates = map[string]float64{"mirror": 10, "kafka-write": 20, "kafka-elect-unclean": 12, "commit": 15, "cut-link": 25}
 			}}),
 		of("cuts-anywhere", "I-250: a cut counts as followed though a coordinator has not loaded its groups", []string{"GroupNotAhead"},
 			&mirrorsMutation{rules: broker.MirrorRules{Mirror: mirror.Rules{CutsAnywhere: true}}, adjust: coordinatorsMove}),
