@@ -27,6 +27,8 @@ type sourceKill struct {
 	limit string
 	// restart kills and restarts a standby node before the source dies.
 	restart bool
+	// purge pauses the mirror until Streams has purged records that were never mirrored.
+	purge bool
 }
 
 const (
@@ -51,6 +53,7 @@ func TestExactlyOnceMatrix(t *testing.T) {
 			limit: []string{"throttle", "unlimited", "quota", "unlimited", "throttle"}[i/4%5]}
 		t.Run(fmt.Sprintf("%02d-kafka%s-nodes%d-%s-restart=%t", i+1, k.version, k.nodes, k.limit, k.restart), k.run)
 	}
+	t.Run("purge", sourceKill{version: cluster.V39, nodes: 1, limit: "unlimited", purge: true}.run)
 }
 
 func (k sourceKill) run(t *testing.T) {
@@ -62,13 +65,20 @@ func (k sourceKill) run(t *testing.T) {
 	for _, topic := range []string{"words", "counts", "copies"} {
 		createTopic(ctx, t, cl, topic, 3, 1)
 	}
-	// Records that Streams purges before a lagging mirror has fetched them are a source gap.
-	killCount := count.start(t, kafka.Bootstrap(), "repartition.purge.interval.ms=9000000000000")
+	// A mirror that is always behind the purges has no consistent point.
+	purgeMs := "9000000000000"
+	if k.purge {
+		purgeMs = "30000"
+	}
+	killCount := count.start(t, kafka.Bootstrap(), "repartition.purge.interval.ms="+purgeMs)
 	nodes := k.startStandby(t, kafka)
 	stopCopier := copies.Start(t, []string{kafka.Bootstrap()})
 	awaitMirrored(t, nodes[0], 0, "count-counts-changelog", "count-words-repartition")
 	stopFeed := feedWords(t, kafka.Bootstrap(), "words", wordsPerSecond)
 	awaitMirrored(t, nodes[0], 100, "counts")
+	if k.purge {
+		pauseAcrossPurge(ctx, t, nodes[0], kafka.Bootstrap(), "count-words-repartition")
+	}
 	// Once the copier's output is mirrored this far, a point must have work of both applications.
 	target := totalEnd(ctx, t, kafka.Bootstrap(), "copies") + 4*wordsPerSecond
 	awaitMirrored(t, nodes[0], target, "copies")
@@ -123,6 +133,27 @@ func (k sourceKill) startStandby(t *testing.T, kafka *cluster.Cluster) (nodes []
 		t.Fatalf("mirror create: exit %d\n%s", code, said)
 	}
 	return nodes
+}
+
+func pauseAcrossPurge(ctx context.Context, t *testing.T, n *node, source, topic string) {
+	t.Helper()
+	mirror := func(operation string) {
+		if code, _, said := n.tidemark("mirror", operation, "standby"); code != 0 {
+			t.Fatalf("mirror %s: exit %d\n%s", operation, code, said)
+		}
+	}
+	mirror("pause")
+	mirrored, adm := totalEnd(ctx, t, source, topic), kadm.NewClient(client(t, source))
+	eventually(t, time.Minute, "Streams purges "+topic, func() error {
+		starts, err := adm.ListStartOffsets(ctx, topic)
+		var purged int64
+		starts.Each(func(o kadm.ListedOffset) { purged += o.Offset })
+		if err == nil && purged <= mirrored {
+			err = fmt.Errorf("%d of %d offsets are purged", purged, mirrored)
+		}
+		return err
+	})
+	mirror("resume")
 }
 
 // awaitMirrored waits until all three partitions of each topic are mirroring, each with a

@@ -59,6 +59,9 @@ func TestVersionsOffsetsStayWithTheirLog(t *testing.T) {
 		if _, err := kadm.NewClient(client(t, kafka.Bootstrap())).DeleteTopic(ctx, "words"); err != nil {
 			t.Fatal(err)
 		}
+		if v == cluster.V21 { // without topic ids, the standby has to see the deletion
+			standby.reasonOf(time.Minute, "words", "FAILED")
+		}
 		fill(50, 4)
 		standby.reasonOf(time.Minute, "words", "FAILED")
 		standby.awaitDescribed("may no longer be the mirrored one: words-0")

@@ -10,6 +10,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
+	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 )
@@ -293,7 +294,7 @@ func (c *copier) setPolicy(topic config.Topic) {
 	me := c.run.m.o.Node.Me()
 	p := core.Policy{
 		ClusterID: c.run.m.o.Node.ClusterID(), TopicID: c.id.Topic, Me: me.ID, BrokerEpoch: me.Epoch,
-		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: s.GapPolicy == "continue",
+		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: s.GapPolicy == "continue" || txnhistory.IsRepartition(c.tp.Topic),
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
 		KeepHistory: topic.Delete && c.run.configPolicy().KeepsHistory(), Rules: c.rules.Core,
 	}

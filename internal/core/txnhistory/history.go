@@ -150,6 +150,7 @@ func (h *History) Point(parts []mirror.TxnFacts) (Point, *mirror.Refusal) {
 	}
 	if h.Covered() {
 		for n, l := range h.Logs {
+			l.addSkippedProducers(all, index)
 			all = append(all, l.facts(OffsetsPartition(n), index))
 		}
 	}
@@ -176,5 +177,10 @@ func (h *History) Point(parts []mirror.TxnFacts) (Point, *mirror.Refusal) {
 	slices.SortFunc(p.Offsets, func(a, b Commit) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
+	for _, c := range p.Offsets {
+		if refusal := checkPurged(c, parts[index[c.TopicPartition]].Start); refusal != nil {
+			return Point{}, refusal
+		}
+	}
 	return p, nil
 }

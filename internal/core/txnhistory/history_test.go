@@ -119,3 +119,22 @@ func TestSamplesOfARewrittenLogAreNoEvidence(t *testing.T) {
 		t.Errorf("watermarks: %v", w)
 	}
 }
+
+func TestNoPointBeforeASkippedPurge(t *testing.T) {
+	shuffle := types.TopicPartition{Topic: "app-x-repartition"}
+	var h History
+	h.SetAbsent()
+	l := h.Logs[0]
+	for n := range types.Offset(4) { // each transaction consumes and writes ten records
+		l.Append([]Batch{{Base: l.End, Next: l.End + 1, Kind: Transactional, Producer: 7, Commits: []Commit{{Key{"app", shuffle}, Value{Offset: 10 * n, Position: l.End}}}}}, l.End+1)
+		write(l, CommitMarker, 0)
+		at, ends := types.Millis(100*n+100), map[types.TopicPartition]types.Offset{shuffle: 30, partition(0): 10 * n, OffsetsPartition(0): l.End}
+		h.Samples.Add(mirror.Ongoing{}, Round{at, at + 1, ends}, Round{at + 2, at + 3, ends})
+	}
+	for output, usable := range map[types.Offset]bool{10: false, 20: true} {
+		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: shuffle, Start: 20, From: 20, End: 30}, {TopicPartition: partition(0), End: output}})
+		if usable != (refusal == nil) || usable && p.Offsets[0].Offset != output {
+			t.Errorf("output mirrored to %d: %v, %v", output, p, refusal)
+		}
+	}
+}

@@ -1,10 +1,6 @@
 package txnhistory
 
-import (
-	"strings"
-
-	"tidemark/internal/core/types"
-)
+import "tidemark/internal/core/types"
 
 const (
 	// startMargin is how far the mirror must be past a deletion before the standby repeats it.
@@ -49,5 +45,5 @@ func (h *History) mayReread(tp types.TopicPartition, below types.Offset) bool {
 		}
 	}
 	// An application's first purge can arrive before its first commit has been read.
-	return len(h.Logs) > 0 && strings.HasSuffix(tp.Topic, "-repartition")
+	return len(h.Logs) > 0 && IsRepartition(tp.Topic)
 }
