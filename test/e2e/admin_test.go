@@ -13,6 +13,7 @@ import (
 
 // Topics from birth to death, as an admin client sees them.
 func TestTopicLife(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	adm, ctx := b.Admin(t), harness.Context(t)
 	five := "5"
@@ -68,6 +69,7 @@ func TestTopicLife(t *testing.T) {
 }
 
 func TestConfigsOverTheWire(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, map[string]string{"retention.ms": "1000"})
 	adm, ctx := b.Admin(t), harness.Context(t)
@@ -124,6 +126,7 @@ func TestConfigsOverTheWire(t *testing.T) {
 }
 
 func TestDeleteRecordsAndLogDirs(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	b.Produce(t, "t", 0, "a", "b", "c")
@@ -165,6 +168,7 @@ func TestDeleteRecordsAndLogDirs(t *testing.T) {
 }
 
 func TestClusterOverTheWire(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t, harness.WithSetting("node.id", "7"), harness.WithSetting("broker.rack", "left"))
 	m, err := b.Admin(t).BrokerMetadata(harness.Context(t))
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestProduceAndConsumeAcrossARestart(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "orders", 2, nil)
 	if o := b.Produce(t, "orders", 1, "a", "b", "c"); o != 0 {

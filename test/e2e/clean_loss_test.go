@@ -18,6 +18,7 @@ import (
 // it led with what was left, and the others cut theirs to that: every acknowledged record
 // was gone (R11).
 func TestRecordsOutliveFilesLostWhileStopped(t *testing.T) {
+	t.Parallel()
 	f := func(name string, harm func(segments []string) error) {
 		t.Run(name, func(t *testing.T) {
 			c := harness.StartCluster(t, 3, harness.WithSetting("log.segment.bytes", "16384"))

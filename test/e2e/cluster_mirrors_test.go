@@ -42,6 +42,7 @@ func askFrame(t *testing.T, addr string, req kmsg.Request, resp kmsg.Response) e
 // TestLastMirroredEpochIsTold: with the switch on, a standby that was promoted
 // tells its old source, as KIP-1279 asks, what it mirrored last; without it the key is unknown.
 func TestLastMirroredEpochIsTold(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t, harness.WithSetting("mirror.kip1279.enable", "true"))
 	source.CreateTopic(t, "orders", 1, nil)

@@ -55,6 +55,7 @@ func serveAPIWith(t *testing.T, b *harness.Broker, access console.Access) *conso
 
 // A node joins by an API that speaks TLS and asks for a token; without the token it is told what is missing.
 func TestJoinWithAToken(t *testing.T) {
+	t.Parallel()
 	authority := storetest.NewAuthority(t)
 	cert, file := authority.Certificate("127.0.0.1"), filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte("0123456789abcdef\n"), 0o600); err != nil {
@@ -76,6 +77,7 @@ func TestJoinWithAToken(t *testing.T) {
 // TestJoin grows a cluster 1 → 3 over the HTTP API, with the metadata in the
 // nodes themselves, and checks what a node that can't join is told.
 func TestJoin(t *testing.T) {
+	t.Parallel()
 	one := harness.StartBroker(t)
 	api := serveAPI(t, one)
 	one.CreateTopic(t, "before", 1, nil)
@@ -154,6 +156,7 @@ func startCluster(t *testing.T, n int, opts ...harness.Option) []*harness.Broker
 
 // TestElectAndReassignByAdminClients: keys 43, 45 and 46 as an admin client sees them.
 func TestElectAndReassignByAdminClients(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t, 4)
 	ctx := harness.Context(t)
 	adm := nodes[0].Admin(t)
@@ -223,6 +226,7 @@ func recordOf(t *testing.T, b *harness.Broker, topic string, n int32) *meta.Part
 // TestEveryPartitionIsWritableAgain: one of three nodes goes, and all
 // partitions take records again.
 func TestEveryPartitionIsWritableAgain(t *testing.T) {
+	t.Parallel()
 	nodes := startCluster(t, 3)
 	ctx := harness.Context(t)
 	if _, err := nodes[1].Admin(t).CreateTopic(ctx, 12, 3, nil, "a"); err != nil {
@@ -252,6 +256,7 @@ func TestEveryPartitionIsWritableAgain(t *testing.T) {
 
 // TestExternalEtcd: nodes on an etcd that is none of theirs find one cluster there.
 func TestExternalEtcd(t *testing.T) {
+	t.Parallel()
 	etcd, err := embed.Start(harness.Context(t), embed.Options{Dir: t.TempDir(), Name: "etcd", UnsafeNoSync: true})
 	if err != nil {
 		t.Fatal(err)

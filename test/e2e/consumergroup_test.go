@@ -61,6 +61,7 @@ func shares(g kmsg.ConsumerGroupDescribeResponseGroup) []int {
 // Members of the new protocol come and go; every record is read, and the group's offsets
 // are those that the members committed.
 func TestConsumerProtocolGroup(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t, quickConsumer()...)
 	b.CreateTopic(t, "t", 6, nil)
 	fill(t, b, "t", 6, 50)
@@ -116,6 +117,7 @@ func TestConsumerProtocolGroup(t *testing.T) {
 // A group's members and offsets outlive its coordinator; a member that was away under its
 // instance id finds its partitions again.
 func TestConsumerProtocolRestart(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t, append(quickConsumer(), harness.WithDir(t.TempDir()))...)
 	b.CreateTopic(t, "t", 4, nil)
 	fill(t, b, "t", 4, 25)
@@ -161,6 +163,7 @@ func TestConsumerProtocolRestart(t *testing.T) {
 // is written after it is read. (A node that is gone is no test with this client: in its
 // loop of heartbeats it dials the coordinator that it knows until its session is over.)
 func TestConsumerProtocolFailover(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, append(quickConsumer(), harness.WithSetting("offsets.topic.num.partitions", "1"))...)
 	b := c.Any()
 	if _, err := b.Admin(t).CreateTopic(harness.Context(t), 6, 3, nil, "t"); err != nil {
@@ -204,6 +207,7 @@ func TestConsumerProtocolFailover(t *testing.T) {
 // A member of the new protocol that a failover brings to the standby goes on where its
 // group has committed at the source.
 func TestConsumerProtocolMirrorFailover(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t, quickConsumer()...)
 	standby := startStandby(t, quickConsumer()...)
 	source.CreateTopic(t, "t", 4, nil)

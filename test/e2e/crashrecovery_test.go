@@ -109,6 +109,7 @@ func (c crashCluster) wantOfflineGauge(t *testing.T, want int) {
 }
 
 func TestClusterRecoversAfterKillOfAllNodes(t *testing.T) {
+	t.Parallel()
 	c := startCrashCluster(t)
 	c.awaitOutput(t, "created", "topic", "create", "t", "-p", "1", "-r", "3")
 	values := c.appendAndVerify(t, nil)
@@ -137,6 +138,7 @@ func TestClusterRecoversAfterKillOfAllNodes(t *testing.T) {
 }
 
 func TestStandbyRecoversAfterKillOfAllNodes(t *testing.T) {
+	t.Parallel()
 	source, c := harness.StartBroker(t), startCrashCluster(t)
 	values := harness.Values("source-", 40)
 	source.CreateTopic(t, "t", 1, nil)

@@ -55,6 +55,7 @@ func values(t testing.TB, b *harness.Broker, topic string, partition int32, n in
 // TestDrill plays a failover on a fork: the fork has the mirror's records and groups
 // and takes writes; the mirror's files have the bytes they had, and it goes on.
 func TestDrill(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "orders", 2, map[string]string{"segment.bytes": "1000", "retention.ms": "-1"})
 	src.CreateTopic(t, "left", 1, nil)
@@ -166,6 +167,7 @@ func checkDrill(t testing.TB, r mirror.DrillReport, partitions int) {
 // TestDrillOnThreeNodes: the fork's replicas are equal, wherever they are led, and take
 // acks=all; a transaction that the mirror holds open is over in the fork.
 func TestDrillOnThreeNodes(t *testing.T) {
+	t.Parallel()
 	const partitions = 6
 	src, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(partitions, "t"))
 	if err != nil {
@@ -284,6 +286,7 @@ func TestDrillOnThreeNodes(t *testing.T) {
 // TestADrillThatCantBeMadeLeavesNothing: its topics' names are taken when it comes to
 // its transaction, by a namesake that differs in '.' and '_'.
 func TestADrillThatCantBeMadeLeavesNothing(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, "a")

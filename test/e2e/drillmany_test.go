@@ -100,6 +100,7 @@ func ofDrill(n int) func(metastore.Txn) bool {
 // They are seen at one revision and gone at one; a drill that is dropped while it is
 // made, and one whose node dies behind its last transaction's back, leave nothing.
 func TestADrillOfManyTopics(t *testing.T) {
+	t.Parallel()
 	names := make([]string, manyTopics)
 	for i := range names {
 		names[i] = fmt.Sprintf("t%03d", i)

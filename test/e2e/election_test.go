@@ -70,6 +70,7 @@ var unclean = map[string]string{"unclean.leader.election.enable": "true"}
 // leaders in a row had nothing of the first one's epoch, and its follower still
 // finds where the logs part, however low the high watermarks are.
 func TestBackToBackElections(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, harness.WithSetting("controlled.shutdown.enable", "false"))
 	c.CreateTopic(t, "orders", three, nil)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 10)...)
@@ -100,6 +101,7 @@ func TestBackToBackElections(t *testing.T) {
 // TestElectionsWithoutRecords (KAFKA-10706): leaders that write nothing leave no
 // trace that keeps anybody from following, or that is asked about over and over.
 func TestElectionsWithoutRecords(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 3)...)
@@ -130,6 +132,7 @@ func TestElectionsWithoutRecords(t *testing.T) {
 // TestLeadersThatNeverMeet (KAFKA-6361): two replicas lead in turn, each alone;
 // when they meet they agree.
 func TestLeadersThatNeverMeet(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, harness.WithSetting("controlled.shutdown.enable", "false"))
 	two := []types.BrokerID{1, 2}
 	c.CreateTopic(t, "orders", two, unclean)
@@ -154,6 +157,7 @@ func TestLeadersThatNeverMeet(t *testing.T) {
 // TestDivergenceMovesNoMark (KAFKA-14704): an old leader with a tail that nobody
 // copied never takes the new leader's high watermark for its tail.
 func TestDivergenceMovesNoMark(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 10)...)
@@ -201,6 +205,7 @@ func TestDivergenceMovesNoMark(t *testing.T) {
 // TestADivergingFetchIsNoProgress (KAFKA-13141): a fetch at the leader's log end
 // whose last epoch diverges further down acknowledges nothing.
 func TestADivergingFetchIsNoProgress(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 6)...)
@@ -233,6 +238,7 @@ func TestADivergingFetchIsNoProgress(t *testing.T) {
 // TestARestartedLogHasOneMark (KAFKA-9491): a follower whose whole log fell below
 // the leader's log start begins anew there, with start, end and mark alike.
 func TestARestartedLogHasOneMark(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	two := []types.BrokerID{1, 2}
 	c.CreateTopic(t, "orders", two, nil)
@@ -263,6 +269,7 @@ func TestARestartedLogHasOneMark(t *testing.T) {
 // TestALeaderCutOffFromTheMetadata (KIP-320): it acknowledges nothing any more,
 // who still fetches from it or with its epoch is fenced, and its tail is cut when it is back.
 func TestALeaderCutOffFromTheMetadata(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, harness.WithSetting("broker.session.timeout.ms", "3000"))
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 5)...)
@@ -354,6 +361,7 @@ func readEnd(p *broker.Partition) error {
 // TestReadersAtTheEnd (KAFKA-9838): whoever reads at the high watermark or at the
 // log end, during appends and changes of the leader, hears no error but those of leadership.
 func TestReadersAtTheEnd(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, nil)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), "first")

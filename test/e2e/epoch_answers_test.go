@@ -43,6 +43,7 @@ func epochEnd(t *testing.T, b *harness.Broker, topic string, current, asked type
 // TestWhereEpochsEnd (Redpanda 5435 and 11864): only the leader says where an epoch ends;
 // one that isn't there yet ends nowhere, and a past one has its own number, not the newest.
 func TestWhereEpochsEnd(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	two := []types.BrokerID{1, 2}
 	c.CreateTopic(t, "orders", two, map[string]string{"min.insync.replicas": "2"})
@@ -96,6 +97,7 @@ func TestWhereEpochsEnd(t *testing.T) {
 // an unclean election has cut, and others are in their place since. Its commit, the answer
 // about its epoch and a fetch from there all tell, and a consumer that begins there hears of it.
 func TestACommittedPositionIsCheckedAfterACut(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, unclean)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("kept", 10)...)
@@ -151,6 +153,7 @@ func TestACommittedPositionIsCheckedAfterACut(t *testing.T) {
 // TestNoRewindWithoutACut (Redpanda 5435): a consumer that checks its position at every
 // change of the leader, under load, never hears of a cut that wasn't, and reads each record once.
 func TestNoRewindWithoutACut(t *testing.T) {
+	t.Parallel()
 	const elections, each = 60, 10
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"min.insync.replicas": "2"})
@@ -193,6 +196,7 @@ func TestNoRewindWithoutACut(t *testing.T) {
 // records while all are down, and leads. The other one, whose log is longer, cuts, keeps
 // what it cuts, and goes on; so do its other partitions.
 func TestALeaderWithoutItsTailStopsNobody(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, unclean)
 	c.CreateTopic(t, "other", []types.BrokerID{2}, nil)

@@ -98,6 +98,7 @@ func requireMessage(t *testing.T, st mirror.Status, text string) {
 }
 
 func TestExactlyOnceWithLaggingOutput(t *testing.T) {
+	t.Parallel()
 	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
 		standby := startStandby(t, fewOffsets)
 		laggingOutput(t, standby, opts...) // the source stays up, and is polled during the failover
@@ -116,12 +117,14 @@ func TestExactlyOnceWithLaggingOutput(t *testing.T) {
 }
 
 func TestExactlyOnceAfterStandbyRestart(t *testing.T) {
+	t.Parallel()
 	standby := startStandby(t, fewOffsets)
 	laggingOutput(t, standby).Stop(t)
 	requireOffsetsMatchOutput(t, standby.Restart(t))
 }
 
 func TestExactlyOnceFromAnotherNodesHistory(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, append(slices.Clone(quick), fewOffsets)...)
 	laggingOutput(t, c.Nodes[1]).Stop(t)
 	c.Nodes[3].Stop(t)
@@ -134,6 +137,7 @@ func TestExactlyOnceFromAnotherNodesHistory(t *testing.T) {
 }
 
 func TestExactlyOnceKeepsPurgedInput(t *testing.T) {
+	t.Parallel()
 	standby := startStandby(t, fewOffsets)
 	src := laggingOutput(t, standby)
 	alter := func(key string) {
@@ -158,6 +162,7 @@ func TestExactlyOnceKeepsPurgedInput(t *testing.T) {
 
 // The node that chose the point may die at once: the record alone must finish the failover.
 func TestExactlyOnceResumesFromTheRecord(t *testing.T) {
+	t.Parallel()
 	standby := startStandby(t, fewOffsets)
 	laggingOutput(t, standby).Stop(t)
 	image := standby.Image()
@@ -184,6 +189,7 @@ func TestExactlyOnceResumesFromTheRecord(t *testing.T) {
 }
 
 func TestExactlyOnceGroupsAreNamedByPlainFailover(t *testing.T) {
+	t.Parallel()
 	standby := startStandby(t, fewOffsets)
 	src := laggingOutput(t, standby)
 	commit(t, src.Admin(t), "bystander", "in", 3)
@@ -193,6 +199,7 @@ func TestExactlyOnceGroupsAreNamedByPlainFailover(t *testing.T) {
 }
 
 func TestExactlyOnceWithoutPermission(t *testing.T) {
+	t.Parallel()
 	src := guardedBroker(t, fewOffsets)
 	src.CreateTopic(t, "in", 1, nil)
 	src.Produce(t, "in", 0, "a", "b")

@@ -82,6 +82,7 @@ func makeUser(t *testing.T, addr string, files *etcd.TLSFiles) {
 // TestThreeBrokersOnAUsersEtcd: replicas, elections and a controlled shutdown,
 // with the metadata in an etcd that wants certificates and a user.
 func TestThreeBrokersOnAUsersEtcd(t *testing.T) {
+	t.Parallel()
 	settings := startUsersEtcd(t)
 	nodes := make(map[int]*harness.Broker)
 	for id := 1; id <= 3; id++ {

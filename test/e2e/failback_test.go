@@ -335,6 +335,7 @@ func (s *side) failBack(t *testing.T, lost int) {
 // writes on both sides each time: no byte differs at the end, and the vaults
 // hold what was cut and nothing else.
 func TestFailbackRounds(t *testing.T) {
+	t.Parallel()
 	for _, shape := range []struct {
 		name   string
 		nodes  int
@@ -369,6 +370,7 @@ func TestFailbackRounds(t *testing.T) {
 // A failback goes no further than its plan: a record more, and it is refused and
 // nothing is as it was not.
 func TestFailbackPlanMustBeFresh(t *testing.T) {
+	t.Parallel()
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 3)

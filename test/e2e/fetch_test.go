@@ -52,6 +52,7 @@ func firstHeader(t *testing.T, b *harness.Broker, topic string, partition int32)
 }
 
 func TestFetchRanges(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	cl := rawClient(t, b)
@@ -85,6 +86,7 @@ func TestFetchRanges(t *testing.T) {
 
 // A long poll ends when the record is there, not when the time is up.
 func TestLongPollIsWoken(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	cl := rawClient(t, b)
@@ -121,6 +123,7 @@ func (h writeHook) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ ti
 
 // A shutdown doesn't wait for long polls.
 func TestShutdownEndsLongPolls(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	sent := make(writeHook, 1)
@@ -144,6 +147,7 @@ func TestShutdownEndsLongPolls(t *testing.T) {
 
 // KIP-227 with real partitions: only news is answered.
 func TestFetchSession(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 2, nil)
 	cl := rawClient(t, b)
@@ -183,6 +187,7 @@ func TestFetchSession(t *testing.T) {
 
 // Every special timestamp of ListOffsets, and times between records.
 func TestListOffsetsTimestamps(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	b.CreateTopic(t, "empty", 1, nil)
@@ -223,6 +228,7 @@ func TestListOffsetsTimestamps(t *testing.T) {
 
 // Fetches name a topic by id from version 13 on; one made anew has another id.
 func TestFetchByTopicID(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	b.Produce(t, "t", 0, "a")
@@ -247,6 +253,7 @@ func TestFetchByTopicID(t *testing.T) {
 
 // R5: a client whose last epoch isn't ours learns where to go back to.
 func TestFetchTellsTheDivergence(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	b.Produce(t, "t", 0, "a", "b")

@@ -44,6 +44,7 @@ func consume(t *testing.T, c *kgo.Client, n int) []string {
 // TestConsumersReadFromTheirRack (KIP-392): a consumer reads from the follower of
 // its rack, everything and in order, and from the leader when that follower has gone.
 func TestConsumersReadFromTheirRack(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, harness.WithRacks("a", "b", "c"), harness.WithSetting("replica.selector.class", config.RackAwareSelector))
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	noise := make([]byte, 1000) // so that a record has its size also where clients compress
@@ -80,6 +81,7 @@ func TestConsumersReadFromTheirRack(t *testing.T) {
 // nobody else has shows none of it, and nothing of the new leader's high
 // watermark before its own log agrees with the new leader's.
 func TestAFollowersTailIsNeverShown(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, nil)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("shared", 5)...)
@@ -133,6 +135,7 @@ func TestAFollowersTailIsNeverShown(t *testing.T) {
 
 // TestWhatAFollowerAnswers: the errors by which a consumer finds back to the leader.
 func TestWhatAFollowerAnswers(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 5)...)

@@ -67,6 +67,7 @@ func warmUp(t *testing.T, b *harness.Broker) {
 
 // Offsets of a group that never was are -1 without an error, in every version.
 func TestGroupOffsetFetchUnknown(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	b.CreateTopic(t, "t", 1, nil)
@@ -107,6 +108,7 @@ func TestGroupOffsetFetchUnknown(t *testing.T) {
 
 // A commit and its answer in each version: names, ids, leader epochs.
 func TestGroupOffsetCommitVersions(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	b.CreateTopic(t, "t", 11, nil)
@@ -153,6 +155,7 @@ func TestGroupOffsetCommitVersions(t *testing.T) {
 
 // Several groups in one request, by name (v8) and by id (v10); all topics of a group.
 func TestGroupOffsetFetchMany(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	b.CreateTopic(t, "t", 2, nil)
@@ -208,6 +211,7 @@ func TestGroupOffsetFetchMany(t *testing.T) {
 
 // The offsets topic can be read as a topic, in Kafka's own format, as Burrow does.
 func TestGroupOffsetsTopicIsReadable(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	fill(t, b, "t", 1, 5)
@@ -264,6 +268,7 @@ func TestGroupOffsetsTopicIsReadable(t *testing.T) {
 
 // What operators do with groups: list, describe, delete offsets, delete.
 func TestGroupAdministration(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	b.CreateTopic(t, "t", 1, nil)
@@ -327,6 +332,7 @@ func firstErr(errs ...error) error {
 
 // A deleted topic takes its offsets along: one made anew begins without.
 func TestGroupTopicDeleted(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	admin, ctx := b.Admin(t), harness.Context(t)
@@ -346,6 +352,7 @@ func TestGroupTopicDeleted(t *testing.T) {
 
 // FindCoordinator in every version, and what isn't coordinated here.
 func TestGroupFindCoordinator(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	for version := int16(0); version <= 6; version++ {
@@ -383,6 +390,7 @@ func TestGroupFindCoordinator(t *testing.T) {
 
 // A join that waits for a rebalance doesn't hold up the node's shutdown.
 func TestGroupParkedJoinAtShutdown(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	join := func(memberID string) *kmsg.JoinGroupRequest {

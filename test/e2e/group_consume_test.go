@@ -124,6 +124,7 @@ func stableMembers(t *testing.T, admin *kadm.Client, group string, n int) func()
 
 // Members come and go under load; every record is read once.
 func TestGroupRebalances(t *testing.T) {
+	t.Parallel()
 	f := func(t *testing.T, balancer kgo.GroupBalancer) {
 		b := harness.StartBroker(t)
 		b.CreateTopic(t, "work", 6, nil)
@@ -166,6 +167,7 @@ func TestGroupRebalances(t *testing.T) {
 // A group goes on where it was after the node's restart: nothing is lost,
 // nothing is read again.
 func TestGroupOffsetsSurviveRestart(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "work", 3, nil)
 	fill(t, b, "work", 3, 100)
@@ -196,6 +198,7 @@ func TestGroupOffsetsSurviveRestart(t *testing.T) {
 
 // A live member outlasts the node's restart with its id: its session began anew with the load.
 func TestGroupMembersOutlastRestart(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t, harness.WithSetting("listeners", "PLAINTEXT://"+freeAddr(t)))
 	b.CreateTopic(t, "work", 2, nil)
 	fill(t, b, "work", 2, 10)
@@ -231,6 +234,7 @@ func memberIDs(t *testing.T, b *harness.Broker, group string) (ids []string, ins
 // A static member that stops and starts again takes its old place: the other
 // member notices nothing (KIP-345).
 func TestGroupStaticMember(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "work", 4, nil)
 	var y tally

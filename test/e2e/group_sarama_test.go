@@ -65,6 +65,7 @@ func startSarama(t *testing.T, b *harness.Broker, version sarama.KafkaVersion, g
 
 // sarama's consumer groups, in old and new versions of the protocol.
 func TestGroupSarama(t *testing.T) {
+	t.Parallel()
 	f := func(t *testing.T, version sarama.KafkaVersion, instance string) {
 		b := harness.StartBroker(t)
 		warmUp(t, b) // sarama asks for a coordinator a few times within a second, and gives up
@@ -99,6 +100,7 @@ func TestGroupSarama(t *testing.T) {
 
 // Two clients of different make share one group.
 func TestGroupMixedClients(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	warmUp(t, b)
 	b.CreateTopic(t, "work", 4, nil)

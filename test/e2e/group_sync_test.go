@@ -15,6 +15,7 @@ import (
 )
 
 func TestGroupSyncOfSwitchoverReachesEveryCoordinator(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t, fewOffsets)
 	src.CreateTopic(t, "in", 1, nil)
 	src.Produce(t, "in", 0, harness.Values("a", 10)...)
@@ -35,6 +36,7 @@ func TestGroupSyncOfSwitchoverReachesEveryCoordinator(t *testing.T) {
 }
 
 func TestGroupSyncOfSwitchoverRequiresStableOffsets(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t, fewOffsets)
 	src.CreateTopic(t, "in", 1, nil)
 	src.Produce(t, "in", 0, harness.Values("a", 10)...)

@@ -129,6 +129,7 @@ func (s *kipSide) failBackThroughElections(t *testing.T, source *kipSide, lost i
 // holds records that are given up meanwhile, and comes back into a log that has others
 // there, of the same leader epoch: no comparison of epochs tells them apart (R19 does).
 func TestFailbackByKIP1279OfClusters(t *testing.T) {
+	t.Parallel()
 	a, b := kipPair(t, 3, 1)
 	primary, standby := a, b
 	for round := range 2 {

@@ -94,6 +94,7 @@ func kipLies(topic types.TopicID) []kipLie {
 // else, changes nothing here, neither before a start nor after it, and is told with
 // the way out; once it tells the truth the sides change, and the vaults hold what was to be cut.
 func TestLyingKIP1279Source(t *testing.T) {
+	t.Parallel()
 	a, b := kipPair(t, 1, 1)
 	clear(a.written)
 	b.pauseMirror(t)

@@ -104,6 +104,7 @@ func (s *side) refusedBecause(t *testing.T, words ...string) {
 // other what KIP-1279 tells and nothing else. The logs end equal, and the vaults hold what
 // the last mirrored epoch and offset gave up, nothing else.
 func TestFailbackByKIP1279(t *testing.T) {
+	t.Parallel()
 	const partitions = 2
 	a, b := kipPair(t, 1, partitions)
 	primary, standby := a.side, b.side
@@ -135,6 +136,7 @@ func TestFailbackByKIP1279(t *testing.T) {
 // TestForgottenLastMirroredEpoch: a source whose mirror was deleted knows no last
 // mirrored epoch. What is held here stays without a plan; a mirror that had started before goes on.
 func TestForgottenLastMirroredEpoch(t *testing.T) {
+	t.Parallel()
 	a, b := kipPair(t, 1, 1)
 	clear(a.written)
 	b.failOver(t, 1)
@@ -187,6 +189,7 @@ func TestForgottenLastMirroredEpoch(t *testing.T) {
 // TestKIP1279IsOff: without the switch on the asking side nothing of it is asked: the
 // source is a plain one, without a root in common.
 func TestKIP1279IsOff(t *testing.T) {
+	t.Parallel()
 	a, b := kipPair(t, 1, 1)
 	b.failOver(t, 1)
 	m := a.any().Mirrors()

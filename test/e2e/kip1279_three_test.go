@@ -56,6 +56,7 @@ func kipChain(t *testing.T) (a, b, c *kipSide) {
 // back behind it; then the last takes over, and the chain is turned round. Each time what
 // is cut is what the last mirrored epoch and offset give up, also at who mirrors a mirror.
 func TestChainByKIP1279(t *testing.T) {
+	t.Parallel()
 	a, b, c := kipChain(t)
 	clear(a.written)
 	b.pauseMirror(t)
@@ -92,6 +93,7 @@ func TestChainByKIP1279(t *testing.T) {
 // both others follow it, the first from its own log, the other from what it has copied of
 // the first. Each is judged by what the new primary mirrored from it, or from nobody.
 func TestTriangleByKIP1279(t *testing.T) {
+	t.Parallel()
 	a, b := kipPair(t, 1, 1)
 	c := startKIPSide(t, "C", 1)
 	c.mirrors(t, "m", a)

@@ -13,6 +13,7 @@ import (
 // when it registers anew, so that leaders are elected from the in-sync replicas
 // without an operator.
 func TestAllRegistrationsLapseAtOnce(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("before", 20)...)

@@ -86,6 +86,7 @@ func fetchHint(t *testing.T, b *harness.Broker, topic types.TopicID, offset type
 // elected are answered at once, with the new one's id, epoch and address; so is
 // a request that comes later, and one that names an older epoch to the new leader.
 func TestLeaderHints(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	id := c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), "a")

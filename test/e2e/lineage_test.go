@@ -61,6 +61,7 @@ func chain(t testing.TB) (a, b, c *harness.Broker) {
 }
 
 func TestLineageOfATidemarkSource(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 3, nil)
@@ -89,6 +90,7 @@ func TestLineageOfATidemarkSource(t *testing.T) {
 }
 
 func TestLineageOfAnotherSourceIsDerived(t *testing.T) {
+	t.Parallel()
 	source, client := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: source.ListenAddrs()})
@@ -102,6 +104,7 @@ func TestLineageOfAnotherSourceIsDerived(t *testing.T) {
 }
 
 func TestMirrorBehindAMirror(t *testing.T) {
+	t.Parallel()
 	a, b, c := chain(t)
 	for p := range int32(2) {
 		root := awaitLineage(t, a, b, "t", p)
@@ -122,6 +125,7 @@ func TestMirrorBehindAMirror(t *testing.T) {
 }
 
 func TestLineageAfterTheMiddleIsPromoted(t *testing.T) {
+	t.Parallel()
 	a, b, c := chain(t)
 	a.Stop(t)
 	failover(t, b)
@@ -147,6 +151,7 @@ func TestLineageAfterTheMiddleIsPromoted(t *testing.T) {
 // A is to copy from C, which copies from B, which copies from A: that is refused
 // before anything is made, and nobody cuts anything.
 func TestMirrorLoopIsRefused(t *testing.T) {
+	t.Parallel()
 	a, b, c := chain(t)
 	c.CreateTopic(t, "own", 1, nil)
 	if _, err := a.Admin(t).DeleteTopics(harness.Context(t), "t"); err != nil {

@@ -137,6 +137,7 @@ func cutEntries(t *testing.T, b *harness.Broker) map[int32][2]types.Offset {
 // partitions is committed in none after the failover. The preview says so before,
 // what is cut is in the vault, and group offsets follow.
 func TestConsistentFailover(t *testing.T) {
+	t.Parallel()
 	src := newTxnSource(t, 3)
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
@@ -188,6 +189,7 @@ func TestConsistentFailover(t *testing.T) {
 
 // TestConsistentFailoverOnReplicas: every replica of a cluster makes the cut, each with its own vault.
 func TestConsistentFailoverOnReplicas(t *testing.T) {
+	t.Parallel()
 	src := newTxnSource(t, 3)
 	c := harness.StartCluster(t, 3, append([]harness.Option{
 		harness.WithSetting("mirror.replication.factor", "3"), harness.WithSetting("min.insync.replicas", "2"),
@@ -236,6 +238,7 @@ func TestConsistentFailoverOnReplicas(t *testing.T) {
 
 // TestConsistentFailoverIsRefused: what isn't known is said, with the way out, and nothing changes.
 func TestConsistentFailoverIsRefused(t *testing.T) {
+	t.Parallel()
 	src := newTxnSource(t, 2)
 	standby := startStandby(t, harness.WithSetting("mirror.transaction.sample.ms", "-1")) // no history survives the restart
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})

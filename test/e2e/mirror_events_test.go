@@ -64,6 +64,7 @@ func kinds(b *harness.Broker) []string {
 
 // The event log outlives restarts, and what its files lack is told by the vault and the metadata.
 func TestEventsOutliveARestart(t *testing.T) {
+	t.Parallel()
 	s := newCutStory(t)
 	failover(t, s.standby)
 	before := s.standby.Mirrors().Events()

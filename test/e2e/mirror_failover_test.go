@@ -57,6 +57,7 @@ func failover(t testing.TB, standby *harness.Broker, topics ...string) mirror.St
 }
 
 func TestFailoverWithProducerAndGroup(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "orders", 2, nil)
@@ -116,6 +117,7 @@ func TestFailoverWithProducerAndGroup(t *testing.T) {
 }
 
 func TestFailoverOfOneTopic(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)
@@ -148,6 +150,7 @@ func TestFailoverOfOneTopic(t *testing.T) {
 }
 
 func TestFailoverAbortsOpenTransactions(t *testing.T) {
+	t.Parallel()
 	source, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "tx"))
 	if err != nil {
 		t.Fatal(err)
@@ -195,6 +198,7 @@ func TestFailoverAbortsOpenTransactions(t *testing.T) {
 }
 
 func TestFailoverBeforeAnythingWasFetched(t *testing.T) {
+	t.Parallel()
 	source, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -214,6 +218,7 @@ func TestFailoverBeforeAnythingWasFetched(t *testing.T) {
 }
 
 func TestPauseAndResume(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)

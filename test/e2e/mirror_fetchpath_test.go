@@ -20,6 +20,7 @@ import (
 )
 
 func TestThrottledFetchIsNoEvidence(t *testing.T) {
+	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	var allowed, withheld, refreshes atomic.Int32
 	var noOffsets atomic.Bool
@@ -65,6 +66,7 @@ func TestThrottledFetchIsNoEvidence(t *testing.T) {
 }
 
 func TestOldBrokerLosesItsTail(t *testing.T) {
+	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.MaxVersions(kversion.V2_3_0()))
 	produceTo(t, c, "t", 0, "0", "1", "2 lost", "3 lost")
 	standby := startStandby(t)
@@ -119,6 +121,7 @@ func serveFormatV1(k *kfake.Cluster, values string) *atomic.Value {
 }
 
 func TestOldMessageFormatIsConverted(t *testing.T) {
+	t.Parallel()
 	k, _ := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	log := serveFormatV1(k, "a")
 	standby := startStandby(t)
@@ -144,6 +147,7 @@ func TestOldMessageFormatIsConverted(t *testing.T) {
 }
 
 func TestOversizedBatchRaisesTheLimit(t *testing.T) {
+	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	produceTo(t, c, "t", 0, "large")
 	intercept(k, func(req *kmsg.FetchRequest) kmsg.Response {
@@ -159,6 +163,7 @@ func TestOversizedBatchRaisesTheLimit(t *testing.T) {
 
 // TestHangingRequestStallsNothingElse creates a topic while one kind of request gets no response.
 func TestHangingRequestStallsNothingElse(t *testing.T) {
+	t.Parallel()
 	for name, key := range map[string]kmsg.Key{"users": kmsg.DescribeUserSCRAMCredentials, "acls": kmsg.DescribeACLs, "leader": kmsg.ListOffsets, "tiered read": kmsg.Fetch} {
 		t.Run(name, func(t *testing.T) {
 			k, c := newKfake(t, kfake.NumBrokers(2), kfake.SeedTopics(1, "cold"), kfake.SleepOutOfOrder())

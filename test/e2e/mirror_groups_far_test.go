@@ -59,6 +59,7 @@ func awaitFarGroups(t testing.TB, adm *kadm.Client, topic string, partitions int
 // Coordinators that hold no replica of a partition learn from its leader how far its log
 // goes: while it mirrors, and at a failover, where what waited is clamped.
 func TestGroupsOfPartitionsElsewhere(t *testing.T) {
+	t.Parallel()
 	const partitions = 3
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "t", partitions, nil)
@@ -102,6 +103,7 @@ func TestGroupsOfPartitionsElsewhere(t *testing.T) {
 
 // A cut of a leader takes offsets back at coordinators that hold nothing of the partition.
 func TestACutReachesCoordinatorsElsewhere(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t)
 	way := newProxy(t, src.Addr)
 	src.CreateTopic(t, "t", 1, nil)

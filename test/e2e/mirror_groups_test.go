@@ -26,6 +26,7 @@ func groupOf(t testing.TB, b *harness.Broker, group, topic string) mirror.GroupS
 
 // A cut takes a group's offset back; that is shown with what it was, also after a restart.
 func TestGroupsShowACut(t *testing.T) {
+	t.Parallel()
 	s := newCutStory(t)
 	harness.Eventually(t, "the cut of the group is shown", func() bool {
 		g := groupOf(t, s.standby, "reader", "t")
@@ -47,6 +48,7 @@ func TestGroupsShowACut(t *testing.T) {
 
 // What waits for data that never came is clamped at the failover, and says so.
 func TestGroupsShowAClamp(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "big", 1, nil)

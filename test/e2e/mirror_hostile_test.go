@@ -64,6 +64,7 @@ func (c *poisonedConn) Write(b []byte) (int, error) {
 // TestPendingGroupOffset: a group is further at the source than the mirror's data
 // goes. Its offset waits, and is brought down to the log at a failover.
 func TestPendingGroupOffset(t *testing.T) {
+	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.ListenFn(poisoned))
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), Groups: "read.*"})
@@ -88,6 +89,7 @@ func TestPendingGroupOffset(t *testing.T) {
 }
 
 func TestPoisonedPartitionHurtsNoOther(t *testing.T) {
+	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.ListenFn(poisoned))
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs()})
@@ -130,6 +132,7 @@ func rewriteFolder(t testing.TB, source *harness.Broker, partition, old, changed
 }
 
 func TestSourceRewritten(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	at := newProxy(t, source.Addr)
 	standby := startStandby(t)
@@ -151,6 +154,7 @@ func TestSourceRewritten(t *testing.T) {
 }
 
 func TestVerifyFindsADifference(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	at := newProxy(t, source.Addr)
@@ -173,6 +177,7 @@ func TestVerifyFindsADifference(t *testing.T) {
 }
 
 func TestOldFetchVersions(t *testing.T) {
+	t.Parallel()
 	versions := kversion.V2_3_0()
 	k, c := newKfake(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"), kfake.MaxVersions(versions))
 	standby := startStandby(t)
@@ -191,6 +196,7 @@ func TestOldFetchVersions(t *testing.T) {
 }
 
 func TestSourceWithLogIn(t *testing.T) {
+	t.Parallel()
 	k, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "mirror", "right"), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)

@@ -63,6 +63,7 @@ func (s *idlessSource) createTopic(t *testing.T, start int64, end int) {
 }
 
 func TestSourceGainsTopicIDs(t *testing.T) {
+	t.Parallel()
 	s := mirrorIDlessSource(t)
 	s.upgraded.Store(true)
 	standby := s.standby.Restart(t)
@@ -86,6 +87,7 @@ func TestSourceGainsTopicIDs(t *testing.T) {
 }
 
 func TestRecreatedTopicWithoutID(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		seenGone, upgraded bool
 		start              int64
@@ -125,6 +127,7 @@ func TestRecreatedTopicWithoutID(t *testing.T) {
 }
 
 func TestMissingTopicReturns(t *testing.T) {
+	t.Parallel()
 	s := mirrorIDlessSource(t)
 	s.hideAndReturn(t, 4) // the last batch matches
 

@@ -27,6 +27,7 @@ func produceBig(t testing.TB, b *harness.Broker, topic string) {
 // A partition that is behind says by how much, before and after the failover, with the source gone;
 // one that is complete says since when it can't know.
 func TestLossIsStatedWithoutTheSource(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "big", 1, nil)
@@ -71,6 +72,7 @@ func TestLossIsStatedWithoutTheSource(t *testing.T) {
 
 // A partition to which nothing happens is watched all the same: incremental fetches don't answer for it.
 func TestIdlePartitionIsSeen(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t, harness.WithSetting("mirror.metadata.refresh.ms", "600000"))
 	source.CreateTopic(t, "idle", 1, nil)

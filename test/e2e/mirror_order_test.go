@@ -14,6 +14,7 @@ import (
 // TestAnOrderSentTwiceIsOneOrder repeats orders to change sides, as a client does that
 // has lost the answer: before and after the mirror was started anew.
 func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "orders", 1, nil)
@@ -88,6 +89,7 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 // back, and so on, all in one start of the mirror. Orders for the topic's earlier starts
 // change nothing, and its present one is told.
 func TestALateOrderForATopic(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "orders", 2, nil)

@@ -16,6 +16,7 @@ import (
 // followers from it, byte for byte; when it stops another goes on, and a
 // failover leaves a partition that takes acks=all writes.
 func TestAMirrorWithThreeReplicas(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, harness.Values("v", 20)...)
@@ -68,6 +69,7 @@ func TestAMirrorWithThreeReplicas(t *testing.T) {
 // TestAFailoverReachesEveryLeader: one node is told; the partitions that others
 // lead are promoted by them, and the answer comes when all take writes.
 func TestAFailoverReachesEveryLeader(t *testing.T) {
+	t.Parallel()
 	const partitions = 6
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "t", partitions, nil)

@@ -36,6 +36,7 @@ func awaitReason(t testing.TB, standby *harness.Broker, topic string, partition 
 }
 
 func TestTopicsAndPartitionsAreFound(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Topics: "app[.].*", Exclude: ".*[.]tmp"})
@@ -69,6 +70,7 @@ func TestTopicsAndPartitionsAreFound(t *testing.T) {
 }
 
 func TestRecreatedTopic(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
@@ -162,6 +164,7 @@ func (p *proxy) forward(in net.Conn) {
 }
 
 func TestOtherClusterAtTheAddress(t *testing.T) {
+	t.Parallel()
 	one, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID("one"), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -193,6 +196,7 @@ func TestOtherClusterAtTheAddress(t *testing.T) {
 }
 
 func TestSourceGap(t *testing.T) {
+	t.Parallel()
 	for _, policy := range []string{"fail", "continue"} {
 		t.Run(policy, func(t *testing.T) {
 			source := harness.StartBroker(t)
@@ -229,6 +233,7 @@ func TestSourceGap(t *testing.T) {
 }
 
 func TestSourceLogStartMovesOn(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
@@ -271,6 +276,7 @@ func copyTree(t testing.TB, from, to string) {
 // TestSourcePartitionWithoutLeader: the status says that the source's partition has no
 // leader and what helps there, and forgets it once somebody leads again.
 func TestSourcePartitionWithoutLeader(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2, harness.WithSetting("controlled.shutdown.enable", "false"))
 	c.CreateTopic(t, "orders", []types.BrokerID{2}, nil)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 3)...)
@@ -295,6 +301,7 @@ func TestSourcePartitionWithoutLeader(t *testing.T) {
 // TestSourceLosesItsTail gives the source's partition back a state from before
 // some records, as an unclean election does: the epoch goes on, the records don't.
 func TestSourceLosesItsTail(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	at := newProxy(t, source.Addr)
 	standby := startStandby(t)
@@ -345,6 +352,7 @@ func TestSourceLosesItsTail(t *testing.T) {
 }
 
 func TestStandbyRestartsUnderLoad(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 4, nil)
@@ -372,6 +380,7 @@ func TestStandbyRestartsUnderLoad(t *testing.T) {
 }
 
 func TestSourceLeadersMove(t *testing.T) {
+	t.Parallel()
 	source, err := kfake.NewCluster(kfake.NumBrokers(3), kfake.SeedTopics(6, "t"))
 	if err != nil {
 		t.Fatal(err)
@@ -395,6 +404,7 @@ func TestSourceLeadersMove(t *testing.T) {
 }
 
 func TestRefusedSources(t *testing.T) {
+	t.Parallel()
 	standby := startStandby(t)
 	for _, tc := range []struct {
 		name string
@@ -420,6 +430,7 @@ func TestRefusedSources(t *testing.T) {
 // addresses and properties that the restarted standby was given; what it
 // mirrors stays as it was, and that is said.
 func TestMirrorReconnects(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "moved", 1, nil)

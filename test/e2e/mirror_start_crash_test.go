@@ -93,6 +93,7 @@ func (s *side) restart(t *testing.T) {
 // A start that a crash ended behind its fence goes on after the next start of the node,
 // by the plan that it quoted.
 func TestAnInterruptedStartGoesOn(t *testing.T) {
+	t.Parallel()
 	a, b := oldPrimary(t)
 	interrupted(t, a, nil)
 	a.restart(t)
@@ -106,6 +107,7 @@ func TestAnInterruptedStartGoesOn(t *testing.T) {
 // Where the source can't be reached it doesn't go on, and back by itself only after ten looks:
 // the operator may take it back, and nothing is lost.
 func TestAnInterruptedStartCanBeAbandoned(t *testing.T) {
+	t.Parallel()
 	a, b := oldPrimary(t, harness.WithSetting("mirror.retry.backoff.ms", "60000"), harness.WithSetting("mirror.retry.backoff.max.ms", "60000")) // ten looks take longer than the test
 	before := a.any().LogBytes(t, backTopic, 0)
 	interrupted(t, a, func() { b.any().Stop(t) })
@@ -131,6 +133,7 @@ func TestAnInterruptedStartCanBeAbandoned(t *testing.T) {
 
 // A crash behind the adoption and the first cut leaves a mirror that aligns: it goes on.
 func TestAnInterruptedAlignmentGoesOn(t *testing.T) {
+	t.Parallel()
 	a, b := oldPrimary(t)
 	ctx, m := harness.Context(t), a.any().Mirrors()
 	p, err := m.Failback(ctx, "m", mirror.FailbackRequest{DryRun: true})
@@ -155,6 +158,7 @@ func TestAnInterruptedAlignmentGoesOn(t *testing.T) {
 // What a switchover closed and did not open stays closed over a restart, until the
 // operator opens it.
 func TestReopen(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	b.CreateTopic(t, "other", 1, nil)
@@ -213,6 +217,7 @@ func TestReopen(t *testing.T) {
 // A partition that stands at a gap goes on behind it by an operator's word, once; what
 // it held is in the vault.
 func TestAcceptGap(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, "0", "1")
@@ -265,6 +270,7 @@ func TestAcceptGap(t *testing.T) {
 
 // What the plain verbs would do is said, and refused where the verb is.
 func TestDryRunsOfPlainVerbs(t *testing.T) {
+	t.Parallel()
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "t", 1, nil)
 	standby := startStandby(t)

@@ -20,6 +20,7 @@ func startingFrom(position string) map[string]string {
 }
 
 func TestStartPositionOnThreeNodes(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	source.CreateTopic(t, "t", 1, nil)
 	source.Produce(t, "t", 0, "0", "1", "2")
@@ -44,6 +45,7 @@ func TestStartPositionOnThreeNodes(t *testing.T) {
 }
 
 func TestStartPositionWaitsOnlyForExistingTopics(t *testing.T) {
+	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "slow"))
 	produceTo(t, c, "slow", 0, "0", "1")
 	var available atomic.Bool

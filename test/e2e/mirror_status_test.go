@@ -14,6 +14,7 @@ import (
 // TestAnyNodeKnowsHowAMirrorStands: lag and ends of partitions that other nodes lead
 // are their leaders' to tell; whose leader can't be asked is named.
 func TestAnyNodeKnowsHowAMirrorStands(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	source.CreateTopic(t, "orders", 6, nil)
 	for p := range int32(6) {

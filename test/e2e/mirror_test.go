@@ -104,6 +104,7 @@ func checkVerify(t testing.TB, standby *harness.Broker) {
 }
 
 func TestMirrorOfAllCodecs(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "mixed", 3, map[string]string{"retention.ms": "123456789"})

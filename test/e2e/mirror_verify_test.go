@@ -16,6 +16,7 @@ import (
 
 // A mirror is compared with its source by itself; each comparison leaves a report that outlives the node.
 func TestVerifyInTheBackground(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 2, nil)
@@ -71,6 +72,7 @@ func TestVerifyInTheBackground(t *testing.T) {
 
 // What differs is told as an event, and in the report; other partitions are compared all the same.
 func TestVerifyTellsADifference(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)

@@ -20,6 +20,7 @@ func eventsOf(b *harness.Broker, kind string) (out []mirror.Event) {
 
 // After a failover the old source may come back with what was not taken; what it takes from then on is an alarm.
 func TestOldSourceGoesOn(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	at := newProxy(t, source.Addr)
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "100"))
@@ -75,6 +76,7 @@ func TestOldSourceGoesOn(t *testing.T) {
 
 // Records whose time is after the failover are an alarm at the first look.
 func TestOldSourceNeverStopped(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "600000"))
 	source.CreateTopic(t, "t", 1, nil)
@@ -97,6 +99,7 @@ func TestOldSourceNeverStopped(t *testing.T) {
 
 // An alteration is shown before it is made, and takes hold without a restart.
 func TestMirrorAlter(t *testing.T) {
+	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)

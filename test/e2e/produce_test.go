@@ -54,6 +54,7 @@ func rawClient(t testing.TB, b *harness.Broker) *kgo.Client {
 
 // Every codec's batches come back as they were sent, and are stored packed.
 func TestEveryCodecComesBack(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 5, nil)
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
@@ -116,6 +117,7 @@ func readRecords(t *testing.T, b *harness.Broker, topic string, part int32, n in
 // A repeated batch of an idempotent producer is answered with its first offset,
 // also after a restart; a gap and an old epoch are refused (G8).
 func TestIdempotentProducer(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	init, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(harness.Context(t), b.Client(t))
@@ -149,6 +151,7 @@ func TestIdempotentProducer(t *testing.T) {
 
 // What a batch can lie about is found out, and leaves nothing in the log.
 func TestLyingBatches(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, map[string]string{"max.message.bytes": "1000"})
 	b.CreateTopic(t, "compacted", 1, map[string]string{"cleanup.policy": "compact"})
@@ -190,6 +193,7 @@ func TestLyingBatches(t *testing.T) {
 
 // acks=0: there is no answer, and an error closes the connection.
 func TestProduceWithoutAcks(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	cl := b.Client(t, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
@@ -207,6 +211,7 @@ func TestProduceWithoutAcks(t *testing.T) {
 
 // One client's requests, many at once on one connection, keep their order.
 func TestManyProducersKeepOrder(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	cl := b.Client(t, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5), kgo.ProducerBatchMaxBytes(2000), kgo.DefaultProduceTopic("t"))

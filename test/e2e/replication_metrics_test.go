@@ -78,6 +78,7 @@ func (i *isrWatch) count() (shrinks, grows float64) {
 
 // TestReplicationMetrics: what an operator watches follows an ISR that shrinks and comes back.
 func TestReplicationMetrics(t *testing.T) {
+	t.Parallel()
 	const under, atMin, belowMin = "kafka_server_replicamanager_underreplicatedpartitions", "kafka_server_replicamanager_atminisrpartitioncount", "kafka_server_replicamanager_underminisrpartitioncount"
 	const shrinks, expands = "kafka_server_replicamanager_isrshrinks_total", "kafka_server_replicamanager_isrexpands_total"
 	c := harness.StartCluster(t, 3, harness.WithSetting("replica.lag.time.max.ms", "1000"))

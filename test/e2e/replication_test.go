@@ -45,6 +45,7 @@ func awaitProved(t *testing.T, leader *harness.Broker, topic string) {
 }
 
 func TestReplicationFactorThree(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	want := harness.Values("v", 50)
@@ -60,6 +61,7 @@ func TestReplicationFactorThree(t *testing.T) {
 
 // TestAFollowerComesBack: a replica that was away copies what it missed and is in sync again.
 func TestAFollowerComesBack(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, harness.WithSetting("log.segment.bytes", "16384"))
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("before", 20)...)
@@ -75,6 +77,7 @@ func TestAFollowerComesBack(t *testing.T) {
 // TestMinISRStopsTheMark (KAFKA-15583): below the minimum the high watermark
 // stands, acks=all is refused, those who left stay eligible; both come back with the ISR.
 func TestMinISRStopsTheMark(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, harness.WithSetting("replica.lag.time.max.ms", "300"))
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), "a")
@@ -109,6 +112,7 @@ func TestMinISRStopsTheMark(t *testing.T) {
 
 // TestAnOrderlyStopHoldsNothingUp (KAFKA-15021): a follower that leaves is not waited for.
 func TestAnOrderlyStopHoldsNothingUp(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), "first")
@@ -150,6 +154,7 @@ func TestAnOrderlyStopHoldsNothingUp(t *testing.T) {
 // registration that has ended since is refused; the replica, which lost its
 // tail meanwhile, joins once it has caught up again.
 func TestARebootedReplicaIsNotItsOldSelf(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2, harness.WithSetting("controlled.shutdown.enable", "false"))
 	two := []types.BrokerID{1, 2}
 	id := c.CreateTopic(t, "orders", two, nil)

@@ -25,6 +25,7 @@ import (
 // again. The follower's log still ends at the offset that it had asked for, and
 // follows the same node: the answer is of an older leader epoch all the same.
 func TestALateAnswerIsNotTaken(t *testing.T) {
+	t.Parallel()
 	// Fetches that wait long: no answer without news is under way when answers are held.
 	c := harness.StartCluster(t, 3, harness.WithSetting("replica.fetch.wait.max.ms", "20000"))
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "1"})
@@ -79,6 +80,7 @@ func without(id types.BrokerID) func(*meta.PartitionRecord) {
 // arrives when they are back. Java's producer sends the first one again for ever if
 // the second was taken; refused, it comes again behind it.
 func TestTheSecondBatchWaitsForTheFirst(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), "another producer's")
@@ -122,6 +124,7 @@ func TestTheSecondBatchWaitsForTheFirst(t *testing.T) {
 // offset a thousand times a second, of whatever node leads, during fifty changes
 // of the leader under load, hears it rise, or that it isn't known yet.
 func TestTheLatestOffsetNeverFalls(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	ctx, stop := context.WithCancel(harness.Context(t))
@@ -226,6 +229,7 @@ func newLister(t *testing.T, c *harness.Cluster) func(ctx context.Context, node 
 // first two hear of no error but of leadership, the last that it is out of range,
 // or that the log has grown.
 func TestReadersAtTheEndOverTheWire(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 2)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, nil)
 	ctx, stop := context.WithCancel(harness.Context(t))

@@ -109,6 +109,7 @@ func produceAs(t *testing.T, cl *kgo.Client, topic string) error {
 
 // TestLogIns: who has the password is in, by every mechanism and client; nobody else is.
 func TestLogIns(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	pool := writeCertificate(t, cert, key)
@@ -159,6 +160,7 @@ func (s *saramaScram) Done() bool                            { return s.talk.Don
 
 // TestSaramaLogsIn, renews its log-in while it works, and reads what it may.
 func TestSaramaLogsIn(t *testing.T) {
+	t.Parallel()
 	b := guardedBroker(t, harness.WithSetting("connections.max.reauth.ms", "400"))
 	b.CreateTopic(t, "orders", 1, nil)
 	b.CreateTopic(t, "bills", 1, nil)
@@ -201,6 +203,7 @@ func TestSaramaLogsIn(t *testing.T) {
 
 // TestPermissions: franz-go's clients get Kafka's errors, and what they may not see isn't there.
 func TestPermissions(t *testing.T) {
+	t.Parallel()
 	b := guardedBroker(t)
 	b.CreateTopic(t, "orders", 1, nil)
 	b.CreateTopic(t, "bills", 1, nil)
@@ -242,6 +245,7 @@ func TestPermissions(t *testing.T) {
 // TestMirrorCopiesSecurity: ACLs and users of a Tidemark source are at the standby,
 // follow it, leave what is its own, and hold after the failover.
 func TestMirrorCopiesSecurity(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 	writeCertificate(t, cert, key)
@@ -338,6 +342,7 @@ func syncOf(d mirror.Description, name string) mirror.SyncHealth {
 // TestMirrorOfAnOpenSource: a source without an authorizer has no ACLs to copy and
 // gives no keys; nothing here is taken for gone.
 func TestMirrorOfAnOpenSource(t *testing.T) {
+	t.Parallel()
 	source, standby := harness.StartBroker(t), guardedBroker(t)
 	source.CreateTopic(t, "orders", 1, nil)
 	setPassword(t, source, "alice", "secret")

@@ -35,6 +35,7 @@ func within(t *testing.T, what string, f func()) {
 // TestNewsEndsAWait: a partition new in a fetch session, a moved high watermark, a
 // raised log start and a new leader don't wait for the end of the session's long poll.
 func TestNewsEndsAWait(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3, longPoll, harness.WithSetting("replica.socket.timeout.ms", "600000"))
 	configs := map[string]string{"min.insync.replicas": "3"}
 	for i := range 3 {
@@ -98,6 +99,7 @@ func deleteBefore(t *testing.T, c *harness.Cluster, topic string, at int64, want
 // TestDeleteRecordsWaitsForTheISR (KIP-107): the answer comes when all in-sync
 // replicas have raised their log starts, or after the request's time; one outside the ISR isn't waited for.
 func TestDeleteRecordsWaitsForTheISR(t *testing.T) {
+	t.Parallel()
 	c := harness.StartCluster(t, 3)
 	c.CreateTopic(t, "orders", three, map[string]string{"min.insync.replicas": "2"})
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 10)...)

@@ -63,6 +63,7 @@ func (s *switchback) attempt(t *testing.T, node types.BrokerID) meta.Switchover 
 // the other nodes give it up, the source opens by itself and tells, producers go on, the
 // mirror runs on. And the node that was only frozen comes back with its old order: refused.
 func TestASourceOpensAfterItsSwitchoversNode(t *testing.T) {
+	t.Parallel()
 	s := startSwitchback(t)
 	harness.Eventually(t, "the source takes no writes behind its fence", func() bool { return s.a.tryWrite(t, "behind the fence") != nil })
 	before := s.a.record(0)
@@ -105,6 +106,7 @@ func TestASourceOpensAfterItsSwitchoversNode(t *testing.T) {
 
 // A node that starts again takes back what its own process left, also where it is the only one.
 func TestASourceOpensAfterALoneNodesRestart(t *testing.T) {
+	t.Parallel()
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 1)
@@ -136,6 +138,7 @@ func TestASourceOpensAfterALoneNodesRestart(t *testing.T) {
 // Once the order to promote was committed the source stays closed, whatever becomes of the
 // node that gave it, and whether it heard the answer or not.
 func TestASourceStaysClosedAfterTheOrder(t *testing.T) {
+	t.Parallel()
 	s := startSwitchback(t)
 	if _, err := s.b.nodes[2].Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{throttleSetting: unthrottled}}); err != nil {
 		t.Fatal(err)

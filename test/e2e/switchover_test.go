@@ -29,6 +29,7 @@ func (s *side) tryWrite(t *testing.T, value string) error {
 // A switchover under load loses nothing: every write that was acknowledged is on
 // the new primary, the old one takes none any more and mirrors the new one; and back again.
 func TestSwitchoverAndBack(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes each", n), func(t *testing.T) {
 			a, b := startSide(t, "A", n), startSide(t, "B", n)
@@ -115,6 +116,7 @@ func (s *side) writeUntilRefused(t *testing.T) <-chan []string {
 // What can't be drained in time goes back by itself: the source is written again
 // and the mirror runs on.
 func TestSwitchoverGoesBack(t *testing.T) {
+	t.Parallel()
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 2)
@@ -138,6 +140,7 @@ func TestSwitchoverGoesBack(t *testing.T) {
 
 // A source that is no Tidemark can't be fenced: its ends must stand still.
 func TestSwitchoverFromAnotherSource(t *testing.T) {
+	t.Parallel()
 	src, client := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, backTopic))
 	b := startSide(t, "B", 1)
 	produceTo(t, client, backTopic, 0, "1")
@@ -175,6 +178,7 @@ func TestSwitchoverFromAnotherSource(t *testing.T) {
 // back, also what the first cut has taken. With one in-sync replica of two that
 // are needed, LOG_ALIGNMENT waits: the leader has cut, and fetches nothing.
 func TestAbandonReadsTheCutBack(t *testing.T) {
+	t.Parallel()
 	a, b := startSide(t, "A", 3), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 3)

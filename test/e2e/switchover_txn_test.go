@@ -128,6 +128,7 @@ func (l *txnLoad) check(t *testing.T, s *side) {
 // commit that was acknowledged is there, and the promotion finds nothing open; and so it
 // is on the way back.
 func TestSwitchoverKeepsTransactionsWhole(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes each", n), func(t *testing.T) {
 			protocols(t, func(t *testing.T, opts ...kgo.Opt) {
@@ -167,6 +168,7 @@ func TestSwitchoverKeepsTransactionsWhole(t *testing.T) {
 // What a producer has left open is aborted at the source by its coordinator before
 // anything is promoted, and told; its commit comes too late. What was decided is carried out.
 func TestSwitchoverAbortsWhatIsOpen(t *testing.T) {
+	t.Parallel()
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 2)
 	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
@@ -217,6 +219,7 @@ func TestSwitchoverAbortsWhatIsOpen(t *testing.T) {
 // A source that can't be fenced must have ended its transactions: what its producers left
 // open is waited for, and named.
 func TestSwitchoverWaitsForTransactionsOfAnotherSource(t *testing.T) {
+	t.Parallel()
 	src, _ := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, backTopic))
 	b := startSide(t, "B", 1)
 	c := txnClient(t, src.ListenAddrs(), "left", kgo.MaxVersions(kversion.V3_9_0()))

@@ -52,6 +52,7 @@ func reassign(t *testing.T, c *harness.Cluster, topic string, to ...int32) {
 // TestThrottledReassignment (KIP-73): a rate holds back the replica that is being
 // moved to, at its leader or at itself, and nobody who is in sync.
 func TestThrottledReassignment(t *testing.T) {
+	t.Parallel()
 	for name, at := range map[string]types.BrokerID{config.LeaderThrottleRate: 1, config.FollowerThrottleRate: 3} {
 		t.Run(name, func(t *testing.T) {
 			c := harness.StartCluster(t, 3)
@@ -83,6 +84,7 @@ func TestThrottledReassignment(t *testing.T) {
 
 // TestThrottleRate: what a rate lets through is near it, over some seconds.
 func TestThrottleRate(t *testing.T) {
+	t.Parallel()
 	const rate, size, records = 200_000, 20_000, 40 // 800 kB: four seconds, less the first second's worth
 	c := harness.StartCluster(t, 2, harness.WithSetting("replica.fetch.max.bytes", "50000"), harness.WithSetting("replica.fetch.response.max.bytes", "50000"))
 	c.CreateTopic(t, "orders", []types.BrokerID{1}, map[string]string{"leader.replication.throttled.replicas": "*", "follower.replication.throttled.replicas": "*"})
@@ -103,6 +105,7 @@ func TestThrottleRate(t *testing.T) {
 
 // TestDynamicBrokerConfigs: only throttles change at run time; they are described, and bad values are refused by name.
 func TestDynamicBrokerConfigs(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	admin := b.Admin(t)
 	f := func(name, value string, want error) {

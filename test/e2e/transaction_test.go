@@ -110,6 +110,7 @@ func awaitStable(t *testing.T, seeds []string, topic string, want ...string) {
 // A transaction's records are there whole or not at all, for producers of both
 // protocols, one after the other with one transactional id.
 func TestTransactions(t *testing.T) {
+	t.Parallel()
 	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
 		b := harness.StartBroker(t)
 		b.CreateTopic(t, "t", 2, nil)
@@ -133,6 +134,7 @@ func TestTransactions(t *testing.T) {
 // A second producer with the transactional id ends what the first one has open, and
 // fences it.
 func TestTransactionsAreFenced(t *testing.T) {
+	t.Parallel()
 	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
 		b := harness.StartBroker(t)
 		b.CreateTopic(t, "t", 2, nil)
@@ -160,6 +162,7 @@ func TestTransactionsAreFenced(t *testing.T) {
 // Offsets that are committed in a transaction are the group's with its commit, and
 // nobody's with its abort; meanwhile who asks for stable ones is told to wait.
 func TestOffsetsInTransactions(t *testing.T) {
+	t.Parallel()
 	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
 		b := harness.StartBroker(t)
 		b.CreateTopic(t, "in", 1, nil)
@@ -214,6 +217,7 @@ func TestOffsetsInTransactions(t *testing.T) {
 // On three nodes a transaction outlives the death of its coordinator, of its
 // partitions' leaders, and both.
 func TestTransactionsOutliveNodes(t *testing.T) {
+	t.Parallel()
 	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
 		c := harness.StartCluster(t, 3, harness.WithSetting("min.insync.replicas", "2"))
 		c.CreateTopic(t, "t", []types.BrokerID{1, 2, 3}, map[string]string{"min.insync.replicas": "2"})
@@ -276,6 +280,7 @@ func coordinatorOf(t *testing.T, c *harness.Cluster, id string) types.BrokerID {
 // A transaction that its producer leaves open is aborted when its time is over, and a
 // batch of it that comes late opens no other one (KIP-890).
 func TestTransactionsTimeOut(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t, harness.WithSetting("transaction.abort.timed.out.transaction.cleanup.interval.ms", "50"))
 	b.CreateTopic(t, "t", 2, nil)
 	ctx := harness.Context(t)
@@ -301,6 +306,7 @@ func TestTransactionsTimeOut(t *testing.T) {
 
 // What operators' tools see of transactions.
 func TestTransactionsAreListed(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 2, nil)
 	ctx := harness.Context(t)
@@ -338,6 +344,7 @@ func TestTransactionsAreListed(t *testing.T) {
 
 // A producer's raw requests that Kafka refuses are refused with its codes.
 func TestTransactionRefusals(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 2, nil)
 	ctx := harness.Context(t)
@@ -364,6 +371,7 @@ func TestTransactionRefusals(t *testing.T) {
 // A batch whose coordinator was asked before a marker of its producer came opens no
 // transaction, which nobody would end (KIP-890); nor does one that nobody was asked about.
 func TestLateBatchOpensNoTransaction(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	b.CreateTopic(t, "t", 1, nil)
 	b.AwaitServed(t, "t")

@@ -220,6 +220,7 @@ func fieldAbove(value any, t reflect.Type, level int16) string {
 
 // TestAbove: the check of records' forms can fail.
 func TestAbove(t *testing.T) {
+	t.Parallel()
 	f := func(key, value string, level int16, want string) {
 		t.Helper()
 		if got := above(meta.KV{Key: "/tidemark/c/" + key, Value: []byte(value)}, level); !strings.Contains(got, want) || want == "" && got != "" {
@@ -299,6 +300,7 @@ func (u *upgrade) addUser() error {
 // nothing is written that the older program can't read, so that a node may go back to
 // it; from then on it may not.
 func TestRollingUpgradeOfThreeNodes(t *testing.T) {
+	t.Parallel()
 	u := newUpgrade(t)
 	source := harness.StartBroker(t)
 	source.CreateTopic(t, "mirrored", 2, nil)

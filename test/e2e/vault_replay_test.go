@@ -39,6 +39,7 @@ func header(r *kgo.Record, key string) string {
 
 // What a cut removed goes into its topic again once, however often that is asked for.
 func TestVaultReplay(t *testing.T) {
+	t.Parallel()
 	s := newCutStory(t)
 	op := operate(t, s.standby)
 	failover(t, s.standby)
@@ -100,6 +101,7 @@ func TestVaultReplay(t *testing.T) {
 
 // An interrupted replay goes on where it stopped: what is there is known by its headers.
 func TestVaultReplayGoesOn(t *testing.T) {
+	t.Parallel()
 	s := newCutStory(t)
 	op := operate(t, s.standby)
 	entries, err := s.standby.Vault().List()
@@ -136,6 +138,7 @@ func TestVaultReplayGoesOn(t *testing.T) {
 }
 
 func TestVaultPurgeByCommand(t *testing.T) {
+	t.Parallel()
 	s := newCutStory(t)
 	op := operate(t, s.standby)
 	op.fails("vault", "purge", "--yes")

@@ -11,6 +11,7 @@ import (
 
 // What the vault keeps of a topic can be read by any Kafka client, and by nobody be written.
 func TestVaultView(t *testing.T) {
+	t.Parallel()
 	s := newCutStory(t)
 	const view = "__vault.t"
 	f := func() {

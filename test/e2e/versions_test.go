@@ -57,6 +57,7 @@ func roundTrip(t *testing.T, b *harness.Broker, topic string, opts ...kgo.Opt) {
 
 // Clients of every age of the protocol write and read.
 func TestClientsOfEveryAge(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	for i, v := range []*kversion.Versions{kversion.V0_11_0(), kversion.V1_1_0(), kversion.V2_1_0(), kversion.V2_8_0(), kversion.V3_9_0(), kversion.V4_1_0(), kversion.Tip()} {
 		t.Run(v.VersionGuess(), func(t *testing.T) {
@@ -73,6 +74,7 @@ func TestClientsOfEveryAge(t *testing.T) {
 
 // Each version of Produce and of Fetch by itself.
 func TestEveryVersionOfProduceAndFetch(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	for v := int16(3); v <= 18; v++ {
 		t.Run(fmt.Sprint(v), func(t *testing.T) {
@@ -91,6 +93,7 @@ func TestEveryVersionOfProduceAndFetch(t *testing.T) {
 
 // sarama negotiates by its configured version.
 func TestSaramaProducesAndConsumes(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	for i, version := range []sarama.KafkaVersion{sarama.V0_11_0_0, sarama.V2_1_0_0, sarama.MaxVersion} {
 		t.Run(version.String(), func(t *testing.T) {
@@ -140,6 +143,7 @@ func TestSaramaProducesAndConsumes(t *testing.T) {
 
 // A TLS listener serves the same, records through buffers in place of sendfile.
 func TestTLSListener(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	pool := writeCertificate(t, filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
 	b := harness.StartBroker(t, harness.WithSetting("listeners", "SSL://127.0.0.1:0"),

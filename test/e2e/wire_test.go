@@ -63,6 +63,7 @@ func wantClosed(t *testing.T, c net.Conn) {
 // A version of ApiVersions from the future gets an answer in version 0 and may
 // go on (KIP-511); everything else that we don't know closes the connection.
 func TestUnknownRequests(t *testing.T) {
+	t.Parallel()
 	b := harness.StartBroker(t)
 	c := rawConn(t, b)
 	sendHex(t, c, "00120063"+"00000007"+"ffff"+"deadbeef")

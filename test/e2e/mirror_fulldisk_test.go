@@ -1,0 +1,43 @@
+package e2e
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"tidemark/internal/broker"
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/vfs"
+	"tidemark/test/e2e/harness"
+)
+
+// fillable is a file system that reports no free space while full is set.
+type fillable struct {
+	vfs.FS
+	full atomic.Bool
+}
+
+func (f *fillable) FreeBytes(dir string) (int64, error) {
+	if f.full.Load() {
+		return 0, nil
+	}
+	return f.FS.FreeBytes(dir)
+}
+
+func TestFailoverOnAFullDiskIsNotReportedWritable(t *testing.T) {
+	t.Parallel()
+	disk := &fillable{FS: vfs.OS()}
+	source, standby := harness.StartBroker(t), startStandby(t, harness.WithOptions(broker.Options{FS: disk}))
+	source.CreateTopic(t, "t", 1, nil)
+	source.Produce(t, "t", 0, "a")
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	awaitEnd(t, standby, "t", 0, 1)
+	run := commandAt(t, serveAPI(t, standby).Addr())
+
+	disk.full.Store(true)
+	run("mirror check m", 3, "FAIL     disk")
+	run("mirror failover m --yes", 1, "0 partitions are writable", "t-0 is not writable: DISK_FULL")
+	disk.full.Store(false)
+	harness.Eventually(t, "the partition is writable", func() bool { return statusOf(t, standby, "t", 0).IsWritable() })
+	run("mirror failover m --yes", 0, "1 partitions are writable")
+	standby.Produce(t, "t", 0, "b")
+}
