@@ -33,28 +33,28 @@ var edges = map[string][]string{
 	"internal/demo/...":               {"internal/..."},
 	"internal/cli/...":                {"internal/..."},
 	"internal/compare/...":            {"internal/batch", "internal/core/types"},
-	"internal/history/...":            {"internal/log", "internal/batch", "internal/vfs", "internal/core/types"},
+	"internal/testkit/history/...":    {"internal/log", "internal/batch", "internal/vfs", "internal/core/types"},
 
-	"internal/auth/...":      {"internal/wire"},
-	"internal/net/...":       {"internal/wire", "internal/vfs", "internal/telemetry", "internal/core/types", "internal/assert"},
-	"internal/wire/...":      {"internal/vfs", "internal/core/errcode", "internal/core/types", "internal/assert"},
-	"internal/source/...":    {"internal/wire", "internal/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/assert", "internal/probe"},
-	"internal/config/...":    {"internal/log", "internal/core/types"},
-	"internal/telemetry/...": {"internal/core/types"},
-	"internal/metastore/...": {"internal/clock", "internal/metastore", "internal/metastore/...", "internal/core/...", "internal/assert"},
-	"internal/vault/...":     {"internal/vfs", "internal/vfs/...", "internal/batch", "internal/log", "internal/core/...", "internal/assert"},
-	"internal/log/...":       {"internal/vfs", "internal/vfs/...", "internal/batch", "internal/core/epoch", "internal/core/txn", "internal/core/types", "internal/assert", "internal/probe"},
-	"internal/batch/...":     {"internal/core/types", "internal/assert"},
-	"internal/vfs/...":       {"internal/vfs", "internal/assert"},
-	"internal/vectors/...":   {},
-	"internal/journal/...":   {"internal/vfs"},
-	"internal/replay/...":    {"internal/vault", "internal/batch", "internal/core/..."},
-	"internal/await":         {},
-	"internal/assert":        {},
-	"internal/assert/...":    {"internal/assert"},
-	"internal/clock":         {},
-	"internal/probe":         {},
-	"internal/core/...":      {"internal/core/...", "internal/assert", "internal/probe"},
+	"internal/auth/...":            {"internal/wire"},
+	"internal/net/...":             {"internal/wire", "internal/vfs", "internal/telemetry", "internal/core/types", "internal/assert"},
+	"internal/wire/...":            {"internal/vfs", "internal/core/errcode", "internal/core/types", "internal/assert"},
+	"internal/source/...":          {"internal/wire", "internal/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/assert", "internal/probe"},
+	"internal/config/...":          {"internal/log", "internal/core/types"},
+	"internal/telemetry/...":       {"internal/core/types"},
+	"internal/metastore/...":       {"internal/clock", "internal/metastore", "internal/metastore/...", "internal/core/...", "internal/assert"},
+	"internal/vault/...":           {"internal/vfs", "internal/vfs/...", "internal/batch", "internal/log", "internal/core/...", "internal/assert"},
+	"internal/log/...":             {"internal/vfs", "internal/vfs/...", "internal/batch", "internal/core/epoch", "internal/core/txn", "internal/core/types", "internal/assert", "internal/probe"},
+	"internal/batch/...":           {"internal/core/types", "internal/assert"},
+	"internal/vfs/...":             {"internal/vfs", "internal/assert"},
+	"internal/testkit/vectors/...": {},
+	"internal/journal/...":         {"internal/vfs"},
+	"internal/replay/...":          {"internal/vault", "internal/batch", "internal/core/..."},
+	"internal/testkit/await":       {},
+	"internal/assert":              {},
+	"internal/testkit/asserttest":  {"internal/assert"},
+	"internal/clock":               {},
+	"internal/probe":               {},
+	"internal/core/...":            {"internal/core/...", "internal/assert", "internal/probe"},
 
 	"test/...": {"internal/...", "test/..."},
 }
@@ -230,5 +230,17 @@ func drawsFromTheSystem(text string) bool {
 func TestDrawsFromTheSystem(t *testing.T) {
 	if !drawsFromTheSystem("id := ids.Fresh()") || !drawsFromTheSystem("f(ids.System)") || drawsFromTheSystem("b.fresh.Fresh()") {
 		t.Error("the check sees the wrong files")
+	}
+}
+
+func TestBinaryLinksNoTestSupport(t *testing.T) {
+	out, err := exec.Command("go", "list", "-deps", "tidemark/cmd/tidemark").Output()
+	if err != nil || !strings.Contains(string(out), "tidemark/internal/broker\n") {
+		t.Fatalf("go list: %v", err)
+	}
+	for _, path := range strings.Fields(string(out)) {
+		if matches("tidemark/internal/testkit/...", path) || matches("tidemark/test/...", path) {
+			t.Errorf("the binary links %s", path)
+		}
 	}
 }

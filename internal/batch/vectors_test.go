@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 type vector struct {

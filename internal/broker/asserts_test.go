@@ -3,8 +3,8 @@ package broker
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/asserttest"
 )
 
 // No replica can say a log start that lifts the low watermark: it is shown to the assertion itself.

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/vfs"
 	"tidemark/internal/wire"
 )

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 )
 
 func testShard(t *testing.T) (*shard, *Partition) {

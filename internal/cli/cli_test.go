@@ -10,7 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 )
 
 // TestMain runs the tests, or, when a script executes `tidemark`, the program itself.

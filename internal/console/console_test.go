@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/refetch"
 	"tidemark/internal/core/control"
@@ -24,6 +23,7 @@ import (
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/telemetry"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/vault"
 )
 

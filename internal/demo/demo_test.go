@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

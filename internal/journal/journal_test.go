@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/vfs"
 )
 

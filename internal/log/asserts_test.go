@@ -3,7 +3,7 @@ package log
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
+	"tidemark/internal/testkit/asserttest"
 )
 
 func TestALogOwesOneChange(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 type producerState struct {

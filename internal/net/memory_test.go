@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

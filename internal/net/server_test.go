@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

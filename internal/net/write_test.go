@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

@@ -3,7 +3,7 @@ package source
 import (
 	"testing"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

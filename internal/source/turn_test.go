@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 )
 
 // slow is a broker whose fetch answers come when the test lets them go; each says in

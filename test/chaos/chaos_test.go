@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/log"
+	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/history"
 	"tidemark/internal/vfs"
 )
 

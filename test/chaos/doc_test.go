@@ -9,7 +9,7 @@
 // frozen, restarted and lose what their disks had not synced; links are cut and
 // slowed, disks fill up, slow down and fail, clocks jump; partitions move, leaders
 // change, topics come and go and minima change. Then everything is healed and read
-// from the start to the end, and internal/history judges: what the clients saw,
+// from the start to the end, and internal/testkit/history judges: what the clients saw,
 // and the bytes in all folders.
 //
 // The schedule follows from the seed; what happens in between does not, so that

@@ -14,7 +14,7 @@ import (
 	"syscall"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/links"
 )
 

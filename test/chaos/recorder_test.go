@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 )
 
 // recorder orders what all clients write down.

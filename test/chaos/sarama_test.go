@@ -11,7 +11,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
 

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 )
 
 // book is the test's own list of what was written, seen and cut.

@@ -19,7 +19,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/internal/vault"
 	"tidemark/internal/vfs"
 	"tidemark/test/chaos/nodes"

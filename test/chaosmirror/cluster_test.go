@@ -19,13 +19,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/compare"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/links"
 	"tidemark/test/chaos/nodes"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
 )

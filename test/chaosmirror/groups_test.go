@@ -15,7 +15,7 @@ import (
 
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
 

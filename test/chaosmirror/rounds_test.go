@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
 	"tidemark/test/chaos/nodes"

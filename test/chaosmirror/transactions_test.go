@@ -18,7 +18,7 @@ import (
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
 

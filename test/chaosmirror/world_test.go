@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
 	"tidemark/test/chaos/nodes"

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
 

@@ -110,6 +110,10 @@ func TestElectionsWithoutRecords(t *testing.T) {
 		leader := types.BrokerID(2 - i%2)
 		before := metric(t, c.Nodes[leader], diverged)
 		c.Elect(t, "orders", leader, nil)
+		for _, node := range c.Nodes {
+			p, _ := node.PartitionByName("orders", 0)
+			harness.Eventually(t, "the election is applied", func() bool { _, e := p.Leader(); return int(e) > i })
+		}
 		awaitProved(t, c.Nodes[leader], "orders")
 		if n := metric(t, c.Nodes[leader], diverged) - before; n > 2 {
 			t.Errorf("after election %d node %d answered %v fetches with a divergence: none of the logs differ", i, leader, n)

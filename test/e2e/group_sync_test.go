@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
 

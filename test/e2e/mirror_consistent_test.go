@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
 	"tidemark/internal/batch"
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
 

@@ -46,7 +46,7 @@ func TestLossIsStatedWithoutTheSource(t *testing.T) {
 		t.Errorf("before the failover: %+v of %+v", l, before)
 	}
 	sum := status(t, standby).Loss
-	if sum == nil || sum.Behind == 0 || !strings.Contains(sum.Statement, "at most") {
+	if sum == nil || sum.Behind == 0 || !strings.Contains(sum.Statement, "At most") {
 		t.Errorf("the mirror's loss: %+v", sum)
 	}
 	st := failover(t, standby)

@@ -351,7 +351,7 @@ func TestMirrorOfAnOpenSource(t *testing.T) {
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
 	harness.Eventually(t, "it is told what can't be copied", func() bool {
 		d := describe(t, standby)
-		return strings.Contains(syncOf(d, "acls").Error, "SECURITY_DISABLED") && strings.Contains(syncOf(d, "scram").Error, "authorizer=acl") &&
+		return strings.Contains(syncOf(d, "acls").Detail, "no authorizer") && syncOf(d, "acls").Error == "" && strings.Contains(syncOf(d, "scram").Error, "authorizer=acl") &&
 			strings.Contains(syncOf(d, "scram").Detail, "alice (SCRAM-SHA-256)")
 	})
 	if !standby.Image().ACLs().Has(own) {

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/await"
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 	"tidemark/test/e2e/harness"
 )

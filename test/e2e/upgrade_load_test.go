@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/history"
 	"tidemark/test/e2e/harness"
 )
 

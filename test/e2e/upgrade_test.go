@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/history"
+	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/history"
 	"tidemark/internal/vfs"
 	"tidemark/test/e2e/harness"
 )

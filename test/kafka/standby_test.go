@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 )
 
 const timeout = time.Minute

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 )
 

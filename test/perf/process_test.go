@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
 

@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/testkit/await"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

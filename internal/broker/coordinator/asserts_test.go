@@ -3,7 +3,7 @@ package coordinator
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
+	"tidemark/internal/testkit/asserttest"
 )
 
 func TestALoopWritesOnceAtATime(t *testing.T) {

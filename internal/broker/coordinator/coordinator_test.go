@@ -7,11 +7,11 @@ import (
 	"sync"
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/batch"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

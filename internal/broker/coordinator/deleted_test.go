@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 )
 
 // commitOf commits for a topic id; a zero one stands for a record of an older form.

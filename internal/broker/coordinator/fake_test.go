@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/statelog"
@@ -17,6 +16,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 )
 
 // TestADutyLosesNoAsking: what is asked for while the duty ends, behind its last look, is

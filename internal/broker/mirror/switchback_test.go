@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/assert/asserttest"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 	"tidemark/internal/telemetry"
+	"tidemark/internal/testkit/asserttest"
 	"tidemark/internal/wire"
 )
 

@@ -3,9 +3,9 @@ package control
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/asserttest"
 )
 
 // What is asserted of a plan behind the code that makes it can't be brought about

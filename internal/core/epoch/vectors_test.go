@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 type pair [2]int64

@@ -3,10 +3,10 @@ package mirror
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/asserttest"
 )
 
 // What is asserted of a result behind the code that makes it is shown to the assertion itself.

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 type vectorRun struct {

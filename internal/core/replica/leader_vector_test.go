@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 type isrVector struct {

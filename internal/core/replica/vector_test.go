@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 // vectorLog is a log as the vectors describe it: numbers only.

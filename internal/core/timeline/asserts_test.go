@@ -3,7 +3,7 @@ package timeline
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
+	"tidemark/internal/testkit/asserttest"
 )
 
 func TestAStepThatRaisesNothing(t *testing.T) {

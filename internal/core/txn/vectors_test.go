@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/vectors"
+	"tidemark/internal/testkit/vectors"
 )
 
 type vectorState struct {

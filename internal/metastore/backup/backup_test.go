@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/assert/asserttest"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
@@ -17,6 +16,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/testkit/asserttest"
 )
 
 var topicA = types.TopicID{1, 2, 3}

@@ -11,10 +11,10 @@ import (
 
 	"go.uber.org/goleak"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
+	"tidemark/internal/testkit/await"
 )
 
 // counterEnv makes the test binary a process that counts in the folder it names until it is killed.

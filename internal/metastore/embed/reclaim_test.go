@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
+	"tidemark/internal/testkit/await"
 )
 
 func TestRecoveryFromNoSpace(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
-	"tidemark/internal/await"
 	"tidemark/internal/metastore/etcd"
+	"tidemark/internal/testkit/await"
 )
 
 // memberEnv makes the test binary an etcd member: a process of its own that can be killed and frozen.

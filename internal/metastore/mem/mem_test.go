@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/testkit/await"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

@@ -3,8 +3,8 @@ package exhaust
 import (
 	"testing"
 
-	"tidemark/internal/assert/asserttest"
 	"tidemark/internal/core/modellog"
+	"tidemark/internal/testkit/asserttest"
 )
 
 func TestAStepThatIsNotPossibleAnyMore(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/meta"
@@ -13,6 +12,7 @@ import (
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/testkit/await"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

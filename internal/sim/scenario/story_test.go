@@ -1,7 +1,6 @@
 package scenario
 
 import (
-	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -135,19 +134,3 @@ func readStories(t testing.TB) (all struct {
 	return all
 }
 
-// TestScenarioCopyIsCurrent compares the copy in testdata with the file beside
-// the repository, where there is one.
-func TestScenarioCopyIsCurrent(t *testing.T) {
-	theirs, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "shared", "scenarios.json"))
-	if err != nil {
-		t.Log("no shared file beside the repository to compare with")
-		return
-	}
-	ours, err := os.ReadFile(filepath.Join("testdata", "scenarios.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(ours, theirs) {
-		t.Error("testdata/scenarios.json is not the shared file")
-	}
-}

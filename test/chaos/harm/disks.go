@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/vfs/switchboard"
 	"tidemark/test/chaos/nodes"
 )

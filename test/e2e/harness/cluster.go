@@ -15,12 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/testkit/await"
 )
 
 // Cluster is several nodes in this process on one metadata store in memory.

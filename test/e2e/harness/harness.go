@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker"
 	"tidemark/internal/config"
+	"tidemark/internal/testkit/await"
 )
 
 // Patience bounds every wait of a test.

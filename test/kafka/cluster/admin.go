@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 )
 
 // admin returns a super user's client, which the caller closes.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"tidemark/internal/await"
+	"tidemark/internal/testkit/await"
 )
 
 // startZooKeeper runs one ZooKeeper server until the test ends. Brokers retry until it listens.

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

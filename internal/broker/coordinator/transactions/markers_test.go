@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

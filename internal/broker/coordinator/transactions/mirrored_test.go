@@ -3,10 +3,10 @@ package transactions
 import (
 	"testing"
 
-	"tidemark/internal/await"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/wire"
 )
 

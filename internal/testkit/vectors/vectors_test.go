@@ -1,9 +1,6 @@
 package vectors
 
 import (
-	"bytes"
-	"os"
-	"path/filepath"
 	"testing"
 )
 
@@ -33,26 +30,6 @@ func TestLoadEverySchema(t *testing.T) {
 				t.Errorf("%s: vector %q without id or title, or twice", schema, v.ID)
 			}
 			seen[v.ID] = true
-		}
-	}
-}
-
-// TestCopyIsCurrent keeps the repository's copy equal to the shared files.
-func TestCopyIsCurrent(t *testing.T) {
-	if !isDir(sharedDir()) {
-		t.Skip("no shared vectors beside the repository")
-	}
-	for schema := range schemas {
-		shared, err := os.ReadFile(filepath.Join(sharedDir(), schema+".json"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		ours, err := os.ReadFile(filepath.Join(copyDir(), schema+".json"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !bytes.Equal(shared, ours) {
-			t.Errorf("testdata/vectors/%s.json differs from the shared file", schema)
 		}
 	}
 }

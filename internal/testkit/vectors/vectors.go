@@ -3,8 +3,7 @@
 //
 // It serves tests only and knows the envelope, not the contents: each package
 // declares the fields it reads and ignores the others. The files come from the
-// folder that TIDEMARK_VECTORS names, from ../shared/vectors beside the
-// repository, or from the copy in testdata/vectors; a test keeps the copy equal.
+// folder that TIDEMARK_VECTORS names, or from testdata/vectors.
 package vectors
 
 import (
@@ -23,10 +22,7 @@ func Dir(t testing.TB) string {
 	if dir := os.Getenv(Env); dir != "" {
 		return dir
 	}
-	if dir := sharedDir(); isDir(dir) {
-		return dir
-	}
-	return copyDir()
+	return filepath.Join(root(), "testdata", "vectors")
 }
 
 // root is the repository: the nearest folder above the test's own with a go.mod.
@@ -43,14 +39,6 @@ func root() string {
 			panic("vectors: no go.mod above " + dir)
 		}
 	}
-}
-
-func sharedDir() string { return filepath.Join(root(), "..", "shared", "vectors") }
-func copyDir() string   { return filepath.Join(root(), "testdata", "vectors") }
-
-func isDir(name string) bool {
-	st, err := os.Stat(name)
-	return err == nil && st.IsDir()
 }
 
 // envelope is what all files share.
