@@ -93,8 +93,6 @@ func clusterMutations() []*Mutation {
 			Cluster: &clusterMutation{rules: broker.VirtualRules{KeepsEpoch: true}, adjust: quickRestarts}},
 		{Name: "kept-after-crash", Rule: "R11: membership of the ISR survives a restart that lost bytes", Finds: harm,
 			Cluster: &clusterMutation{change: claimsAll, adjust: quickRestarts}},
-		{Name: "recovers-any-log", Rule: "R11: after a crash of all replicas, any of their logs leads", Finds: []string{"RecoveryKeepsBest"},
-			Cluster: &clusterMutation{change: equalReports, adjust: clusterWideCrashes}},
 		{Name: "unknown-is-refused", Rule: "R8: a write of unknown outcome is taken for not in force", Finds: harm,
 			Cluster: &clusterMutation{rules: broker.VirtualRules{UnknownIsRefused: true}, sureOfAll: true, adjust: func(o *ClusterOptions) {
 				o.TxnFault, o.SlowWatch, o.Unclean, o.Compacted, o.MinISR, o.LagMax = 0.5, 0.5, false, false, 1, 2*time.Second

@@ -24,6 +24,8 @@ func returnMutations() []*Mutation {
 	return []*Mutation{
 		{Name: "trust-epochs", Rule: "R26: a follower's last batch isn't compared with its leader's (ADR 29)", Finds: []string{"LogMatching", "ISRHoldsHW", "AckedIsKept", "VaultComplete", "Convergence"}, from: 10,
 			Cluster: &clusterMutation{rules: broker.VirtualRules{TrustEpochs: true}, adjust: returnsOften}},
+		{Name: "recovers-any-log", Rule: "R11: after a crash of all replicas, any of their logs leads", Finds: []string{"RecoveryKeepsBest"},
+			Cluster: &clusterMutation{change: equalReports, adjust: clusterWideCrashes}},
 		{Name: "cut-keeps-compacted", Rule: "R13: a follower that is cut below its own compaction keeps the rest (ADR 27)", Finds: []string{"AckedIsKept", "LogStartLegal"}, from: 15,
 			Cluster: &clusterMutation{rules: broker.VirtualRules{Mirrors: broker.MirrorRules{Mirror: mirror.Rules{Core: core.Rules{KeepsCompacted: true}}}}, adjust: func(o *ClusterOptions) {
 				o.Compacted, o.Unclean, o.SegmentBytes, o.MinISR, o.LagMax, o.RestartMost = true, true, 900, 1, 2*time.Second, 4*time.Second
