@@ -104,7 +104,7 @@ vet:
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
 	$(GO) vet -tags upgrade ./test/upgrade/
-	$(GO) vet -tags faults ./internal/cli
+	$(GO) vet -tags faults ./internal/cli/...
 
 lint: ## staticcheck (pinned in tools/go.mod) on the Go files added after the first release
 	GO=$(GO) tools/lint

@@ -31,7 +31,11 @@ var edges = map[string][]string{
 	"internal/sim/...":                {"internal/sim/...", "internal/core/...", "internal/log", "internal/batch", "internal/vfs", "internal/vfs/...", "internal/vault", "internal/metastore", "internal/metastore/mem", "internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/wire", "internal/assert", "internal/clock", "internal/source", "internal/probe"},
 	"internal/console/...":            {"internal/..."},
 	"internal/demo/...":               {"internal/..."},
-	"internal/cli/...":                {"internal/..."},
+	"internal/cli":                    {"internal/cli/..."},
+	"internal/cli/cmdenv":             commandDeps(),
+	"internal/cli/...":                commandDeps("internal/cli/cmdenv"),
+	"internal/cli/clustercmd":         commandDeps("internal/cli/cmdenv", "internal/cli/nodecmd"),
+	"internal/cli/devcmd":             commandDeps("internal/cli/cmdenv", "internal/sim/...", "internal/demo", "internal/probe"),
 	"internal/compare/...":            {"internal/batch", "internal/core/types"},
 	"internal/testkit/history/...":    {"internal/log", "internal/batch", "internal/vfs", "internal/core/types"},
 
@@ -59,6 +63,12 @@ var edges = map[string][]string{
 	"test/...": {"internal/...", "test/..."},
 }
 
+// commandDeps are the packages that any command may import, and more.
+func commandDeps(more ...string) []string {
+	return append(more, "internal/batch", "internal/broker/...", "internal/config", "internal/console", "internal/core/...", "internal/log",
+		"internal/metastore/...", "internal/net", "internal/properties", "internal/replay", "internal/source", "internal/telemetry", "internal/vault", "internal/vfs/...")
+}
+
 // pureStd is all that internal/core may import of the standard library: no
 // clock, network, file, goroutine or randomness can be reached from it.
 var pureStd = []string{
@@ -73,8 +83,8 @@ var reserved = map[string][]string{
 	"github.com/twmb/franz-go/pkg/kmsg": {
 		"internal/wire", "internal/source", "internal/broker/api", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/compare", "internal/sim",
 	},
-	"github.com/twmb/franz-go/pkg/kgo":  {"internal/cli", "internal/replay", "internal/compare", "internal/demo"},
-	"github.com/twmb/franz-go/pkg/kadm": {"internal/cli", "internal/replay", "internal/demo"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/compare", "internal/demo"},
+	"github.com/twmb/franz-go/pkg/kadm": {"internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/demo"},
 	"github.com/IBM/sarama":             {},
 	// A simulated node draws from its seed alone (I-161): the system's randomness is given to a node by package ids.
 	"crypto/rand": {"internal/broker/ids", "internal/log", "internal/auth", "internal/metastore/embed", "internal/metastore/storetest"},

@@ -14,7 +14,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -22,8 +21,12 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"tidemark/internal/core/meta"
-	"tidemark/internal/sim"
+	"tidemark/internal/cli/admincmd"
+	"tidemark/internal/cli/clustercmd"
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/cli/devcmd"
+	"tidemark/internal/cli/mirrorcmd"
+	"tidemark/internal/cli/nodecmd"
 )
 
 // Exit codes of the program.
@@ -34,59 +37,32 @@ const (
 	exitUnmet  = 3
 )
 
-// errUnmet marks a condition that wasn't met in time: exit code 3.
-var errUnmet = errors.New("condition not met")
-
-// errUsage marks a call that can't be understood: exit code 2.
-var errUsage = errors.New("usage")
-
-// Streams are where a command reads and writes, and what it knows of the terminal.
-type Streams struct {
-	In  io.Reader
-	Out io.Writer
-	Err io.Writer
-	// InTerminal and OutTerminal say whether a person is at the other end.
-	InTerminal, OutTerminal bool
-	// Version is the program's version.
-	Version string
-	// Features are the levels that the node of serve and standby supports; nil: the
-	// program's. Tests give those of an older program.
-	Features meta.Features
-}
-
-// Target chooses the node that a command speaks to and how its answer is printed.
-type Target struct {
-	API           string `help:"URL of a node's HTTP API." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`
-	Bootstrap     string `help:"Kafka bootstrap address." default:"127.0.0.1:9092" env:"TIDEMARK_BOOTSTRAP" placeholder:"HOST:PORT"`
-	CommandConfig string `help:"Kafka client properties for --bootstrap: security.protocol, sasl.* and ssl.* (PEM only)." env:"TIDEMARK_COMMAND_CONFIG" type:"path" placeholder:"FILE"`
-	TokenFile     string `help:"File containing the HTTP API token." env:"TIDEMARK_TOKEN_FILE" type:"path" placeholder:"FILE"`
-	CAFile        string `name:"ca-file" help:"PEM file of trusted CAs for an https:// API. Default: the system's." env:"TIDEMARK_CA_FILE" type:"path" placeholder:"FILE"`
-	Output        string `short:"o" help:"Output format: table, wide, json or yaml." enum:"table,wide,json,yaml" default:"table"`
-}
+// Streams are where Main reads and writes.
+type Streams = cmdenv.Streams
 
 // grammar is the whole command line.
 type grammar struct {
 	Version kong.VersionFlag `help:"Print the version and exit."`
 
-	Serve   serveCmd   `cmd:"" help:"Run a broker node."`
-	Standby standbyCmd `cmd:"" help:"Run a node that mirrors a Kafka cluster."`
-	Mirror  mirrorCmd  `cmd:"" help:"Manage mirrors: status, verify, failover, failback, drills."`
-	Topic   topicCmd   `cmd:"" help:"Create, list, describe, alter and delete topics."`
-	Group   groupCmd   `cmd:"" help:"Inspect consumer groups and reset their offsets."`
-	User    userCmd    `cmd:"" help:"Manage SASL users and passwords."`
-	ACL     aclCmd     `cmd:"" name:"acl" help:"List, add and remove ACLs."`
-	Cluster clusterCmd `cmd:"" help:"Manage nodes, upgrades and metadata backups."`
-	Vault   vaultCmd   `cmd:"" help:"Inspect and replay records saved from log truncations."`
-	Events  eventsCmd  `cmd:"" help:"List truncations, failovers, failures and alerts."`
-	Log     logCmd     `cmd:"" help:"Dump or verify a partition's files."`
-	Config  configCmd  `cmd:"" help:"Look up configuration keys."`
-	Meta    metaCmd    `cmd:"" help:"Show the cluster's raw metadata."`
-	Sim     simCmd     `cmd:"" help:"Run the deterministic simulator."`
-	Demo    demoCmd    `cmd:"" help:"Demonstrate mirroring and failover in one process."`
+	Serve   nodecmd.ServeCmd      `cmd:"" help:"Run a broker node."`
+	Standby nodecmd.StandbyCmd    `cmd:"" help:"Run a node that mirrors a Kafka cluster."`
+	Mirror  mirrorcmd.MirrorCmd   `cmd:"" help:"Manage mirrors: status, verify, failover, failback, drills."`
+	Topic   admincmd.TopicCmd     `cmd:"" help:"Create, list, describe, alter and delete topics."`
+	Group   admincmd.GroupCmd     `cmd:"" help:"Inspect consumer groups and reset their offsets."`
+	User    admincmd.UserCmd      `cmd:"" help:"Manage SASL users and passwords."`
+	ACL     admincmd.ACLCmd       `cmd:"" name:"acl" help:"List, add and remove ACLs."`
+	Cluster clustercmd.ClusterCmd `cmd:"" help:"Manage nodes, upgrades and metadata backups."`
+	Vault   mirrorcmd.VaultCmd    `cmd:"" help:"Inspect and replay records saved from log truncations."`
+	Events  mirrorcmd.EventsCmd   `cmd:"" help:"List truncations, failovers, failures and alerts."`
+	Log     nodecmd.LogCmd        `cmd:"" help:"Dump or verify a partition's files."`
+	Config  nodecmd.ConfigCmd     `cmd:"" help:"Look up configuration keys."`
+	Meta    clustercmd.MetaCmd    `cmd:"" help:"Show the cluster's raw metadata."`
+	Sim     devcmd.SimCmd         `cmd:"" help:"Run the deterministic simulator."`
+	Demo    devcmd.DemoCmd        `cmd:"" help:"Demonstrate mirroring and failover in one process."`
 }
 
 // Main runs one command line (without the program's name) and gives its exit code.
-func Main(args []string, s Streams) int {
+func Main(args []string, s cmdenv.Streams) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return run(ctx, args, s)
@@ -95,7 +71,7 @@ func Main(args []string, s Streams) int {
 // exitCode carries an exit out of kong, which calls Exit after --help and --version.
 type exitCode int
 
-func run(ctx context.Context, args []string, s Streams) (code int) {
+func run(ctx context.Context, args []string, s cmdenv.Streams) (code int) {
 	defer func() {
 		if r := recover(); r != nil {
 			c, ok := r.(exitCode)
@@ -110,10 +86,10 @@ func run(ctx context.Context, args []string, s Streams) (code int) {
 		kong.Name("tidemark"),
 		kong.Description(description),
 		kong.Writers(s.Out, s.Err),
-		kong.Vars{"version": s.Version, "sim_profiles": strings.Join(sim.Profiles(), ", ")},
+		kong.Vars{"version": s.Version, "sim_profiles": strings.Join(devcmd.Profiles(), ", ")},
 		kong.Exit(func(c int) { panic(exitCode(c)) }),
 		kong.UsageOnError(),
-		kong.NamedMapper("existingfile", kong.MapperFunc(existingFile)),
+		kong.NamedMapper("existingfile", kong.MapperFunc(cmdenv.ExistingFile)),
 		kong.Help(printHelp),
 		kong.BindTo(ctx, (*context.Context)(nil)),
 		kong.Bind(s),
@@ -135,14 +111,14 @@ func run(ctx context.Context, args []string, s Streams) (code int) {
 }
 
 // report says what went wrong, once, and chooses the exit code.
-func report(err error, s Streams) int {
+func report(err error, s cmdenv.Streams) int {
 	switch {
 	case err == nil:
 		return exitDone
-	case errors.Is(err, errUsage):
-		fmt.Fprintln(s.Err, "tidemark:", strings.TrimPrefix(err.Error(), errUsage.Error()+": "))
+	case errors.Is(err, cmdenv.ErrUsage):
+		fmt.Fprintln(s.Err, "tidemark:", strings.TrimPrefix(err.Error(), cmdenv.ErrUsage.Error()+": "))
 		return exitUsage
-	case errors.Is(err, errUnmet):
+	case errors.Is(err, cmdenv.ErrUnmet):
 		fmt.Fprintln(s.Err, "tidemark:", err)
 		return exitUnmet
 	default:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/testkit/await"
 )
 
@@ -17,7 +18,7 @@ import (
 func TestMain(m *testing.M) {
 	testscript.Main(leakChecked{m}, map[string]func(){
 		"tidemark": func() {
-			os.Exit(Main(os.Args[1:], Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: "test"}))
+			os.Exit(Main(os.Args[1:], cmdenv.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: "test"}))
 		},
 	})
 }
@@ -40,7 +41,7 @@ func (l leakChecked) Run() int {
 func command(t *testing.T, in string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errOut bytes.Buffer
-	code = run(context.Background(), args, Streams{In: strings.NewReader(in), Out: &out, Err: &errOut, InTerminal: in != "", Version: "test"})
+	code = run(context.Background(), args, cmdenv.Streams{In: strings.NewReader(in), Out: &out, Err: &errOut, InTerminal: in != "", Version: "test"})
 	return code, out.String(), errOut.String()
 }
 
@@ -84,46 +85,4 @@ func TestExitCodes(t *testing.T) {
 	f(1, "is the node running? --bootstrap names", "topic", "list", "--bootstrap", "127.0.0.1:1")
 	f(2, "--join \"nonsense\": want HOST:PORT", "serve", "--data-dir", dir, "--join", "nonsense")
 	f(2, "nothing to change", "topic", "alter", "t")
-}
-
-// TestConfirm asks on a terminal and does nothing without the right word.
-func TestConfirm(t *testing.T) {
-	f := func(typed string, wantErr bool) {
-		t.Helper()
-		var errOut bytes.Buffer
-		err := confirm(Streams{In: strings.NewReader(typed), Err: &errOut, InTerminal: true}, false, "This is serious.", "prod")
-		if (err != nil) != wantErr || !strings.Contains(errOut.String(), "This is serious.") {
-			t.Errorf("typed %q: %v, asked %q", typed, err, errOut.String())
-		}
-	}
-	f("prod\n", false)
-	f("prod", false)
-	f("no\n", true)
-	f("\n", true)
-	f("", true)
-}
-
-// TestProgressText says how far, how fast, and how long to go.
-func TestProgressText(t *testing.T) {
-	f := func(done, total int64, want string) {
-		t.Helper()
-		if got := progressText("verify", done, total, 1e9); got != want {
-			t.Errorf("said %q, want %q", got, want)
-		}
-	}
-	f(512, 0, "verify: 512 B, 512 B/s")
-	f(1<<20, 4<<20, "verify: 1.0 MiB of 4.0 MiB (25%), 1.0 MiB/s, 3s to go")
-	f(4<<20, 4<<20, "verify: 4.0 MiB of 4.0 MiB (100%), 4.0 MiB/s")
-}
-
-// TestYAMLHasJSONsNames prints the same value in both formats.
-func TestYAMLHasJSONsNames(t *testing.T) {
-	var out bytes.Buffer
-	rows := []topicRow{{Name: "orders", ID: "x", Partitions: 3}}
-	if err := (Target{Output: "yaml"}).print(&out, rows, nil); err != nil {
-		t.Fatal(err)
-	}
-	if want := "- name: orders\n  id: x\n  partitions: 3\n  internal: false\n"; out.String() != want {
-		t.Errorf("printed\n%swant\n%s", out.String(), want)
-	}
 }

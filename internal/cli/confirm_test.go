@@ -8,24 +8,27 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/cli/nodecmd"
 )
 
 // TestNobodyIsAskedInVain: a command that asks whether it should go on has looked
 // before whether it can: each one that asks is given something that isn't there.
 func TestNobodyIsAskedInVain(t *testing.T) {
 	dir := t.TempDir()
-	n, err := startNode(context.Background(), &nodeFlags{DataDir: filepath.Join(dir, "data"), Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0",
-		Set: []string{"node.id=1", "log.level=error", "offsets.topic.num.partitions=1"}}, Streams{Err: os.Stderr, Version: "test"})
+	n, err := nodecmd.Start(context.Background(), &nodecmd.Flags{DataDir: filepath.Join(dir, "data"), Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0",
+		Set: []string{"node.id=1", "log.level=error", "offsets.topic.num.partitions=1"}}, cmdenv.Streams{Err: os.Stderr, Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := n.close(); err != nil {
+		if err := n.Close(); err != nil {
 			t.Error(err)
 		}
 	}()
-	t.Setenv("TIDEMARK_API", "http://"+n.api.Addr())
-	t.Setenv("TIDEMARK_BOOTSTRAP", n.broker.KafkaAddr())
+	t.Setenv("TIDEMARK_API", "http://"+n.API.Addr())
+	t.Setenv("TIDEMARK_BOOTSTRAP", n.Broker.KafkaAddr())
 	mm2, junk := filepath.Join(dir, "mm2.properties"), filepath.Join(dir, "junk")
 	for name, text := range map[string]string{junk: "nothing", mm2: "clusters=a,b\na.bootstrap.servers=127.0.0.1:1\nb.bootstrap.servers=127.0.0.1:2\na->b.enabled=true\n"} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {

@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/cli/nodecmd"
 )
 
 // TestScripts runs testdata/*.txtar: commands against nodes that `node NAME` starts.
@@ -25,20 +28,20 @@ func startScriptNode(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: node NAME [KEY=VALUE...]")
 	}
-	flags := &nodeFlags{DataDir: filepath.Join(ts.Getenv("WORK"), "data-"+args[0]), Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0",
+	flags := &nodecmd.Flags{DataDir: filepath.Join(ts.Getenv("WORK"), "data-"+args[0]), Listen: "127.0.0.1:0", HTTP: "127.0.0.1:0",
 		Set: append([]string{"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=2", "mirror.metadata.refresh.ms=200",
 			"mirror.group.sync.ms=100", "log.level=error"}, args[1:]...)}
 	if slices.ContainsFunc(args[1:], func(set string) bool { return strings.HasPrefix(set, "listeners=") }) {
 		flags.Listen = ""
 	}
-	n, err := startNode(context.Background(), flags, Streams{Err: ts.Stderr(), Version: "test"})
+	n, err := nodecmd.Start(context.Background(), flags, cmdenv.Streams{Err: ts.Stderr(), Version: "test"})
 	ts.Check(err)
-	ts.Defer(func() { ts.Check(n.close()) })
-	ts.Setenv(args[0]+"_KAFKA", n.broker.KafkaAddr())
-	ts.Setenv(args[0]+"_HTTP", n.api.Addr())
-	for _, e := range n.broker.Endpoints() {
+	ts.Defer(func() { ts.Check(n.Close()) })
+	ts.Setenv(args[0]+"_KAFKA", n.Broker.KafkaAddr())
+	ts.Setenv(args[0]+"_HTTP", n.API.Addr())
+	for _, e := range n.Broker.Endpoints() {
 		ts.Setenv(args[0]+"_"+e.Listener, fmt.Sprintf("%s:%d", e.Host, e.Port))
 	}
-	ts.Setenv("TIDEMARK_API", "http://"+n.api.Addr())
-	ts.Setenv("TIDEMARK_BOOTSTRAP", n.broker.KafkaAddr())
+	ts.Setenv("TIDEMARK_API", "http://"+n.API.Addr())
+	ts.Setenv("TIDEMARK_BOOTSTRAP", n.Broker.KafkaAddr())
 }

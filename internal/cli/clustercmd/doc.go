@@ -1,0 +1,2 @@
+// Package clustercmd holds the cluster and meta commands.
+package clustercmd

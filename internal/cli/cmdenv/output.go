@@ -1,0 +1,105 @@
+package cmdenv
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"gopkg.in/yaml.v3"
+)
+
+// Table is an answer as rows; columns from wideFrom on are shown with -o wide only.
+type Table struct {
+	Columns  []string
+	WideFrom int // 0: all columns are always shown
+	Rows     [][]string
+}
+
+// Print writes value as JSON or YAML, or the table that show makes of it.
+func (t Target) Print(w io.Writer, value any, show func() Table) error {
+	switch t.Output {
+	case "json":
+		enc := json.NewEncoder(w)
+		enc.SetIndent("", "  ")
+		return enc.Encode(value)
+	case "yaml":
+		return printYAML(w, value)
+	default:
+		return show().Write(w, t.Output == "wide")
+	}
+}
+
+// printYAML prints through JSON, so that both formats have the same names.
+func printYAML(w io.Writer, value any) error {
+	b, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	var node yaml.Node
+	if err := yaml.Unmarshal(b, &node); err != nil {
+		return err
+	}
+	blockStyle(&node)
+	enc := yaml.NewEncoder(w)
+	enc.SetIndent(2)
+	defer enc.Close()
+	return enc.Encode(&node)
+}
+
+// blockStyle turns JSON's flow style and quotes into plain YAML.
+func blockStyle(n *yaml.Node) {
+	n.Style &^= yaml.FlowStyle
+	if n.Kind == yaml.ScalarNode && n.Tag == "!!str" {
+		n.Style = 0
+	}
+	for _, c := range n.Content {
+		blockStyle(c)
+	}
+}
+
+func (t Table) Write(w io.Writer, wide bool) error {
+	shown := len(t.Columns)
+	if t.WideFrom > 0 && !wide {
+		shown = t.WideFrom
+	}
+	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(tw, strings.Join(t.Columns[:shown], "\t"))
+	for _, row := range t.Rows {
+		fmt.Fprintln(tw, strings.Join(row[:shown], "\t"))
+	}
+	return tw.Flush()
+}
+
+// BytesText prints a byte count with a binary unit.
+func BytesText(n int64) string {
+	const unit = 1024
+	if n < unit {
+		return fmt.Sprintf("%d B", n)
+	}
+	value, units := float64(n)/unit, "KMGTPE"
+	for i := range units {
+		if value < unit || i == len(units)-1 {
+			return fmt.Sprintf("%.1f %ciB", value, units[i])
+		}
+		value /= unit
+	}
+	return ""
+}
+
+// MillisText prints a time stamp in milliseconds since the epoch, or "-" for none.
+func MillisText(ms int64) string {
+	if ms <= 0 {
+		return "-"
+	}
+	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
+}
+
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}

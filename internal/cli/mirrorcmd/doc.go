@@ -1,0 +1,2 @@
+// Package mirrorcmd holds the mirror, vault and events commands, which use the HTTP API.
+package mirrorcmd

@@ -1,0 +1,265 @@
+package mirrorcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/console"
+	"tidemark/internal/core/types"
+)
+
+// The verbs that change sides: preview, failback, switchover, and what takes them back.
+
+type mirrorPreviewCmd struct {
+	named
+	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
+	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
+	Failover bool     `help:"Preview failover --consistent instead of failback."`
+}
+
+func (c *mirrorPreviewCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Rollback: c.Rollback, Failover: c.Failover})
+	if err != nil {
+		return err
+	}
+	return c.printPreview(s, p)
+}
+
+func (n named) printPreview(s cmdenv.Streams, p mirror.Preview) error {
+	for _, line := range p.Message {
+		fmt.Fprintln(s.Err, line)
+	}
+	if p.Plan != "" {
+		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
+	}
+	return n.Print(s.Out, p, func() cmdenv.Table { return previewTable(p) })
+}
+
+func previewTable(p mirror.Preview) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "RELATION", "END", "CUT-AT", "RECORDS", "BYTES", "FROM", "TO", "GROUPS-PAST", "VAULT-OF", "REFUSED", "CUTS", "PRODUCERS", "MARKERS"}, WideFrom: 12}
+	for _, pp := range p.Partitions {
+		groups := make([]string, len(pp.Groups))
+		for i, g := range pp.Groups {
+			groups[i] = fmt.Sprintf("%s@%d", g.Group, g.Offset)
+		}
+		cuts := make([]string, len(pp.Cuts))
+		for i, cut := range pp.Cuts {
+			cuts[i] = fmt.Sprintf("%s %d-%d epochs %d-%d", cut.Cause, cut.From, cut.To-1, cut.First, cut.Last)
+		}
+		out.Rows = append(out.Rows, []string{pp.Topic, fmt.Sprint(pp.Partition), cmdenv.OrDash(pp.Relation), fmt.Sprint(pp.LogEnd), fmt.Sprint(pp.CutAt), fmt.Sprint(pp.Records - pp.Markers),
+			cmdenv.BytesText(pp.Bytes), cmdenv.MillisText(int64(pp.MinTimestamp)), cmdenv.MillisText(int64(pp.MaxTimestamp)), cmdenv.OrDash(strings.Join(groups, " ")), brokerText(pp.Node),
+			cmdenv.OrDash(pp.Refused), cmdenv.OrDash(strings.Join(cuts, "; ")), fmt.Sprint(pp.Producers), fmt.Sprint(pp.Markers)})
+	}
+	return out
+}
+
+func brokerText(id types.BrokerID) string {
+	if id < 0 {
+		return "-"
+	}
+	return fmt.Sprintf("broker %d", id)
+}
+
+type mirrorFailbackCmd struct {
+	named
+	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
+	Plan     string   `help:"Plan id from mirror preview. Default: show a preview and use its plan."`
+	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
+	DryRun   bool     `help:"Show what would be truncated, without failing back."`
+	Yes      bool     `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
+		return err
+	}
+	req := mirror.PreviewRequest{Topics: c.Topic, Rollback: c.Rollback}
+	plan := c.Plan
+	if plan == "" || c.DryRun || !c.Yes { // whoever is asked sees what it is about
+		p, err := cl.Preview(ctx, c.Name, req)
+		if err != nil {
+			return err
+		}
+		if err := c.printPreview(s, p); err != nil || c.DryRun {
+			return err
+		}
+		if plan != "" && plan != p.Plan {
+			return fmt.Errorf("plan %s doesn't hold any more: what it showed has changed, and is plan %s now", plan, cmdenv.OrDash(p.Plan))
+		}
+		plan = p.Plan
+	}
+	warning := fmt.Sprintf("This makes the topics of mirror %s read-only here, moves the records in plan %s to the vault, and starts mirroring from the source.", c.Name, plan)
+	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+		return err
+	}
+	p, err := cl.Failback(ctx, c.Name, mirror.FailbackRequest{PreviewRequest: req, Plan: plan})
+	if err != nil {
+		return err
+	}
+	for _, line := range p.Message {
+		fmt.Fprintln(s.Err, line)
+	}
+	return nil
+}
+
+type mirrorSwitchoverCmd struct {
+	named
+	Timeout time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
+	Settle  time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
+	Reverse bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
+	DryRun  bool          `help:"Describe the switchover without performing it."`
+	Yes     bool          `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	req := mirror.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()), Reverse: c.Reverse, DryRun: c.DryRun}
+	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
+		return err
+	}
+	start, err := startOf(ctx, cl, c.Name)
+	if err != nil {
+		return err
+	}
+	req.StartID = start
+	if !c.DryRun {
+		warning := fmt.Sprintf("This closes the source of mirror %s to writes, and makes its topics writable here once all of it is copied. Ctrl-C before that takes it back.", c.Name)
+		if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+			return err
+		}
+	}
+	st, err := cl.Switchover(ctx, c.Name, req)
+	if err != nil {
+		return err
+	}
+	for _, line := range st.Message {
+		fmt.Fprintln(s.Err, line)
+	}
+	if c.DryRun {
+		return nil
+	}
+	return c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) })
+}
+
+// startOf is the mirror's present start, which an order names: it is for no later one.
+func startOf(ctx context.Context, cl *console.Client, name string) (string, error) {
+	st, err := cl.Status(ctx, name)
+	return st.StartID, err
+}
+
+// onTopics is a verb that says in words what it did.
+type onTopics struct {
+	named
+	Topic  []string `help:"Only this topic; repeatable. Default: all affected topics."`
+	DryRun bool     `help:"List the affected partitions without changing them."`
+	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c onTopics) run(ctx context.Context, s cmdenv.Streams, verb, warning string) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
+		return err
+	}
+	orders := []mirror.FailoverOrder{{Topics: c.Topic}}
+	if verb == "abandon" {
+		st, err := cl.Status(ctx, c.Name)
+		if err != nil {
+			return err
+		}
+		orders = st.StartsOf(c.Topic)
+	}
+	if c.DryRun || !c.Yes {
+		words, err := c.order(ctx, cl, verb, orders, true)
+		if err != nil || c.DryRun {
+			return printWords(s, c.DryRun, words, err)
+		}
+		if err := cmdenv.Confirm(s, c.Yes, strings.Join(append(words, warning), "\n"), c.Name); err != nil {
+			return err
+		}
+	}
+	words, err := c.order(ctx, cl, verb, orders, false)
+	return printWords(s, false, words, err)
+}
+
+// order sends the verb's orders one after another, until one fails, and gives what was, or would be, done.
+func (c onTopics) order(ctx context.Context, cl *console.Client, verb string, orders []mirror.FailoverOrder, dryRun bool) (words []string, err error) {
+	for _, o := range orders {
+		did, err := cl.OnTopics(ctx, c.Name, verb, console.TopicsRequest{Topics: o.Topics, DryRun: dryRun, StartID: o.StartID})
+		if words = append(words, did...); err != nil {
+			return words, err
+		}
+	}
+	return words, nil
+}
+
+// printWords prints what a verb did, or would do, line by line.
+func printWords(s cmdenv.Streams, dryRun bool, words []string, err error) error {
+	for _, line := range words {
+		fmt.Fprintln(s.Out, line)
+	}
+	if dryRun && err == nil {
+		fmt.Fprintln(s.Err, "nothing was changed")
+	}
+	return err
+}
+
+type mirrorAbandonCmd struct{ onTopics }
+
+func (c *mirrorAbandonCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	warning := fmt.Sprintf("This takes the failback of mirror %s back: its topics are writable here again, as they were, and copy nothing.", c.Name)
+	return c.run(ctx, s, "abandon", warning)
+}
+
+type mirrorAcceptGapCmd struct{ onTopics }
+
+func (c *mirrorAcceptGapCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	warning := fmt.Sprintf("The source of mirror %s has deleted records that were never copied. This skips them: the local logs move to the vault, and mirroring resumes at the source's log start.", c.Name)
+	return c.run(ctx, s, "accept-gap", warning)
+}
+
+type mirrorReopenCmd struct {
+	cmdenv.Target
+	Topic  []string `help:"Only this topic; repeatable. Default: all fenced topics."`
+	DryRun bool     `help:"List the fenced partitions without reopening them."`
+	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *mirrorReopenCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
+		return err
+	}
+	if c.DryRun || !c.Yes {
+		words, err := cl.Reopen(ctx, console.TopicsRequest{Topics: c.Topic, DryRun: true})
+		if err != nil || c.DryRun {
+			return printWords(s, c.DryRun, words, err)
+		}
+		warning := "This lets clients write here again to what a switchover closed. If the other side was promoted, there are two primaries then."
+		if err := cmdenv.Confirm(s, c.Yes, strings.Join(append(words, warning), "\n"), "reopen"); err != nil {
+			return err
+		}
+	}
+	words, err := cl.Reopen(ctx, console.TopicsRequest{Topics: c.Topic})
+	return printWords(s, false, words, err)
+}

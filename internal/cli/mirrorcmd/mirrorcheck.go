@@ -1,0 +1,69 @@
+package mirrorcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/core/verdict"
+)
+
+type mirrorCheckCmd struct{ named }
+
+func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	check, err := cl.Check(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	if c.Output == "json" || c.Output == "yaml" {
+		err = c.Print(s.Out, check, nil)
+	} else {
+		fmt.Fprintln(s.Out, verdictLine(&check.Verdict))
+		for _, item := range check.Items {
+			printNote(s.Out, strings.ToUpper(string(item.Level)), item)
+		}
+	}
+	if err == nil && !check.Ready {
+		err = fmt.Errorf("%w: mirror %s is not ready for a failover: %s failed", cmdenv.ErrUnmet, c.Name, verdict.Count(len(check.Failures()), "item"))
+	}
+	return err
+}
+
+func verdictLine(v *verdict.Verdict) string {
+	line := "Verdict: " + string(v.State)
+	if v.AsOf > 0 {
+		line += " (evidence as of " + cmdenv.MillisText(int64(v.AsOf)) + ")"
+	}
+	return line
+}
+
+// printVerdict prints a verdict with its reasons, then the other readiness items that fail
+// or that concern replication. Nodes of an older version send no verdict.
+func printVerdict(w io.Writer, v *verdict.Verdict, readiness []verdict.Note) {
+	if v == nil {
+		return
+	}
+	fmt.Fprintln(w, verdictLine(v))
+	for _, n := range v.Notes {
+		printNote(w, string(n.Kind), n)
+	}
+	for _, n := range readiness {
+		if (n.Level == verdict.Fail || n.Level == verdict.Warn && n.Area == verdict.Replication) && !slices.Contains(v.Notes, n) {
+			printNote(w, strings.ToUpper(string(n.Level)), n)
+		}
+	}
+}
+
+func printNote(w io.Writer, label string, n verdict.Note) {
+	fmt.Fprintf(w, "%-8s %-18s %s\n", label, n.Area, n.Detail)
+	if n.Fix != "" && n.Level != verdict.Pass {
+		fmt.Fprintf(w, "%27s %s\n", "fix:", n.Fix)
+	}
+}

@@ -1,0 +1,131 @@
+package mirrorcmd
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/console"
+	"tidemark/internal/core/verdict"
+)
+
+type mirrorFailoverCmd struct {
+	named
+	Topic  []string `help:"Only this topic; repeatable. Default: all mirrored topics."`
+	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
+	DryRun bool     `help:"Report potential data loss without failing over."`
+
+	Consistent bool   `help:"Promote at a point where every transaction is whole. Later records move to the vault."`
+	Plan       string `help:"With --consistent: require this plan id from a preview."`
+}
+
+func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	warning := fmt.Sprintf("This makes the topics of mirror %s writable here and stops mirroring them. Make sure that nobody writes to the source any more.", c.Name)
+	if c.Plan != "" && !c.Consistent {
+		return fmt.Errorf("%w: --plan belongs to a consistent failover: add --consistent", cmdenv.ErrUsage)
+	}
+	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
+		return err
+	}
+	// The order names the start that is looked at here: what is asked for later is no other's.
+	st, err := cl.Status(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	if c.DryRun || !c.Yes {
+		// What it would cost is said before it is asked for.
+		printVerdict(s.Err, st.Verdict, st.Readiness)
+		for _, n := range st.Readiness {
+			if n.Area == verdict.ExactlyOnce && !c.Consistent { // names the groups that need --consistent
+				printNote(s.Err, "note", n)
+			}
+		}
+		tellLoss(s, st, c.Topic)
+		if c.Consistent {
+			if err := c.preview(ctx, s, cl); err != nil || c.DryRun {
+				return err
+			}
+		}
+		if c.DryRun {
+			return c.Print(s.Out, st, func() cmdenv.Table { return lossTable(st, c.Topic) })
+		}
+	}
+	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+		return err
+	}
+	begin := time.Now()
+	st, err = c.order(ctx, cl, st.StartsOf(c.Topic))
+	if err != nil {
+		return err
+	}
+	for _, line := range st.Message {
+		fmt.Fprintln(s.Err, line)
+	}
+	printVerdict(s.Err, st.Verdict, st.Readiness)
+	if err := c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) }); err != nil {
+		return err
+	}
+	if n := unpromoted(st, c.Topic); n > 0 {
+		return fmt.Errorf("%d partitions are not writable: fix the causes named above, then run the command again", n)
+	}
+	fmt.Fprintf(s.Err, "failed over in %s\n", time.Since(begin).Round(time.Millisecond))
+	return nil
+}
+
+// order sends a failover, one order for each start that its topics are in.
+func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, orders []mirror.FailoverOrder) (all mirror.Status, err error) {
+	if c.Consistent && len(orders) > 1 {
+		return all, fmt.Errorf("%w: the topics were started at different times (mirror status -o json, startId): a consistent failover takes those of one start, or the whole mirror", cmdenv.ErrUsage)
+	}
+	for i, o := range orders {
+		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID})
+		if err != nil {
+			return all, err
+		}
+		if i > 0 {
+			st.Message, st.Partitions = append(all.Message, st.Message...), append(all.Partitions, st.Partitions...)
+		}
+		all = st
+	}
+	return all, nil
+}
+
+// preview says what a consistent failover would leave behind.
+func (c *mirrorFailoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
+	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Failover: true})
+	if err != nil {
+		return err
+	}
+	return c.printPreview(s, p)
+}
+
+// unpromoted counts the partitions of the topics (all if none are named) that aren't writable.
+func unpromoted(st mirror.Status, topics []string) int {
+	n := 0
+	for _, p := range st.Partitions {
+		if !p.IsWritable() && (len(topics) == 0 || slices.Contains(topics, p.Topic)) {
+			n++
+		}
+	}
+	return n
+}
+
+func promotionTable(st mirror.Status) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "TAKEN-TO", "SRC-END-SEEN", "SEEN-AT", "AT-MOST-RECORDS", "AT-MOST-MS", "PROMOTED-EPOCH", "LAST-MIRRORED-EPOCH", "REASON"}, WideFrom: 8}
+	for _, p := range st.Partitions {
+		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, "-", "-", "-", "-", "-", "-", "-", p.Reason}
+		if pr := p.Promotion; pr != nil {
+			row = []string{p.Topic, fmt.Sprint(p.Partition), p.State, fmt.Sprint(pr.LastMirroredOffset), fmt.Sprint(pr.SrcEndLastSeen), cmdenv.MillisText(int64(pr.SrcEndSeenAt)),
+				lossColumns(p)[0], lossColumns(p)[1], fmt.Sprint(pr.PromotedEpoch), fmt.Sprint(pr.LastMirroredEpoch), p.Reason}
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	return out
+}

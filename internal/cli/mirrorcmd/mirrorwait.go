@@ -1,0 +1,95 @@
+package mirrorcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+)
+
+type WaitCmd struct {
+	named
+	For     string        `help:"caught-up, mirroring, or stopped." enum:"caught-up,mirroring,stopped" default:"caught-up"`
+	MaxLag  int64         `help:"With caught-up: maximum lag per partition, in records." default:"0"`
+	Timeout time.Duration `help:"How long to wait." default:"5m"`
+}
+
+func (c *WaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	p := cmdenv.NewProgress(s, "mirror "+c.Name)
+	defer p.End()
+	if c.For == "caught-up" {
+		// A check makes the node ask the source again. Status reports any error.
+		fresh, cancel := context.WithTimeout(ctx, c.Timeout/2)
+		_, _ = cl.Check(fresh, c.Name)
+		cancel()
+	}
+	missing := "the node did not respond"
+	var last *verdict.Verdict
+	var first int64 = -1
+	err = cmdenv.Watch(ctx, 200*time.Millisecond, func() (bool, error) {
+		st, err := cl.Status(ctx, c.Name)
+		if err != nil {
+			if ctx.Err() != nil {
+				return false, nil
+			}
+			return false, err
+		}
+		missing, last = c.Missing(st), st.Verdict
+		lag := lagBytes(st)
+		first = max(first, lag)
+		p.At(first-lag, first)
+		return missing == "", nil
+	})
+	if c.For == "caught-up" && last != nil && len(last.Notes) > 0 {
+		printVerdict(s.Err, last, nil)
+	}
+	if err == nil && missing != "" {
+		return fmt.Errorf("%w after %s: %s", cmdenv.ErrUnmet, c.Timeout, missing)
+	}
+	return err
+}
+
+func lagBytes(st mirror.Status) (sum int64) {
+	for _, p := range st.Partitions {
+		sum += max(p.LagBytes, 0)
+	}
+	return sum
+}
+
+// Missing says what is still in the way of the condition, or "".
+func (c *WaitCmd) Missing(st mirror.Status) string {
+	if len(st.Partitions) == 0 {
+		return headline(st) + ", no partition yet"
+	}
+	if c.For != "stopped" && st.Reason != "" {
+		return headline(st) // topics that can't be mirrored have no partitions to wait for
+	}
+	for _, p := range st.Partitions {
+		name := fmt.Sprintf("%s-%d", p.Topic, p.Partition)
+		switch {
+		case c.For == "stopped" && p.Promotion == nil:
+			return fmt.Sprintf("%s is %s", name, p.State)
+		case c.For != "stopped" && p.State != meta.MirrorMirroring:
+			return strings.TrimSpace(fmt.Sprintf("%s is %s %s", name, p.State, p.Reason))
+		case c.For == "caught-up" && p.LagRecords < 0:
+			return name + ": what it lacks is unknown: its source's end wasn't seen yet"
+		case c.For == "caught-up" && p.LagRecords > c.MaxLag:
+			return fmt.Sprintf("%s lacks %d records", name, p.LagRecords)
+		}
+	}
+	if n, blocked := st.Verdict.Blocker(); blocked && c.For == "caught-up" {
+		return fmt.Sprintf("%s: %s", n.Area, n.Detail)
+	}
+	return ""
+}

@@ -1,0 +1,8 @@
+//go:build !faults || !linux
+
+package nodecmd
+
+import "tidemark/internal/broker"
+
+// harm does nothing: disks and clocks of this build can't be harmed. Builds with the tag faults differ.
+func harm(*broker.Options) error { return nil }
