@@ -50,7 +50,9 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		stopFeed := feedWords(t, p.kafka.AdminBootstrap(), "words", 200)
 		failover := "mirror failover standby --yes -o json"
 		if streams {
-			stopApp, failover = app.start(t, p.kafka.AdminBootstrap()), failover+" --consistent"
+			// A consistent failover is rejected while a mirror lags behind a purge.
+			const noPurge = "repartition.purge.interval.ms=9000000000000"
+			stopApp, failover = app.start(t, p.kafka.AdminBootstrap(), noPurge), failover+" --consistent"
 			p.await("the counts are mirrored", func(s mirror.PartitionStatus) bool { return s.Topic == "counts" && s.End > 300 })
 		}
 		for range 40 { // more than the quota lets through before the kill
@@ -252,7 +254,7 @@ func (p *production) await(what string, some func(mirror.PartitionStatus) bool) 
 // try runs a command, and fails unless it exits with code and prints all of says.
 func (p *production) try(line string, code int, says ...string) (string, error) {
 	got, out, errOut := p.standby.tidemark(strings.Fields(line)...)
-	if got != code || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(out+errOut, s) }) {
+	if got != code || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(strings.Join(strings.Fields(out+errOut), " "), s) }) {
 		return "", fmt.Errorf("%s: exit %d, want %d and %q:\n%s%s", line, got, code, says, out, errOut)
 	}
 	return out, nil

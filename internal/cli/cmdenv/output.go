@@ -4,19 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strings"
-	"text/tabwriter"
 	"time"
 
 	"gopkg.in/yaml.v3"
 )
-
-// Table is an answer as rows; columns from wideFrom on are shown with -o wide only.
-type Table struct {
-	Columns  []string
-	WideFrom int // 0: all columns are always shown
-	Rows     [][]string
-}
 
 // Print writes value as JSON or YAML, or the table that show makes of it.
 func (t Target) Print(w io.Writer, value any, show func() Table) error {
@@ -58,19 +49,6 @@ func blockStyle(n *yaml.Node) {
 	for _, c := range n.Content {
 		blockStyle(c)
 	}
-}
-
-func (t Table) Write(w io.Writer, wide bool) error {
-	shown := len(t.Columns)
-	if t.WideFrom > 0 && !wide {
-		shown = t.WideFrom
-	}
-	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tw, strings.Join(t.Columns[:shown], "\t"))
-	for _, row := range t.Rows {
-		fmt.Fprintln(tw, strings.Join(row[:shown], "\t"))
-	}
-	return tw.Flush()
 }
 
 // BytesText prints a byte count with a binary unit.

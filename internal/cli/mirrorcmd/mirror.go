@@ -33,7 +33,7 @@ type MirrorCmd struct {
 	Describe   mirrorDescribeCmd   `cmd:"" help:"Show a mirror's settings, the health of each sync, and group offsets."`
 	Verify     mirrorVerifyCmd     `cmd:"" help:"Compare the mirror with its source, batch by batch."`
 	Groups     mirrorGroupsCmd     `cmd:"" help:"Compare group offsets with the source's and explain differences."`
-	Wait       WaitCmd             `cmd:"" help:"Wait until a mirror is caught up, mirroring or stopped."`
+	Wait       mirrorWaitCmd       `cmd:"" help:"Wait until a mirror is caught up, mirroring or stopped."`
 	Alter      mirrorAlterCmd      `cmd:"" help:"Change a mirror's filters, source connection or settings."`
 	ImportMM2  mirrorImportMM2Cmd  `cmd:"" name:"import-mm2" help:"Create a mirror from a MirrorMaker 2 configuration."`
 	Delete     mirrorDeleteCmd     `cmd:"" help:"Delete a mirror that was failed over or never started. Its topics remain."`
@@ -89,7 +89,7 @@ func printStatus(t cmdenv.Target, s cmdenv.Streams, st mirror.Status) error {
 	if t.Output != "json" && t.Output != "yaml" && (len(st.Partitions) > 0 || st.State == "RUNNING") {
 		printVerdict(s.Err, st.Verdict, st.Readiness)
 	}
-	if err := t.Print(s.Out, st, func() cmdenv.Table { return statusTable(st) }); err != nil {
+	if err := t.Print(s.Out, st, func() cmdenv.Table { return statusTable(overview(s.Err, t.Output, st)) }); err != nil {
 		return err
 	}
 	if st.Reason != "" || len(st.Partitions) == 0 {
@@ -254,7 +254,7 @@ func (c *mirrorDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			fmt.Fprintln(s.Out)
 		}
 	}
-	return c.Print(s.Out, d, func() cmdenv.Table { return statusTable(d.Status) })
+	return c.Print(s.Out, d, func() cmdenv.Table { return statusTable(overview(s.Err, c.Output, d.Status)) })
 }
 
 func syncTable(d mirror.Description) cmdenv.Table {

@@ -62,8 +62,8 @@ func printVerdict(w io.Writer, v *verdict.Verdict, readiness []verdict.Note) {
 }
 
 func printNote(w io.Writer, label string, n verdict.Note) {
-	fmt.Fprintf(w, "%-8s %-18s %s\n", label, n.Area, n.Detail)
+	fmt.Fprint(w, cmdenv.Wrap(fmt.Sprintf("%-8s %-18s ", label, n.Area), n.Detail))
 	if n.Fix != "" && n.Level != verdict.Pass {
-		fmt.Fprintf(w, "%27s %s\n", "fix:", n.Fix)
+		fmt.Fprintf(w, "%27s %s\n", "fix:", cmdenv.Escape(n.Fix)) // one line, to be pasted
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"tidemark/internal/core/verdict"
 )
 
-type WaitCmd struct {
+type mirrorWaitCmd struct {
 	named
 	For     string        `help:"caught-up, mirroring, or stopped." enum:"caught-up,mirroring,stopped" default:"caught-up"`
 	MaxLag  int64         `help:"With caught-up: maximum lag per partition, in records." default:"0"`
 	Timeout time.Duration `help:"How long to wait." default:"5m"`
 }
 
-func (c *WaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+func (c *mirrorWaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	cl, err := c.Client()
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (c *WaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			}
 			return false, err
 		}
-		missing, last = c.Missing(st), st.Verdict
+		missing, last = c.missing(st), st.Verdict
 		lag := lagBytes(st)
 		first = max(first, lag)
 		p.At(first-lag, first)
@@ -67,17 +67,19 @@ func lagBytes(st mirror.Status) (sum int64) {
 	return sum
 }
 
-// Missing says what is still in the way of the condition, or "".
-func (c *WaitCmd) Missing(st mirror.Status) string {
+// missing says what is still in the way of the condition, or "".
+func (c *mirrorWaitCmd) missing(st mirror.Status) string {
 	if len(st.Partitions) == 0 {
 		return headline(st) + ", no partition yet"
 	}
 	if c.For != "stopped" && st.Reason != "" {
 		return headline(st) // topics that can't be mirrored have no partitions to wait for
 	}
+	stopped := failedOver(st)
 	for _, p := range st.Partitions {
 		name := fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 		switch {
+		case p.Promotion != nil && !stopped: // its topic failed over alone
 		case c.For == "stopped" && p.Promotion == nil:
 			return fmt.Sprintf("%s is %s", name, p.State)
 		case c.For != "stopped" && p.State != meta.MirrorMirroring:

@@ -52,16 +52,16 @@ func TestVerifyOfNothing(t *testing.T) {
 // TestWaitSeesTopicsThatAreRefused: a topic that can't be mirrored has no partition,
 // and a mirror without it is not caught up.
 func TestWaitSeesTopicsThatAreRefused(t *testing.T) {
-	c := WaitCmd{For: "caught-up"}
+	c := mirrorWaitCmd{For: "caught-up"}
 	st := mirror.Status{Mirror: "dr", State: "RUNNING", Partitions: []mirror.PartitionStatus{{Topic: "a", State: meta.MirrorMirroring}}}
-	if got := c.Missing(st); got != "" {
+	if got := c.missing(st); got != "" {
 		t.Errorf("it waits for %q", got)
 	}
 	st.Reason = "b: a topic of this name exists here"
-	if c.Missing(st) == "" {
+	if c.missing(st) == "" {
 		t.Error("a mirror that leaves a topic out is caught up")
 	}
-	if c.For = "stopped"; c.Missing(st) == st.Reason {
+	if c.For = "stopped"; c.missing(st) == st.Reason {
 		t.Error("a failover waits for a topic that isn't mirrored")
 	}
 }
@@ -91,4 +91,17 @@ func TestStatusPrintsItsSwitchover(t *testing.T) {
 	if got := show(); got != "" || !strings.Contains(out.String(), `"attempt": 3`) {
 		t.Errorf("as JSON it prints %q and %s", got, out.String())
 	}
+}
+
+func TestWhatAMirrorWaitsFor(t *testing.T) {
+	c := &mirrorWaitCmd{For: "caught-up", MaxLag: 5}
+	f := func(lag int64, want string) {
+		t.Helper()
+		if got := c.missing(mirror.Status{Partitions: []mirror.PartitionStatus{{Topic: "t", State: "MIRRORING", LagRecords: lag}}}); got != want {
+			t.Errorf("%d: %q, want %q", lag, got, want)
+		}
+	}
+	f(5, "")
+	f(6, "t-0 lacks 6 records")
+	f(-1, "t-0: what it lacks is unknown: its source's end wasn't seen yet")
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"tidemark/internal/broker/mirror"
-	"tidemark/internal/cli/mirrorcmd"
 )
 
 func copying(lag, bytes int64) mirror.Status {
@@ -61,15 +60,3 @@ func TestCopyWatchDrawsOneLine(t *testing.T) {
 }
 
 // What mirror wait says of a partition that isn't complete; an unknown number is no number.
-func TestWhatAMirrorWaitsFor(t *testing.T) {
-	c := &mirrorcmd.WaitCmd{For: "caught-up", MaxLag: 5}
-	f := func(lag int64, want string) {
-		t.Helper()
-		if got := c.Missing(copying(lag, 0)); got != want {
-			t.Errorf("%d: %q, want %q", lag, got, want)
-		}
-	}
-	f(5, "")
-	f(6, "t-0 lacks 6 records")
-	f(-1, "t-0: what it lacks is unknown: its source's end wasn't seen yet")
-}
