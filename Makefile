@@ -2,6 +2,8 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := bin/tidemark
+RELEASE := da068ea
+RELEASE_BIN := .cache/tidemark-$(RELEASE)
 T ?= 60s
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 # One set of build flags for binary and tests, so that nothing is compiled twice: static, no paths of the machine.
@@ -10,7 +12,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: all help build demo explore test race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 all: fmt-check vet lint test
 
 help: ## this list
@@ -24,12 +26,15 @@ demo: $(BIN) ## a source and a standby in one process: mirror, unclean election,
 	$(BIN) demo --once
 
 test: ## unit, property, vector and end-to-end tests
-	$(GO) test -timeout 40m ./...
+	$(GO) test -short -p 3 -parallel 6 -timeout 30m ./...
+
+test-slow: ## the simulator's mutation searches and profile sweeps, which make test shortens
+	$(GO) test -timeout 30m ./internal/sim/...
 
 explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
 	$(BIN) sim --exhaustive --for $(T) -j 2
 
-race: ## the same under the race detector
+race: ## all Go-only tests under the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m ./...
 
 fuzz: ## every fuzz target for T (default 60s) each
@@ -45,6 +50,11 @@ bench-mirror: $(BIN) ## benchmarks of whole processes beside Apache Kafka and Mi
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -run '^$$' -bench . -benchtime 1x -timeout 60m ./test/kafka/
 
+bench-release: $(BIN) $(RELEASE_BIN) ## catch-up speed, memory and CPU as ratios to the last release
+	test/kafka/fetch-kafka .cache/kafka
+	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -run '^$$' -bench AgainstRelease -benchtime 1x -timeout 60m ./test/kafka/
+
 bench-cluster: $(BIN) ## three nodes beside three of Apache Kafka: F=Throughput, Latency, JavaClient, CatchUp, Idle, Failover; Tidemark alone: ChangeOfSides, Outage, GroupAge; all without (long)
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -v -timeout 3h -run '^TestFigure$(F)' ./test/perf/
@@ -59,13 +69,11 @@ exactly-once: $(BIN) ## Kafka Streams and a franz-go copier through KILLS (defau
 	TIDEMARK_SOURCE_KILLS=$(or $(KILLS),20) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -count=1 -v -timeout 90m -run '^TestExactlyOnceMatrix$$' ./test/kafka/
 
-kafka-versions: $(BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
+kafka-versions: $(BIN) $(RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
-	TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka,versions -p 1 -count=1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
 
-RELEASE := da068ea
-RELEASE_BIN := .cache/tidemark-$(RELEASE)
 $(RELEASE_BIN):
 	@git cat-file -e '$(RELEASE)^{commit}' || { echo "commit $(RELEASE) is not in this clone: run git fetch --unshallow"; exit 1; }
 	rm -rf $@.src && mkdir -p $@.src
@@ -109,4 +117,5 @@ vet:
 lint: ## staticcheck (pinned in tools/go.mod) on the Go files added after the first release
 	GO=$(GO) tools/lint
 
-ci: fmt-check vet test kafka ## formatting, vet, tests and Kafka tests; .ci/run runs these and more
+ci: ## everything that CI runs
+	bash .ci/run

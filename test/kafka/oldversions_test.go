@@ -44,7 +44,7 @@ func (n *node) mustHaveTruncated(want ...string) {
 	}
 }
 
-// TestVersionsUpgradeToKRaft follows one cluster from 2.1 to 4.4. If TIDEMARK_PREVIOUS_BIN
+// TestVersionsUpgradeToKRaft follows one cluster from 2.1 to 4.4. If TIDEMARK_OLD_BIN
 // is set, that release runs the second standby until after topics get their ids.
 func TestVersionsUpgradeToKRaft(t *testing.T) {
 	s := startRealSource(t, cluster.Options{Version: cluster.V21})
@@ -68,7 +68,7 @@ func TestVersionsUpgradeToKRaft(t *testing.T) {
 	}
 	step()
 	second := newNode(t, "standby", append([]string{"--source", s.Bootstrap()}, quickRetries...)...)
-	second.Bin = cmp.Or(os.Getenv("TIDEMARK_PREVIOUS_BIN"), second.Bin)
+	second.Bin = cmp.Or(os.Getenv("TIDEMARK_OLD_BIN"), second.Bin)
 	second.start()
 	second.awaitPartition("t", "", end)
 	s.Upgrade(cluster.V28, map[string]string{"inter.broker.protocol.version": "2.1"})
