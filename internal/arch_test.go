@@ -27,6 +27,10 @@ var edges = map[string][]string{
 	"internal/broker/monitor":         {"internal/core/..."},
 	"internal/broker/ids":             {"internal/core/types"},
 	"internal/broker/mirror/...":      {"internal/broker/mirror/...", "internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log", "internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config", "internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
+	"internal/broker/logdir":          {"internal/broker/api", "internal/broker/ids", "internal/log", "internal/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
+	"internal/broker/metadata":        {"internal/broker/ids", "internal/metastore", "internal/telemetry", "internal/core/...", "internal/clock", "internal/probe"},
+	"internal/broker/partition":       {"internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/coordinator/...", "internal/broker/follow", "internal/broker/mirror/...", "internal/broker/ids", "internal/log", "internal/batch", "internal/vfs", "internal/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
+	"internal/broker/admin":           {"internal/broker/metadata", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/metastore", "internal/config", "internal/core/...", "internal/assert", "internal/clock"},
 	"internal/broker":                 {"internal/..."},
 	"internal/sim/...":                {"internal/sim/...", "internal/core/...", "internal/log", "internal/batch", "internal/vfs", "internal/vfs/...", "internal/vault", "internal/metastore", "internal/metastore/mem", "internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/wire", "internal/assert", "internal/clock", "internal/source", "internal/probe"},
 	"internal/console/...":            {"internal/..."},
@@ -204,7 +208,7 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 // systemsIDs are where the system's randomness may be asked for by name.
 var systemsIDs = []string{
 	"broker/broker.go", // a node that isn't simulated is given it
-	"broker/inline.go",
+	"broker/partition/inline.go",
 	"broker/coordinator/coordinator.go",
 }
 

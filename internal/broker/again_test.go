@@ -30,13 +30,13 @@ func TestALeaderIsPreparedAgain(t *testing.T) {
 	mustAppend(t, p, "x")
 	faults.SetSpace(0)
 	changeRecord(t, b, id, func(r *meta.PartitionRecord) { r.LeaderEpoch += 2 })
-	eventually(t, "the partition waits for room", p.isUnprepared)
+	eventually(t, "the partition waits for room", p.IsUnprepared)
 	_, err := appendTo(t, p, 1, "y")
 	wantCode(t, "append before the leader is ready", err, wire.ErrNotLeaderOrFollower)
 	// A try without room changes nothing.
-	b.prepareAgain()
-	if !p.isUnprepared() || p.dir.failure() != nil {
-		t.Fatalf("after a try on a full disk: unprepared %v, dir %v", p.isUnprepared(), p.dir.failure())
+	b.partitions.PrepareAgain(testContext(t))
+	if !p.IsUnprepared() || p.Dir().Failure() != nil {
+		t.Fatalf("after a try on a full disk: unprepared %v, dir %v", p.IsUnprepared(), p.Dir().Failure())
 	}
 	faults.SetSpace(-1)
 	eventually(t, "the partition is served", func() bool { _, err := p.LeaderEpoch(); return err == nil })
@@ -70,8 +70,8 @@ func TestAFullDiskDelaysOpening(t *testing.T) {
 	b = crashed.open()
 	p := mustPartition(t, b, "a", 0)
 	eventually(t, "opening was tried again", func() bool { return full.Fired() > 3 })
-	if _, err := appendTo(t, p, 1, "y"); err == nil || p.dir.failure() != nil {
-		t.Fatalf("append to a partition that isn't open: %v, dir %v", err, p.dir.failure())
+	if _, err := appendTo(t, p, 1, "y"); err == nil || p.Dir().Failure() != nil {
+		t.Fatalf("append to a partition that isn't open: %v, dir %v", err, p.Dir().Failure())
 	}
 	wantCode(t, "work on a partition that isn't open", p.Do(testContext(t), func(*Owned) error { return nil }), wire.ErrNotLeaderOrFollower)
 	full.Remove()
@@ -87,7 +87,7 @@ func changeRecord(t *testing.T, b *Broker, id types.TopicID, change func(*meta.P
 	r, _ := b.Image().Partition(id, 0)
 	next := r.Clone()
 	change(&next)
-	plan, err := control.UpdatePartition(b.Image(), id, 0, next, b.me())
+	plan, err := control.UpdatePartition(b.Image(), id, 0, next, b.session.Me())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestAFailedRegistrationIsTriedAgain(t *testing.T) {
 	createTopic(t, b, "a", 1)
 	p := mustPartition(t, b, "a", 0)
 	old, _ := b.BrokerEpoch()
-	lease := b.lease.id()
+	lease := b.session.LeaseID()
 	store.refuse.Store(2)
 	w.store.ExpireLease(lease)
 	eventually(t, "two registrations fail", func() bool { return store.refused.Load() == 2 })
@@ -135,8 +135,8 @@ func TestAFailedRegistrationIsTriedAgain(t *testing.T) {
 		r, ok := b.BrokerEpoch()
 		return ok && r > old
 	})
-	eventually(t, "it leads again", func() bool { _, err := p.LeaderEpoch(); return err == nil && !b.lease.over() })
-	if b.lease.id() == lease {
+	eventually(t, "it leads again", func() bool { _, err := p.LeaderEpoch(); return err == nil && !b.session.Lapsed() })
+	if b.session.LeaseID() == lease {
 		t.Error("the lease that ended is still kept")
 	}
 	mustAppend(t, p, "x")

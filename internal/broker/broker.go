@@ -7,21 +7,24 @@ import (
 	"iter"
 	"log/slog"
 	stdnet "net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/controller"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/ids"
+	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/monitor"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -62,46 +65,36 @@ type Broker struct {
 	opts    Options
 	logger  *slog.Logger
 	fs      vfs.FS
-	env     *environment
+	rules   partition.Rules // zero outside the simulator
 	metrics *telemetry.Metrics
 	counts  *apiMetrics
 	audit   *telemetry.Audit
 
-	clusterID string
-	process   string // fresh; the incarnations of this process's registrations begin with it
-	dirs      []*logDir
-	lost      []*logDir // of the configuration's, those that could not be used at the start
-	loading   bool      // the partitions of the first image are being made
+	self       metadata.Identity
+	dirs       *logdir.Set
+	session    *metadata.Session // nil until the metadata has been read
+	partitions *partition.Set
+
 	store     metastore.Store
 	closeMeta func() error
 	quorum    *embed.Server // nil with a store of somebody else's
-	view      *viewer
-	lease     *registration
-	// registered: this process has, so that the image's registration of this node is its own.
-	registered atomic.Bool
 	// controller is this node's part in the cluster's office.
 	controller *controller.Controller
 	elected    monitor.Elections
 
-	shards     []*shard
-	partitions sync.Map // meta.PartitionID → *Partition
 	// fetchers fetch for partitions that follow other brokers, over the listener interBroker.
 	fetchers    *follow.Fetchers
 	peerClient  *source.Client // of the listener between brokers; nil in the simulator, but for transactions
 	interBroker string
 	// ownLogIn is this node's at other brokers; nil where the listener between them wants none, or it has none.
 	ownLogIn *source.SASLConfig
-	isrTicks int // of watchISRs
-	// lastConfig is what lastTopic's configs come to: partitions of a topic come one after the other.
-	lastTopic  *meta.Topic
-	lastConfig config.Topic
-	topics     *topics
-	ids        *producerIDs
-	fresh      ids.Source               // of whatever the node names
-	services   atomic.Pointer[services] // nil until they were started
-	vault      *vault.Vault
-	events     *journal.Journal // nil until the mirrors are started
-	chores     *chores
+	topics   *admin.Topics
+	ids      *admin.ProducerIDs
+	fresh    ids.Source               // of whatever the node names
+	services atomic.Pointer[services] // nil until they were started
+	vault    *vault.Vault
+	events   *journal.Journal // nil until the mirrors are started
+	chores   *chores
 
 	server *net.Server
 	gate   *gate
@@ -128,8 +121,8 @@ func Open(ctx context.Context, cfg *config.Broker, opts Options) (*Broker, error
 		return nil, errors.Join(err, b.abort())
 	}
 	b.startup = time.Since(b.started)
-	b.logger.Info("node is ready", "node", cfg.NodeID, "cluster", b.clusterID, "listeners", b.describeListeners(),
-		"partitions", b.partitionCount(), "took", b.startup.Round(time.Millisecond))
+	b.logger.Info("node is ready", "node", cfg.NodeID, "cluster", b.ClusterID(), "listeners", b.describeListeners(),
+		"partitions", b.partitions.Len(), "took", b.startup.Round(time.Millisecond))
 	return b, nil
 }
 
@@ -147,31 +140,28 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 		opts.Now = func() types.Millis { return types.Millis(time.Now().UnixMilli()) }
 	}
 	ctx, metrics, fresh := context.Background(), telemetry.New, ids.Source(ids.System)
+	var rules partition.Rules
+	var turns func(func())
 	if opts.virtual != nil {
+		rules, turns = opts.virtual.Rules, opts.virtual.Turns
 		ctx, metrics, fresh = opts.virtual.context(ctx), opts.virtual.metrics, opts.virtual.IDs
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	b := &Broker{
 		cfg: cfg, opts: opts, logger: opts.Logger, fs: withReserve(opts.FS), metrics: metrics(),
-		ctx: ctx, cancel: cancel, started: clock.Now(ctx), done: make(chan struct{}), fresh: fresh, process: fresh.Fresh(),
+		ctx: ctx, cancel: cancel, started: clock.Now(ctx), done: make(chan struct{}), fresh: fresh, rules: rules,
+		self: metadata.Identity{NodeID: cfg.NodeID, Process: fresh.Fresh(), KeepsEpoch: rules.KeepsEpoch},
 	}
 	b.gate, b.counts = newGate(b.metrics.Requests), newAPIMetrics(b.metrics)
 	b.audit = telemetry.NewAudit(b.metrics, b.logger)
-	b.env = &environment{
-		nodeID: cfg.NodeID, now: opts.Now, logger: opts.Logger, metrics: b.metrics, flushAcks: cfg.LogFlushAcks, oneDisk: len(cfg.LogDirs) == 1,
-		background: &b.work, ctx: ctx, lagMax: cfg.ReplicaLagTimeMaxMs,
-		ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
-	}
-	b.env.peer = b.peerView
-	b.env.leaderThrottle, b.env.followerThrottle = &throttle{ticks: b.env.ticks}, &throttle{ticks: b.env.ticks}
-	b.env.lapsed = func() bool { return b.lease != nil && b.lease.over() }
-	b.env.ended = func(of types.BrokerEpoch) bool {
-		if b.env.rules.KeepsEpoch {
-			return b.env.lapsed()
-		}
-		return b.lease != nil && b.lease.ended(of)
-	}
-	b.env.readFromRack = cfg.Replica.Selector == config.RackAwareSelector
+	b.dirs = logdir.NewSet(logdir.Options{
+		Config: cfg, FS: b.fs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Failed: b.dirFailed,
+		After: func(delay types.Millis, f func()) { b.chores.after(delay, f) }, TrustOldMetadata: rules.TrustOldMetadata,
+	})
+	b.partitions = partition.NewSet(partition.Options{
+		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules,
+		Now: opts.Now, Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
+	})
 	return b
 }
 
@@ -207,7 +197,7 @@ func (b *Broker) start(ctx context.Context) error {
 func (b *Broker) Config() *config.Broker { return b.cfg }
 
 // ClusterID is the id of the cluster this node belongs to.
-func (b *Broker) ClusterID() string { return b.clusterID }
+func (b *Broker) ClusterID() string { return b.dirs.ClusterID() }
 
 // NodeID is this node's id.
 func (b *Broker) NodeID() types.BrokerID { return b.cfg.NodeID }
@@ -224,7 +214,7 @@ func (b *Broker) KafkaAddr() string {
 func (b *Broker) Endpoints() []meta.Endpoint { return b.addrs }
 
 // Image is the newest metadata image, never nil on an open broker.
-func (b *Broker) Image() *meta.Image { return b.view.current() }
+func (b *Broker) Image() *meta.Image { return b.session.Image() }
 
 // Store is the metadata store, for read-only views of it.
 func (b *Broker) Store() metastore.Store { return b.store }
@@ -267,23 +257,19 @@ func (b *Broker) Vault() *vault.Vault { return b.vault }
 //
 // A registration of an earlier process, which the image may show until its lease
 // ends, is not this one's: what that process knew and held may be gone (R10).
-func (b *Broker) BrokerEpoch() (types.BrokerEpoch, bool) { return b.ownEpoch(b.Image()) }
+func (b *Broker) BrokerEpoch() (types.BrokerEpoch, bool) { return b.session.BrokerEpoch() }
 
-func (b *Broker) ownEpoch(image *meta.Image) (types.BrokerEpoch, bool) {
-	e, ok := image.Broker(b.cfg.NodeID)
-	if !ok || !strings.HasPrefix(e.Record.Incarnation, b.process) && !b.env.rules.KeepsEpoch {
-		return types.NoBrokerEpoch, false
-	}
-	return types.BrokerEpoch(e.CreateRevision), true
+// Commit carries out a plan as one transaction and waits until this node's image shows it.
+func (b *Broker) Commit(ctx context.Context, plan meta.Plan) (meta.Revision, error) {
+	return b.session.Commit(ctx, plan)
 }
+
+// Partitions walks the partitions that this node holds, in no order.
+func (b *Broker) Partitions() iter.Seq[*Partition] { return b.partitions.All() }
 
 // Partition finds a partition that this node holds, served or not.
 func (b *Broker) Partition(id types.TopicID, number int32) (*Partition, bool) {
-	p, ok := b.partitions.Load(meta.PartitionID{Topic: id, Number: number})
-	if !ok {
-		return nil, false
-	}
-	return p.(*Partition), true
+	return b.partitions.Lookup(id, number)
 }
 
 // PartitionByName finds a partition by its topic's name.
@@ -292,25 +278,7 @@ func (b *Broker) PartitionByName(topic string, number int32) (*Partition, bool) 
 	if !ok {
 		return nil, false
 	}
-	return b.Partition(t.ID, number)
-}
-
-// Partitions walks the partitions that this node holds, in no order.
-func (b *Broker) Partitions() iter.Seq[*Partition] {
-	if b.opts.virtual != nil {
-		return b.partitionsInOrder()
-	}
-	return func(yield func(*Partition) bool) {
-		b.partitions.Range(func(_, v any) bool { return yield(v.(*Partition)) })
-	}
-}
-
-func (b *Broker) partitionCount() int {
-	n := 0
-	for range b.Partitions() {
-		n++
-	}
-	return n
+	return b.partitions.Lookup(t.ID, number)
 }
 
 // Health says whether the process can still do its work: nil, or what ended it.
@@ -318,12 +286,10 @@ func (b *Broker) Health() error {
 	if err := b.failed.Load(); err != nil {
 		return *err
 	}
-	for _, d := range b.dirs {
-		if d.failure() == nil {
-			return nil
-		}
+	if b.dirs.AllOffline() {
+		return errors.New("every log dir is offline")
 	}
-	return errors.New("every log dir is offline")
+	return nil
 }
 
 // Ready says whether clients are answered: nil, or what is still missing.
@@ -334,11 +300,11 @@ func (b *Broker) Ready() error {
 	if err := b.Health(); err != nil {
 		return err
 	}
-	if b.lease.over() {
+	if b.session.Lapsed() {
 		return errors.New("the registration has lapsed: the metadata store can't be reached")
 	}
-	for _, d := range b.dirs {
-		if err := d.lacksRoom(); err != nil {
+	for _, d := range b.dirs.Opened() {
+		if err := d.LacksRoom(); err != nil {
 			return err
 		}
 	}

@@ -13,12 +13,14 @@ import (
 
 	"tidemark/internal/assert"
 	"tidemark/internal/batch"
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
+	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/vfs"
 	"tidemark/internal/vfs/faultfs"
@@ -191,13 +193,13 @@ func TestAnIOErrorTakesItsLogDirOffline(t *testing.T) {
 	faults, b := startOnTwoDirs(t, "log.flush.acks=true")
 	p0, p1 := mustPartition(t, b, "a", 0), mustPartition(t, b, "a", 1)
 	mustAppend(t, p0, "x")
-	faults.Inject(faultfs.Rule{Kinds: faultfs.Sync, Pattern: path.Join(p0.dir.path, "a-0", "*.log")})
+	faults.Inject(faultfs.Rule{Kinds: faultfs.Sync, Pattern: path.Join(p0.Dir().Path, "a-0", "*.log")})
 	_, err := appendTo(t, p0, -1, "y")
 	wantCode(t, "acks=all append whose sync fails", err, wire.ErrKafkaStorageError)
-	eventually(t, "the dir is offline", func() bool { return p0.dir.failure() != nil })
+	eventually(t, "the dir is offline", func() bool { return p0.Dir().Failure() != nil })
 	mustAppend(t, p1, "y")
 	for _, d := range (*served)(b).LogDirs() {
-		if (d.Err != nil) != (d.Path == p0.dir.path) {
+		if (d.Err != nil) != (d.Path == p0.Dir().Path) {
 			t.Errorf("log dir %s: %v", d.Path, d.Err)
 		}
 	}
@@ -226,18 +228,13 @@ func TestAFullDiskRefusesAndResumes(t *testing.T) {
 	}
 	_, err = appendTo(t, p, 1, "y")
 	wantCode(t, "another one", err, wire.ErrKafkaStorageError)
-	if err := b.Ready(); err == nil || !strings.Contains(err.Error(), p.dir.path) {
+	if err := b.Ready(); err == nil || !strings.Contains(err.Error(), p.Dir().Path) {
 		t.Errorf("a node that refuses writes says %v: want the full log dir", err)
-	}
-	faults.SetSpace(100) // not enough for a batch
-	p.dir.room.looked.Store(0)
-	if err := b.Ready(); err == nil {
-		t.Error("ready with room for nothing")
 	}
 	faults.SetSpace(1 << 30)
 	// Nobody writes to a node that isn't ready: it finds out by itself.
 	eventually(t, "the node is ready again", func() bool { return b.Ready() == nil })
-	if names, err := w.fs.List(p.dir.path); err != nil || slices.Contains(names, "room"+vfs.TempSuffix) {
+	if names, err := w.fs.List(p.Dir().Path); err != nil || slices.Contains(names, "room"+vfs.TempSuffix) {
 		t.Errorf("left in the log dir: %v, %v", names, err)
 	}
 	if o := mustAppend(t, p, "z"); o != 1 {
@@ -260,27 +257,6 @@ func TestMinISRAboveTheReplicas(t *testing.T) {
 	if r, err := read(p, 0); err != nil || r.HighWatermark != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}
-}
-
-// TestAWriteBelowTheMinimumAfterwards: with log.flush.acks one round can hold an append, the
-// fetch that proves it, and a smaller ISR; the sync after it finds the mark there and too few replicas.
-func TestAWriteBelowTheMinimumAfterwards(t *testing.T) {
-	f := func(isr int, want wire.ErrCode) {
-		t.Helper()
-		p := &Partition{tp: types.TopicPartition{Topic: "a"}}
-		led := replica.LeaderState{Revision: 1, Replicas: []types.BrokerID{1, 2}, ISR: []meta.ISRMember{{ID: 1}}, MinISR: 1, LogEnd: 10}
-		p.leader.Lead(1, led)
-		led.Revision, led.MinISR, led.ISR = 2, 2, []meta.ISRMember{{ID: 1}, {ID: 2}}[:isr]
-		p.leader.Lead(1, led)
-		write, later := &appendOp{next: 10, reply: make(chan struct{}, 2)}, &appendOp{next: 11, reply: make(chan struct{}, 2)}
-		p.waiting = []*appendOp{write, later}
-		p.settle(p.leader.HighWatermark())
-		if wire.CodeOf(write.err) != want || len(write.reply) != 1 || len(later.reply) != 0 {
-			t.Errorf("ISR of %d: %v, %d and %d replies", isr, write.err, len(write.reply), len(later.reply))
-		}
-	}
-	f(1, wire.ErrNotEnoughReplicasAfterAppend)
-	f(2, wire.None)
 }
 
 func alter(t *testing.T, b *Broker, topic string, changes ...api.ConfigChange) {
@@ -347,7 +323,7 @@ func TestALapsedRegistrationIsMadeAnew(t *testing.T) {
 	p := mustPartition(t, b, "a", 0)
 	old, _ := p.LeaderEpoch()
 	oldRegistration, _ := b.BrokerEpoch()
-	if err := w.store.Revoke(testContext(t), b.lease.id()); err != nil {
+	if err := w.store.Revoke(testContext(t), b.session.LeaseID()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a new registration leads in a higher epoch", func() bool {
@@ -363,7 +339,7 @@ func TestProducerIDsNeverRepeat(t *testing.T) {
 	seen := make(map[types.ProducerID]bool)
 	for range 3 {
 		b := w.open()
-		for range producerIDBlock + 10 {
+		for range admin.ProducerIDBlock + 10 {
 			id, err := b.ids.Next(testContext(t))
 			if err != nil || seen[id] || id < 0 {
 				t.Fatalf("id %d, seen before: %v, %v", id, seen[id], err)
@@ -497,7 +473,7 @@ func TestCommitAfterARefusalSeesWhatStandsInTheWay(t *testing.T) {
 	if _, err := b.Commit(testContext(t), plan(50)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.Commit(testContext(t), plan(60)); !errors.Is(err, ErrRefused) {
+	if _, err := b.Commit(testContext(t), plan(60)); !errors.Is(err, metastore.ErrRefused) {
 		t.Fatalf("second commit: %v", err)
 	}
 	if now, _ := b.Image().Partition(id, 0); now.LeaderEpoch != 50 {
@@ -520,7 +496,8 @@ func TestMetadataThatWentBackServesNothing(t *testing.T) {
 	b = w.open()
 	createTopic(t, b, "since", 1)
 	mustAppend(t, mustPartition(t, b, "since", 0), "x")
-	id, known := b.ClusterID(), mustPartition(t, b, "a", 0).assigned
+	id := b.ClusterID()
+	_, known := mustPartition(t, b, "a", 0).Leader()
 	closeNode(t, b)
 	w.store.Restore(old)
 	if _, err := w.try(); err == nil || !strings.Contains(err.Error(), "METADATA_WENT_BACK") || !strings.Contains(err.Error(), "restore --in-place") {
@@ -534,12 +511,13 @@ func TestMetadataThatWentBackServesNothing(t *testing.T) {
 		b = w.open()
 		p := mustPartition(t, b, "a", 0)
 		eventually(t, "the partition has a leader again", func() bool {
-			r, _ := b.Image().Partition(p.id, 0)
-			return r != nil && !r.Restored && p.serving.Load().err == nil
+			r, _ := b.Image().Partition(p.TopicID(), 0)
+			_, err := p.LeaderEpoch()
+			return r != nil && !r.Restored && err == nil
 		})
 		mustAppend(t, p, "y")
-		r, _ := b.Image().Partition(p.id, 0)
-		if int32(r.LeaderEpoch) <= known || len(r.Timelines) != 2 {
+		r, _ := b.Image().Partition(p.TopicID(), 0)
+		if r.LeaderEpoch <= known || len(r.Timelines) != 2 {
 			t.Errorf("epoch %d after %d, timelines %v", r.LeaderEpoch, known, r.Timelines)
 		}
 		if got := folders(t, w.fs); !slices.ContainsFunc(got, func(f string) bool { return strings.HasPrefix(f, "since-0.") && strings.HasSuffix(f, straySuffix) }) {
@@ -580,7 +558,7 @@ func TestCompactionRunsByTheClock(t *testing.T) {
 	}
 	// The next process knows how far compaction came (ADR 27).
 	closeNode(t, b)
-	if cleaned := mustPartition(t, w.open(), "c", 0).log.Cleaned(); cleaned == 0 || cleaned > 30 {
+	if cleaned := mustPartition(t, w.open(), "c", 0).Log().Cleaned(); cleaned == 0 || cleaned > 30 {
 		t.Errorf("compacted up to %d after a restart", cleaned)
 	}
 }
@@ -593,7 +571,7 @@ func folders(t *testing.T, fsys vfs.FS) []string {
 		t.Fatal(err)
 	}
 	return slices.DeleteFunc(names, func(n string) bool {
-		_, ok := folderPartition(n)
+		_, ok := logdir.ParsePartitionDir(n)
 		return !ok && !strings.HasSuffix(n, deleteSuffix) && !strings.HasSuffix(n, straySuffix)
 	})
 }

@@ -2,11 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
-	"io/fs"
-	"log/slog"
-	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,21 +12,20 @@ import (
 // chores runs what happens by the clock: retention, compaction, flushing,
 // checkpoints, removal of deleted folders. Each is one goroutine that close stops and waits for.
 type chores struct {
-	b      *Broker
+	node   context.Context
 	ctx    context.Context
 	cancel context.CancelFunc
 	work   sync.WaitGroup
-	logger *slog.Logger
 }
 
-func newChores(b *Broker) *chores {
-	ctx, cancel := context.WithCancel(b.ctx)
-	return &chores{b: b, ctx: ctx, cancel: cancel, logger: b.logger}
+func newChores(node context.Context) *chores {
+	ctx, cancel := context.WithCancel(node)
+	return &chores{node: node, ctx: ctx, cancel: cancel}
 }
 
 func (c *chores) close() {
 	c.cancel()
-	clock.Join(c.b.ctx, &c.work)
+	clock.Join(c.node, &c.work)
 }
 
 // every runs f each interval until the chores end. An interval of "never" starts nothing.
@@ -52,18 +46,11 @@ func (c *chores) every(interval types.Millis, f func()) {
 	})
 }
 
-// removeLater removes a renamed folder after a delay. What is left when the
-// node stops is removed at its next start.
-func (c *chores) removeLater(d *logDir, folder string, delay types.Millis) {
+// after runs f once after a delay, unless the chores end first.
+func (c *chores) after(delay types.Millis, f func()) {
 	clock.Go(c.ctx, &c.work, func() {
-		if clock.Sleep(c.ctx, time.Duration(delay)*time.Millisecond) != nil {
-			return
-		}
-		if !strings.HasPrefix(folder, d.path) {
-			folder = filepath.Join(d.path, folder)
-		}
-		if err := d.fs.RemoveAll(folder); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			c.logger.Error("cannot remove the directory of a deleted partition", "folder", folder, "err", err)
+		if clock.Sleep(c.ctx, time.Duration(delay)*time.Millisecond) == nil {
+			f()
 		}
 	})
 }

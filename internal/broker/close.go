@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
 
 	"tidemark/internal/clock"
-	"tidemark/internal/core/types"
+	"tidemark/internal/core/meta"
 )
 
 // Close ends the node cleanly: no new requests, requests under way answered
@@ -30,11 +28,11 @@ func (b *Broker) shutDown(ctx context.Context) error {
 		}
 	}
 	b.ready.Store(false)
-	if b.view != nil && (b.services.Load() != nil || b.opts.virtual != nil) {
-		b.drain(ctx)
+	if b.session != nil && b.cfg.ControlledShutdown && (b.services.Load() != nil || b.opts.virtual != nil) {
+		b.session.Drain(ctx)
 	}
-	epoch := b.cleanShutdownEpoch() // what nobody has added to, if this process never registered
-	if b.view != nil {
+	epoch := b.dirs.CleanShutdownEpoch() // what nobody has added to, if this process never registered
+	if b.session != nil {
 		if e, ok := b.BrokerEpoch(); ok {
 			epoch = e
 		}
@@ -64,50 +62,15 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	}
 	b.cancel()
 	clock.Join(b.ctx, &b.work)
-	clean := b.closePartitions()
-	if b.store != nil {
-		note("end the registration", b.unregister(context.WithoutCancel(ctx)))
+	clean := b.partitions.Close()
+	var image *meta.Image
+	if b.session != nil {
+		image = b.Image()
+		note("end the registration", b.session.Unregister(context.WithoutCancel(ctx)))
 	}
-	note("write the checkpoints", b.closeDirs(clean, epoch))
+	note("write the checkpoints", b.dirs.Close(clean, epoch, image))
 	if b.closeMeta != nil {
 		note("close the metadata store", b.closeMeta())
-	}
-	return errors.Join(faults...)
-}
-
-// closePartitions closes every log on its shard, and the shards; false if one did not close cleanly.
-func (b *Broker) closePartitions() bool {
-	var unclean atomic.Bool
-	var work sync.WaitGroup
-	for p := range b.Partitions() {
-		clock.Go(b.ctx, &work, func() {
-			done := make(chan struct{})
-			var fault error
-			err := p.shard.send(context.Background(), event{p: p, f: func() { fault = p.close(); close(done) }})
-			if err == nil {
-				_, err = clock.Wait(context.WithoutCancel(b.ctx), clock.Forever, done)
-			}
-			if err = errors.Join(err, fault); err != nil {
-				unclean.Store(true)
-				b.logger.Error("partition wasn't closed cleanly", "err", err)
-			}
-		})
-	}
-	clock.Join(b.ctx, &work)
-	for _, s := range b.shards {
-		s.close()
-	}
-	return !unclean.Load()
-}
-
-// closeDirs writes the last checkpoints and, after a clean end, the mark.
-func (b *Broker) closeDirs(clean bool, epoch types.BrokerEpoch) error {
-	var faults []error
-	for _, d := range b.dirs {
-		if d.failure() == nil && b.view != nil {
-			faults = append(faults, d.finish(clean, epoch, markOf(b.view.current())))
-		}
-		faults = append(faults, d.lock.Close())
 	}
 	return errors.Join(faults...)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"tidemark/internal/batch"
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
@@ -97,7 +98,7 @@ func (f *fleet) meet(n int) {
 func (f *fleet) kill(id types.BrokerID) {
 	n := f.nodes[id]
 	n.store.Cut(true)
-	f.store.ExpireLease(n.lease.id())
+	f.store.ExpireLease(n.session.LeaseID())
 }
 
 // create makes a topic with given replicas and waits until every node knows it.
@@ -178,8 +179,8 @@ func TestFailureOfABroker(t *testing.T) {
 		t.Errorf("controller %+v", c)
 	}
 	p := mustPartition(t, f.nodes[1].Broker, "a", 0)
-	eventually(t, "the lost broker fences itself", func() bool { return f.nodes[1].lease.over() })
-	_, err := f.nodes[1].get(p.TopicID(), 0)
+	eventually(t, "the lost broker fences itself", func() bool { return f.nodes[1].session.Lapsed() })
+	_, err := f.nodes[1].partitions.Leader(p.TopicID(), 0)
 	wantCode(t, "the lost broker", err, wire.ErrNotLeaderOrFollower)
 	// It comes back: a new registration that leads nothing.
 	f.nodes[1].store.Cut(false)
@@ -248,7 +249,7 @@ func TestUncleanElectionTakesTheBest(t *testing.T) {
 		next := r.Clone()
 		next.ISR = next.ISR[:1]
 		return next
-	}(), leader.me())
+	}(), leader.session.Me())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -271,13 +272,13 @@ func TestReassignment(t *testing.T) {
 		p := mustPartition(t, f.nodes[1].Broker, name, 0)
 		mustAppend(t, p, "x")
 		eventually(t, "the third node knows the topic", func() bool { _, ok := f.nodes[3].Image().Topic(id); return ok })
-		errs := (&elections{f.nodes[3].Broker}).Reassign(testContext(t), []api.Reassignment{{Partition: meta.PartitionID{Topic: id}, Replicas: []types.BrokerID{2}}})
+		errs := admin.NewElections(f.nodes[3].session).Reassign(testContext(t), []api.Reassignment{{Partition: meta.PartitionID{Topic: id}, Replicas: []types.BrokerID{2}}})
 		if errs[0] != nil {
 			t.Fatal(errs[0])
 		}
 		f.record(id, 0, "under way", func(r *meta.PartitionRecord) bool { return len(r.Replicas) == 2 || r.Leader == 2 })
 		// The leader finds 2 in sync, if it hasn't already, and the controller ends the move.
-		err := f.nodes[1].plan(testContext(t), func(i *meta.Image) ([]meta.Plan, error) {
+		err := f.nodes[1].session.Plan(testContext(t), func(i *meta.Image) ([]meta.Plan, error) {
 			r, _ := i.Partition(id, 0)
 			if r.InISR(2) || r.Leader != 1 {
 				return nil, nil
@@ -285,7 +286,7 @@ func TestReassignment(t *testing.T) {
 			next := r.Clone()
 			epoch, _ := i.BrokerEpoch(2)
 			next.ISR = append(next.ISR, meta.ISRMember{ID: 2, BrokerEpoch: epoch})
-			plan, err := control.UpdatePartition(i, id, 0, next, f.nodes[1].me())
+			plan, err := control.UpdatePartition(i, id, 0, next, f.nodes[1].session.Me())
 			return []meta.Plan{plan}, err
 		})
 		if err != nil {

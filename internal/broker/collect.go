@@ -1,41 +1,16 @@
 package broker
 
 import (
-	"errors"
-	"iter"
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/group"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // newPartitionCollector makes the gauges of this node's partitions.
 func newPartitionCollector(b *Broker) prometheus.Collector {
-	return telemetry.NewPartitionCollector(func() iter.Seq[telemetry.PartitionStat] {
-		image := b.Image()
-		return func(yield func(telemetry.PartitionStat) bool) {
-			for p := range b.Partitions() {
-				s := p.serving.Load()
-				st := telemetry.PartitionStat{TopicPartition: p.tp, LeaderEpoch: s.epoch, Leader: s.err == nil, Offline: errors.Is(s.err, wire.ErrKafkaStorageError)}
-				if v, ok := p.View(); ok {
-					st.SizeBytes, st.Segments = v.Size, v.Segments
-					st.LogStart, st.LogEnd, st.HighWatermark = v.LogStart, v.LogEnd, v.HighWatermark
-				}
-				if r, _ := image.Partition(p.id, p.tp.Partition); r != nil {
-					st.UnderReplicated = st.Leader && len(r.ISR) < len(r.Replicas)
-					st.UnderMinISR = st.Leader && len(r.ISR) < r.MinISRNow()
-					st.AtMinISR = st.Leader && len(r.ISR) == r.MinISRNow()
-					st.Lag = p.behind.Load()
-				}
-				if !yield(st) {
-					return
-				}
-			}
-		}
-	}, func() int { return len(control.Outages(b.Image())) })
+	return telemetry.NewPartitionCollector(b.partitions.Stats, func() int { return len(control.Outages(b.Image())) })
 }
 
 // newGroupCollector makes the gauges of the groups that this node coordinates.

@@ -25,7 +25,7 @@ func TestAnUnreadableLogDir(t *testing.T) {
 	closeNode(t, b)
 
 	faults := faultfs.New(w.fs)
-	faults.Inject(faultfs.Rule{Kinds: faultfs.List, Pattern: lost.dir.path})
+	faults.Inject(faultfs.Rule{Kinds: faultfs.List, Pattern: lost.Dir().Path})
 	damaged := w.with()
 	damaged.fs = faults
 	b = damaged.open()
@@ -37,7 +37,7 @@ func TestAnUnreadableLogDir(t *testing.T) {
 	createTopic(t, b, "new", 1)
 	mustAppend(t, mustPartition(t, b, "new", 0), "x")
 	for _, d := range (*served)(b).LogDirs() {
-		if (d.Err != nil) != (d.Path == lost.dir.path) {
+		if (d.Err != nil) != (d.Path == lost.Dir().Path) {
 			t.Errorf("log dir %s: %v", d.Path, d.Err)
 		}
 	}
@@ -49,9 +49,9 @@ func TestAnUnreadableLogDir(t *testing.T) {
 	}
 	closeNode(t, healed)
 
-	alone := w.with("log.dirs=" + lost.dir.path)
+	alone := w.with("log.dirs=" + lost.Dir().Path)
 	alone.fs = faults
-	if b, err := alone.try(); err == nil || !strings.Contains(err.Error(), lost.dir.path) || !strings.Contains(err.Error(), "can't be read") {
+	if b, err := alone.try(); err == nil || !strings.Contains(err.Error(), lost.Dir().Path) || !strings.Contains(err.Error(), "can't be read") {
 		if err == nil {
 			_ = b.Close(context.Background())
 		}
@@ -67,7 +67,7 @@ func startOnTwoDirs(t *testing.T, settings ...string) (faults *faultfs.FS, b *Br
 	w.fs = faults
 	b = w.open()
 	createTopic(t, b, "a", 2)
-	if mustPartition(t, b, "a", 0).dir == mustPartition(t, b, "a", 1).dir {
+	if mustPartition(t, b, "a", 0).Dir() == mustPartition(t, b, "a", 1).Dir() {
 		t.Fatal("both partitions are in one dir")
 	}
 	return faults, b
@@ -78,16 +78,16 @@ func TestAFailedWriteWhileOpening(t *testing.T) {
 	for _, kind := range []faultfs.Kind{faultfs.Write, faultfs.Sync, faultfs.Rename, faultfs.SyncDir} {
 		faults, b := startOnTwoDirs(t)
 		hit, kept := mustPartition(t, b, "a", 0), mustPartition(t, b, "a", 1)
-		pattern := hit.dir.path + "/late-*/*"
+		pattern := hit.Dir().Path + "/late-*/*"
 		if kind == faultfs.SyncDir {
-			pattern = hit.dir.path + "/late-*"
+			pattern = hit.Dir().Path + "/late-*"
 		}
 		faults.Inject(faultfs.Rule{Kinds: kind, Pattern: pattern, Times: 1})
 		_, _ = b.Topics().Create(testContext(t), api.CreateTopic{Name: "late", Partitions: 2, ReplicationFactor: 1}) // one of them in each dir
-		eventually(t, "the dir is offline", func() bool { return hit.dir.failure() != nil })
+		eventually(t, "the dir is offline", func() bool { return hit.Dir().Failure() != nil })
 		eventually(t, "its partitions are", func() bool { _, err := appendTo(t, hit, 1, "x"); return api.CodeOf(err) == wire.ErrKafkaStorageError })
 		mustAppend(t, kept, "x")
-		if err := kept.dir.failure(); err != nil {
+		if err := kept.Dir().Failure(); err != nil {
 			t.Errorf("kind %b: the other dir: %v", kind, err)
 		}
 	}
@@ -113,7 +113,7 @@ func TestADamagedPartitionIsOfflineAlone(t *testing.T) {
 	if o := mustAppend(t, whole, "y"); o != 1 {
 		t.Errorf("the other partition of the dir appends at %d", o)
 	}
-	if err := whole.dir.failure(); err != nil {
+	if err := whole.Dir().Failure(); err != nil {
 		t.Errorf("the dir: %v", err)
 	}
 }
@@ -128,20 +128,20 @@ func TestCheckpointsOnAFullDisk(t *testing.T) {
 	p := mustPartition(t, b, "a", 0)
 	mustAppend(t, p, "x")
 	faults.SetSpace(0)
-	b.writeCheckpoints()
-	if err := p.dir.failure(); err != nil {
+	b.dirs.WriteCheckpoints(b.Image())
+	if err := p.Dir().Failure(); err != nil {
 		t.Fatalf("the dir is offline: %v", err)
 	}
 	faults.SetSpace(-1)
 	mustAppend(t, p, "y")
-	b.writeCheckpoints()
+	b.dirs.WriteCheckpoints(b.Image())
 	if text, err := vfs.ReadFile(w.fs, "/data/replication-offset-checkpoint", 1<<10); err != nil || !strings.Contains(string(text), "a 0 2\n") {
 		t.Errorf("high watermarks with room again: %q, %v", text, err)
 	}
 	mustAppend(t, p, "z")
 	faults.Inject(faultfs.Rule{Kinds: faultfs.Sync, Pattern: "replication-offset-checkpoint*"})
-	b.writeCheckpoints()
-	if p.dir.failure() == nil {
+	b.dirs.WriteCheckpoints(b.Image())
+	if p.Dir().Failure() == nil {
 		t.Error("a failed sync leaves the dir online")
 	}
 }
@@ -185,7 +185,7 @@ func TestALostMetaPropertiesIsWrittenAnew(t *testing.T) {
 	b := w.open()
 	createTopic(t, b, "a", 1)
 	mustAppend(t, mustPartition(t, b, "a", 0), "x")
-	cluster, dir := b.clusterID, b.directoryID()
+	cluster, dir := b.ClusterID(), b.dirs.DirectoryID()
 	closeNode(t, b)
 	f := func(clusterID, directoryID, want string) {
 		t.Helper()
@@ -210,23 +210,4 @@ func TestALostMetaPropertiesIsWrittenAnew(t *testing.T) {
 	if end := logEnd(t, mustPartition(t, w.open(), "a", 0)); end != 1 {
 		t.Errorf("log end %d", end)
 	}
-}
-
-func TestFolderPartition(t *testing.T) {
-	f := func(name, topic string, partition int32, ok bool) {
-		t.Helper()
-		tp, got := folderPartition(name)
-		if got != ok || ok && tp != (types.TopicPartition{Topic: topic, Partition: partition}) {
-			t.Errorf("%s: %v, %v", name, tp, got)
-		}
-	}
-	f("a-0", "a", 0, true)
-	f("a-b-12", "a-b", 12, true)
-	f("a", "", 0, false)
-	f("-1", "", 0, false)
-	f("a-01", "", 0, false)
-	f("a-x", "", 0, false)
-	f("a-0.0123-delete", "", 0, false)
-	f("a-0.0123-stray", "", 0, false)
-	f("a-4294967296", "", 0, false)
 }

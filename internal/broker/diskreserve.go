@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/clock"
 	"tidemark/internal/vfs"
 	"tidemark/internal/vfs/reserve"
@@ -28,7 +29,7 @@ func reserveClass(name string) reserve.Class {
 	if !strings.Contains(filepath.Base(name), ".log") {
 		return reserve.Essential
 	}
-	if tp, _ := folderPartition(filepath.Base(filepath.Dir(name))); tp.Topic == coordinator.OffsetsTopic || tp.Topic == transactions.StateTopic {
+	if tp, _ := logdir.ParsePartitionDir(filepath.Base(filepath.Dir(name))); tp.Topic == coordinator.OffsetsTopic || tp.Topic == transactions.StateTopic {
 		return reserve.State
 	}
 	return reserve.Bulk
@@ -37,9 +38,9 @@ func reserveClass(name string) reserve.Class {
 // guardDirs gives each locked log directory a reserve.
 func (b *Broker) guardDirs(context.Context) error {
 	if r, ok := b.fs.(*reserve.FS); ok {
-		for _, d := range b.dirs {
-			if err := r.Guard(d.path, b.cfg.LogDirReserveBytes); err != nil {
-				b.logger.Warn("cannot prepare the disk reserve", "dir", d.path, "err", err)
+		for _, d := range b.dirs.Opened() {
+			if err := r.Guard(d.Path, b.cfg.LogDirReserveBytes); err != nil {
+				b.logger.Warn("cannot prepare the disk reserve", "dir", d.Path, "err", err)
 			}
 		}
 	}
@@ -67,10 +68,4 @@ func (b *Broker) keepReserve(context.Context) error {
 		}
 	})
 	return nil
-}
-
-// onReserve reports whether only the reserve is left on the directory's disk.
-func (d *logDir) onReserve() bool {
-	r, ok := d.fs.(*reserve.FS)
-	return ok && r.Full(d.path)
 }

@@ -1,21 +1,16 @@
-// Package broker is one node: it drives the pure core, carries its effects out
-// on logs and metadata, and puts all other packages together.
+// Package broker assembles one node. It owns startup and shutdown, the listeners, the
+// dispatch of metadata images and the schedule of background tasks. Every goroutine
+// has an owner that stops it and waits for it.
 //
-// It owns the event loops (shards), each of which owns many partitions: all
-// writes of a partition go through its shard, one at a time, and reads go
-// straight to the log. It owns the log dirs, the image of the metadata that one
-// watch keeps moving, the registration, the elections after a restart, topic
-// changes, and the clocks of retention, compaction, flushing and checkpoints.
-// Every goroutine has an owner that stops it and waits for it.
+// The node's state belongs to its subpackages:
 //
-// It never decides what replication means: core/replica, core/timeline,
-// core/control and core/mirror do. It doesn't speak the protocol: broker/api
-// does, over the interfaces that Partition, topics and producerIDs implement.
+//   - logdir: the log directories
+//   - metadata: the image, commits and the registration
+//   - partition: the replicas and their event loops
+//   - admin: requests that change the metadata
 //
-// A failed assertion takes the partition it happened in offline; the node
-// goes on with the others.
+// Replication decisions are made in internal/core, and package api speaks the protocol.
 //
-// Tests: shards, partitions and log dirs over memory file systems and the
-// in-memory metadata store here; whole nodes with real clients in test/e2e.
-// goleak watches all of them.
+// The tests here run whole nodes on in-memory file systems and an in-memory store.
+// Those with real clients are in test/e2e.
 package broker

@@ -56,11 +56,11 @@ func TestEveryFailedSyncIsFinal(t *testing.T) {
 					if err == nil {
 						t.Errorf("sync %d failed and nobody was told", rule.Skip)
 					}
-					eventually(t, "the log dir is offline", func() bool { return p.dir.failure() != nil })
-					if f := p.dir.failure(); !errors.Is(f, log.ErrOffline) {
+					eventually(t, "the log dir is offline", func() bool { return p.Dir().Failure() != nil })
+					if f := p.Dir().Failure(); !errors.Is(f, log.ErrOffline) {
 						t.Errorf("sync %d: the dir is offline because of %v", rule.Skip, f)
 					}
-					eventually(t, "the partition is offline", p.down.Load)
+					eventually(t, "the partition is offline", p.IsOffline)
 				} else if err != nil {
 					t.Errorf("without a fault: %v", err)
 				}
@@ -99,7 +99,7 @@ func vaultThatFailed(t *testing.T, cause error) {
 	if err := cut(); !errors.Is(err, vault.ErrOffline) {
 		t.Errorf("the vault's refusal: %v", err)
 	}
-	if err := p.dir.failure(); err != nil {
+	if err := p.Dir().Failure(); err != nil {
 		t.Errorf("the log dir is offline because of another disk: %v", err)
 	}
 	if o := mustAppend(t, p, "more"); o != 3 {
@@ -117,14 +117,14 @@ func TestWhatMayBeLost(t *testing.T) {
 	b.events.Append([]byte(`{"kind":"X"}`))
 	eventually(t, "the sync of the event log failed", func() bool { return bad.Fired() > 0 })
 	eventually(t, "the disk was asked", func() bool { return faults.Count(faultfs.Remove) > asked })
-	if err := p.dir.failure(); err != nil {
+	if err := p.Dir().Failure(); err != nil {
 		t.Fatalf("offline for the event log alone: %v", err)
 	}
 	mustAppend(t, p, "more")
 	bad.Remove()
 	faults.Inject(faultfs.Rule{Kinds: faultfs.Sync})
 	b.events.Append([]byte(`{"kind":"X"}`))
-	eventually(t, "a disk that takes nothing is offline", func() bool { return p.dir.failure() != nil })
+	eventually(t, "a disk that takes nothing is offline", func() bool { return p.Dir().Failure() != nil })
 	closeFailed(t, b)
 }
 

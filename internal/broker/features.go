@@ -23,8 +23,8 @@ func (b *Broker) Features() meta.Features { return b.opts.Features }
 // UpdateFeatures finalizes feature levels, all or none; with dryRun it only says
 // whether it could. It returns once this node's image shows them.
 func (b *Broker) UpdateFeatures(ctx context.Context, changes []control.FeatureChange, dryRun bool) error {
-	return b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		plan, ok, err := control.UpdateFeatures(i, changes, b.opts.Features, b.me())
+	return b.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+		plan, ok, err := control.UpdateFeatures(i, changes, b.opts.Features, b.session.Me())
 		if err != nil || !ok || dryRun {
 			return nil, err
 		}

@@ -16,13 +16,13 @@ import (
 // changeFence writes what change makes of a partition's record, and waits until it is served in that epoch.
 func changeFence(t *testing.T, b *Broker, p *Partition, id types.TopicID, change func(*meta.PartitionRecord) (meta.PartitionRecord, error)) {
 	t.Helper()
-	rec, _ := b.Image().Partition(id, p.tp.Partition)
+	rec, _ := b.Image().Partition(id, p.Name().Partition)
 	next, err := change(rec)
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = b.plan(testContext(t), func(i *meta.Image) ([]meta.Plan, error) {
-		plan, err := control.UpdatePartition(i, id, p.tp.Partition, next, b.me())
+	err = b.session.Plan(testContext(t), func(i *meta.Image) ([]meta.Plan, error) {
+		plan, err := control.UpdatePartition(i, id, p.Name().Partition, next, b.session.Me())
 		return []meta.Plan{plan}, err
 	})
 	if err != nil {
@@ -126,25 +126,41 @@ func TestNoTransactionInAMirror(t *testing.T) {
 	wantCode(t, "a transaction that begins", err, wire.ErrPolicyViolation)
 }
 
-// A batch that isn't a marker may not get past the fence, whatever led it there.
-func TestDataBehindAFence(t *testing.T) {
+// A group's offsets are the first of their transaction only with a guard that is in force,
+// as a client's records are: those that come when the marker is there already would open
+// one that nobody ends. A marker needs none.
+func TestOffsetsOfATransactionNeedAGuard(t *testing.T) {
 	b := newWorld(t).open()
 	createTopic(t, b, "a", 1)
 	p := mustPartition(t, b, "a", 0)
-	openTransaction(t, p, 5)
-	m := api.TxnMarker{ProducerID: 5, CoordinatorEpoch: 1}
-	err := p.Do(testContext(t), func(o *Owned) error {
-		op := &appendOp{raw: m.Batch(1), reply: make(chan struct{}, 2)}
-		if p.stopsAtFence(op) || op.err != nil {
-			t.Errorf("a marker of what is open is stopped: %v", op.err)
+	write := func(guard api.TxnGuard) error {
+		bld := batch.NewBuilder(batch.BuilderOptions{Transactional: true, Producer: &batch.Producer{ID: 5, BaseSequence: -1}})
+		bld.Append(types.Millis(time.Now().UnixMilli()), []byte("k"), []byte("v"))
+		raw, err := bld.Build()
+		if err != nil {
+			t.Fatal(err)
 		}
-		op = &appendOp{raw: oneBatch(t, "x"), reply: make(chan struct{}, 2)}
-		if !p.stopsAtFence(op) || api.CodeOf(op.err) != wire.ErrPolicyViolation {
-			t.Errorf("records pass the fence: %v", op.err)
-		}
-		return nil
-	})
+		_, err = p.Append(testContext(t), raw, api.AppendRequest{Acks: -1, Timeout: time.Minute, LeaderEpoch: types.NoLeaderEpoch, Origin: api.OriginCoordinator, Guard: guard})
+		return err
+	}
+	wantCode(t, "offsets of which nobody was asked", write(0), wire.ErrInvalidTxnState)
+	guard, _, err := p.Guard(testContext(t), 5, 0)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if code := marker(t, p, 5, 1); code != wire.None {
+		t.Fatal(code)
+	}
+	wantCode(t, "offsets that come when their transaction has ended", write(guard), wire.ErrInvalidTxnState)
+	if guard, _, err = p.Guard(testContext(t), 5, 0); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if err := write(guard); err != nil {
+			t.Errorf("offsets with a guard, or in a transaction that is open: %v", err)
+		}
+	}
+	if n := len(p.Log().OpenTransactions()); n != 1 {
+		t.Errorf("%d transactions are open", n)
 	}
 }

@@ -28,9 +28,9 @@ func beginDrill(t *testing.T, b *Broker, run string) *meta.Drill {
 		}
 		endDrill(t, b)
 	}
-	plan, err := control.BeginDrill(b.Image(), meta.DrillRecord{Name: "d", Run: run, Mirror: "m"}, b.me())
+	plan, err := control.BeginDrill(b.Image(), meta.DrillRecord{Name: "d", Run: run, Mirror: "m"}, b.session.Me())
 	if err == nil {
-		err = b.commitAll(testContext(t), []meta.Plan{plan})
+		err = b.session.CommitAll(testContext(t), []meta.Plan{plan})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -46,9 +46,9 @@ func endDrill(t *testing.T, b *Broker) {
 	if !ok {
 		t.Fatal("there is no drill to drop")
 	}
-	plan, _, err := control.DropDrill(b.Image(), e, b.me())
+	plan, _, err := control.DropDrill(b.Image(), e, b.session.Me())
 	if err == nil {
-		err = b.commitAll(testContext(t), []meta.Plan{plan})
+		err = b.session.CommitAll(testContext(t), []meta.Plan{plan})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func forkRequest(t *testing.T, b *Broker, run string) mirror.ForkRequest {
 	v, _ := p.View()
 	last, _ := v.History.EpochForOffset(v.LogEnd - 1)
 	return mirror.ForkRequest{
-		Of: meta.PartitionID{Topic: p.id}, As: meta.PartitionID{Topic: ids.Source(ids.System).FreshTopic()}, Name: types.TopicPartition{Topic: "drill.d.a"},
+		Of: meta.PartitionID{Topic: p.TopicID()}, As: meta.PartitionID{Topic: ids.Source(ids.System).FreshTopic()}, Name: types.TopicPartition{Topic: "drill.d.a"},
 		To: v.LogEnd, LeaderEpoch: 0, LastEpoch: last, Epoch: 65536, TimelineID: "fork", Run: d.Record.Mark(), Begun: d.ModRevision,
 	}
 }
@@ -73,14 +73,14 @@ func forkRequest(t *testing.T, b *Broker, run string) mirror.ForkRequest {
 func makeForkTopic(t *testing.T, b *Broker, r mirror.ForkRequest) {
 	t.Helper()
 	rec := meta.PartitionRecord{
-		Replicas: []types.BrokerID{b.NodeID()}, ISR: []meta.ISRMember{{ID: b.NodeID(), BrokerEpoch: b.me().Epoch}}, Leader: b.NodeID(), LeaderBrokerEpoch: b.me().Epoch,
+		Replicas: []types.BrokerID{b.NodeID()}, ISR: []meta.ISRMember{{ID: b.NodeID(), BrokerEpoch: b.session.Me().Epoch}}, Leader: b.NodeID(), LeaderBrokerEpoch: b.session.Me().Epoch,
 		LeaderEpoch: r.Epoch, MinISR: 1, Timelines: timeline.FreshRoot(r.TimelineID), Writable: true,
 		Promotions: []meta.PromotionRecord{{StartID: "drill/d/1", PromotedEpoch: r.Epoch, LogEnd: r.To}},
 	}
 	topics := []control.ForkedTopic{{Name: r.Name.Topic, ID: r.As.Topic, Partitions: []meta.PartitionRecord{rec}}}
-	plans, err := control.WriteForks(b.Image(), r.Run, topics, b.me(), b.limits())
+	plans, err := control.WriteForks(b.Image(), r.Run, topics, b.session.Me(), b.session.Limits())
 	if err == nil {
-		err = b.commitAll(testContext(t), plans)
+		err = b.session.CommitAll(testContext(t), plans)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -88,9 +88,9 @@ func makeForkTopic(t *testing.T, b *Broker, r mirror.ForkRequest) {
 	if _, ok := b.PartitionByName(r.Name.Topic, 0); ok {
 		t.Error("the fork is a partition before its drill is ready")
 	}
-	show, err := control.FinishDrill(b.Image(), r.Run, topics, b.me(), b.limits())
+	show, err := control.FinishDrill(b.Image(), r.Run, topics, b.session.Me(), b.session.Limits())
 	if err == nil {
-		err = b.commitAll(testContext(t), []meta.Plan{show})
+		err = b.session.CommitAll(testContext(t), []meta.Plan{show})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -197,13 +197,13 @@ func TestForksThatComeToNothing(t *testing.T) {
 		}
 		remove()
 		eventually(t, what+": nothing is left", func() bool { return len(forksOnDisk(t, w.fs)) == 0 })
-		if m := b.dirs[0].checkpoints.Get(r.Name); m.RecoveryPoint != 0 {
+		if m := b.dirs.First().Checkpoints.Get(r.Name); m.RecoveryPoint != 0 {
 			t.Errorf("%s: the checkpoint files still have %+v", what, m)
 		}
 	}
 	f("given up", func() { endDrill(t, b) })
 	f("other drills end", func() {
-		b.dropEndedForks(b.Image())
+		b.dirs.DropEndedForks(b.Image())
 		if left := forksOnDisk(t, w.fs); len(left) != 1 {
 			t.Error("the fork of a drill that is being made was removed:", left)
 		}
@@ -279,7 +279,7 @@ func TestADiskThatRefusesAFork(t *testing.T) {
 			t.Errorf("%v, want one that says %q", err, refusal.says)
 		}
 		fault.Remove()
-		if err := b.dirs[0].failure(); err != nil {
+		if err := b.dirs.First().Failure(); err != nil {
 			t.Fatalf("%v takes the log dir offline: %v", refusal.err, err)
 		}
 		mustAppend(t, p, "more")
@@ -319,30 +319,21 @@ func TestAForkIsAskedForTwice(t *testing.T) {
 	if end := logEnd(t, mustPartition(t, b, "drill.d.a", 0)); end != r.To {
 		t.Errorf("the fork ends at %d, expected %d", end, r.To)
 	}
-	dir := p.dir
-	if _, err := dir.forks.claim(r.As, waitingFork{}); err == nil {
+	dir := p.Dir()
+	if _, _, err := dir.ClaimFork(r.As, r.Name, r.Run); err == nil {
 		t.Error("a fork that became a partition may be made again")
 	}
 	other := meta.DrillMark{Name: "none", Run: "gone"}
-	dir.forks.put(meta.PartitionID{Number: 9}, waitingFork{run: other})
-	dir.forks.take(meta.PartitionID{Number: 9})
-	dir.forks.ended(b.Image(), func(meta.PartitionID) bool { return false })
-	if _, here := dir.forks.spent[r.As]; !here || len(dir.forks.spent) != 1 {
-		t.Errorf("remembered: %v", dir.forks.spent)
+	gone := meta.PartitionID{Number: 9}
+	if _, _, err := dir.ClaimFork(gone, r.Name, other); err != nil {
+		t.Fatal(err)
 	}
-}
-
-func TestForkFolders(t *testing.T) {
-	id := meta.PartitionID{Topic: ids.Source(ids.System).FreshTopic(), Number: 12}
-	if got, ok := parseForkFolder(forkFolder(id)); !ok || got != id {
-		t.Errorf("%s: %v, %v", forkFolder(id), got, ok)
+	dir.CancelFork(gone)
+	b.dirs.DropEndedForks(b.Image())
+	if _, first, err := dir.ClaimFork(gone, r.Name, other); !first {
+		t.Errorf("the fork of a deleted drill is remembered: %v", err)
 	}
-	for _, name := range []string{"", ".fork", "a-0.fork", "a-0", forkFolder(id) + "x", strings.Replace(forkFolder(id), "12.", "012.", 1)} {
-		if got, ok := parseForkFolder(name); ok {
-			t.Errorf("%q is taken for %v", name, got)
-		}
-	}
-	if _, ok := folderPartition(forkFolder(id)); ok {
-		t.Error("a fork's folder is taken for a partition's")
+	if _, _, err := dir.ClaimFork(r.As, r.Name, r.Run); err == nil {
+		t.Error("the fork of an existing drill is forgotten")
 	}
 }

@@ -19,7 +19,7 @@ func TestAForkWhoseFolderIsLost(t *testing.T) {
 			b = lose(w, b, func() { makeForkTopic(t, b, r) })
 			eventually(t, "the fork is offline", func() bool {
 				p, ok := b.PartitionByName(r.Name.Topic, 0)
-				return ok && p.down.Load()
+				return ok && p.IsOffline()
 			})
 			eventually(t, "the list of drills names it", func() bool {
 				list, err := b.Mirrors().Drills(testContext(t))

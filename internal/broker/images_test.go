@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/config"
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
@@ -50,7 +50,7 @@ func TestAStateTopicMadeAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &Broker{cfg: &config.Broker{NodeID: node}, process: "process", env: &environment{}}
+	b := &Broker{self: metadata.Identity{NodeID: node, Process: "process"}}
 	var told toldCoordinator
 	b.showStateTopic(&told, name, image, d)
 	if want := []string{"resigned 0", "resigned 1", "elected 0 in 0"}; !slices.Equal(told.words, want) {

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
@@ -62,7 +63,7 @@ func MetadataTLS(cfg *config.Broker) *etcd.TLSFiles {
 func (b *Broker) startEmbedded(ctx context.Context) error {
 	dir := b.cfg.MetadataDir
 	if dir == "" {
-		dir = filepath.Join(b.dirs[0].path, metadataFolder) // of the first log dir that can be read
+		dir = filepath.Join(b.dirs.First().Path, metadataFolder) // of the first log dir that can be read
 	}
 	host := b.cfg.MetadataHost
 	if host == "" && len(b.addrs) > 0 {
@@ -90,7 +91,7 @@ func (b *Broker) startEmbedded(ctx context.Context) error {
 
 // askToJoin asks the node that --join names to take this one in.
 func (b *Broker) askToJoin(ctx context.Context, r member.JoinRequest) (member.JoinAnswer, error) {
-	r.NodeID, r.ClusterID, r.DirectoryID, r.Directories, r.Features = b.cfg.NodeID, b.clusterID, b.directoryID(), b.directoryIDs(), b.opts.Features
+	r.NodeID, r.ClusterID, r.DirectoryID, r.Directories, r.Features = b.cfg.NodeID, b.ClusterID(), b.dirs.DirectoryID(), b.dirs.DirectoryIDs(), b.opts.Features
 	var answer member.JoinAnswer
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -147,8 +148,8 @@ func (b *Broker) Admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 	switch {
 	case b.quorum == nil:
 		return member.JoinAnswer{}, errForeignStore
-	case r.ClusterID != "" && r.ClusterID != b.clusterID:
-		return member.JoinAnswer{}, fmt.Errorf("its data directory belongs to cluster %s and this is cluster %s; start it with an empty directory", r.ClusterID, b.clusterID)
+	case r.ClusterID != "" && r.ClusterID != b.ClusterID():
+		return member.JoinAnswer{}, fmt.Errorf("its data directory belongs to cluster %s and this is cluster %s; start it with an empty directory", r.ClusterID, b.ClusterID())
 	}
 	folders := r.Directories
 	if len(folders) == 0 {
@@ -162,7 +163,7 @@ func (b *Broker) Admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 		return member.JoinAnswer{}, errors.New(why)
 	}
 	answer, err := b.quorum.Admit(ctx, r)
-	answer.ClusterID = b.clusterID
+	answer.ClusterID = b.ClusterID()
 	if err == nil && !r.Probe {
 		b.logger.Info("a node joins", "node", r.NodeID, "voter", answer.Voter, "peer", r.PeerURL)
 	}
@@ -196,5 +197,5 @@ func (b *Broker) Decommission(ctx context.Context, id types.BrokerID, dryRun boo
 	for i, m := range moves {
 		changes[i] = api.Reassignment{Partition: m.Partition, Replicas: m.Target}
 	}
-	return left, errors.Join((&elections{b}).Reassign(ctx, changes)...)
+	return left, errors.Join(admin.NewElections(b.session).Reassign(ctx, changes)...)
 }

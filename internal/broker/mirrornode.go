@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/journal"
 	"tidemark/internal/telemetry"
@@ -22,15 +23,15 @@ type mirrorNode struct{ *Broker }
 var _ mirror.Node = mirrorNode{}
 
 // Me implements mirror.Node.
-func (n mirrorNode) Me() control.Me { return n.me() }
+func (n mirrorNode) Me() control.Me { return n.session.Me() }
 
 // Limits implements mirror.Node.
-func (n mirrorNode) Limits() control.Limits { return n.limits() }
+func (n mirrorNode) Limits() control.Limits { return n.session.Limits() }
 
 // Partition implements mirror.Node.
 func (n mirrorNode) Partition(id types.TopicID, number int32) (mirror.Partition, bool) {
 	p, ok := n.Broker.Partition(id, number)
-	return mirrorPartition{p}, ok
+	return p.Mirrored(), ok
 }
 
 // AskPeer implements mirror.Node.
@@ -68,6 +69,19 @@ func (n mirrorNode) Addresses() []string {
 	return list
 }
 
+// Fork implements mirror.Node.
+func (n mirrorNode) Fork(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize, error) {
+	return n.partitions.Fork(ctx, r)
+}
+
+// ForksMade implements mirror.Node.
+func (n mirrorNode) ForksMade() error { return n.dirs.SyncForks() }
+
+// Prove implements mirror.Node.
+func (n mirrorNode) Prove(ctx context.Context, id meta.PartitionID, key, value []byte, patience time.Duration) error {
+	return n.partitions.Prove(ctx, id, key, value, patience)
+}
+
 // verbs takes other brokers' requests for their part of a verb.
 type verbs struct{ b *Broker }
 
@@ -80,24 +94,16 @@ func (v verbs) Verb(ctx context.Context, verb string, body []byte) ([]byte, erro
 	return s.mirrors.Verb(ctx, verb, body)
 }
 
-// mirrorPartition is a partition as its mirror sees it.
-type mirrorPartition struct{ *Partition }
-
-// Do implements mirror.Partition.
-func (p mirrorPartition) Do(ctx context.Context, f func(mirror.Owned) error) error {
-	return p.Partition.Do(ctx, func(o *Owned) error { return f(o) })
-}
-
 // startMirrors starts the mirrors that the metadata knows.
 func (b *Broker) startMirrors(groups mirror.Groups) (*mirror.Mirrors, error) {
-	events, history, err := journal.Open(journal.Options{FS: b.dirs[0].forNotes(), Dir: filepath.Join(b.dirs[0].path, eventsFolder), Logger: b.logger})
+	events, history, err := journal.Open(journal.Options{FS: b.dirs.First().ForNotes(), Dir: filepath.Join(b.dirs.First().Path, eventsFolder), Logger: b.logger})
 	if err != nil {
 		return nil, err
 	}
 	b.events = events
 	m := mirror.New(mirror.Options{
 		Node: mirrorNode{b}, Groups: groups, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
-		FS: b.dirs[0].forNotes(), ReportDir: filepath.Join(b.dirs[0].path, reportsFolder), HistoryDir: filepath.Join(b.dirs[0].path, "transactions"),
+		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), HistoryDir: filepath.Join(b.dirs.First().Path, "transactions"),
 		Events: events, EventHistory: history, Vault: b.vault, IDs: b.fresh,
 		Storage: mirrorStorage{b}, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 	})

@@ -20,9 +20,9 @@ func (b *Broker) startMonitors() {
 		b.recordEvents(b.elected.Poll())
 		b.recordEvents(outages.Poll(control.Outages(b.Image())))
 	})
-	for _, d := range b.dirs {
-		disk := monitor.Disk{Path: d.path}
-		b.chores.every(monitorEvery, func() { b.recordEvents(disk.Poll(d.lacksRoom())) })
+	for _, d := range b.dirs.Opened() {
+		disk := monitor.Disk{Path: d.Path}
+		b.chores.every(monitorEvery, func() { b.recordEvents(disk.Poll(d.LacksRoom())) })
 	}
 	if external, ok := b.store.(monitor.Etcd); ok {
 		store, failing := monitor.Store{Etcd: external}, false

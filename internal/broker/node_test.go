@@ -199,3 +199,12 @@ func wantCode(t *testing.T, what string, err error, code wire.ErrCode) {
 
 // eventually waits for a condition.
 var eventually = await.True
+
+// Names in a log directory. They are part of the stored format.
+const (
+	deleteSuffix     = "-delete"
+	straySuffix      = "-stray"
+	forkSuffix       = ".fork"
+	diskProbeFile    = "disk-probe"
+	seenRevisionFile = "metadata-revision-checkpoint"
+)

@@ -7,12 +7,9 @@ import (
 	"tidemark/internal/broker/controller"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/clock"
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/timeline"
-	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 )
 
 // officeNode is this node as the controller sees it.
@@ -21,13 +18,13 @@ type officeNode struct{ *Broker }
 var _ controller.Node = officeNode{}
 
 // Me implements controller.Node.
-func (n officeNode) Me() control.Me { return n.me() }
+func (n officeNode) Me() control.Me { return n.session.Me() }
 
 // Lease implements controller.Node.
-func (n officeNode) Lease() meta.LeaseID { return n.lease.id() }
+func (n officeNode) Lease() meta.LeaseID { return n.session.LeaseID() }
 
 // Limits implements controller.Node.
-func (n officeNode) Limits() control.Limits { return n.limits() }
+func (n officeNode) Limits() control.Limits { return n.session.Limits() }
 
 // Unclean implements controller.Node.
 func (n officeNode) Unclean(t *meta.Topic) bool {
@@ -39,84 +36,9 @@ func (n officeNode) MinISR(t *meta.Topic) int {
 	return int(n.cfg.Topic(t.Record.Configs).MinInsyncReplicas)
 }
 
-// reportWait bounds the wait for a partition's owner.
-const reportWait = 5 * time.Second
-
-// Report implements controller.Node: the log's end and last epoch after the first cut that it owes (R19).
+// Report implements controller.Node.
 func (n officeNode) Report(ctx context.Context, id meta.PartitionID) meta.LogReport {
-	p, ok := n.Partition(id.Topic, id.Number)
-	if !ok {
-		return meta.LogReport{Offline: true}
-	}
-	ctx, cancel := clock.WithTimeout(ctx, reportWait)
-	defer cancel()
-	var report meta.LogReport
-	err := p.Do(ctx, func(o *Owned) error {
-		report = o.p.report()
-		return nil
-	})
-	if err != nil {
-		return meta.LogReport{Offline: true}
-	}
-	return report
-}
-
-// report runs on the shard.
-func (p *Partition) report() meta.LogReport {
-	if p.log == nil || p.record == nil {
-		return meta.LogReport{Offline: true}
-	}
-	v := p.log.View()
-	applied, ok := p.applied()
-	if p.record.Restored {
-		return restoredReport(v, applied)
-	}
-	owed := timeline.FirstCut(timeline.Replica{
-		Applied: applied, HasApplied: ok, History: v.History, LogStart: v.LogStart, LogEnd: v.LogEnd,
-	}, p.record.Timelines, p.record.LeaderEpoch)
-	end := v.LogEnd
-	switch owed.Kind {
-	case timeline.CutRefused, timeline.CutEverything:
-		return meta.LogReport{Offline: true} // it would not serve
-	case timeline.CutAt:
-		end = min(end, owed.At)
-	}
-	return meta.LogReport{LogEnd: end, LastEpoch: lastEpoch(v, end), Earlier: earlierEpochs(v, end)}
-}
-
-// earlierEpochsMax keeps the reports of 5,000 partitions within one transaction.
-const earlierEpochsMax = 3
-
-// earlierEpochs lists the ends of the epochs that precede the last one below end.
-func earlierEpochs(v log.View, end types.Offset) (list []meta.EpochEnd) {
-	entries := v.History.Entries()
-	for i := len(entries) - 1; i > 0 && len(list) < earlierEpochsMax; i-- {
-		if entries[i].Start < end {
-			list = append(list, meta.EpochEnd{Epoch: entries[i-1].Epoch, End: entries[i].Start})
-		}
-	}
-	return list
-}
-
-// restoredReport tells the log as it is, where the record came from a backup: what
-// is owed follows from the list that is chosen of all reports (R19).
-func restoredReport(v log.View, applied timeline.Checkpoint) meta.LogReport {
-	known := applied.LeaderEpoch
-	if latest, ok := v.History.Latest(); ok {
-		known = max(known, latest.Epoch)
-	}
-	return meta.LogReport{LogEnd: v.LogEnd, LastEpoch: lastEpoch(v, v.LogEnd), Restored: &meta.RestoredLog{EpochMax: known, Timelines: applied.List}}
-}
-
-// lastEpoch is the epoch of the last record below end.
-func lastEpoch(v log.View, end types.Offset) types.LeaderEpoch {
-	last := types.NoLeaderEpoch
-	for _, e := range v.History.Entries() {
-		if e.Start < end {
-			last = e.Epoch
-		}
-	}
-	return last
+	return n.partitions.Report(ctx, id)
 }
 
 // newController makes this node's part in the office.
@@ -132,7 +54,7 @@ func (b *Broker) newController() *controller.Controller {
 
 // officeChanged tells of what the controller did to a partition.
 func (b *Broker) officeChanged(image *meta.Image, c control.Change) {
-	name := b.nameOf(image, c.Partition)
+	name := metadata.PartitionName(image, c.Partition)
 	if c.Kind != "" {
 		b.metrics.Replication.Elections.WithLabelValues(string(c.Kind)).Inc()
 	}
@@ -155,44 +77,4 @@ func (b *Broker) officeChanged(image *meta.Image, c control.Change) {
 	default:
 		b.logger.Debug("election", "partition", name, "kind", string(c.Kind), "leader", c.Record.Leader, "leaderEpoch", c.Record.LeaderEpoch)
 	}
-}
-
-// drainPatience bounds a controlled shutdown's wait for the controller.
-const drainPatience = 15 * time.Second
-
-// drain moves this node's leaders to other brokers before it stops. With no
-// other broker registered there is nothing to wait for. What isn't moved in time is elected after the end.
-func (b *Broker) drain(ctx context.Context) {
-	if b.controller == nil || !b.cfg.ControlledShutdown || !b.hasPeers() {
-		return
-	}
-	if _, ok := b.BrokerEpoch(); !ok || b.lease.over() {
-		return
-	}
-	ctx, cancel := clock.WithTimeout(ctx, drainPatience)
-	defer cancel()
-	from := time.Now()
-	b.lease.draining.Store(true)
-	err := b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		p, err := control.Drain(i, b.me(), b.lease.id())
-		return []meta.Plan{p}, err
-	})
-	for err == nil && !control.Drained(b.Image(), b.cfg.NodeID) {
-		err = b.view.await(ctx, b.Image().Revision()+1)
-	}
-	if err != nil {
-		b.logger.Warn("leaders could not be moved before the shutdown", "err", err)
-		return
-	}
-	b.logger.Info("leaders moved", "took", time.Since(from).Round(time.Millisecond))
-}
-
-// hasPeers reports whether another broker is registered that isn't leaving too.
-func (b *Broker) hasPeers() bool {
-	for other := range b.Image().Brokers() {
-		if other.ID != b.cfg.NodeID && !other.Record.Draining {
-			return true
-		}
-	}
-	return false
 }

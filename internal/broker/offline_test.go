@@ -35,7 +35,7 @@ func TestAFileThatCannotBeRead(t *testing.T) {
 		hurt.fs = faults
 		b = hurt.open()
 		p, whole := mustPartition(t, b, "a", 0), mustPartition(t, b, "a", 1)
-		eventually(t, "the partition is offline", p.down.Load)
+		eventually(t, "the partition is offline", p.IsOffline)
 		_, err := appendTo(t, p, 1, "z")
 		wantCode(t, "append to a partition whose file can't be read", err, wire.ErrKafkaStorageError)
 		if !strings.Contains(err.Error(), "a-0") || !strings.Contains(err.Error(), "input/output error") {
@@ -46,7 +46,7 @@ func TestAFileThatCannotBeRead(t *testing.T) {
 		}
 		tried := bad.Fired()
 		eventually(t, "it was tried again", func() bool { return bad.Fired() > tried })
-		if err := p.dir.failure(); err != nil || b.Ready() != nil {
+		if err := p.Dir().Failure(); err != nil || b.Ready() != nil {
 			t.Errorf("kind %b: dir %v, node %v", kind, err, b.Ready())
 		}
 		if _, err := faults.Stat("/data/" + diskProbeFile); err == nil {
@@ -54,8 +54,8 @@ func TestAFileThatCannotBeRead(t *testing.T) {
 		}
 		bad.Remove()
 		eventually(t, "it is served again", func() bool { _, err := p.LeaderEpoch(); return err == nil })
-		if o := mustAppend(t, p, "z"); o != 2 || p.down.Load() {
-			t.Errorf("kind %b: the partition that could be read again appends at %d, still offline: %v", kind, o, p.down.Load())
+		if o := mustAppend(t, p, "z"); o != 2 || p.IsOffline() {
+			t.Errorf("kind %b: the partition that could be read again appends at %d, still offline: %v", kind, o, p.IsOffline())
 		}
 		closeNode(t, b)
 	}
@@ -66,7 +66,7 @@ func TestADiskThatIsNeitherReadNorWritten(t *testing.T) {
 	w := newWorld(t, "log.dirs=/data,/other")
 	b := w.open()
 	createTopic(t, b, "a", 4)
-	bad := mustPartition(t, b, "a", 0).dir.path
+	bad := mustPartition(t, b, "a", 0).Dir().Path
 	closeNode(t, b)
 	faults := faultfs.New(w.fs)
 	faults.Inject(faultfs.Rule{Kinds: faultfs.Open | faultfs.Read, Pattern: bad + "/a-0/*"})
@@ -75,14 +75,14 @@ func TestADiskThatIsNeitherReadNorWritten(t *testing.T) {
 	w.fs = faults
 	b = w.open()
 	p := mustPartition(t, b, "a", 0)
-	eventually(t, "the dir is offline", func() bool { return p.dir.failure() != nil })
-	if err := p.dir.failure(); !errors.Is(err, log.ErrOffline) || !strings.Contains(err.Error(), bad) || !strings.Contains(err.Error(), "nor is one written") {
+	eventually(t, "the dir is offline", func() bool { return p.Dir().Failure() != nil })
+	if err := p.Dir().Failure(); !errors.Is(err, log.ErrOffline) || !strings.Contains(err.Error(), bad) || !strings.Contains(err.Error(), "nor is one written") {
 		t.Errorf("the dir is offline because of %v", err)
 	}
 	for n := range int32(4) {
 		p := mustPartition(t, b, "a", n)
-		if p.dir.path == bad {
-			eventually(t, "its partitions are offline", p.down.Load)
+		if p.Dir().Path == bad {
+			eventually(t, "its partitions are offline", p.IsOffline)
 		} else {
 			mustAppend(t, p, "x")
 		}
@@ -100,7 +100,7 @@ func TestALeaderThatIsOfflineIsFollowed(t *testing.T) {
 		epoch, _ := first.Image().BrokerEpoch(2)
 		r.Replicas, r.ISR = []types.BrokerID{1, 2}, append(r.ISR, meta.ISRMember{ID: 2, BrokerEpoch: epoch})
 	})
-	first.tell(p, func() { p.goOffline(errors.New("it is broken")) })
+	_ = p.Do(testContext(t), func(*Owned) error { panic("it is broken") }) // takes it offline
 	eventually(t, "the second node serves it", func() bool {
 		r, _ := second.Image().Partition(id, 0)
 		q, ok := second.PartitionByName("a", 0)
@@ -138,10 +138,10 @@ func TestAnOfflineFollowerLeavesTheISR(t *testing.T) {
 		return a && b
 	})
 	bad := mustPartition(t, f.nodes[2].Broker, "a", 0)
-	if good := mustPartition(t, f.nodes[2].Broker, "b", 0); good.dir == bad.dir {
+	if good := mustPartition(t, f.nodes[2].Broker, "b", 0); good.Dir() == bad.Dir() {
 		t.Fatal("both partitions are in one dir")
 	}
-	bad.dir.fail(errors.New("the disk is gone"))
+	bad.Dir().Fail(errors.New("the disk is gone"))
 	r := f.record(id, 0, "it has left", func(r *meta.PartitionRecord) bool { return len(r.ISR) == 1 })
 	if r.Leader != 1 || r.LeaderEpoch != 0 || len(r.ELR) != 0 {
 		t.Errorf("%+v", r)
@@ -169,7 +169,7 @@ func TestAFollowerThatIsReadAgainJoinsAgain(t *testing.T) {
 	f.start(2)
 	eventually(t, "its replica is offline", func() bool {
 		p, ok := f.nodes[2].PartitionByName("a", 0)
-		return ok && p.down.Load()
+		return ok && p.IsOffline()
 	})
 	bad.Remove()
 	f.record(id, 0, "it has joined again", both)

@@ -34,7 +34,7 @@ func TestAFolderThatIsGoneIsTold(t *testing.T) {
 	if end := logEnd(t, mustPartition(t, b, "a", 0)); end != 0 {
 		t.Errorf("log end %d", end)
 	}
-	if b.cleanShutdownEpoch() != types.NoBrokerEpoch {
+	if b.dirs.CleanShutdownEpoch() != types.NoBrokerEpoch {
 		t.Error("a node that lost a folder registers as one that closed cleanly")
 	}
 	kept := mustPartition(t, b, "kept", 0)
@@ -159,7 +159,7 @@ func TestATopicMadeAgainIsNotCalledGone(t *testing.T) {
 				return false
 			}
 			v, open := p.View()
-			return open && p.id == id && v.LogEnd == 1
+			return open && p.TopicID() == id && v.LogEnd == 1
 		})
 		if h.says("directory is missing") {
 			t.Errorf("clean %v: records of a deleted topic are called gone", clean)

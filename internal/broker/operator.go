@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -25,12 +26,12 @@ func (o operator) Features() meta.Features { return o.b.opts.Features }
 
 // UpdateFeatures implements api.Operator.
 func (o operator) UpdateFeatures(ctx context.Context, changes []control.FeatureChange, validateOnly bool) error {
-	return topicFault(o.b.UpdateFeatures(ctx, changes, validateOnly))
+	return admin.KafkaError(o.b.UpdateFeatures(ctx, changes, validateOnly))
 }
 
 // Forget implements api.Operator.
 func (o operator) Forget(ctx context.Context, id types.BrokerID) error {
-	return topicFault(o.b.Forget(ctx, id))
+	return admin.KafkaError(o.b.Forget(ctx, id))
 }
 
 // Quorum implements api.Operator.
@@ -40,7 +41,7 @@ func (o operator) Quorum(ctx context.Context) (api.Quorum, error) {
 	}
 	q, err := o.b.quorum.Quorum(ctx)
 	if err != nil {
-		return api.Quorum{}, topicFault(err)
+		return api.Quorum{}, admin.KafkaError(err)
 	}
 	image := o.b.Image()
 	out := api.Quorum{Leader: types.NoBroker, Epoch: int32(min(q.Term, math.MaxInt32)), HighWatermark: int64(q.Committed) + 1}

@@ -71,12 +71,12 @@ func (b *Broker) makeFirstUser(ctx context.Context) error {
 			Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int32(c.Iterations)})
 	}
 	made := false
-	err := b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+	err := b.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
 		made = false
 		for range i.Scrams() {
 			return nil, nil
 		}
-		plan, err := control.ChangeCredentials(i, control.CredentialChange{Set: records}, b.me())
+		plan, err := control.ChangeCredentials(i, control.CredentialChange{Set: records}, b.session.Me())
 		if errors.Is(err, control.ErrSecurityLevel) {
 			return nil, nil // an older program's cluster: it has no users until it is upgraded
 		}

@@ -10,32 +10,8 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 )
-
-// security changes ACLs and credentials (api.Security). A change is done when this
-// node's image shows it: whoever was answered finds it enforced here.
-type security struct{ b *Broker }
-
-var _ api.Security = security{}
-
-// ChangeACLs implements api.Security.
-func (s security) ChangeACLs(ctx context.Context, add, remove []acl.Binding) error {
-	change := control.ACLChange{Add: add, Remove: remove}
-	return topicFault(s.b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		return control.ChangeACLs(i, change, s.b.me(), s.b.limits())
-	}))
-}
-
-// ChangeCredentials implements api.Security.
-func (s security) ChangeCredentials(ctx context.Context, set []meta.ScramRecord, remove []meta.ScramID) error {
-	change := control.CredentialChange{Set: set, Delete: remove}
-	return topicFault(s.b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		plan, err := control.ChangeCredentials(i, change, s.b.me())
-		return []meta.Plan{plan}, err
-	}))
-}
 
 // access is what decides who may do what; nil if the configuration asks for none.
 func (b *Broker) access() *api.Access {

@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
 	"tidemark/internal/wire"
 )
 
@@ -17,7 +16,7 @@ type served Broker
 
 // Get implements api.Partitions.
 func (s *served) Get(id types.TopicID, number int32) (api.Partition, error) {
-	p, err := (*Broker)(s).get(id, number)
+	p, err := s.partitions.Leader(id, number)
 	if err != nil {
 		return (*Broker)(s).viewInstead(id, number, err)
 	}
@@ -26,7 +25,7 @@ func (s *served) Get(id types.TopicID, number int32) (api.Partition, error) {
 
 // GetReplica implements api.Partitions.
 func (s *served) GetReplica(id types.TopicID, number int32) (api.Partition, error) {
-	p, err := (*Broker)(s).getReplica(id, number)
+	p, err := s.partitions.Replica(id, number)
 	if err != nil {
 		return (*Broker)(s).viewInstead(id, number, err)
 	}
@@ -34,37 +33,7 @@ func (s *served) GetReplica(id types.TopicID, number int32) (api.Partition, erro
 }
 
 // LogDirs implements api.Partitions.
-func (s *served) LogDirs() []api.LogDir {
-	b := (*Broker)(s)
-	dirs := append(b.dirs[:len(b.dirs):len(b.dirs)], b.lost...)
-	out := make([]api.LogDir, len(dirs))
-	index := make(map[*logDir]int, len(dirs))
-	for i, d := range dirs {
-		out[i] = api.LogDir{Path: d.path, TotalBytes: -1, UsableBytes: -1}
-		index[d] = i
-		if d.failure() != nil {
-			out[i].Err = wire.ErrKafkaStorageError
-			continue
-		}
-		if free, err := d.fs.FreeBytes(d.path); err == nil {
-			out[i].UsableBytes = free
-		}
-		if sized, ok := d.fs.(vfs.Sized); ok {
-			if total, err := sized.TotalBytes(d.path); err == nil {
-				out[i].TotalBytes = total
-			}
-		}
-	}
-	for p := range b.Partitions() {
-		v, ok := p.View()
-		if i, known := index[p.dir]; ok && known {
-			out[i].Partitions = append(out[i].Partitions, api.LogDirPartition{
-				TopicPartition: p.tp, SizeBytes: v.Size, OffsetLag: max(0, int64(v.HighWatermark-v.LogEnd)),
-			})
-		}
-	}
-	return out
-}
+func (s *served) LogDirs() []api.LogDir { return s.partitions.LogDirs() }
 
 // apiMetrics counts what goes through the handlers, with the counters of each topic at hand.
 type apiMetrics struct {

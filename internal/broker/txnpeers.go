@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
@@ -26,35 +25,6 @@ func (b *Broker) newTransactions() *transactions.Coordinator {
 		o.Rules = v.Rules.Txns
 	}
 	return transactions.New(o)
-}
-
-// showTransactions tells a coordinator that has just been made what it leads.
-func (b *Broker) showTransactions(c *transactions.Coordinator) {
-	b.showAll(c, transactions.StateTopic)
-}
-
-// elected is a coordinator as images see it.
-type elected interface {
-	Elected(partition int32, epoch types.LeaderEpoch)
-	Resigned(partition int32)
-}
-
-// showAll tells a coordinator which partitions of its topic this node leads.
-func (b *Broker) showAll(c elected, topic string) {
-	image := b.Image()
-	if t, ok := image.TopicByName(topic); ok {
-		for p := range image.PartitionsOf(t.ID) {
-			b.showCoordinator(c, image, p)
-		}
-	}
-}
-
-func (b *Broker) showCoordinator(c elected, image *meta.Image, p *meta.Partition) {
-	if b.leads(image, p.Record) {
-		c.Elected(p.ID.Number, p.Record.LeaderEpoch)
-	} else {
-		c.Resigned(p.ID.Number)
-	}
 }
 
 // txnPeers reaches the coordinators and leaders of other nodes over the listener between brokers.

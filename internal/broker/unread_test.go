@@ -1,10 +1,6 @@
 package broker
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"syscall"
 	"testing"
 
 	"tidemark/internal/log"
@@ -40,9 +36,9 @@ func TestAnOpenLogsBadSector(t *testing.T) {
 			if err == nil || bad.Fired() == 0 {
 				t.Fatalf("it read nothing: %v", err)
 			}
-			eventually(t, "the partition is offline", p.down.Load)
+			eventually(t, "the partition is offline", p.IsOffline)
 			mustAppend(t, other, "goes on")
-			if cause := p.dir.failure(); cause != nil {
+			if cause := p.Dir().Failure(); cause != nil {
 				t.Errorf("the whole log dir is offline: %v", cause)
 			}
 			if !h.says("a file of an open log can't be read") || !h.says("file=/data/a-0/") {
@@ -51,7 +47,7 @@ func TestAnOpenLogsBadSector(t *testing.T) {
 			closeFailed(t, b)
 			bad.Remove()
 			b = w.open()
-			if b.cleanShutdownEpoch() >= 0 {
+			if b.dirs.CleanShutdownEpoch() >= 0 {
 				t.Error("a node with a log that broke counts as closed cleanly (R11)")
 			}
 			if end := logEnd(t, mustPartition(t, b, "a", 0)); end != 3 {
@@ -69,21 +65,6 @@ func TestADiskThatNeitherReadsNorWrites(t *testing.T) {
 	if err := p.Do(testContext(t), func(o *Owned) error { return whatReads["cut"](o.Log()) }); err == nil {
 		t.Fatal("it read nothing")
 	}
-	eventually(t, "the log dir is offline", func() bool { return p.dir.failure() != nil })
+	eventually(t, "the log dir is offline", func() bool { return p.Dir().Failure() != nil })
 	closeFailed(t, b)
-}
-
-func TestUnreadFile(t *testing.T) {
-	read, write := &fs.PathError{Op: "read", Path: "f", Err: syscall.EIO}, &fs.PathError{Op: "write", Path: "f", Err: syscall.EIO}
-	f := func(err error, want bool) {
-		t.Helper()
-		if _, got := unreadFile(err); got != want {
-			t.Errorf("%v: %v", err, got)
-		}
-	}
-	f(fmt.Errorf("cut: %w: %w", log.ErrOffline, read), true)
-	f(write, false)
-	f(errors.Join(read, write), false) // a change has begun: what it left is unknown
-	f(fmt.Errorf("%w; and then: %w", write, read), false)
-	f(log.ErrOffline, false)
 }

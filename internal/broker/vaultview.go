@@ -154,7 +154,7 @@ func (b *Broker) viewInstead(id types.TopicID, number int32, err error) (api.Par
 	if !is || b.vault == nil {
 		return nil, err
 	}
-	p, err := b.get(of, number)
+	p, err := b.partitions.Leader(of, number)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -17,7 +18,7 @@ import (
 
 // Backup takes the metadata of the cluster, all of it at one revision. Any node does it.
 func (b *Broker) Backup(ctx context.Context) (*backup.Backup, error) {
-	taken, err := backup.Take(ctx, b.store, b.clusterID)
+	taken, err := backup.Take(ctx, b.store, b.ClusterID())
 	if err != nil {
 		return nil, err
 	}
@@ -30,8 +31,8 @@ func (b *Broker) Backup(ctx context.Context) (*backup.Backup, error) {
 // metadata quorum is taken out. Asked again it gives the same answer.
 func (b *Broker) ReplaceNode(ctx context.Context, id types.BrokerID, dryRun bool) (member.Replaced, error) {
 	var out member.Replaced
-	err := b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		r, err := control.ReplaceNode(i, id, b.me())
+	err := b.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+		r, err := control.ReplaceNode(i, id, b.session.Me())
 		out.Replicas, out.Only = r.Replicas, r.Only
 		if err != nil || r.Done || dryRun {
 			return nil, err
@@ -66,8 +67,8 @@ func (b *Broker) ReplaceNode(ctx context.Context, id types.BrokerID, dryRun bool
 
 // Forget ends what the cluster remembers of a node that is gone and holds nothing.
 func (b *Broker) Forget(ctx context.Context, id types.BrokerID) error {
-	return b.plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		plan, err := control.ForgetNode(i, id, b.me())
+	return b.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+		plan, err := control.ForgetNode(i, id, b.session.Me())
 		return []meta.Plan{plan}, err
 	})
 }
@@ -86,7 +87,7 @@ func NodeOfMember(name string) (types.BrokerID, bool) {
 // MayAdd says whether a node can be taken in now, and as what.
 func (b *Broker) MayAdd(ctx context.Context, id types.BrokerID) (member.Addition, error) {
 	image := b.Image()
-	out := member.Addition{NodeID: id, ClusterID: b.clusterID, Join: b.httpAddr()}
+	out := member.Addition{NodeID: id, ClusterID: b.ClusterID(), Join: b.httpAddr()}
 	if id == types.NoBroker {
 		out.NodeID = freeNodeID(image)
 	}
@@ -169,21 +170,13 @@ func (b *Broker) Recovery() member.Recovery {
 	return out
 }
 
-// AcceptLoss allows the elections after a restore to do without the replicas
-// that have not come back, and gives how many partitions that concerns.
+// ForceElections runs an unclean election of each partition, and returns an error or nil for each.
+func (b *Broker) ForceElections(ctx context.Context, partitions []meta.PartitionID) []error {
+	return admin.NewElections(b.session).ElectLeaders(ctx, partitions, true)
+}
+
+// AcceptLoss lets the elections after a restore proceed without the missing replicas,
+// and returns the number of partitions affected.
 func (b *Broker) AcceptLoss(ctx context.Context) (int, error) {
-	var ids []meta.PartitionID
-	for p := range b.Image().Partitions() {
-		if p.Record != nil && p.Record.Restored && len(control.Awaiting(b.Image(), p)) > 0 {
-			ids = append(ids, p.ID)
-		}
-	}
-	errs := (&elections{b}).each(ctx, len(ids), func(i int, image *meta.Image, _ bool) (meta.Plan, error) {
-		p, ok := image.PartitionEntry(ids[i].Topic, ids[i].Number)
-		if !ok || p.Record == nil || !p.Record.Restored || p.Record.UncleanOnce {
-			return meta.Plan{}, errDone
-		}
-		return control.AllowUnclean(image, p, b.me())
-	})
-	return len(ids), errors.Join(errs...)
+	return admin.NewElections(b.session).AcceptLoss(ctx)
 }

@@ -1,24 +1,20 @@
 package broker
 
 import (
-	"cmp"
 	"context"
-	"iter"
 	"log/slog"
-	"slices"
 	"time"
 
+	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/follow"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/source"
 	"tidemark/internal/telemetry"
@@ -50,32 +46,7 @@ type VirtualOptions struct {
 	Metrics     *telemetry.Metrics
 	// Mirrors; nil: the node has none.
 	Mirrors *VirtualMirrors
-	Rules   VirtualRules
-}
-
-// VirtualRules are rules that the simulator switches off, to see that its checks find it.
-type VirtualRules struct {
-	Log      log.Rules
-	Follower replica.Rules
-	Leader   replica.LeaderRules
-	// NoLeaseFence (R10): a broker serves on although its lease may be over.
-	NoLeaseFence bool
-	// KeepsEpoch (R10): who led before it was restarted goes on leading in that epoch.
-	KeepsEpoch bool
-	// UnknownIsRefused (R8): a write of unknown outcome is taken for one that didn't happen.
-	UnknownIsRefused bool
-	// DeleteAtOnce (KIP-107): a deletion of records is done once the leader has made it.
-	DeleteAtOnce bool
-	// TrustOldMetadata (R19): a node starts on metadata older than what its folders have followed.
-	TrustOldMetadata bool
-	// TrustEpochs (R26): a follower's last batch isn't compared with its leader's.
-	TrustEpochs bool
-	// NoTxnGuards (KIP-890): the first batch of a transaction is taken whatever its coordinator was asked before.
-	NoTxnGuards bool
-	Groups      coordinator.Rules
-	Txns        transactions.Rules
-	Sessions    api.SessionRules
-	Mirrors     MirrorRules
+	Rules   partition.Rules
 }
 
 func (o *VirtualOptions) context(ctx context.Context) context.Context {
@@ -100,7 +71,6 @@ const virtualListener = "PLAINTEXT"
 func NewVirtual(cfg *config.Broker, o VirtualOptions) *Virtual {
 	b := newBroker(cfg, Options{Logger: o.Logger, FS: o.FS, Now: o.Wall, Version: "virtual", Store: o.Store, virtual: &o})
 	b.addrs = []meta.Endpoint{{Listener: virtualListener, Host: "virtual", Port: 9092, Security: "PLAINTEXT"}}
-	b.env.rules = o.Rules
 	return &Virtual{b: b}
 }
 
@@ -115,9 +85,7 @@ func (v *Virtual) Start() error {
 			return err
 		}
 	}
-	for _, d := range b.dirs {
-		d.recovering.Store(false)
-	}
+	b.dirs.EndRecovery()
 	s := &services{groups: b.newGroups(), txns: b.newTransactions()}
 	if s.mirrors = b.virtualMirrors(s.groups); s.mirrors != nil {
 		defer s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
@@ -148,39 +116,39 @@ func (v *Virtual) IsReady() bool { return v.b.ready.Load() }
 
 // Image is the newest image, nil before there is one.
 func (v *Virtual) Image() *meta.Image {
-	if v.b.view == nil {
+	if v.b.session == nil {
 		return nil
 	}
-	return v.b.view.current()
+	return v.b.session.Image()
 }
 
 // Me is the node as the writer of plans.
-func (v *Virtual) Me() control.Me { return v.b.me() }
+func (v *Virtual) Me() control.Me { return v.b.session.Me() }
 
 // Lease is its registration's lease, 0 if there is none.
 func (v *Virtual) Lease() meta.LeaseID {
-	if v.b.lease == nil {
+	if v.b.session == nil {
 		return 0
 	}
-	return v.b.lease.id()
+	return v.b.session.LeaseID()
 }
 
 // LeaseIsOver reports whether the node's own clock says that its lease may have ended.
-func (v *Virtual) LeaseIsOver() bool { return v.b.lease == nil || v.b.lease.over() }
+func (v *Virtual) LeaseIsOver() bool { return v.b.session == nil || v.b.session.Lapsed() }
 
 // Plan makes plans from the newest image and commits them, anew after a refusal. It blocks.
 func (v *Virtual) Plan(make func(*meta.Image) ([]meta.Plan, error)) error {
-	return v.b.plan(v.Context(), make)
+	return v.b.session.Plan(v.Context(), make)
 }
 
 // Limits bound the transactions of the node's store.
-func (v *Virtual) Limits() control.Limits { return v.b.limits() }
+func (v *Virtual) Limits() control.Limits { return v.b.session.Limits() }
 
 // Partitions are the partitions as the handlers of requests see them.
 func (v *Virtual) Partitions() api.Partitions { return (*served)(v.b) }
 
 // Cluster changes leaders and replicas. Its methods block.
-func (v *Virtual) Cluster() api.Cluster { return &elections{v.b} }
+func (v *Virtual) Cluster() api.Cluster { return admin.NewElections(v.b.session) }
 
 // Answer answers the frame of a request, without its size, as a connection would;
 // nil for a request that gets no answer. It blocks.
@@ -227,24 +195,6 @@ func (v *Virtual) Topics() api.Topics { return v.b.topics }
 // Settings are the effective settings of a topic.
 func (v *Virtual) Settings(t *meta.Topic) config.Topic { return v.b.cfg.Topic(t.Record.Configs) }
 
-// Leading gives the partition's count of its followers while this node leads it; it is only read.
-func (p *Partition) Leading() (*replica.Leader, bool) {
-	if !p.leads() {
-		return nil, false
-	}
-	return &p.leader, true
-}
-
-// newShard makes an event loop; a virtual node's has no goroutine.
-func (b *Broker) newShard() *shard {
-	if b.opts.virtual == nil {
-		return newShard(b.logger)
-	}
-	s := newInlineShard(b.logger)
-	s.turns = b.opts.virtual.Turns
-	return s
-}
-
 // virtualBackoffMax bounds the pause after a failed fetch, as replica.fetch.backoff.ms does.
 const virtualBackoffMax = time.Second
 
@@ -260,28 +210,8 @@ func (b *Broker) followVirtually() error {
 		BackoffMax: virtualBackoffMax, Context: v.context(context.Background()),
 		Limits: source.FetchLimits{MaxWait: virtualFetchWait, MinBytes: 1, MaxBytes: b.cfg.Replica.FetchResponseMaxBytes},
 	})
-	b.env.fetching, b.env.changeISR = b.fetchers, newISRWriter(b).change
 	if v.Frames != nil {
 		b.peerClient = source.NewClientOver(v.Frames)
 	}
 	return nil
-}
-
-// partitionsInOrder walks the partitions in the order of their names and ids.
-func (b *Broker) partitionsInOrder() iter.Seq[*Partition] {
-	var list []*Partition
-	b.partitions.Range(func(_, v any) bool {
-		list = append(list, v.(*Partition))
-		return true
-	})
-	slices.SortFunc(list, func(x, y *Partition) int {
-		return cmp.Or(cmp.Compare(x.tp.Topic, y.tp.Topic), cmp.Compare(x.tp.Partition, y.tp.Partition), cmp.Compare(x.id.String(), y.id.String()))
-	})
-	return slices.Values(list)
-}
-
-// IsFollowing reports whether the partition has a session with a leader of this cluster.
-func (p *Partition) IsFollowing() bool {
-	_, following := p.follower.Session()
-	return following
 }

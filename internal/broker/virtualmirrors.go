@@ -6,9 +6,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror"
-	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/source"
 )
 
@@ -24,35 +22,6 @@ type VirtualMirrors struct {
 	Jitter func(n int64) int64
 }
 
-// MirrorRules are rules of mirroring that the simulator switches off.
-type MirrorRules struct {
-	Mirror mirror.Rules
-	// FirstCut is R19's, at brokers that don't lead the mirror.
-	FirstCut timeline.Rules
-	// FirstCutInSync (R19): only in-sync replicas make their first cut.
-	FirstCutInSync bool
-	// NoCutBeforeLeading (R19): a leader that clients write to serves without its first cut.
-	NoCutBeforeLeading bool
-	// GroupsStay (DESIGN §6.3): a cut lowers no group's committed offset.
-	GroupsStay bool
-	// CutsUnawaited (DESIGN §6.3): clients are answered before committed offsets have followed a cut.
-	CutsUnawaited bool
-	// Keeper, if not nil, takes the vault's place at the logs.
-	Keeper func(vault log.Keeper) log.Keeper
-}
-
-// firstCutRules are all on but in tests of the rules themselves.
-func (p *Partition) firstCutRules() timeline.Rules {
-	r := p.env.rules.Mirrors
-	switch {
-	case p.env.firstCut != nil:
-		return *p.env.firstCut
-	case r.FirstCutInSync && !p.record.InISR(p.env.nodeID), r.NoCutBeforeLeading && p.leading:
-		return timeline.Rules{NoCut: true}
-	}
-	return r.FirstCut
-}
-
 // virtualMirrors makes the mirrors of a virtual node; nil for one that has none.
 func (b *Broker) virtualMirrors(groups *coordinator.Coordinator) *mirror.Mirrors {
 	v := b.opts.virtual
@@ -60,12 +29,12 @@ func (b *Broker) virtualMirrors(groups *coordinator.Coordinator) *mirror.Mirrors
 		return nil
 	}
 	var of mirror.Groups = groups
-	if b.env.rules.Mirrors.GroupsStay {
+	if b.rules.Mirrors.GroupsStay {
 		of = unlowered{groups}
 	}
 	return mirror.New(mirror.Options{
 		Node: mirrorNode{b}, Groups: of, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault,
-		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.env.rules.Mirrors.Mirror,
+		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.rules.Mirrors.Mirror,
 	})
 }
 

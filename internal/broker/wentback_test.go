@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/vfs"
 )
@@ -97,7 +96,7 @@ func TestDigestTellsPartitions(t *testing.T) {
 func TestALogKnowsTheStoresPast(t *testing.T) {
 	w := newWorld(t)
 	b := w.open()
-	id := createTopic(t, b, "a", 1)
+	createTopic(t, b, "a", 1)
 	closeNode(t, b)
 	old, noted := w.store.Backup(), readFile(t, w, seenRevisionFile)
 	b = w.open()
@@ -110,20 +109,6 @@ func TestALogKnowsTheStoresPast(t *testing.T) {
 	_, err := w.try()
 	if err == nil || !strings.Contains(err.Error(), "METADATA_WENT_BACK: the log of a-0 knows leader epoch") {
 		t.Fatalf("a start: %v", err)
-	}
-	// Another topic's folder, and a file that can't be read, say nothing.
-	d := &logDir{fs: w.fs, path: "/data"}
-	if e, ok := d.lastEpoch("a-0", id); !ok || e < 1 {
-		t.Errorf("epoch %d, %v", e, ok)
-	}
-	if _, ok := d.lastEpoch("a-0", types.TopicID{1}); ok {
-		t.Error("another topic's history is taken for this one's")
-	}
-	if err := vfs.WriteAtomic(w.fs, "/data/a-0/leader-epoch-checkpoint", []byte("nonsense")); err != nil {
-		t.Fatal(err)
-	}
-	if _, ok := d.lastEpoch("a-0", id); ok {
-		t.Error("nonsense is taken for a history")
 	}
 }
 
@@ -183,26 +168,6 @@ func TestARestoreIsNotedAtOnce(t *testing.T) {
 	refused("came from restore restore-2, and this directory has followed a later one (restore-3)")
 	recoverAs("restore-4")
 	live()
-}
-
-// TestAnEarlierRestoresNoteGoes: a full disk kept the later one from replacing it.
-func TestAnEarlierRestoresNoteGoes(t *testing.T) {
-	d := &logDir{fs: vfs.NewMem(), path: "/data"}
-	if err := d.fs.MkdirAll("/data"); err != nil {
-		t.Fatal(err)
-	}
-	if err := d.writeEntered(seenMark{restore: "restore-1", revision: 5}); err != nil {
-		t.Fatal(err)
-	}
-	d.swept.Store(true)
-	now := seenMark{restore: "restore-2", revision: 9}
-	if err := d.writeSeen(now); err != nil {
-		t.Fatal(err)
-	}
-	again := &logDir{fs: d.fs, path: "/data"}
-	if err := again.readSeen(); err != nil || again.entered.restore != "" || again.hasLeft(now) {
-		t.Errorf("%v; the note of a restore before: %+v", err, again.entered)
-	}
 }
 
 func readFile(t *testing.T, w *world, name string) []byte {

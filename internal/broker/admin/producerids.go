@@ -1,0 +1,73 @@
+package admin
+
+import (
+	"context"
+	"encoding/binary"
+	"log/slog"
+
+	"tidemark/internal/assert"
+	"tidemark/internal/broker/ids"
+	"tidemark/internal/broker/metadata"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/wire"
+)
+
+// ProducerIDBlock is how many ids one transaction takes (Kafka's block size).
+const ProducerIDBlock = 1000
+
+// ProducerIDs hands out producer ids from blocks of this cluster's range (R30).
+// What a stopped broker had left of its block is never used.
+type ProducerIDs struct {
+	session *metadata.Session
+	fresh   ids.Source
+	logger  *slog.Logger
+
+	turn  chan struct{} // holds one token: who has it owns the following; kept across the transaction: all callers need its outcome
+	block control.ProducerIDBlock
+	used  int
+}
+
+// NewProducerIDs returns an allocator that takes its first block on first use.
+func NewProducerIDs(session *metadata.Session, fresh ids.Source, logger *slog.Logger) *ProducerIDs {
+	s := &ProducerIDs{session: session, fresh: fresh, logger: logger, turn: make(chan struct{}, 1)}
+	s.turn <- struct{}{}
+	return s
+}
+
+// Next implements api.ProducerIDs.
+func (s *ProducerIDs) Next(ctx context.Context) (types.ProducerID, error) {
+	if _, err := clock.Wait(ctx, clock.Forever, s.turn); err != nil {
+		return types.NoProducer, wire.ErrCoordinatorLoadInProgress
+	}
+	defer func() { s.turn <- struct{}{} }()
+	if s.used == s.block.Size {
+		var block control.ProducerIDBlock
+		err := s.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+			plan, next, err := control.AllocateProducerIDs(i, s.random31(), ProducerIDBlock, s.session.Me())
+			block = next
+			return []meta.Plan{plan}, err
+		})
+		if err != nil {
+			// Whatever it is, it passes: the store is away, or the registration has lapsed. Any
+			// other code than this one (Kafka parity) has Java's producer give up for good.
+			s.logger.Warn("no producer ids can be had now", "err", err)
+			return types.NoProducer, wire.ErrCoordinatorLoadInProgress
+		}
+		s.block, s.used = block, 0
+	}
+	id := s.block.First + types.ProducerID(s.used)
+	// Invariant I-123: producer ids are never negative (R30).
+	assert.That(id >= 0, "I-123: producer id %d", id)
+	s.used++
+	return id, nil
+}
+
+// random31 is 31 random bits.
+func (s *ProducerIDs) random31() uint32 {
+	var r [4]byte
+	s.fresh(r[:])
+	return binary.BigEndian.Uint32(r[:]) >> 1
+}

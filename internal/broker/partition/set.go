@@ -1,0 +1,165 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"tidemark/internal/broker/ids"
+	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/metadata"
+	"tidemark/internal/clock"
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/telemetry"
+)
+
+// Options are the dependencies of a Set.
+type Options struct {
+	Config  *config.Broker
+	Dirs    *logdir.Set
+	IDs     ids.Source
+	Logger  *slog.Logger
+	Metrics *telemetry.Metrics
+	// Now is the wall clock; Ticks is a monotonic one.
+	Now, Ticks func() types.Millis
+	// Context carries the node's clock and ends when the node closes. Work counts the goroutines that partitions start.
+	Context context.Context
+	Work    *sync.WaitGroup
+	// Turns is set by the simulator. It schedules the shards' events in place of
+	// goroutines, and makes All iterate in a fixed order.
+	Turns func(f func())
+	Rules Rules
+}
+
+// Set is the partitions that a node holds, and the shards that run them.
+type Set struct {
+	cfg     *config.Broker
+	env     *environment
+	dirs    *logdir.Set
+	session *metadata.Session // nil before Start
+	turns   func(f func())
+
+	shards     []*shard
+	partitions sync.Map // meta.PartitionID → *Partition
+	loading    bool     // Start is creating the partitions of the first image
+	isrTicks   int      // calls of TickISRs
+
+	// lastConfig caches the configuration of lastTopic: a topic's partitions are applied consecutively.
+	lastTopic  *meta.Topic
+	lastConfig config.Topic
+}
+
+// NewSet returns an empty set, which may be listed and closed without being started.
+func NewSet(o Options) *Set {
+	cfg := o.Config
+	return &Set{cfg: cfg, dirs: o.Dirs, turns: o.Turns, env: &environment{
+		nodeID: cfg.NodeID, flushAcks: cfg.LogFlushAcks, oneDisk: len(cfg.LogDirs) == 1, lagMax: cfg.ReplicaLagTimeMaxMs,
+		readFromRack: cfg.Replica.Selector == config.RackAwareSelector,
+		now:          o.Now, ticks: o.Ticks, fresh: o.IDs, logger: o.Logger, metrics: o.Metrics, background: o.Work, ctx: o.Context, rules: o.Rules,
+		leaderThrottle: &throttle{ticks: o.Ticks}, followerThrottle: &throttle{ticks: o.Ticks},
+	}}
+}
+
+// Start starts the shards and begins to open the partitions of the session's image; Settle waits for them.
+// Truncated records go to vault, and followers fetch through fetching. Pass later images to Apply.
+func (set *Set) Start(session *metadata.Session, vault log.Keeper, fetching Fetching) {
+	set.session = session
+	env := set.env
+	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
+	env.keeper, env.fetching = vault, fetching
+	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
+		env.keeper = wrap(vault)
+	}
+	for range set.cfg.NumShards {
+		set.shards = append(set.shards, set.newShard())
+	}
+	image := session.Image()
+	set.loading = true
+	for p := range image.Partitions() {
+		set.showPartition(image, p)
+	}
+	set.loading = false
+}
+
+// newShard makes an event loop; a virtual node's has no goroutine.
+func (set *Set) newShard() *shard {
+	if set.turns == nil {
+		return newShard(set.env.logger)
+	}
+	s := newInlineShard(set.env.logger)
+	s.turns = set.turns
+	return s
+}
+
+// progressEvery is how often a long start says how far it is.
+const progressEvery = 2 * time.Second
+
+// Settle waits until every shard has run what is queued now: at the start, until
+// every log is open. A long wait says how far it is.
+func (set *Set) Settle(ctx context.Context) error {
+	began := clock.Now(ctx)
+	for _, s := range set.shards {
+		done := make(chan struct{})
+		if err := s.send(ctx, event{f: func() { close(done) }}); err != nil {
+			return err
+		}
+		for {
+			over, err := clock.Wait(ctx, progressEvery, done)
+			if err != nil {
+				return err
+			}
+			if over {
+				break
+			}
+			set.tellProgress(clock.Since(ctx, began))
+		}
+	}
+	return nil
+}
+
+// tellProgress says how many logs are open, at which rate, and how long the rest may take.
+func (set *Set) tellProgress(took time.Duration) {
+	open, total := 0, 0
+	for p := range set.All() {
+		total++
+		if p.Log() != nil {
+			open++
+		}
+	}
+	if open == 0 || open == total {
+		return
+	}
+	rest := time.Duration(float64(took) / float64(open) * float64(total-open))
+	set.env.logger.Info("opening partitions", "open", open, "of", total, "perSecond", int(float64(open)/took.Seconds()), "remaining", rest.Round(time.Second))
+}
+
+// Close closes every log on its shard, and the shards; false if one did not close cleanly.
+func (set *Set) Close() bool {
+	var unclean atomic.Bool
+	var work sync.WaitGroup
+	for p := range set.All() {
+		clock.Go(set.env.ctx, &work, func() {
+			done := make(chan struct{})
+			var fault error
+			err := p.shard.send(context.Background(), event{p: p, f: func() { fault = p.close(); close(done) }})
+			if err == nil {
+				_, err = clock.Wait(context.WithoutCancel(set.env.ctx), clock.Forever, done)
+			}
+			if err = errors.Join(err, fault); err != nil {
+				unclean.Store(true)
+				set.env.logger.Error("partition wasn't closed cleanly", "err", err)
+			}
+		})
+	}
+	clock.Join(set.env.ctx, &work)
+	for _, s := range set.shards {
+		s.close()
+	}
+	return !unclean.Load()
+}
