@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 )
@@ -47,17 +49,17 @@ func (m *Mirrors) Alter(ctx context.Context, name string, a Alteration) (Altered
 		return nil
 	}
 	if a.DryRun {
-		e, ok := m.o.Node.Image().Mirror(name)
+		e, ok := m.env.Node.Image().Mirror(name)
 		if !ok {
-			return out, fmt.Errorf("%w: %s", ErrUnknownMirror, name)
+			return out, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 		}
 		rec := *e.Record
 		err := change(&rec)
 		return out.orEmpty(), err
 	}
-	err := m.update(ctx, name, change)
+	err := m.env.Update(ctx, name, change)
 	if err == nil && len(out.Changes) > 0 {
-		m.log.Info("mirror altered", "mirror", name, "changes", strings.Join(out.Changes, "; "))
+		m.env.Logger.Info("mirror altered", "mirror", name, "changes", strings.Join(out.Changes, "; "))
 	}
 	return out.orEmpty(), err
 }
@@ -74,7 +76,7 @@ func (a Altered) orEmpty() Altered {
 
 // apply gives the altered record, checked.
 func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecord, error) {
-	s := Spec{
+	s := mirrorconfig.Spec{
 		Name: rec.Name, Bootstrap: rec.Bootstrap, ClientConfig: rec.ClientConfig, Topics: rec.Topics, Exclude: rec.Exclude, Groups: rec.Groups,
 		Settings: maps.Clone(rec.Settings),
 	}
@@ -95,14 +97,14 @@ func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecor
 	maps.Copy(s.Settings, a.Settings)
 	for _, key := range a.Unset {
 		if _, ok := s.Settings[key]; !ok {
-			return *rec, fmt.Errorf("mirror %s: %w: it has no setting %s of its own", rec.Name, ErrSpec, key)
+			return *rec, fmt.Errorf("mirror %s: %w: it has no setting %s of its own", rec.Name, mirrorconfig.ErrSpec, key)
 		}
 		delete(s.Settings, key)
 	}
 	if key := config.StartPositionKey; s.Settings[key] != rec.Settings[key] {
-		return *rec, fmt.Errorf("mirror %s: %w: %s can only be set when a mirror is created", rec.Name, ErrSpec, key)
+		return *rec, fmt.Errorf("mirror %s: %w: %s can only be set when a mirror is created", rec.Name, mirrorconfig.ErrSpec, key)
 	}
-	want, err := s.record(m.o.Config.Mirror)
+	want, err := s.Record(m.env.Config.Mirror)
 	if err != nil {
 		return *rec, err
 	}
@@ -156,14 +158,14 @@ func bothKeys(a, b map[string]string) []string {
 
 // leftOut warns of topics that are mirrored and that the filters don't want any more.
 func (m *Mirrors) leftOut(rec *meta.MirrorRecord) []string {
-	f, err := newFilter(rec)
+	f, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
 		return nil
 	}
 	var out []string
-	image := m.o.Node.Image()
+	image := m.env.Node.Image()
 	for t := range image.TopicsByName() {
-		if f.topic(t.Record.Name) {
+		if f.Topic(t.Record.Name) {
 			continue
 		}
 		for p := range image.PartitionsOf(t.ID) {

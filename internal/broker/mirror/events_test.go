@@ -1,13 +1,15 @@
 package mirror
 
 import (
-	"log/slog"
 	"strings"
 	"testing"
 
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/testkit/mirrortest"
 	"tidemark/internal/vault"
 )
 
@@ -16,8 +18,8 @@ type paperVault []vault.Entry
 
 func (v paperVault) List() ([]vault.Entry, error) { return v, nil }
 
-// numberedNode is a paperNode with an id.
-type numberedNode struct{ *paperNode }
+// numberedNode is a Node with an id.
+type numberedNode struct{ *mirrortest.Node }
 
 func (numberedNode) NodeID() types.BrokerID { return 2 }
 
@@ -25,17 +27,14 @@ func (numberedNode) NodeID() types.BrokerID { return 2 }
 // vault tells of, can be told from a cut against the source.
 func TestCutsSayWhoOrderedThem(t *testing.T) {
 	entry := func(id string, o log.Order) vault.Entry {
-		return vault.Entry{ID: id, Topic: "t", TopicID: paperTopic, Cause: log.CauseDivergence, OrderedBy: o, From: 5, To: 9, Records: 4, At: 1}
+		return vault.Entry{ID: id, Topic: "t", TopicID: mirrortest.TopicID, Cause: log.CauseDivergence, OrderedBy: o, From: 5, To: 9, Records: 4, At: 1}
 	}
-	m := &Mirrors{
-		o: Options{Node: numberedNode{newPaperNode(t, 1)}, Vault: paperVault{
-			entry("leader", log.OrderedByLeader), entry("metadata", log.OrderedByMetadata), entry("old", ""), entry("source", log.OrderedBySource),
-			entry("told", log.OrderedBySource), // the journal has it: not listed twice
-		}},
-		log: slog.New(slog.DiscardHandler), ctx: t.Context(), events: newJournal(2, nil, nil, nil),
-	}
-	m.events.add(m.log, Event{Kind: string(core.CutDone), VaultID: "told", OrderedBy: log.OrderedBySource})
-	got := map[string]Event{}
+	m := newTestMirrors(t, host.Options{Node: numberedNode{mirrortest.NewNode(t, 1)}, Vault: paperVault{
+		entry("leader", log.OrderedByLeader), entry("metadata", log.OrderedByMetadata), entry("old", ""), entry("source", log.OrderedBySource),
+		entry("told", log.OrderedBySource), // the journal has it: not listed twice
+	}})
+	m.env.Emit(status.Event{Kind: string(core.CutDone), VaultID: "told", OrderedBy: log.OrderedBySource})
+	got := map[string]status.Event{}
 	for _, e := range m.Events() {
 		if _, twice := got[e.VaultID]; twice {
 			t.Errorf("twice: %+v", e)

@@ -2,37 +2,44 @@ package mirror
 
 import (
 	"context"
-	"slices"
-	"time"
+	"fmt"
 
-	"tidemark/internal/clock"
-	"tidemark/internal/core/meta"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
 	core "tidemark/internal/core/mirror"
 )
 
-// awaitGaps waits, for a while, until the records of partitions led here say that they stand
-// at a gap where their copiers do: the status has told it by then, and a verb for those
-// partitions would hear that there are none.
-func (m *Mirrors) awaitGaps(ctx context.Context, p part) {
-	r := m.run(p.Mirror)
-	if r == nil {
-		return
+// AcceptGap lets partitions that stand at a gap of their source go on behind it, once (R28).
+func (m *Mirrors) AcceptGap(ctx context.Context, name string, topics []string) ([]string, error) {
+	if _, ok := m.env.Node.Image().Mirror(name); !ok {
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	}
-	ctx, cancel := clock.WithTimeout(ctx, runPatience)
-	defer cancel()
-	for slices.ContainsFunc(r.all(), func(c *copier) bool { return p.names(c.tp.Topic) && m.owesGap(c) }) {
-		if !pause(ctx, 10*time.Millisecond) {
-			return
+	list, err := m.peers.Everywhere(ctx, peer.OpGap, peer.Request{Mirror: name, Topics: topics}, peer.OperationTimeout)
+	if err != nil {
+		return nil, fmt.Errorf("mirror %s: %w; try again", name, err)
+	}
+	var words []string
+	for _, o := range list {
+		if o.Reason == "" {
+			words = append(words, o.String()+": goes on behind the gap, once; what is held here goes to the vault")
 		}
 	}
+	if len(words) == 0 {
+		return nil, fmt.Errorf("mirror %s: no partition stands at a gap: %w", name, status.ErrState)
+	}
+	if r := m.run(name); r != nil {
+		r.copiers.RetryNow()
+	}
+	return words, nil
 }
 
-// owesGap reports whether a copier stands at a gap that its partition's record is yet to say.
-func (m *Mirrors) owesGap(c *copier) bool {
-	s := c.status.Load()
-	rec, _ := m.o.Node.Image().Partition(c.id.Topic, c.id.Number)
-	if s == nil || s.Reason != core.SourceGap || rec == nil || rec.Leader != m.o.Node.Me().ID {
-		return false
+func (m *Mirrors) acceptGapHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+	m.awaitGaps(ctx, p)
+	return m.changeHere(ctx, p, core.AcceptGap)
+}
+
+func (m *Mirrors) awaitGaps(ctx context.Context, p peer.Request) {
+	if r := m.run(p.Mirror); r != nil {
+		r.copiers.AwaitGaps(ctx, p.Topics)
 	}
-	return rec.IsMirror() && (rec.Mirror.State == meta.MirrorMirroring || rec.Mirror.State == meta.MirrorLogAlignment)
 }

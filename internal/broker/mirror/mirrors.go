@@ -1,34 +1,34 @@
 package mirror
 
 import (
-	"context"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"time"
 
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/drill"
+	"tidemark/internal/broker/mirror/failback"
+	"tidemark/internal/broker/mirror/failover"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/switchover"
+	"tidemark/internal/broker/mirror/verify"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 )
 
 // Mirrors are the mirrors of one node. Make them with New; Close ends them.
 type Mirrors struct {
-	o      Options
-	log    *slog.Logger
-	events *journal
-	// reports are those of verifications.
-	reports *reportBook
-	writer  *writer
-
-	ctx    context.Context
-	cancel context.CancelFunc
-	work   sync.WaitGroup
-	// drilling is held while a drill is made through this node.
-	drilling sync.Mutex
-	// starting counts the verbs that start partitions which are led here.
-	starting atomic.Int32
+	env         *host.Env
+	peers       *peer.Router
+	promotions  *copier.Promotions
+	verifier    *verify.Verifier
+	planner     *preview.Planner
+	failovers   *failover.Service
+	failbacks   *failback.Service
+	switchovers *switchover.Service
+	drills      *drill.Service
 
 	mu sync.Mutex
 	// guards the following
@@ -36,39 +36,18 @@ type Mirrors struct {
 	changed map[meta.PartitionID]bool // partitions to look at again
 	all     bool                      // look at everything again
 	wake    chan struct{}
-	proved  map[meta.PartitionID]provedTo
-	// unsettled counts the promotions of a partition of which it isn't known yet whether they happened.
-	unsettled map[meta.PartitionID]int
-	// switching counts the switchovers of a mirror, by its name, that this node works at.
-	switching map[string]int
 }
 
 // New makes the mirrors that the image knows and starts those that should run.
-func New(o Options) *Mirrors {
-	m := &Mirrors{
-		o: o, log: o.Logger, events: newJournal(o.Node.NodeID(), o.Events, o.EventHistory, eventMetrics(o.Metrics)), runs: map[string]*run{}, changed: map[meta.PartitionID]bool{},
-		all: true, wake: make(chan struct{}, 1), proved: map[meta.PartitionID]provedTo{},
-	}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
-	}
-	m.reports = newReportBook(o.FS, o.ReportDir, m.log)
-	if o.Context == nil {
-		o.Context = context.Background()
-	}
-	m.ctx, m.cancel = context.WithCancel(o.Context)
-	m.writer = newWriter(m)
-	clock.Go(m.ctx, &m.work, m.writer.loop)
-	clock.Go(m.ctx, &m.work, m.follow)
+func New(o host.Options) *Mirrors {
+	m := assemble(host.NewEnv(o))
+	m.env.Start(m.follow)
 	m.poke()
 	return m
 }
 
 // Close stops all mirroring and waits for it. What is on disk and in the metadata stays as it is.
-func (m *Mirrors) Close() {
-	m.cancel()
-	clock.Join(m.ctx, &m.work)
-}
+func (m *Mirrors) Close() { m.env.Close() }
 
 // ImageChanged is told of every new image, after the partitions were. It doesn't block.
 func (m *Mirrors) ImageChanged(_ *meta.Image, delta meta.Delta) {
@@ -94,6 +73,14 @@ func (m *Mirrors) LookAgain() {
 	m.poke()
 }
 
+// recheck has one partition compared with the image again.
+func (m *Mirrors) recheck(id meta.PartitionID) {
+	m.mu.Lock()
+	m.changed[id] = true
+	m.mu.Unlock()
+	m.poke()
+}
+
 func (m *Mirrors) poke() {
 	select {
 	case m.wake <- struct{}{}:
@@ -104,7 +91,7 @@ func (m *Mirrors) poke() {
 // follow brings runs and copiers in line with the image, again and again.
 func (m *Mirrors) follow() {
 	for {
-		if _, err := clock.Wait(m.ctx, clock.Forever, m.wake); err == nil {
+		if _, err := clock.Wait(m.env.Ctx, clock.Forever, m.wake); err == nil {
 			m.reconcile()
 			continue
 		}
@@ -121,7 +108,7 @@ func (m *Mirrors) follow() {
 
 // reconcile looks at what has changed since the last time.
 func (m *Mirrors) reconcile() {
-	image := m.o.Node.Image()
+	image := m.env.Node.Image()
 	m.mu.Lock()
 	changed, all := m.changed, m.all
 	m.changed, m.all = map[meta.PartitionID]bool{}, false
@@ -134,7 +121,7 @@ func (m *Mirrors) reconcile() {
 			}
 		}
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(changed), comparePartitionIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(changed), host.ComparePartitionIDs) {
 		m.showPartition(image, id)
 	}
 }
@@ -147,7 +134,7 @@ func (m *Mirrors) reconcileRuns(image *meta.Image) {
 	for _, name := range slices.Sorted(maps.Keys(m.runs)) {
 		r := m.runs[name]
 		e, ok := image.Mirror(name)
-		if !ok || !wantsRun(e.Record) || !r.fits(e.Record) {
+		if !ok || !wantsRun(e.Record) || !r.link.Fits(e.Record) {
 			delete(m.runs, name)
 			gone[name] = r
 		}
@@ -165,7 +152,7 @@ func (m *Mirrors) reconcileRuns(image *meta.Image) {
 		if r == nil {
 			r = newRun(m, e.Record)
 			if old := gone[e.ID]; old != nil {
-				r.promoting = old.promoting // a verb's failover may still be at work on the old one
+				r.copiers.Replace(old.copiers)
 			}
 			m.runs[e.ID] = r
 			r.start()
@@ -173,38 +160,6 @@ func (m *Mirrors) reconcileRuns(image *meta.Image) {
 		m.mu.Unlock()
 		r.setRecord(e.Record)
 	}
-}
-
-// beginsPromotion says that a partition's promotion, or the abandon of its start, is being
-// made: until its outcome is certain no copier may go on beside it, of this run or of one that takes its place.
-//
-// Invariant I-251 (R23): no copier is made while a promotion isn't known to have happened, or not.
-func (m *Mirrors) beginsPromotion(id meta.PartitionID) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.unsettled == nil {
-		m.unsettled = map[meta.PartitionID]int{}
-	}
-	m.unsettled[id]++
-}
-
-// settlesPromotion ends what beginsPromotion began, and has the partition looked at again.
-func (m *Mirrors) settlesPromotion(id meta.PartitionID) {
-	m.mu.Lock()
-	if m.unsettled[id]--; m.unsettled[id] == 0 {
-		delete(m.unsettled, id)
-	}
-	if m.changed != nil {
-		m.changed[id] = true
-	}
-	m.mu.Unlock()
-	m.poke()
-}
-
-func (m *Mirrors) isUnsettled(id meta.PartitionID) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.unsettled[id] > 0
 }
 
 func wantsRun(r *meta.MirrorRecord) bool {
@@ -225,10 +180,10 @@ func (m *Mirrors) showPartition(image *meta.Image, id meta.PartitionID) {
 	}
 	m.mu.Unlock()
 	for _, r := range runs {
-		if r.name == mirror {
-			r.show(id)
+		if r.link.Name == mirror {
+			r.copiers.Show(id)
 		} else {
-			r.drop(id)
+			r.copiers.Drop(id)
 		}
 	}
 }
@@ -237,9 +192,4 @@ func (m *Mirrors) run(name string) *run {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.runs[name]
-}
-
-// pause waits for d or until ctx ends, and reports whether it waited to the end.
-func pause(ctx context.Context, d time.Duration) bool {
-	return clock.Sleep(ctx, d) == nil
 }

@@ -1,48 +1,35 @@
 package mirror
 
 import (
-	"context"
-	"log/slog"
 	"testing"
 
-	"tidemark/internal/clock"
-	"tidemark/internal/config"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/mirrortest"
 )
 
 // holder is a paper node that holds its partitions.
-type holder struct{ *paperNode }
+type holder struct{ *mirrortest.Node }
 
 type heldOnPaper struct {
-	Partition
+	host.Partition
 	name types.TopicPartition
 }
 
 func (h heldOnPaper) Name() types.TopicPartition { return h.name }
 
-func (h holder) Partition(_ types.TopicID, n int32) (Partition, bool) {
+func (h holder) Partition(_ types.TopicID, n int32) (host.Partition, bool) {
 	return heldOnPaper{name: types.TopicPartition{Topic: "t", Partition: n}}, true
 }
 
 // TestWhoeverLeadsPausesAndEndsAPause: a pause, or a resumption, that reached no leader is
 // carried out by the one that comes to lead. A start that is under way stays one.
 func TestWhoeverLeadsPausesAndEndsAPause(t *testing.T) {
-	n := holder{newPaperNode(t, 3)}
-	n.put(t, meta.KeysOf(paperCluster).Name("t"), meta.NameRecord{ID: paperTopic}.Encode())
-	n.write(t, n.paused(t, 0), n.to(t, 2, meta.MirrorStarting))
-	ctx, cancel := context.WithCancel(t.Context())
-	m := &Mirrors{o: Options{Node: n}, log: slog.New(slog.DiscardHandler), ctx: ctx}
-	m.writer = newWriter(m)
-	clock.Go(ctx, &m.work, m.writer.loop)
-	defer m.work.Wait()
-	defer cancel()
-	r := &run{m: m, name: "m", ctx: ctx}
-	s, err := settingsOf(config.Default().Mirror, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.settings.Store(s)
+	n := holder{mirrortest.NewNode(t, 3)}
+	n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+	n.Write(t, n.Paused(t, 0), n.To(t, 2, meta.MirrorStarting))
+	r := addRun(t, newTestMirrors(t, host.Options{Node: n}), "m", meta.WantRunning)
 	for _, c := range []struct {
 		want string
 		are  [3]string
@@ -51,21 +38,12 @@ func TestWhoeverLeadsPausesAndEndsAPause(t *testing.T) {
 		{meta.WantPaused, [3]string{meta.MirrorPaused, meta.MirrorPaused, meta.MirrorStarting}},
 		{meta.WantRunning, [3]string{meta.MirrorLogAlignment, meta.MirrorLogAlignment, meta.MirrorStarting}},
 	} {
-		r.record.Store(&meta.MirrorRecord{Name: "m", Want: c.want})
+		r.link.SetRecord(&meta.MirrorRecord{Name: "m", Want: c.want})
 		r.finishTurn(t.Context())
-		if are := [3]string{n.state(0), n.state(1), n.state(2)}; are != c.are {
+		if are := [3]string{n.State(0), n.State(1), n.State(2)}; are != c.are {
 			t.Errorf("the mirror is to be %s, its partitions are %v, not %v", c.want, are, c.are)
 		}
 	}
-}
-
-// to is the change that puts a partition into a state.
-func (n *paperNode) to(t *testing.T, partition int32, state string) *awaited {
-	t.Helper()
-	rec, rev := n.Image().Partition(paperTopic, partition)
-	next := rec.Clone()
-	next.Mirror.State = state
-	return newAwaited(meta.PartitionID{Topic: paperTopic, Number: partition}, rev, next)
 }
 
 // TestAPausedMirrorsPartitionIsTurned: a mirrored partition that is shown to its leader

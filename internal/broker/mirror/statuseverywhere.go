@@ -5,33 +5,32 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/readiness"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
-// statusPatience bounds the question to one broker how its partitions are: whoever looks at a
-// mirror wants to know at once which broker doesn't answer.
-const statusPatience = 3 * time.Second
-
 // StatusEverywhere is Status with each partition as its leader knows it: lag, ends
 // and failures are known to whoever copies. A partition whose leader can't be asked
 // stays as this node sees it, and its reason says so.
-func (m *Mirrors) StatusEverywhere(ctx context.Context, name string) (Status, error) {
+func (m *Mirrors) StatusEverywhere(ctx context.Context, name string) (status.Status, error) {
 	return m.statusOf(ctx, name, nil)
 }
 
 // statusOf is StatusEverywhere for some topics, or for all if none are named.
-func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (Status, error) {
+func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (status.Status, error) {
 	st, err := m.Status(ctx, name)
 	if err != nil {
 		return st, err
 	}
-	image := m.o.Node.Image()
-	list, unasked := m.everywhere(ctx, partStatus, part{Mirror: name}, statusPatience)
-	told := make(map[types.TopicPartition]*PartitionStatus, len(list))
-	var nodes []*nodeEvidence
+	image := m.env.Node.Image()
+	list, unasked := m.peers.Everywhere(ctx, peer.OpStatus, peer.Request{Mirror: name}, peer.StatusTimeout)
+	told := make(map[types.TopicPartition]*status.PartitionStatus, len(list))
+	var nodes []*peer.NodeEvidence
 	for _, o := range list {
 		if o.Evidence != nil {
 			nodes = append(nodes, o.Evidence)
@@ -49,12 +48,12 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (S
 			*p = *t
 			continue
 		}
-		if leader := ledBy(image, p); unasked != nil && leader >= 0 && leader != m.o.Node.Me().ID && p.Reason == "" {
+		if leader := host.LedBy(image, p); unasked != nil && leader >= 0 && leader != m.env.Node.Me().ID && p.Reason == "" {
 			p.Reason = fmt.Sprintf("its leader, broker %d, can't be asked", leader)
 		}
 		// This node's own view of the source is too old to count.
-		if p.unreported = true; p.Promotion == nil {
-			p.Loss = &Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp}
+		if p.MarkUnreported(); p.Promotion == nil {
+			p.Loss = &status.Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp}
 		} else {
 			p.NotWritable = cmp.Or(p.Reason, "no leader reported on it")
 		}
@@ -62,42 +61,54 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (S
 	if e, ok := image.Mirror(name); ok {
 		m.summarize(&st, e.Record)
 	}
-	st.Partitions = slices.DeleteFunc(st.Partitions, func(p PartitionStatus) bool { return !(part{Topics: topics}).names(p.Topic) })
-	st.Loss, st.scoped = sumLoss(st.Partitions), len(topics) > 0
-	assess(&st, m.run(name), image, nodes, m.o.Node.Now())
-	return st, nil
-}
-
-// ledBy is the broker that leads a mirrored partition, NoBroker if none does.
-func ledBy(image *meta.Image, p *PartitionStatus) types.BrokerID {
-	if t, ok := image.TopicByName(p.Topic); ok {
-		if rec, _ := image.Partition(t.ID, p.Partition); rec != nil {
-			return rec.Leader
-		}
+	st.Partitions = slices.DeleteFunc(st.Partitions, func(p status.PartitionStatus) bool { return !host.Selects(topics, p.Topic) })
+	st.Loss = status.SumLoss(st.Partitions)
+	var evidence *readiness.Collector
+	if r := m.run(name); r != nil {
+		evidence = r.evidence
 	}
-	return types.NoBroker
+	readiness.Assess(&st, len(topics) > 0, evidence, image, nodes, m.env.Node.Now())
+	return st, nil
 }
 
 // statusHere tells of the mirror's partitions that are led here, and why the way back of a
 // switchover that this node is at work at doesn't end.
-func (m *Mirrors) statusHere(p part) []outcome {
-	image := m.o.Node.Image()
-	list, backlog := []outcome{}, int64(0)
-	for _, l := range m.ledHere(image, func(_ *meta.Topic, e *meta.Partition) bool {
+func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
+	image := m.env.Node.Image()
+	list, backlog := []peer.Outcome{}, int64(0)
+	for _, l := range m.env.LedHere(image, func(_ *meta.Topic, e *meta.Partition) bool {
 		return e.Record.Mirror != nil && e.Record.Mirror.Name == p.Mirror
 	}) {
-		if e, ok := image.PartitionEntry(l.id.Topic, l.id.Number); ok && e.Record != nil {
-			st := m.partitionStatus(l.tp.Topic, e)
-			list = append(list, outcome{TopicPartition: l.tp, Status: &st})
+		if e, ok := image.PartitionEntry(l.ID.Topic, l.ID.Number); ok && e.Record != nil {
+			st := m.partitionStatus(l.Name.Topic, e)
+			list = append(list, peer.Outcome{TopicPartition: l.Name, Status: &st})
 			backlog += max(st.LagBytes, 0)
 		}
 	}
 	if r := m.run(p.Mirror); r != nil {
-		list = append(list, outcome{Evidence: r.nodeEvidence(backlog)})
+		list = append(list, peer.Outcome{Evidence: r.evidence.NodeEvidence(backlog)})
 	}
 	if e, ok := image.Mirror(p.Mirror); ok {
-		if s := m.switchStatus(image, e.Record); s != nil && s.Error != "" {
-			list = append(list, outcome{Switchover: s})
+		if s := m.switchovers.Status(image, e.Record); s != nil && s.Error != "" {
+			list = append(list, peer.Outcome{Switchover: s})
+		}
+	}
+	return list
+}
+
+// endsHere gives the high watermarks of the mirror's partitions that are led here, and
+// what is open in them.
+func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
+	var list []peer.Outcome
+	for _, l := range m.env.LedHere(m.env.Node.Image(), p.IsOf) {
+		v, open := l.Partition.View()
+		// After the view: a promoted log may have records of its own by then.
+		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() {
+			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: m.copiersOf(p.Mirror).IsStalled(l.ID)}
+			if at := l.Partition.Log(); at != nil {
+				o.Open = peer.OpenOf(at)
+			}
+			list = append(list, o)
 		}
 	}
 	return list

@@ -5,6 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -16,11 +20,11 @@ import (
 func (m *Mirrors) toStart(rec *meta.MirrorRecord) error {
 	switch rec.Want {
 	case meta.WantCreated:
-		rec.Want, rec.StartID = meta.WantRunning, m.o.IDs.Fresh()
+		rec.Want, rec.StartID = meta.WantRunning, m.env.IDs.Fresh()
 	case meta.WantPaused:
-		return fmt.Errorf("mirror %s is paused: %w; resume it", rec.Name, ErrState)
+		return fmt.Errorf("mirror %s is paused: %w; resume it", rec.Name, status.ErrState)
 	case meta.WantStopped:
-		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To copy the other way, make a mirror on the other cluster", rec.Name, ErrState)
+		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To copy the other way, make a mirror on the other cluster", rec.Name, status.ErrState)
 	}
 	return nil
 }
@@ -31,7 +35,7 @@ func toPause(rec *meta.MirrorRecord) error {
 		rec.Want = meta.WantPaused
 	case meta.WantPaused:
 	default:
-		return fmt.Errorf("mirror %s is %s: %w; only a running mirror can be paused", rec.Name, rec.Want, ErrState)
+		return fmt.Errorf("mirror %s is %s: %w; only a running mirror can be paused", rec.Name, rec.Want, status.ErrState)
 	}
 	return nil
 }
@@ -42,7 +46,7 @@ func toResume(rec *meta.MirrorRecord) error {
 		rec.Want = meta.WantRunning
 	case meta.WantRunning:
 	default:
-		return fmt.Errorf("mirror %s is %s: %w; only a paused or failed mirror can be resumed", rec.Name, rec.Want, ErrState)
+		return fmt.Errorf("mirror %s is %s: %w; only a paused or failed mirror can be resumed", rec.Name, rec.Want, status.ErrState)
 	}
 	return nil
 }
@@ -51,17 +55,17 @@ func toResume(rec *meta.MirrorRecord) error {
 // verbs are start, pause, resume, delete, abandon, accept-gap and reopen; topics bound
 // the last three. It changes nothing, and asks the source nothing.
 func (m *Mirrors) Would(ctx context.Context, name, verb string, topics []string) ([]string, error) {
-	image := m.o.Node.Image()
+	image := m.env.Node.Image()
 	if verb == "reopen" {
 		return wouldReopen(image, topics)
 	}
 	e, ok := image.Mirror(name)
 	if !ok {
-		return nil, fmt.Errorf("%w: %s", ErrUnknownMirror, name)
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	}
 	for _, t := range topics {
-		if !isMirrored(image, name, t) {
-			return nil, fmt.Errorf("mirror %s does not mirror a topic %s: %w", name, t, ErrSpec)
+		if !host.IsMirrored(image, name, t) {
+			return nil, fmt.Errorf("mirror %s does not mirror a topic %s: %w", name, t, mirrorconfig.ErrSpec)
 		}
 	}
 	switch verb {
@@ -72,20 +76,20 @@ func (m *Mirrors) Would(ctx context.Context, name, verb string, topics []string)
 	case "resume":
 		return wouldTurn(image, e.Record, toResume, "go on copying")
 	case "delete":
-		if _, err := control.DeleteMirror(image, name, m.o.Node.Me()); err != nil {
+		if _, err := control.DeleteMirror(image, name, m.env.Node.Me()); err != nil {
 			return nil, deleteFault(name, err)
 		}
 		return []string{fmt.Sprintf("mirror %s would be forgotten; its topics stay", name)}, nil
 	case "abandon":
 		return wouldOnTopics(image, name, topics, "no start is under way", wouldAbandon)
 	case "accept-gap":
-		m.awaitGaps(ctx, part{Mirror: name, Topics: topics})
-		return wouldOnTopics(m.o.Node.Image(), name, topics, "no partition stands at a gap", func(rec *meta.PartitionRecord) (string, bool) {
+		m.awaitGaps(ctx, peer.Request{Mirror: name, Topics: topics})
+		return wouldOnTopics(m.env.Node.Image(), name, topics, "no partition stands at a gap", func(rec *meta.PartitionRecord) (string, bool) {
 			_, err := core.AcceptGap(rec)
 			return "would go on behind the gap, once; what is held here would go to the vault: " + rec.Mirror.Reason, err == nil
 		})
 	}
-	return nil, fmt.Errorf("%w: no verb %q", ErrSpec, verb)
+	return nil, fmt.Errorf("%w: no verb %q", mirrorconfig.ErrSpec, verb)
 }
 
 // wouldTurn plays a change of a mirror's record.
@@ -116,10 +120,10 @@ func wouldTurn(image *meta.Image, rec *meta.MirrorRecord, change func(*meta.Mirr
 // wouldOnTopics says of each partition of a mirror what would become of it.
 func wouldOnTopics(image *meta.Image, name string, topics []string, none string, what func(*meta.PartitionRecord) (string, bool)) ([]string, error) {
 	var words []string
-	p := part{Mirror: name, Topics: topics}
+	p := peer.Request{Mirror: name, Topics: topics}
 	for t := range image.TopicsByName() {
 		for e := range image.PartitionsOf(t.ID) {
-			if e.Record == nil || !p.isOf(t, e) {
+			if e.Record == nil || !p.IsOf(t, e) {
 				continue
 			}
 			if line, ok := what(e.Record); ok {
@@ -128,7 +132,7 @@ func wouldOnTopics(image *meta.Image, name string, topics []string, none string,
 		}
 	}
 	if len(words) == 0 {
-		return nil, fmt.Errorf("mirror %s: %s: %w", name, none, ErrState)
+		return nil, fmt.Errorf("mirror %s: %s: %w", name, none, status.ErrState)
 	}
 	return words, nil
 }
@@ -157,7 +161,7 @@ func wouldReopen(image *meta.Image, topics []string) ([]string, error) {
 		}
 	}
 	if len(words) == 0 {
-		return nil, fmt.Errorf("no partition is closed for a switchover: %w", ErrState)
+		return nil, fmt.Errorf("no partition is closed for a switchover: %w", status.ErrState)
 	}
 	return words, nil
 }

@@ -1,0 +1,70 @@
+package copier
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/clock"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+// throttledPollEvery is how often a throttled fetcher asks for its partitions' offsets.
+const throttledPollEvery = time.Second
+
+// sourceQuota is what a fetcher has learned about the source's quota. The zero value knows of none.
+type sourceQuota struct {
+	maxBytes int32 // limit of the next fetch; 0 for none
+	polledAt time.Time
+}
+
+// relax doubles the limit after a response with records got through.
+func (q *sourceQuota) relax() { q.maxBytes = min(q.maxBytes, math.MaxInt32/2) * 2 }
+
+// withheld waits out a throttle. Meanwhile ListOffsets, which a byte-rate quota
+// does not affect, keeps the partitions' lag true.
+func (f *fetcher) withheld(throttle time.Duration) {
+	ctx := f.link.Ctx
+	f.quota.maxBytes = source.ShrinkFetch(f.limits().MaxBytes)
+	for began := clock.Now(ctx); ; f.apply() {
+		if clock.Since(ctx, f.quota.polledAt) >= throttledPollEvery {
+			f.quota.polledAt = clock.Now(ctx)
+			for chunk := range slices.Chunk(host.InOrder(f.wants, host.Itself), host.PartitionsPerListOffsets) {
+				f.pollRanges(chunk)
+			}
+		}
+		left := throttle - clock.Since(ctx, began)
+		if left <= 0 || !host.Sleep(ctx, min(left, throttledPollEvery)) {
+			return
+		}
+	}
+}
+
+// pollRanges reports the source's log start and end to each partition. One that
+// gets an error ends its session, as it would have on a fetch error.
+func (f *fetcher) pollRanges(partitions []types.TopicPartition) {
+	queries := make([]source.OffsetQuery, len(partitions))
+	for i, tp := range partitions {
+		queries[i] = source.OffsetQuery{TopicPartition: tp, CurrentEpoch: f.wants[tp].fetch.Request.LeaderEpoch}
+	}
+	starts, ends, err := host.ListRanges(f.link.Ctx, f.link.Client, f.key.broker, queries)
+	for _, tp := range partitions {
+		w := f.wants[tp]
+		switch code := host.FirstCode(starts[tp], ends[tp]); {
+		case err != nil:
+			w.answered = true
+			w.c.Send(failure(w.fetch.Ticket, err))
+		case code != 0:
+			w.answered = true
+			w.c.Send(w.c.rejected(w.fetch.Ticket, code))
+		case w.reporting.CompareAndSwap(false, true): // at most one report waits for a stalled shard
+			f.link.Spawn(func() {
+				defer w.reporting.Store(false)
+				w.c.step(core.Throttled{Ticket: w.fetch.Ticket, LogStart: starts[tp].Offset, LogEnd: ends[tp].Offset}, nil)
+			})
+		}
+	}
+}

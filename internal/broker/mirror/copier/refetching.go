@@ -1,0 +1,64 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+)
+
+// Refetch restores the records below the log start of the set's replicas. The link must have a client.
+func (set *Set) Refetch(ctx context.Context, req refetch.Request) ([]refetch.Result, error) {
+	client := set.link.Dial(set.link.Client.Config(), set.link.Record().SourceClusterID)
+	defer client.Close()
+	job := refetch.Job{Source: client, DryRun: req.DryRun, Pace: func(ctx context.Context, bytes int64) {
+		set.link.Throttle.Take(bytes)
+		set.link.Throttle.Wait(ctx)
+	}}
+	results := []refetch.Result{}
+	for _, c := range set.All() {
+		rec, _ := set.link.Node.Image().Partition(c.id.Topic, c.id.Number)
+		view, open := c.part.View()
+		if rec == nil || !rec.IsMirror() || !host.Selects(req.Topics, c.tp.Topic) || req.Followers == (rec.Leader == set.link.Node.NodeID()) {
+			continue
+		}
+		res := refetch.Result{Topic: c.tp.Topic, Partition: c.tp.Partition, Error: "the log is not open"}
+		if open {
+			res = job.Run(ctx, c.refetchable(rec.Mirror, view.LogStart))
+		}
+		if res.Node = set.link.Node.NodeID(); res.From < res.To || res.Error != "" {
+			results = append(results, res)
+		}
+		if res.From < res.To && res.Error == "" && !req.DryRun {
+			set.link.Emit(status.Event{
+				At: set.link.Node.Now(), Mirror: set.link.Name, Kind: "REFETCHED", Topic: res.Topic, Partition: res.Partition, From: res.From, To: res.To,
+				Records: int64(res.To - res.From), Message: fmt.Sprintf("%s: offsets %d to %d were restored from the source", c.tp, res.From, res.To-1),
+			})
+		}
+	}
+	return results, ctx.Err()
+}
+
+// refetchable presents the copier's log to package refetch.
+func (c *Copier) refetchable(state *meta.MirrorState, start types.Offset) refetch.Replica {
+	return refetch.Replica{
+		TopicPartition: c.tp, Start: start, Wanted: c.link.WantedFrom(c.tp.Topic, state, start),
+		IsTopic: func(id types.TopicID) bool { return core.SameTopic(state, c.id.Topic, id) },
+		Own: func(f func(*log.Log, error) error) error {
+			return c.part.Do(c.link.Detached(), func(o host.Owned) error {
+				rec, _ := o.Record()
+				if c.halted.Load() || rec == nil || !rec.IsMirror() || rec.Mirror.State != meta.MirrorMirroring || rec.Mirror.StartID != state.StartID {
+					return f(o.Log(), errors.New("the partition is not in state MIRRORING"))
+				}
+				return f(o.Log(), nil)
+			})
+		},
+	}
+}

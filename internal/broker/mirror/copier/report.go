@@ -1,0 +1,115 @@
+package copier
+
+import (
+	"slices"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+)
+
+// passing are the reasons of a partition that only waits: for the source to be
+// reached, to elect, to adopt its own source's list, or to catch up.
+var passing = map[core.Reason]bool{
+	core.SourceUnreachable: true, core.SourceLeaderMoved: true, core.SourceNotReady: true, core.SourceThrottled: true, core.Reason(core.AheadOfMirror): true,
+}
+
+// Describe adds what the copier knows beyond the record.
+func (c *Copier) Describe(p *status.PartitionStatus) {
+	s := c.status.Load()
+	switch {
+	case s == nil:
+		return
+	case s.offline != "":
+		p.State, p.Reason = meta.MirrorFailed, string(core.LogOffline)+": "+s.offline
+		return
+	}
+	// The copier may not have seen the record that is shown here: of its state
+	// only the moment of R21 counts, and of a paused partition no trouble.
+	if s.State == meta.MirrorEpochFencing && p.State == meta.MirrorMirroring {
+		p.State = s.State
+	}
+	if s.Reason != "" && p.State != meta.MirrorPaused {
+		if !passing[s.Reason] {
+			p.State = meta.MirrorFailed // not worth a write of the record, but a failure all the same
+		}
+		p.Reason = string(s.Reason)
+		if s.Detail != "" {
+			p.Reason += ": " + s.Detail
+		}
+	}
+	f := s.Facts
+	p.SrcEpoch = max(p.SrcEpoch, f.LeaderEpoch)
+	if f.SeenAt < 0 {
+		return
+	}
+	if f.Start >= 0 {
+		p.SrcStart = f.Start
+	}
+	if f.End >= 0 {
+		p.SrcEnd = f.End
+		p.LagRecords = max(int64(p.SrcEnd-p.End), 0)
+		p.LagBytes, p.LagMs = s.Lag.Bytes, int64(s.Lag.Millis)
+		if p.LagRecords == 0 {
+			p.LagBytes, p.LagMs = 0, 0
+		} else if s.Lag.Records > 0 {
+			p.LagMs += int64(c.now() - s.at) // nothing has come since
+		}
+	}
+}
+
+// Coverage compares the log start with the source's. It needs a fetch response, because the
+// stored source offsets can be older than the log.
+func (c *Copier) Coverage(state *meta.MirrorState, logStart types.Offset) (cov meta.Coverage) {
+	reason, _ := core.ReasonOf(state.Reason)
+	cov.SourceDeleted = reason == core.SourceTopicGone
+	if seen := c.seen.Load(); seen != nil && seen.start >= 0 && seen.start < logStart && !cov.SourceDeleted {
+		wanted := max(c.link.WantedFrom(c.tp.Topic, state, logStart), seen.start)
+		cov.BelowStart, cov.Omitted = int64(logStart-wanted), int64(wanted-seen.start)
+	}
+	return cov
+}
+
+// IsStalled reports whether a partition led here has lost, or not yet made, contact with its source log.
+// Every partition of a nil set is stalled.
+func (set *Set) IsStalled(id meta.PartitionID) bool {
+	if set == nil {
+		return true
+	}
+	c := set.Copier(id)
+	if c == nil || c.seen.Load() == nil {
+		return true
+	}
+	s := c.status.Load()
+	return s == nil || s.Reason != "" && s.Reason != core.SourceThrottled
+}
+
+// Progress adds what the copier knows to what the partition's record says: whether anything
+// was copied, and when the source was last seen.
+func (c *Copier) Progress(state *meta.MirrorState) (copied bool, seenAt types.Millis) {
+	if s := c.status.Load(); s != nil {
+		return state.Copied || s.Facts.Copied, max(state.SourceSeenAt, s.Facts.SeenAt, c.sightedAt())
+	}
+	return state.Copied, state.SourceSeenAt
+}
+
+// HasOpenTransactions reports whether a replica on this node holds an open transaction.
+func (set *Set) HasOpenTransactions() bool {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, c := range set.copiers {
+		if v, open := c.part.View(); open && v.LastStable < v.HighWatermark {
+			return true
+		}
+	}
+	return false
+}
+
+// SourceIsMirror reports whether any source partition is itself a mirror.
+func (set *Set) SourceIsMirror() bool {
+	return slices.ContainsFunc(set.All(), func(c *Copier) bool {
+		leader := c.leader.Load()
+		return leader != nil && leader.isMirror
+	})
+}

@@ -1,0 +1,151 @@
+package copier
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+)
+
+// Hooks tell the rest of a mirror what its copiers do. All must be set; see NoHooks.
+type Hooks struct {
+	// Shown is called with the record of each local mirrored partition passed to Set.Show.
+	Shown func(rec *meta.PartitionRecord)
+	// Truncated is called on the partition's shard after its log was truncated to end.
+	Truncated func(id meta.PartitionID, end types.Offset)
+	// LowerOffsets asks for committed offsets to follow a truncation. The partition serves
+	// no client until the callee calls CutFollowed.
+	LowerOffsets func(c *Copier, cut OwedCut)
+	// LimitLogStart returns how far the log start may follow the source's.
+	LimitLogStart func(tp types.TopicPartition, start types.Offset) types.Offset
+}
+
+// NoHooks returns hooks that do nothing and limit nothing.
+func NoHooks() Hooks {
+	return Hooks{
+		Shown:         func(*meta.PartitionRecord) {},
+		Truncated:     func(meta.PartitionID, types.Offset) {},
+		LowerOffsets:  func(*Copier, OwedCut) {},
+		LimitLogStart: func(_ types.TopicPartition, start types.Offset) types.Offset { return start },
+	}
+}
+
+// Set owns the copiers of one mirror on this node, and their fetchers and lookups.
+type Set struct {
+	link       *host.Link
+	promotions *Promotions
+	hooks      Hooks
+	looks      *lookups
+	promoting  chan struct{} // one token; see LockPromotion
+
+	mu sync.Mutex
+	// guards the following
+	closed   bool
+	copiers  map[meta.PartitionID]*Copier
+	fetchers map[fetcherKey]*fetcher
+}
+
+// NewSet returns an empty set whose goroutines belong to link.
+func NewSet(link *host.Link, promotions *Promotions, hooks Hooks) *Set {
+	set := &Set{
+		link: link, promotions: promotions, hooks: hooks, promoting: make(chan struct{}, 1),
+		looks: newLookups(link), copiers: map[meta.PartitionID]*Copier{}, fetchers: map[fetcherKey]*fetcher{},
+	}
+	set.promoting <- struct{}{}
+	return set
+}
+
+// Start begins to serve the copiers' lookups.
+func (set *Set) Start() { set.link.Spawn(set.looks.loop) }
+
+// Close prevents new copiers and fetchers. Call it before closing the link, which stops
+// the existing ones.
+func (set *Set) Close() {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.closed = true
+}
+
+// Show has a copier for the partition, if this node holds it, and shows it the record.
+func (set *Set) Show(id meta.PartitionID) {
+	part, held := set.link.Node.Partition(id.Topic, id.Number)
+	rec, _ := set.link.Node.Image().Partition(id.Topic, id.Number)
+	if !held || rec == nil || !rec.IsMirror() {
+		set.Drop(id)
+		return
+	}
+	settled := !set.promotions.IsUnsettled(id)
+	set.mu.Lock()
+	c := set.copiers[id]
+	// The topic was deleted and made again; or what has halted it came to nothing, and
+	// whoever ordered that is gone.
+	if c != nil && (c.part != part || settled && c.halted.Load()) {
+		delete(set.copiers, id)
+		c.halted.Store(true)
+		defer set.stopFetching(c, ^uint64(0))
+		c = nil
+	}
+	made := c == nil && !set.closed
+	if made {
+		c = newCopier(set, id, part)
+		set.copiers[id] = c
+	}
+	set.mu.Unlock()
+	switch {
+	case set.promotions.IsUnsettled(id):
+		// One that was there knows how far the source was seen: the promotion halts it.
+		if made {
+			set.Drop(id) // it is made again once that is settled
+		}
+	case c != nil:
+		c.show()
+	}
+	set.hooks.Shown(rec)
+}
+
+// Drop forgets a partition that the mirror has no more to do with.
+func (set *Set) Drop(id meta.PartitionID) {
+	set.mu.Lock()
+	c := set.copiers[id]
+	delete(set.copiers, id)
+	set.mu.Unlock()
+	if c != nil {
+		c.halted.Store(true)
+		set.stopFetching(c, ^uint64(0))
+	}
+}
+
+// All lists the copiers in order of topic and partition.
+func (set *Set) All() []*Copier {
+	set.mu.Lock()
+	list := slices.Collect(maps.Values(set.copiers))
+	set.mu.Unlock()
+	slices.SortFunc(list, func(a, b *Copier) int { return host.ComparePartitions(a.tp, b.tp) })
+	return list
+}
+
+// Copier returns a partition's copier, or nil.
+func (set *Set) Copier(id meta.PartitionID) *Copier {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return set.copiers[id]
+}
+
+// Tick passes time for the copiers.
+func (set *Set) Tick() {
+	for _, c := range set.All() {
+		c.tick()
+	}
+	set.noteBlockedReads()
+}
+
+// RetryNow ends the backoff of every copier.
+func (set *Set) RetryNow() {
+	for _, c := range set.All() {
+		c.Send(core.RetryNow{})
+	}
+}

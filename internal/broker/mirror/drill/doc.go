@@ -1,0 +1,3 @@
+// Package drill rehearses a failover on writable forks of mirrored topics and groups while the
+// mirror keeps running.
+package drill

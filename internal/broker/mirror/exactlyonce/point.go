@@ -1,0 +1,67 @@
+package exactlyonce
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// maxRestoreBytes keeps the mirror's record, which holds the offsets, within one metadata transaction.
+const maxRestoreBytes = control.DefaultBytes * 3 / 4
+
+// Decide finds the consistent point in this node's history: an end offset for each of facts,
+// and the consumer offsets that match them.
+func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
+	var point txnhistory.Point
+	var refusal *core.Refusal
+	state := h.withoutReader()
+	if reader := h.current(); reader != nil {
+		point, state, refusal = reader.Point(facts)
+	} else {
+		point.Ends, refusal = core.ConsistentCuts(facts)
+	}
+	if refusal != nil {
+		return nil, groups, refusal
+	}
+	if why := h.uncovered(state); why != nil {
+		groups.Warnings = []string{h.uncoveredWarning(why)}
+		return point.Ends, groups, nil
+	}
+	groups = h.groupsAt(facts, point)
+	raw, err := json.Marshal(groups)
+	if len(raw) > maxRestoreBytes {
+		return nil, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: fail over each application's topics separately with --topic", len(point.Offsets))
+	}
+	return point.Ends, groups, err
+}
+
+// groupsAt selects the offsets to restore.
+func (h *History) groupsAt(facts []core.TxnFacts, point txnhistory.Point) meta.CutGroups {
+	image, f := h.link.Node.Image(), h.link.Filter()
+	starts := map[types.TopicPartition]types.Offset{}
+	for i := range facts {
+		starts[facts[i].TopicPartition] = facts[i].Start
+	}
+	out := meta.CutGroups{Covered: true}
+	var deleted []string
+	for _, c := range point.Offsets {
+		if _, rec := host.PartitionByName(image, c.TopicPartition); !f.Group(c.Group) || host.IsOtherLog(rec) {
+			continue
+		}
+		out.Set(c.Group, c.TopicPartition, meta.CutOffset{Offset: c.Offset, Epoch: c.Epoch, Metadata: c.Metadata})
+		if c.Offset >= 0 && c.Offset < starts[c.TopicPartition] {
+			deleted = append(deleted, c.Group+" on "+c.TopicPartition.String())
+		}
+	}
+	if len(deleted) > 0 {
+		out.Warnings = []string{"These groups will miss input that is already deleted: " + verdict.Names(deleted) + "."}
+	}
+	return out
+}

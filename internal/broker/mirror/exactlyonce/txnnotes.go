@@ -1,0 +1,124 @@
+package exactlyonce
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/offsetlog"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// What check and failover report about exactly-once applications.
+
+// ErrLevelTooLow means that the feature level does not cover consumer offsets yet.
+var ErrLevelTooLow = fmt.Errorf("the cluster's %s is below %d", meta.FeatureMetadata, meta.LevelSourceState)
+
+// offsetsLogLag is how far the reader may be behind before it is reported.
+const offsetsLogLag types.Millis = 30_000
+
+// uncovered returns why a consistent failover would not include consumer offsets, or nil.
+func (h *History) uncovered(s offsetlog.State) error {
+	if h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
+		return ErrLevelTooLow
+	}
+	if h.copiers.SourceIsMirror() {
+		return errors.New("the source is itself a mirror, and its offsets are not part of transactions")
+	}
+	return s.Uncovered
+}
+
+func (h *History) report(s offsetlog.State) {
+	if h.link.Record().Want == meta.WantStopped {
+		h.link.Health.Forget(syncTransactions)
+		return
+	}
+	notes := []verdict.Note{h.coverage(s)}
+	if notes[0].Level == verdict.Pass {
+		h.link.Health.OK(syncTransactions)
+	}
+	if s.CheckpointErr != nil {
+		notes = append(notes, verdict.Note{Area: verdict.ExactlyOnce, Level: verdict.Warn,
+			Detail: fmt.Sprintf("the transaction history's checkpoint is unusable: %v", s.CheckpointErr), Fix: "check the node's first log directory"})
+	}
+	h.link.Health.Note(syncTransactions, notes)
+}
+
+func (h *History) coverage(s offsetlog.State) verdict.Note {
+	n := verdict.Note{Area: verdict.ExactlyOnce, Level: verdict.Warn}
+	switch why, lag := h.uncovered(s), h.Now()-s.ReadUntil; {
+	case why != nil:
+		n.Detail, n.Fix = "consumer offsets are not covered by a consistent failover: "+why.Error(), h.fixFor(why)
+	case s.ReadUntil >= 0 && lag > offsetsLogLag:
+		n.Detail = fmt.Sprintf("the source's %s was last read to its end %s ago; a consistent failover drops the transactions since", txnhistory.OffsetsTopic, mirrorconfig.Duration(lag).Round(time.Second))
+		n.Fix = "check that the mirror runs, that the topic's leaders are reachable, and the mirror user's fetch quota"
+	case s.OutOfReach:
+		n.Detail = "the mirror lags further than the transaction history goes back, so a consistent failover may be rejected"
+		n.Fix = "tidemark mirror wait " + h.link.Name
+	default:
+		n.Level, n.Detail = verdict.Pass, "a consistent failover covers consumer offsets"
+		if groups := h.transactionalGroups(s, nil); len(groups) > 0 {
+			n.Detail += "; these groups commit in transactions and need --consistent: " + verdict.Names(groups)
+		}
+	}
+	return n
+}
+
+func (h *History) fixFor(why error) string {
+	switch {
+	case errors.Is(why, offsetlog.ErrDenied):
+		return h.link.Client.Config().GrantCommand("Read", source.TopicResource(txnhistory.OffsetsTopic))
+	case errors.Is(why, ErrLevelTooLow):
+		return "tidemark cluster upgrade"
+	case errors.Is(why, errHistoryOff):
+		return "tidemark mirror alter " + h.link.Name + " --config mirror.transaction.sample.ms=250"
+	}
+	return ""
+}
+
+// transactionalGroups lists the mirrored groups that commit offsets of the topics in transactions.
+func (h *History) transactionalGroups(s offsetlog.State, topics []string) []string {
+	f, groups := h.link.Filter(), map[string]bool{}
+	for _, key := range s.Keys {
+		if !groups[key.Group] && f.Group(key.Group) && f.Topic(key.Topic) && host.Selects(topics, key.Topic) {
+			groups[key.Group] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(groups))
+}
+
+// uncoveredWarning is for a failover that cannot determine which groups use transactions.
+func (h *History) uncoveredWarning(why error) string {
+	text := fmt.Sprintf("Consumer offsets are not covered: %v. Exactly-once applications may repeat or skip records.", why)
+	if groups := h.groups.WithOffsets(); len(groups) > 0 {
+		text += " Groups at risk if they use transactions: " + verdict.Names(groups) + "."
+	}
+	return text
+}
+
+// PlainFailoverWarnings names the groups whose offsets may not match their output.
+func (h *History) PlainFailoverWarnings(topics []string) []string {
+	if !h.supported() {
+		return nil
+	}
+	s := h.state()
+	if s.Uncovered != nil {
+		return []string{h.uncoveredWarning(s.Uncovered)}
+	}
+	var lines []string
+	for groups := range slices.Chunk(h.transactionalGroups(s, topics), groupsPerLine) {
+		lines = append(lines, "Groups at risk: "+verdict.Names(groups)+". They commit offsets in transactions, and without --consistent they may repeat or skip records.")
+	}
+	return lines
+}
+
+// groupsPerLine is as many as verdict.Names shows in full.
+const groupsPerLine = 5

@@ -1,0 +1,104 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// Each node has its own transaction history. One may have a hole, for example because its
+// node was down, so a point that loses anything is compared with those of the other nodes.
+
+const partPoint = "consistent-point"
+
+// findCut returns the best consistent point that any node can prove.
+func (svc *Service) findCut(ctx context.Context, name string, topics []string) (*consistent, error) {
+	best, err := svc.findCutHere(ctx, name, topics)
+	if r := svc.promoterOf(name); err == nil && best.groups.Covered && best.truncated() == 0 || r == nil || !r.history.Enabled() {
+		return best, err
+	}
+	var others []types.BrokerID
+	for b := range svc.env.Node.Image().Brokers() {
+		if b.ID != svc.env.Node.NodeID() {
+			others = append(others, b.ID)
+		}
+	}
+	list, _ := svc.peers.Ask(ctx, others, partPoint, peer.Request{Mirror: name, Topics: topics}, peer.QueryTimeout) // a node that fails has no better point
+	for _, o := range list {
+		if o.Point == nil || len(o.Point.Ends) != len(o.Point.Facts) {
+			continue
+		}
+		c := &consistent{id: core.CutsID(o.Point.Facts, o.Point.Ends), facts: o.Point.Facts, cuts: o.Point.Ends, groups: o.Point.Groups}
+		if err != nil || c.betterThan(best) {
+			best, err = c, nil
+		}
+	}
+	return best, err
+}
+
+// betterThan prefers a point that covers offsets, and then the one that keeps more.
+func (c *consistent) betterThan(other *consistent) bool {
+	if c.groups.Covered != other.groups.Covered {
+		return c.groups.Covered
+	}
+	return c.truncated() < other.truncated()
+}
+
+func (c *consistent) truncated() (offsets types.Offset) {
+	for i, end := range c.cuts {
+		offsets += c.facts[i].End - end
+	}
+	return offsets
+}
+
+func (svc *Service) pointHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+	c, err := svc.findCutHere(ctx, p.Mirror, p.Topics)
+	if err != nil {
+		return nil, err
+	}
+	for i := range c.facts {
+		c.facts[i].Ends, c.facts[i].Open, c.facts[i].Older = nil, nil, nil
+	}
+	return []peer.Outcome{{Point: &peer.Point{Facts: c.facts, Ends: c.cuts, Groups: c.groups}}}, nil
+}
+
+// txnsHere gives the facts of the mirror's partitions that are led here: of the
+// markers as far back as p.Since, or without any where p.Since is negative.
+func (svc *Service) txnsHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+	var copiers *copier.Set
+	if r := host.AwaitRun(ctx, svc.promoterOf, p.Mirror); r != nil {
+		copiers = r.copiers
+	}
+	list := svc.env.LedHere(svc.env.Node.Image(), p.IsOf)
+	out := make([]peer.Outcome, len(list))
+	return out, peer.InParallel(ctx, svc.env.Logger, list, out, func(i int, l host.LedPartition) {
+		f, err := copiers.TxnFacts(ctx, l, p.StartID, p.Since)
+		if err != nil {
+			out[i] = peer.RefusedOutcome(l.Name, err)
+			return
+		}
+		out[i] = peer.Outcome{TopicPartition: l.Name, Txns: &peer.TxnLook{TxnFacts: *f, Node: svc.env.Node.NodeID(), Now: svc.env.Node.Now()}}
+	})
+}
+
+// groupsMessage says what a consistent failover does, or did, to consumer offsets.
+func groupsMessage(g meta.CutGroups) []string {
+	if len(g.Offsets) == 0 {
+		return g.Warnings
+	}
+	verb := "will be"
+	if g.Restored {
+		verb = "were"
+	}
+	return append([]string{fmt.Sprintf("The offsets of %s %s set to the consistent point: %s.",
+		verdict.Count(len(g.Offsets), "transactional group"), verb, verdict.Names(slices.Collect(maps.Keys(g.Offsets))))}, g.Warnings...)
+}

@@ -1,0 +1,191 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+)
+
+// Failover makes the partitions of the topics, or of the whole mirror if none are
+// named, writable here (R23). It asks the source nothing. The same call again
+// finishes what an earlier one could not, and changes nothing else.
+func (svc *Service) Failover(ctx context.Context, name string, topics []string) (status.Status, error) {
+	return svc.FailoverOf(ctx, name, status.FailoverOrder{Topics: topics})
+}
+
+// mayFailOver refuses a failover of what is no mirror at work.
+func (svc *Service) mayFailOver(name string, order status.FailoverOrder) error {
+	image := svc.env.Node.Image()
+	e, ok := image.Mirror(name)
+	switch {
+	case !ok:
+		return fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	case e.Record.Want == meta.WantCreated:
+		return fmt.Errorf("mirror %s was never started: %w; there is nothing to fail over", name, status.ErrState)
+	}
+	if err := host.IsPresent(e.Record, order.StartID, order.Topics...); err != nil {
+		return err
+	}
+	for _, t := range order.Topics {
+		if !host.IsMirrored(image, name, t) {
+			return fmt.Errorf("mirror %s does not mirror a topic %s: %w", name, t, mirrorconfig.ErrSpec)
+		}
+	}
+	return host.TopicsFollow(image, name, order.StartID, order.Topics)
+}
+
+// Promote promotes what was ordered of a start, at the cut named if one is.
+func (svc *Service) Promote(ctx context.Context, p peer.Request) (status.Status, error) {
+	name, topics, began := p.Mirror, p.Topics, clock.Now(ctx)
+	faults, err := svc.promoteEverywhere(ctx, p)
+	if err != nil {
+		return status.Status{}, err
+	}
+	took := clock.Since(ctx, began)
+	st, err := svc.statusOf(ctx, name, topics)
+	for n := 0; err == nil && len(faults) == 0 && n < writablePolls && slices.ContainsFunc(st.Partitions, awaitsReplicas) && host.Sleep(ctx, writablePoll); n++ {
+		st, err = svc.statusOf(ctx, name, topics)
+		took = clock.Since(ctx, began)
+	}
+	if err != nil {
+		return st, err
+	}
+	for i := range st.Partitions {
+		p := &st.Partitions[i]
+		if why := faults[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; why != "" {
+			p.Reason = why
+		}
+	}
+	st.Message = append(failoverMessage(name, st.Partitions, took), svc.returningWords(name, p.StartID)...)
+	svc.env.Logger.Info("failed over", "mirror", name, "partitions", len(st.Partitions), "incomplete", len(faults), "says", strings.Join(st.Message, " "))
+	return st, nil
+}
+
+// failoverPatience is how long a failover goes on asking for partitions whose
+// leader can't be reached, or that have none at the moment.
+const failoverPatience = 30 * time.Second
+
+// promoteEverywhere has each partition's leader promote it, wherever it is, and
+// says why for those that aren't writable afterwards. A broker that can't be asked ends
+// nothing before the time is over: what it leads may be another's by then.
+func (svc *Service) promoteEverywhere(ctx context.Context, p peer.Request) (map[types.TopicPartition]string, error) {
+	until := clock.Now(ctx).Add(failoverPatience)
+	for n := 1; ; n++ {
+		list, err := svc.peers.Everywhere(ctx, peer.OpPromote, p, peer.OperationTimeout)
+		faults := map[types.TopicPartition]string{}
+		for _, o := range list {
+			if o.Reason != "" {
+				faults[o.TopicPartition] = o.Detail
+			}
+		}
+		left := svc.env.UnpromotedOf(p.Mirror, p.Topics)
+		for _, tp := range left {
+			if faults[tp] == "" {
+				faults[tp] = svc.unpromotedWhy(tp, p, err)
+			}
+		}
+		if len(left) == 0 || clock.Now(ctx).After(until) {
+			return faults, nil
+		}
+		if !host.Sleep(ctx, time.Duration(min(n, 10))*50*time.Millisecond) {
+			return faults, ctx.Err()
+		}
+	}
+}
+
+// unpromotedWhy says of a partition that no leader spoke for why it isn't promoted yet, and
+// who goes on. err names the brokers that could not be asked.
+func (svc *Service) unpromotedWhy(tp types.TopicPartition, p peer.Request, err error) string {
+	why := "no broker leads it at the moment"
+	if leader := host.LedBy(svc.env.Node.Image(), &status.PartitionStatus{Topic: tp.Topic, Partition: tp.Partition}); leader >= 0 {
+		why = fmt.Sprintf("its leader, broker %d, has not promoted it", leader)
+	}
+	if err != nil {
+		why += fmt.Sprintf(" (%v)", err)
+	}
+	if len(p.Topics) > 0 {
+		return why + "; the same order once more goes on from there"
+	}
+	return why + "; the failover goes on by itself, whoever comes to lead it"
+}
+
+// promoteHere promotes what this node leads.
+func (svc *Service) promoteHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+	r := host.AwaitRun(ctx, svc.promoterOf, p.Mirror)
+	if r == nil {
+		return nil, fmt.Errorf("mirror %s is not at work on this node yet: %w; try again", p.Mirror, status.ErrState)
+	}
+	if p.CutID != "" {
+		if err := svc.env.AwaitCut(ctx, p.Mirror, p.CutID); err != nil {
+			return nil, err
+		}
+	}
+	faults, err := r.promote(ctx, p.Topics, p.StartID, p.TopicStart)
+	list := make([]peer.Outcome, 0, len(faults))
+	for tp, why := range faults {
+		list = append(list, peer.Outcome{TopicPartition: tp, Reason: core.NotPromoted, Detail: why})
+	}
+	return list, err
+}
+
+// failoverMessage says in words what a failover may have left behind.
+func failoverMessage(mirror string, list []status.PartitionStatus, took time.Duration) []string {
+	var promoted, undone int
+	var lines []string
+	for _, p := range list {
+		name := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+		if !p.IsWritable() {
+			undone++
+			lines = append(lines, fmt.Sprintf("%s is not writable: %s", name, status.OrNone(cmp.Or(p.NotWritable, p.Reason))))
+			continue
+		}
+		promoted++
+		if line := status.LossLine(name, p.Promotion.LastMirroredOffset, p.Loss); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	const shown = 50
+	if len(lines) > shown {
+		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; mirror status %s shows all", len(lines)-shown, mirror))
+	}
+	head := fmt.Sprintf("mirror %s: %d partitions are writable after %d ms", mirror, promoted, took.Milliseconds())
+	if undone > 0 {
+		head += fmt.Sprintf(", %d are not", undone)
+	}
+	head += "."
+	if sum := status.SumLoss(list); sum != nil && promoted > 0 {
+		head += " " + sum.Statement
+	}
+	return append([]string{head}, lines...)
+}
+
+// A failover waits this long for followers to join the ISR of promoted partitions.
+const (
+	writablePoll  = 200 * time.Millisecond
+	writablePolls = 15
+)
+
+// awaitsReplicas reports whether a promoted partition has a leader but takes no writes yet.
+func awaitsReplicas(p status.PartitionStatus) bool { return p.NotWritable != "" && !p.Unreported() }
+
+// returningWords says, of a failover, that the source may be on its way to be opened: a
+// failover asks the source nothing, and so counts on no fence there.
+func (svc *Service) returningWords(name, start string) []string {
+	e, ok := svc.env.Node.Image().Mirror(name)
+	if !ok || e.Record.Switch == nil || e.Record.Switch.StartID != start || e.Record.Switch.State != meta.SwitchReturning {
+		return nil
+	}
+	return []string{"A switchover was given up before, and its source may have been opened to writes since: look there."}
+}

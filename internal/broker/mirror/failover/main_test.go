@@ -1,0 +1,27 @@
+package failover
+
+import (
+	"testing"
+
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/exactlyonce"
+	"tidemark/internal/broker/mirror/groupsync"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+func TestMain(m *testing.M) { await.NoLeaks(m) }
+
+// newTestFailover returns a service for a node that runs mirror m.
+func newTestFailover(t *testing.T, o host.Options) *Service {
+	env := mirrortest.NewEnv(t, o)
+	link, peers := mirrortest.NewLink(t, env, "m", nil), peer.NewRouter(env)
+	promotions := copier.NewPromotions(func(string) *copier.Set { return nil }, func(meta.PartitionID) {})
+	copiers, groups := copier.NewSet(link, promotions, copier.NoHooks()), groupsync.New(link, peers)
+	copiers.Close() // only promotions touch the partitions
+	promoter := NewPromoter(link, copiers, promotions, groups, exactlyonce.New(link, copiers, groups))
+	return New(Deps{Env: env, Peers: peers, Promoter: func(string) *Promoter { return promoter }})
+}

@@ -1,0 +1,55 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+)
+
+// An order to change sides names the mirror's start that it is about, as the status
+// tells it: what a client sends twice, because an answer was lost, is one order then.
+// The start is compared where the order is written and once more where each
+// partition is changed (R23). An order that names none is about the present start.
+
+// FailoverOf carries out a failover. The same order once more finishes what is left and
+// gives the same outcome, until the mirror is started anew: then it is refused.
+func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	switch {
+	case !o.Consistent && o.Plan != "":
+		return status.Status{}, fmt.Errorf("a plan belongs to a consistent failover: %w", mirrorconfig.ErrSpec)
+	case o.Consistent:
+		return svc.failoverConsistent(ctx, name, o)
+	}
+	if err := svc.mayFailOver(name, o); err != nil {
+		return status.Status{}, err
+	}
+	start, consistent := svc.env.StartOf(name), svc.env.PresentCut(name) != nil
+	if e, _ := svc.env.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
+		err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
+			if err := host.IsPresent(rec, o.StartID, o.Topics...); err != nil {
+				return err
+			}
+			start = rec.StartID
+			rec.Cut = nil // of a consistent failover that could not be finished: this one takes what is there
+			if len(o.Topics) == 0 {
+				rec.Want = meta.WantStopped
+			}
+			return nil
+		})
+		if err != nil {
+			return status.Status{}, err
+		}
+	}
+	var warnings []string
+	if r := svc.promoterOf(name); r != nil && (len(svc.env.UnpromotedOf(name, o.Topics)) > 0 || !consistent) {
+		warnings = r.history.PlainFailoverWarnings(o.Topics)
+	}
+	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start))
+	st.Message = append(st.Message, warnings...)
+	return st, err
+}

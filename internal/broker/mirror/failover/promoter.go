@@ -1,0 +1,324 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/exactlyonce"
+	"tidemark/internal/broker/mirror/groupsync"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+)
+
+// Promoter promotes the partitions of one mirror that this node leads.
+type Promoter struct {
+	link       *host.Link
+	copiers    *copier.Set
+	promotions *copier.Promotions
+	groups     *groupsync.Syncer
+	history    *exactlyonce.History
+
+	// told holds the epochs of the promotions that have an event. The promotion lock guards it.
+	told map[types.TopicPartition]types.LeaderEpoch
+	// coverages holds meta.Coverage by promotionID, below meta.LevelSourceState.
+	coverages sync.Map
+}
+
+// NewPromoter returns a promoter that halts copiers, adjusts the offsets of groups, and
+// takes consistent points from history.
+func NewPromoter(link *host.Link, copiers *copier.Set, promotions *copier.Promotions, groups *groupsync.Syncer, history *exactlyonce.History) *Promoter {
+	return &Promoter{link: link, copiers: copiers, promotions: promotions, groups: groups, history: history, told: map[types.TopicPartition]types.LeaderEpoch{}}
+}
+
+// FinishFailover promotes what a failover before the last stop left.
+func (pr *Promoter) FinishFailover(ctx context.Context) {
+	// What can't be promoted is shown again, and so asked for again: once the run ends, nothing is tried any more.
+	for n := 1; ctx.Err() == nil; n++ {
+		rec := pr.link.Record()
+		if rec.Want != meta.WantStopped {
+			return // started anew meanwhile: what was left follows that start
+		}
+		faults, err := pr.promote(ctx, nil, rec.StartID, "")
+		if err == nil && len(faults) == 0 {
+			pr.link.Health.OK(host.SyncFailover)
+			return
+		}
+		if why := unfinished(faults, err); pr.link.Health.Failed(host.SyncFailover, why) || pr.link.Health.IsToldAgain(host.SyncFailover) {
+			pr.link.Logger.Error("a failover that was begun can't be finished yet, and is tried again and again", "mirror", pr.link.Name, "partitions", len(faults), "err", why)
+		}
+		if !host.Sleep(ctx, max(time.Second, pr.link.Backoff(n))) {
+			return
+		}
+	}
+}
+
+// unfinishedShown bounds how many partitions are named that a failover has left.
+const unfinishedShown = 3
+
+// unfinished is why a failover isn't at its end: the fault of all of it, and the first
+// partitions with their reasons.
+func unfinished(faults map[types.TopicPartition]string, err error) error {
+	var words []string
+	if err != nil {
+		words = append(words, err.Error())
+	}
+	left := host.InOrder(faults, host.Itself)
+	for _, tp := range left[:min(len(left), unfinishedShown)] {
+		words = append(words, fmt.Sprintf("%s: %s", tp, faults[tp]))
+	}
+	if more := len(left) - unfinishedShown; more > 0 {
+		words = append(words, fmt.Sprintf("and %d more partitions", more))
+	}
+	return errors.New(strings.Join(words, "; "))
+}
+
+// promotionTries is how often a partition's promotion is made anew after another write of its record.
+const promotionTries = 20
+
+// promote promotes the mirror's partitions that are led here, all at once, and
+// says why for those that aren't writable afterwards. It is for one start of the
+// mirror: asked late, of an earlier one, it promotes nothing (R23).
+func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicStart string) (map[types.TopicPartition]string, error) {
+	unlock, err := pr.copiers.LockPromotion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	todo := pr.unpromoted(topics)
+	for i := range todo {
+		todo[i].start, todo[i].topicStart = start, topicStart
+	}
+	if err := pr.followCut(ctx); err != nil {
+		return nil, err
+	}
+	faults := map[types.TopicPartition]string{}
+	for try := 1; len(todo) > 0; try++ {
+		var err error
+		if todo, err = pr.promoteOnce(ctx, todo, faults); err != nil {
+			return faults, err
+		}
+		if try == promotionTries || (len(todo) > 0 && !host.Sleep(ctx, promotionPause)) {
+			for _, p := range todo {
+				if faults[p.tp] == "" {
+					faults[p.tp] = "its record was written by others again and again; try once more"
+				}
+			}
+			break
+		}
+	}
+	return faults, pr.afterPromotion(ctx, topics, faults)
+}
+
+// promotionPause is the wait before partitions that could not be promoted are tried again.
+const promotionPause = 50 * time.Millisecond
+
+// promoting is one partition on its way to be promoted.
+type promoting struct {
+	id   meta.PartitionID
+	tp   types.TopicPartition
+	part host.Partition
+	c    *copier.Copier // nil where nothing is copied any more
+	// start is the mirror's that is ended; empty for whichever it is.
+	start string
+	// topicStart is what an order for single topics quotes, empty if none does.
+	topicStart string
+}
+
+func (pr *Promoter) unpromoted(topics []string) []promoting {
+	image := pr.link.Node.Image()
+	var list []promoting
+	for p := range image.Partitions() {
+		if p.Record == nil || !p.Record.IsMirror() || p.Record.Mirror.Name != pr.link.Name || p.Record.Leader != pr.link.Node.NodeID() {
+			continue
+		}
+		t, ok := image.Topic(p.ID.Topic)
+		if !ok || (len(topics) > 0 && !slices.Contains(topics, t.Record.Name)) {
+			continue
+		}
+		if part, held := pr.link.Node.Partition(p.ID.Topic, p.ID.Number); held {
+			list = append(list, promoting{id: p.ID, tp: part.Name(), part: part})
+		}
+	}
+	return list
+}
+
+// promoteOnce makes and commits the promotions of all partitions, and gives those to be tried again.
+func (pr *Promoter) promoteOnce(ctx context.Context, todo []promoting, faults map[types.TopicPartition]string) ([]promoting, error) {
+	changes := make([]*host.Awaited, len(todo))
+	errs := make([]error, len(todo))
+	var work sync.WaitGroup
+	for i := range todo {
+		pr.promotions.Begin(todo[i].id)
+		clock.Go(ctx, &work, func() { changes[i], errs[i] = pr.preparePromotion(ctx, &todo[i]) })
+	}
+	clock.Join(ctx, &work)
+	for i, c := range changes {
+		if errs[i] != nil || c == nil {
+			pr.promotions.Settle(todo[i].id)
+			continue
+		}
+		tell := c.Done
+		c.Done = func(applied bool) { pr.promotions.Settle(c.ID); tell(applied) }
+	}
+	var again []promoting
+	var list []*host.Awaited
+	var of []promoting
+	for i, p := range todo {
+		var refusal *core.Refusal
+		delete(faults, p.tp)
+		switch {
+		case errors.As(errs[i], &refusal) && refusal.Reason == core.FirstCutOwed:
+			faults[p.tp] = errs[i].Error()
+			again = append(again, p)
+			pr.copiers.Restart(p.id) // the cut is the machine's to make; it needs no source
+		case errs[i] != nil:
+			faults[p.tp] = errs[i].Error()
+			pr.copiers.Restart(p.id)
+		case changes[i] != nil:
+			list, of = append(list, changes[i]), append(of, p)
+		}
+	}
+	put := make([]*host.Change, len(list))
+	for i, c := range list {
+		put[i] = &c.Change
+	}
+	pr.link.Submit(put...)
+	for i, c := range list {
+		applied, err := pr.link.Await(ctx, c)
+		switch {
+		case err != nil:
+			return nil, err
+		case applied:
+			if reason, _ := core.ReasonOf(c.Record.Mirror.Reason); reason != core.StaleRequest { // a start that was taken back is no promotion
+				pr.link.Metrics.Mirror.Promotions.WithLabelValues(pr.link.Name).Inc()
+			}
+			pr.copiers.Drop(of[i].id)
+		default:
+			again = append(again, of[i])
+		}
+	}
+	return again, nil
+}
+
+// preparePromotion stops the partition's copying and computes its promotion on
+// the shard: a step that runs there later finds the copier halted and appends
+// nothing more (I-141). Both results are nil if the partition is promoted already.
+func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting) (*host.Awaited, error) {
+	p.c = pr.copiers.Halt(p.id)
+	c := p.c
+	if c == nil {
+		c = &copier.Copier{}
+	}
+	var out *host.Awaited
+	err := p.part.Do(ctx, func(o host.Owned) error {
+		rec, rev := o.Record()
+		if rec != nil && rec.Mirror != nil && rec.Mirror.Name != pr.link.Name {
+			return nil // another mirror has taken it since: that one's start isn't ended (I-261)
+		}
+		if rec != nil && !rec.Writable {
+			if err := core.OfEarlierStart(rec.Mirror, p.topicStart); err != nil {
+				return err
+			}
+		}
+		if rec != nil && rec.IsMirror() && rec.Mirror.State == meta.MirrorStarting && o.Leading() {
+			// A crash left the start before its adoption. Nobody ends it for a mirror that
+			// doesn't run, and there is nothing to promote: clients write again (R25).
+			next, err := core.GoBack(rec, core.Refusal{Reason: core.StaleRequest, Detail: "the mirror was failed over before this start had adopted anything"})
+			if err == nil {
+				out = host.NewAwaited(p.id, rev, next)
+			}
+			return err
+		}
+		req := core.PromoteRequest{
+			TimelineID: pr.link.IDs.Fresh(), Step: pr.link.Settings().PromotionStep, Now: pr.link.Node.Now(),
+			TellsMadeAgain: pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts,
+		}
+		if err := pr.atCut(&req, rec, p.id); err != nil {
+			return err
+		}
+		done, rev, err := c.Promote(o, req)
+		if err != nil || done.Outcome == core.AlreadyPromoted {
+			return err
+		}
+		pr.keepCoverage(p.id, &done.Record, c.Coverage(rec.Mirror, o.Log().View().LogStart))
+		out = host.NewAwaited(p.id, rev, done.Record)
+		return nil
+	})
+	if err == nil {
+		err = pr.mayEnd(p.start)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// mayEnd refuses what was asked of an earlier start. A start is ordered in the
+// mirror's record before any partition follows it: who has seen a partition's record
+// of a later start, and looks then, sees that.
+//
+// Invariant I-261 (R23): a promotion ends the start that it was asked of, however late it comes.
+func (pr *Promoter) mayEnd(start string) error {
+	e, ok := pr.link.Node.Image().Mirror(pr.link.Name)
+	if start == "" || pr.link.Rules.PromoteAnyStart || ok && e.Record.StartID == start {
+		return nil
+	}
+	return &core.Refusal{Reason: core.StaleRequest, Detail: "the mirror was started anew since the failover was asked for"}
+}
+
+// afterPromotion waits until the promoted partitions answer clients, and brings
+// the groups' offsets in line with their logs. The caller holds the promotion lock.
+func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, faults map[types.TopicPartition]string) error {
+	ctx, cancel := clock.WithTimeout(ctx, host.ServingTimeout)
+	defer cancel()
+	ends, epochs := map[types.TopicPartition]types.Offset{}, map[types.TopicPartition]types.LeaderEpoch{}
+	image := pr.link.Node.Image()
+	for p := range image.Partitions() {
+		if p.Record == nil || p.Record.Mirror == nil || p.Record.Mirror.Name != pr.link.Name || !p.Record.Writable || p.Record.Leader != pr.link.Node.NodeID() {
+			continue
+		}
+		part, held := pr.link.Node.Partition(p.ID.Topic, p.ID.Number)
+		if !held || (len(topics) > 0 && !slices.Contains(topics, part.Name().Topic)) {
+			continue
+		}
+		if err := host.DiskFull(pr.link.Storage, p.ID); err != nil {
+			faults[part.Name()] = err.Error()
+			continue
+		}
+		if err := host.AwaitServing(ctx, part, p.Record.LeaderEpoch); err != nil {
+			faults[part.Name()] = "it is promoted, and doesn't serve yet: " + err.Error()
+			continue
+		}
+		if n := len(p.Record.Promotions); n > 0 {
+			ends[part.Name()] = p.Record.Promotions[n-1].LogEnd
+			epochs[part.Name()] = p.Record.Promotions[n-1].PromotedEpoch
+		}
+	}
+	if len(ends) == 0 {
+		return nil
+	}
+	if err := pr.groups.AtFailover(ctx, ends); err != nil {
+		pr.link.NoteFault(host.SyncGroups, err)
+	}
+	for _, tp := range host.InOrder(ends, host.Itself) {
+		end := ends[tp]
+		if at, told := pr.told[tp]; faults[tp] == "" && (!told || at != epochs[tp]) {
+			pr.told[tp] = epochs[tp]
+			pr.link.Emit(status.Event{
+				At: pr.link.Node.Now(), Mirror: pr.link.Name, Kind: "PROMOTED", Topic: tp.Topic, Partition: tp.Partition, From: end, To: end,
+				Message: fmt.Sprintf("%s: promoted at offset %d, clients may write", tp, end),
+			})
+		}
+	}
+	return nil
+}

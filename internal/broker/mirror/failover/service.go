@@ -1,0 +1,38 @@
+package failover
+
+import (
+	"context"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+)
+
+// Deps is all that a failover may use.
+type Deps struct {
+	Env   *host.Env
+	Peers *peer.Router
+	// Promoter returns nil for a mirror that does not run on this node.
+	Promoter func(mirror string) *Promoter
+	// Status reports the topics, or all if none are named, as their leaders see them.
+	Status func(ctx context.Context, mirror string, topics []string) (status.Status, error)
+}
+
+// Service coordinates failovers across the cluster. Its decisions are stored in the
+// mirror's record; each leader's Promoter carries them out.
+type Service struct {
+	env        *host.Env
+	peers      *peer.Router
+	promoterOf func(mirror string) *Promoter
+	statusOf   func(ctx context.Context, mirror string, topics []string) (status.Status, error)
+}
+
+// New returns the service and registers its operations with d.Peers.
+func New(d Deps) *Service {
+	svc := &Service{env: d.Env, peers: d.Peers, promoterOf: d.Promoter, statusOf: d.Status}
+	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
+	d.Peers.Handle(peer.OpTxns, svc.txnsHere)
+	d.Peers.Handle(partPoint, svc.pointHere)
+	d.Peers.Handle(peer.OpCutSurvey, svc.surveyHere)
+	return svc
+}

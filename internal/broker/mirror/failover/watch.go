@@ -1,0 +1,318 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+// Watcher watches the old source after a failover: nobody may write there any more.
+type Watcher struct {
+	link *host.Link
+
+	mu sync.Mutex
+	// guards the following
+	seen map[meta.PartitionID]*watched
+}
+
+// watched is one promoted partition at its old source.
+type watched struct {
+	promoted types.LeaderEpoch // of the promotion that it belongs to
+	end      types.Offset      // of the source, as last seen
+	epoch    types.LeaderEpoch
+	alarm    *status.SplitBrainAlarm
+	told     time.Time // of the last event
+}
+
+// retellEvery bounds how often a source that goes on moving is told again.
+const retellEvery = time.Minute
+
+// NewWatcher returns a watcher of link's source. The caller runs Loop.
+func NewWatcher(link *host.Link) *Watcher {
+	return &Watcher{link: link, seen: map[meta.PartitionID]*watched{}}
+}
+
+// Loop looks at the old source every mirror.watch.source.ms, as long as there is something promoted.
+func (w *Watcher) Loop() {
+	for {
+		every := w.link.Settings().WatchSourceMs
+		if every < 0 {
+			every = 1000 // it may be asked for later
+		}
+		if !host.Sleep(w.link.Ctx, mirrorconfig.Duration(max(every, 50))) {
+			return
+		}
+		list := w.promoted()
+		w.count()
+		if len(list) == 0 || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
+			continue
+		}
+		if err := w.look(w.link.Ctx, list); err != nil {
+			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
+			continue
+		}
+		w.link.Health.OK(syncWatch)
+	}
+}
+
+// syncWatch names the watch among the syncs whose health is told.
+const syncWatch = "old source"
+
+// target is a promoted partition that is led here.
+type target struct {
+	id     meta.PartitionID
+	tp     types.TopicPartition
+	made   *meta.PromotionRecord
+	source source.Partition
+	end    types.Offset // of the source
+	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none
+}
+
+// promoted lists what is to be watched, and forgets what no longer is.
+func (w *Watcher) promoted() []*target {
+	node := w.link.Node
+	image := node.Image()
+	var list []*target
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			rec := p.Record
+			if rec == nil || rec.Mirror == nil || rec.Mirror.Name != w.link.Name || !rec.Writable || rec.Leader != node.NodeID() || len(rec.Promotions) == 0 {
+				continue
+			}
+			list = append(list, &target{id: p.ID, tp: types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}, made: &rec.Promotions[len(rec.Promotions)-1]})
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id := range w.seen {
+		if !slices.ContainsFunc(list, func(t *target) bool { return t.id == id }) {
+			delete(w.seen, id) // a mirror again, deleted, or led elsewhere
+		}
+	}
+	return list
+}
+
+// look asks the source once for all partitions.
+func (w *Watcher) look(ctx context.Context, list []*target) error {
+	client := w.link.Client
+	names := map[string]bool{}
+	for _, t := range list {
+		names[t.tp.Topic] = true
+	}
+	md, err := client.Metadata(ctx, slices.Sorted(maps.Keys(names)))
+	if err != nil {
+		return err
+	}
+	if rec := w.link.Record(); rec.SourceClusterID != "" && md.ClusterID != rec.SourceClusterID {
+		return fmt.Errorf("another cluster (%s) answers at the source's address", md.ClusterID)
+	}
+	topics := map[string]*source.Topic{}
+	for i := range md.Topics {
+		topics[md.Topics[i].Name] = &md.Topics[i]
+	}
+	byLeader := map[types.BrokerID][]*target{}
+	for _, t := range list {
+		at := topics[t.tp.Topic]
+		if at == nil || at.Code != 0 || int(t.tp.Partition) >= len(at.Partitions) || !host.IsSourceTopic(w.link.Node.Image(), t.id, at.ID) {
+			continue // deleted, or made anew: that is another topic
+		}
+		if t.source = at.Partitions[t.tp.Partition]; t.source.Leader != types.NoBroker {
+			byLeader[t.source.Leader] = append(byLeader[t.source.Leader], t)
+		}
+	}
+	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		for chunk := range slices.Chunk(byLeader[leader], host.PartitionsPerListOffsets) {
+			if err := w.lookAt(ctx, leader, chunk); err != nil {
+				return err
+			}
+		}
+	}
+	w.count()
+	return nil
+}
+
+// lookAt asks one leader, and judges what it says of each partition.
+func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*target) error {
+	client := w.link.Client
+	queries := make([]source.OffsetQuery, len(list))
+	lineage := make([]source.LineageQuery, len(list))
+	for i, t := range list {
+		queries[i] = source.OffsetQuery{TopicPartition: t.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest}
+		lineage[i] = source.LineageQuery{TopicPartition: t.tp, TopicID: t.id.Topic}
+	}
+	told, err := client.Lineage(ctx, leader, lineage)
+	if err != nil {
+		return err
+	}
+	ends, err := client.ListOffsets(ctx, leader, queries)
+	if err != nil {
+		return err
+	}
+	for i, t := range list {
+		queries[i].Timestamp = t.made.At + 1
+	}
+	after, err := client.ListOffsets(ctx, leader, queries)
+	if err != nil {
+		return err
+	}
+	var moved []*target
+	for _, t := range list {
+		if ends[t.tp].Code != 0 || after[t.tp].Code != 0 {
+			continue
+		}
+		if l, ok := told[t.tp]; ok && (l.IsMirror || !l.Writable) {
+			w.forget(t.id) // a mirror again, ours perhaps, or fenced: nobody writes to it
+			continue
+		}
+		t.end, t.after = ends[t.tp].Offset, after[t.tp].Offset
+		if w.judge(t) {
+			moved = append(moved, t)
+		}
+	}
+	if len(moved) > 0 {
+		w.alarm(ctx, leader, moved)
+	}
+	return nil
+}
+
+func (w *Watcher) forget(id meta.PartitionID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.seen, id)
+}
+
+// judge compares a look with the one before, and reports whether it is an alarm.
+// At the first look after the failover, records that the source took before it died are no
+// alarm: they are what the failover lacks, and are told as that. Records with a time stamp
+// after the promotion are one at once.
+func (w *Watcher) judge(t *target) bool {
+	now := w.link.Node.Now()
+	w.mu.Lock()
+	s := w.seen[t.id]
+	first := s == nil || s.promoted != t.made.PromotedEpoch
+	if first {
+		s = &watched{promoted: t.made.PromotedEpoch, end: t.end, epoch: t.source.LeaderEpoch}
+		if known, ok := w.remembered(t); ok { // from before the last start
+			s.end, first = known, false
+		}
+		w.seen[t.id] = s
+	}
+	from, to := t.end, t.end
+	switch {
+	case t.end > s.end:
+		from = s.end
+	case t.after >= 0 && t.after < t.end && s.alarm == nil:
+		from = t.after
+	}
+	epochMoved := t.source.LeaderEpoch > s.epoch
+	s.end, s.epoch = t.end, max(s.epoch, t.source.LeaderEpoch)
+	isAlarm := from < to || epochMoved
+	if isAlarm {
+		if s.alarm == nil {
+			s.alarm = &status.SplitBrainAlarm{From: from, To: to, FirstAt: now}
+		} else if s.alarm.From == s.alarm.To {
+			s.alarm.From = from
+		}
+		next := *s.alarm // shown ones aren't changed
+		next.To, next.LastAt, next.Epoch = max(next.To, to), now, t.source.LeaderEpoch
+		s.alarm = &next
+	}
+	w.mu.Unlock()
+	if first && from == to && t.end > t.made.LogEnd {
+		w.link.Emit(status.Event{
+			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: int64(t.end - t.made.LogEnd),
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that the failover did not take (epoch %d); a failback shows them first and keeps them in its vault", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
+		})
+	}
+	return isAlarm
+}
+
+// remembered finds in the event log where the source was seen to end after the
+// promotion; it outlives restarts.
+func (w *Watcher) remembered(t *target) (end types.Offset, ok bool) {
+	for _, e := range w.link.Journal.List() {
+		if (e.Kind == eventlog.SplitBrain || e.Kind == eventlog.SourceAhead) && e.Mirror == w.link.Name && e.Topic == t.tp.Topic && e.Partition == t.tp.Partition && e.At >= t.made.At {
+			end, ok = e.To, true
+		}
+	}
+	return end, ok
+}
+
+// alarm tells what has moved, with the producers if the source says them.
+func (w *Watcher) alarm(ctx context.Context, leader types.BrokerID, moved []*target) {
+	tps := make([]types.TopicPartition, len(moved))
+	for i, t := range moved {
+		tps[i] = t.tp
+	}
+	producers, err := w.link.Client.Producers(ctx, leader, tps)
+	if err != nil {
+		w.link.Logger.Warn("the old source doesn't say who writes to it", "mirror", w.link.Name, "err", err)
+	}
+	for _, t := range moved {
+		w.tell(t, producers[t.tp])
+	}
+}
+
+func (w *Watcher) tell(t *target, producers []source.Producer) {
+	w.mu.Lock()
+	s := w.seen[t.id]
+	if s == nil || s.alarm == nil {
+		w.mu.Unlock()
+		return
+	}
+	next := *s.alarm
+	next.Producers = nil
+	for _, p := range producers {
+		if p.LastAt > t.made.At || p.LastAt < 0 {
+			next.Producers = append(next.Producers, status.AlarmProducer{ID: p.ID, Epoch: p.Epoch, LastAt: p.LastAt})
+		}
+	}
+	s.alarm = &next
+	due := clock.Since(w.link.Ctx, s.told) >= retellEvery
+	if due {
+		s.told = clock.Now(w.link.Ctx)
+	}
+	w.mu.Unlock()
+	if !due {
+		return
+	}
+	w.link.Emit(status.Event{
+		At: next.LastAt, Mirror: w.link.Name, Kind: eventlog.SplitBrain, Topic: t.tp.Topic, Partition: t.tp.Partition, From: next.From, To: next.To, Records: int64(next.To - next.From),
+		Message: fmt.Sprintf("%s: SPLIT BRAIN: %s", t.tp, next.Words()),
+	})
+}
+
+// count shows how many partitions are alarmed.
+func (w *Watcher) count() {
+	w.mu.Lock()
+	n := 0
+	for _, s := range w.seen {
+		if s.alarm != nil {
+			n++
+		}
+	}
+	w.mu.Unlock()
+	w.link.Metrics.Mirror.SplitBrain.WithLabelValues(w.link.Name).Set(float64(n))
+}
+
+// AlarmOf gives a partition's alarm, nil for none.
+func (w *Watcher) AlarmOf(id meta.PartitionID) *status.SplitBrainAlarm {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s := w.seen[id]; s != nil {
+		return s.alarm
+	}
+	return nil
+}

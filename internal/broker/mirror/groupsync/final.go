@@ -1,0 +1,51 @@
+package groupsync
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/source"
+)
+
+const partGroupsFinal = "groups-final"
+
+// SyncFinal has every coordinator of this cluster copy the source's stable offsets once.
+func (g *Syncer) SyncFinal(ctx context.Context) error {
+	_, err := g.sync(ctx, true) // also creates the offsets topic, and so the coordinators
+	if err == nil && g.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
+		err = g.peers.AtCoordinators(ctx, partGroupsFinal, peer.Request{Mirror: g.link.Name}, peer.QueryTimeout)
+	}
+	return err
+}
+
+func (h *handlers) finalSyncHere(ctx context.Context, p peer.Request) error {
+	r := host.AwaitRun(ctx, h.syncerOf, p.Mirror)
+	if r == nil {
+		return fmt.Errorf("mirror %s is not running on this node yet", p.Mirror)
+	}
+	if _, err := h.env.Groups.ClampAt(ctx, nil, p.Offices); err != nil { // fails until this node has loaded its groups
+		return err
+	}
+	client, err := r.link.Source()
+	if err != nil {
+		return err
+	}
+	if _, err := client.Metadata(ctx, []string{}); err != nil { // a broker that is not known lists no groups
+		return err
+	}
+	_, err = r.sync(ctx, true)
+	return err
+}
+
+// unstable fails if an open transaction holds one of a group's offsets on a mirrored partition.
+func (r *groupRound) unstable(at source.GroupOffsets) error {
+	for _, tp := range at.Unstable {
+		if _, rec := host.PartitionByName(r.link.Node.Image(), tp); rec != nil && rec.IsMirror() && rec.Mirror.Name == r.link.Name {
+			return fmt.Errorf("its offset on %s is part of a transaction that is still open at the source", tp)
+		}
+	}
+	return nil
+}

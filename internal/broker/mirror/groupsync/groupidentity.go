@@ -1,0 +1,88 @@
+package groupsync
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+// OffsetFetch names topics, not logs. After a topic is recreated at the source, its groups'
+// offsets must not be written onto the copy of the old one.
+
+type groupOffsets = map[types.TopicPartition]source.CommittedOffset
+
+// withholdForeign replaces the offsets that may refer to another log with those of the last round.
+func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]groupOffsets) error {
+	foreign, err := r.foreignPartitions(ctx, groups)
+	if err != nil || len(foreign) == 0 {
+		return err
+	}
+	for name, offsets := range groups {
+		r.note(name, func(s *syncedGroup) {
+			for tp, o := range offsets {
+				before, known := s.source[tp]
+				if !foreign[tp] || known && before == o {
+					continue
+				}
+				r.withheld = append(r.withheld, tp.String())
+				if offsets[tp] = before; !known {
+					delete(offsets, tp)
+				}
+			}
+		})
+	}
+	return nil
+}
+
+// foreignPartitions asks for topic ids after the offsets were read, so that a recreation in
+// between cannot be missed. Without ids, a partition's leader must be fetching it without error.
+func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]groupOffsets) (map[types.TopicPartition]bool, error) {
+	foreign, topics := map[types.TopicPartition]bool{}, map[string]*source.Topic{}
+	for _, offsets := range groups {
+		for tp := range offsets {
+			foreign[tp], topics[tp.Topic] = false, nil
+		}
+	}
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	md, err := r.link.Client.Metadata(ctx, slices.Sorted(maps.Keys(topics)))
+	if err != nil {
+		return nil, fmt.Errorf("cannot check the topic ids of committed offsets: %w", err)
+	}
+	for i := range md.Topics {
+		topics[md.Topics[i].Name] = &md.Topics[i]
+	}
+	var fetching map[types.TopicPartition]bool
+	image := r.link.Node.Image()
+	for tp := range foreign {
+		id, rec := host.PartitionByName(image, tp)
+		switch t := topics[tp.Topic]; {
+		case rec == nil || !rec.IsMirror(): // the coordinator does not write these
+		case rec.Mirror.Name != r.link.Name, host.IsOtherLog(rec), t == nil, t.Code != 0, !core.SameTopic(rec.Mirror, id.Topic, t.ID):
+			foreign[tp] = true
+		case t.ID != id.Topic:
+			if fetching == nil {
+				fetching = r.fetchingPartitions(ctx)
+			}
+			foreign[tp] = !fetching[tp]
+		}
+	}
+	return foreign, nil
+}
+
+func (r *groupRound) fetchingPartitions(ctx context.Context) map[types.TopicPartition]bool {
+	list, _ := r.peers.Everywhere(ctx, peer.OpEnds, peer.Request{Mirror: r.link.Name}, peer.QueryTimeout) // a silent leader confirms nothing
+	fetching := map[types.TopicPartition]bool{}
+	for _, o := range list {
+		fetching[o.TopicPartition] = !o.Stalled
+	}
+	return fetching
+}

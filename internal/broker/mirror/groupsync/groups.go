@@ -1,0 +1,281 @@
+package groupsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+	"tidemark/internal/wire"
+)
+
+// Syncer copies the offsets that groups commit at the source (DESIGN §6.3): only into
+// groups without members here, and never beyond our log end.
+type Syncer struct {
+	link    *host.Link
+	peers   *peer.Router
+	rounds  atomic.Uint64
+	writing chan struct{} // one token; see lockWrites
+
+	mu sync.Mutex
+	// guards the following
+	groups map[string]*syncedGroup
+	told   toldEnds
+
+	owed owedCuts
+}
+
+// syncedGroup is one group as last seen at the source and written here.
+type syncedGroup struct {
+	kind       string    // as the source says: classic, consumer
+	at         time.Time // when the source's offsets were last read and offered here
+	offered    time.Time // when they were last offered to the coordinator here
+	elsewhere  bool      // another node coordinates the group here
+	source     map[types.TopicPartition]source.CommittedOffset
+	pending    map[types.TopicPartition]bool // beyond our log end
+	written    bool                          // everything but pending is here
+	hasMembers bool
+	round      uint64 // the newest that read source
+	err        string
+}
+
+// The reasons of GroupSync.
+const (
+	groupPending      = "PENDING"       // our log hasn't got there
+	groupLocalMembers = "LOCAL_MEMBERS" // the group is in use here: it is left alone
+	groupCut          = "GROUP_CUT"     // the log was cut below it
+	groupClamped      = "CLAMPED"       // a failover took the log with less
+	groupDiffers      = "DIFFERS"       // something else wrote it here
+)
+
+// groupOfferedAnew is how often offsets are offered that haven't changed. What was
+// written may be gone since: lowered by a cut that the log has long passed again,
+// or near the end of its retention, which the source still waits for.
+const groupOfferedAnew = time.Minute
+
+// isCurrent reports whether a group's offsets need not be offered now.
+func (s *syncedGroup) isCurrent(offsets map[types.TopicPartition]source.CommittedOffset, now time.Time) bool {
+	return s != nil && s.written && len(s.pending) == 0 && now.Sub(s.offered) < groupOfferedAnew && maps.Equal(s.source, offsets)
+}
+
+// groupsPerRound bounds the groups that one OffsetFetch round asks about at a time.
+const groupsPerRound = 1000
+
+// New returns a syncer that reaches leaders and coordinators through peers. The caller runs Loop.
+func New(link *host.Link, peers *peer.Router) *Syncer {
+	g := &Syncer{link: link, peers: peers, groups: map[string]*syncedGroup{}, writing: make(chan struct{}, 1)}
+	g.writing <- struct{}{}
+	return g
+}
+
+// Loop syncs every mirror.group.sync.ms while the mirror runs.
+func (g *Syncer) Loop() {
+	fails := 0
+	for host.Sleep(g.link.Ctx, mirrorconfig.Duration(g.link.Settings().GroupSyncMs)) {
+		if !g.link.IsRunning() || g.link.Client == nil {
+			continue
+		}
+		if _, met := g.link.Health.Last(host.SyncMetadata); !met {
+			continue // the source has not been reached yet
+		}
+		if reached, err := g.sync(g.link.Ctx, false); err != nil {
+			g.link.NoteFault(host.SyncGroups, err)
+			if !reached {
+				fails++
+				host.Sleep(g.link.Ctx, g.link.Backoff(fails))
+			}
+			continue
+		}
+		fails = 0
+		g.link.Health.OK(host.SyncGroups)
+	}
+}
+
+// forgetOthers drops what is known of groups that the source no longer lists.
+// Their offsets here stay: a group that is gone at the source may live on here.
+func (g *Syncer) forgetOthers(names []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for name := range g.groups {
+		if _, ok := slices.BinarySearch(names, name); !ok {
+			delete(g.groups, name)
+		}
+	}
+}
+
+// hasNews removes the offsets of topics that are not mirrored, and reports whether the rest must be written.
+func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news bool) {
+	f := g.link.Filter()
+	maps.DeleteFunc(offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.Topic(tp.Topic) })
+	g.note(name, func(s *syncedGroup) {
+		now := clock.Now(g.link.Ctx)
+		if news = !s.isCurrent(offsets, now); !news {
+			s.at, s.err, s.round = now, "", max(s.round, round)
+		}
+	})
+	return news && len(offsets) > 0
+}
+
+// write offers offsets to the coordinator, unless a later round has read newer ones.
+func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, round uint64) error {
+	unlock, err := g.lockWrites(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	var stale bool
+	g.note(name, func(s *syncedGroup) { stale = s.round > round })
+	if stale {
+		return nil
+	}
+	list := make([]coordinator.OffsetAndMeta, 0, len(offsets))
+	for _, tp := range host.InOrder(offsets, host.Itself) {
+		if g.isPinned(name, tp) {
+			continue
+		}
+		o := offsets[tp]
+		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
+	}
+	res, err := g.offer(ctx, name, list)
+	elsewhere := errors.Is(err, wire.ErrNotCoordinator)
+	if elsewhere {
+		err = nil // the node that coordinates the group does it; or, at a start, the next round
+	}
+	g.note(name, func(s *syncedGroup) {
+		s.elsewhere = elsewhere
+		s.source, s.written, s.hasMembers, s.err = offsets, err == nil && !elsewhere, res.HasMembers, ""
+		if s.written {
+			s.at = clock.Now(g.link.Ctx)
+			s.offered, s.round = s.at, max(s.round, round)
+		}
+		waited := s.pending
+		s.pending = map[types.TopicPartition]bool{}
+		if err != nil {
+			s.err = err.Error()
+		}
+		if res.HasMembers {
+			s.written = false // to be tried again once they are gone
+		}
+		for _, p := range res.Pending {
+			// What the source commits after a partition's promotion is not about this log.
+			if _, rec := host.PartitionByName(g.link.Node.Image(), p.TopicPartition); rec == nil || !rec.Writable || waited[p.TopicPartition] {
+				s.pending[p.TopicPartition] = true
+			}
+		}
+	})
+	return err
+}
+
+func (g *Syncer) note(name string, f func(*syncedGroup)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.groups[name]
+	if s == nil {
+		s = &syncedGroup{}
+		g.groups[name] = s
+	}
+	f(s)
+}
+
+// clampEvent says that a failover took less of a log than a group had read.
+func (g *Syncer) clampEvent(name string, tp types.TopicPartition, from, to types.Offset) status.Event {
+	return status.Event{
+		At: g.link.Node.Now(), Mirror: g.link.Name, Kind: eventlog.GroupClamped, Group: name, Topic: tp.Topic, Partition: tp.Partition, From: to, To: from,
+		Message: fmt.Sprintf("group %s was at offset %d of %s at the source; the failover took the log up to %d: its committed offset is %d", name, from, tp, to, to),
+	}
+}
+
+// TellLowered tells each offset that a cut took back.
+func tellLowered(env *host.Env, name string, list []coordinator.Lowered) {
+	for _, l := range list {
+		env.Emit(status.Event{
+			At: env.Node.Now(), Mirror: name, Kind: "GROUP_CUT", Group: l.Group, Topic: l.TopicPartition.Topic, Partition: l.TopicPartition.Partition, From: l.To, To: l.From,
+			Message: fmt.Sprintf("group %s was at offset %d of %s, which was cut at %d: its committed offset is now %d", l.Group, l.From, l.TopicPartition, l.Cut, l.To),
+		})
+	}
+}
+
+// TellLowered emits an event for each offset that a truncation lowered.
+func (g *Syncer) TellLowered(list []coordinator.Lowered) {
+	tellLowered(g.link.Env, g.link.Name, list)
+}
+
+// writeWaiting writes the offsets of the groups coordinated here that waited for data of
+// promoted logs, as far as those go.
+func (g *Syncer) writeWaiting(ctx context.Context, ends map[types.TopicPartition]types.Offset) error {
+	g.mu.Lock()
+	waiting := map[string]map[types.TopicPartition]source.CommittedOffset{}
+	for name, s := range g.groups {
+		for tp := range s.pending {
+			if _, taken := ends[tp]; taken && !s.hasMembers {
+				if waiting[name] == nil {
+					waiting[name] = groupOffsets{}
+				}
+				waiting[name][tp] = s.source[tp]
+			}
+		}
+	}
+	g.mu.Unlock()
+	var faults []error
+	for _, name := range slices.Sorted(maps.Keys(waiting)) {
+		if err := g.writeTaken(ctx, name, waiting[name], ends); err != nil {
+			faults = append(faults, fmt.Errorf("group %s: %w", name, err))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// writeTaken writes what a group has committed of promoted logs, at the most up to their ends.
+func (g *Syncer) writeTaken(ctx context.Context, name string, offsets map[types.TopicPartition]source.CommittedOffset, ends map[types.TopicPartition]types.Offset) error {
+	var list []coordinator.OffsetAndMeta
+	var clamped []status.Event
+	for _, tp := range host.InOrder(offsets, host.Itself) {
+		o := offsets[tp]
+		end, ok := ends[tp]
+		if !ok {
+			continue
+		}
+		if g.isPinned(name, tp) {
+			g.note(name, func(s *syncedGroup) { delete(s.pending, tp) })
+			continue
+		}
+		m := coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata}
+		if m.Offset > end {
+			clamped = append(clamped, g.clampEvent(name, tp, m.Offset, end))
+			m.Offset, m.LeaderEpoch = end, types.NoLeaderEpoch
+		}
+		list = append(list, m)
+	}
+	res, err := g.link.Groups.SyncOffsetsWithin(ctx, name, list, ends)
+	switch {
+	case errors.Is(err, wire.ErrNotCoordinator):
+		return nil
+	case err != nil || res.HasMembers:
+		return err
+	}
+	for _, e := range clamped {
+		g.link.Emit(e)
+	}
+	g.note(name, func(s *syncedGroup) {
+		for _, o := range list {
+			delete(s.pending, o.TopicPartition)
+		}
+		for _, o := range res.Pending {
+			s.pending[o.TopicPartition] = true
+		}
+	})
+	return nil
+}

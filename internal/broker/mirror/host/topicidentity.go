@@ -1,0 +1,36 @@
+package host
+
+import (
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+)
+
+// IsSourceTopic reports whether a partition is a copy of the source's topic with the given id, which may be zero.
+func IsSourceTopic(image *meta.Image, id meta.PartitionID, sourceID types.TopicID) bool {
+	rec, _ := image.Partition(id.Topic, id.Number)
+	return rec != nil && core.SameTopic(rec.Mirror, id.Topic, sourceID)
+}
+
+// IsSourceOfAll is IsSourceTopic for every partition of a topic.
+func IsSourceOfAll(image *meta.Image, topic, sourceID types.TopicID) bool {
+	for p := range image.PartitionsOf(topic) {
+		if !IsSourceTopic(image, p.ID, sourceID) {
+			return false
+		}
+	}
+	return true
+}
+
+// IsOtherLog reports whether a partition has failed because the source's log is not the mirrored one.
+func IsOtherLog(rec *meta.PartitionRecord) bool {
+	if rec == nil || rec.Mirror == nil || rec.Mirror.State != meta.MirrorFailed {
+		return false
+	}
+	switch reason, _ := core.ReasonOf(rec.Mirror.Reason); reason {
+	case core.TopicIDMismatch, core.OtherCluster, core.SourceTopicGone, core.UnrelatedLogs, core.SourceRewritten,
+		core.SourceEpochRegressed, core.SourceInconsistent, core.AheadOfSource, core.TimelineUnknown:
+		return true
+	}
+	return false
+}

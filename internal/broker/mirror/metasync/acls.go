@@ -1,0 +1,200 @@
+package metasync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+	"tidemark/internal/wire"
+)
+
+// securitySource is a source that can be asked for ACLs and users.
+type securitySource interface {
+	ACLs(ctx context.Context) ([]source.ACL, error)
+	ScramUsers(ctx context.Context) ([]source.ScramUser, error)
+	ScramKeys(ctx context.Context) ([]wire.ScramCredential, error)
+}
+
+var _ securitySource = (*source.Client)(nil)
+
+// securityPatience is how often a sync that waits for its turn looks whether it has come.
+const securityPatience = 250 * time.Millisecond
+
+// syncEvery runs a sync at its interval (below 0: not at all) while the mirror
+// runs and the source has been met. What it says of itself is in its health.
+func (syncer *Syncer) syncEvery(name string, interval func(*config.Mirror) types.Millis, sync func(context.Context, securitySource) (string, error)) {
+	src, ok := syncer.link.Client.(securitySource)
+	if !ok {
+		return // no client, or the simulator's
+	}
+	fails := 0
+	for wait := securityPatience; host.Sleep(syncer.link.Ctx, wait); {
+		every := interval(syncer.link.Settings())
+		if _, met := syncer.link.Health.Last(host.SyncMetadata); every < 0 || !syncer.link.IsRunning() || !met {
+			wait = securityPatience
+			continue
+		}
+		detail, err := sync(syncer.link.Ctx, src)
+		syncer.link.Health.Say(name, detail)
+		if errors.Is(err, errElsewhere) {
+			wait = securityPatience
+			continue
+		}
+		if err != nil {
+			fails++
+			syncer.link.NoteFault(name, err)
+			wait = max(syncer.link.Backoff(fails), securityPatience)
+			if errors.Is(err, source.ErrAuth) { // each denial is a line in the source's audit log
+				wait = max(wait, mirrorconfig.Duration(every))
+			}
+			continue
+		}
+		fails, wait = 0, mirrorconfig.Duration(every)
+		syncer.link.Health.OK(name)
+	}
+}
+
+// writesSecurity reports whether this node writes what a mirror copies for the whole
+// cluster: the controller does, so that nodes don't undo each other's work. The
+// others read and compare, so that their health is their own.
+func (syncer *Syncer) writesSecurity(image *meta.Image) bool {
+	c, ok := image.Controller()
+	return ok && c.Record.Broker == syncer.link.Node.NodeID()
+}
+
+// errElsewhere: what differs is the controller's to write.
+var errElsewhere = errors.New("the controller has not copied everything yet")
+
+// SyncACLs copies the source's access control entries (DESIGN §6.3): what the mirror
+// has copied is its own to take away, and nothing else. An answer that isn't whole
+// changes nothing. Nothing is open in between: denials come before the permissions
+// beside them, and go after them.
+func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string, error) {
+	s := syncer.link.Settings()
+	f, err := mirrorconfig.NewACLFilter(s.ACLInclude, s.ACLExclude)
+	if err != nil {
+		return "", err
+	}
+	listed, err := src.ACLs(ctx)
+	if hasSourceCode(err, errcode.SecurityDisabled) { // entries copied earlier are kept
+		const detail = "the source has no authorizer"
+		syncer.link.Health.Note(host.SyncACLs, []verdict.Note{{Area: verdict.ACLs, Level: verdict.Pass, Detail: detail}})
+		return detail, nil
+	}
+	if err != nil {
+		syncer.noteUnlisted(host.SyncACLs, verdict.ACLs, "ACLs", err)
+		return "", err
+	}
+	image := syncer.link.Node.Image()
+	d := syncer.compareACLs(image, f, listed)
+	d.unenforced = d.copied > 0 && !syncer.link.Config.Security.Authorizes()
+	if len(d.add)+len(d.remove) > 0 {
+		if !syncer.writesSecurity(image) {
+			return d.text(), errElsewhere
+		}
+		if err := syncer.writeACLs(ctx, d); err != nil {
+			return d.text(), err
+		}
+		syncer.link.Logger.Info("ACLs copied from the source", "mirror", syncer.link.Name, "added", len(d.add), "removed", len(d.remove))
+		if d.unenforced {
+			syncer.link.Logger.Warn("the source's ACLs are kept and not enforced here, nor after a failover: set authorizer=acl", "mirror", syncer.link.Name, "node", syncer.link.Node.NodeID())
+		}
+	}
+	syncer.link.Health.Note(host.SyncACLs, d.notes())
+	if d.unknown > 0 {
+		return d.text(), fmt.Errorf("%d ACLs of the source are of kinds that this version doesn't know, and aren't copied", d.unknown)
+	}
+	return d.text(), nil
+}
+
+// aclDifference is what the source's entries and the mirror's differ in.
+type aclDifference struct {
+	add, remove []acl.Binding
+	// Of the source's entries: copied, here by somebody else's hand, left out by the filters, unknown.
+	copied, foreign, leftOut, unknown int
+	// unenforced: this node has no authorizer, so that the entries decide nothing.
+	unenforced bool
+}
+
+func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, listed []source.ACL) aclDifference {
+	var d aclDifference
+	want := make(map[acl.Binding]bool, len(listed))
+	for _, a := range listed {
+		b := acl.Binding{Resource: acl.ResourceType(a.Resource), Pattern: acl.PatternType(a.Pattern), Name: a.Name,
+			Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.Permission)}
+		switch {
+		case b.Validate() != nil:
+			d.unknown++
+		case !f.Copies(b):
+			d.leftOut++
+		default:
+			want[b] = true
+		}
+	}
+	for b := range want {
+		e, ok := image.ACLs().Entry(b)
+		switch {
+		case !ok || e.Record == nil:
+			d.add = append(d.add, b)
+			d.copied++
+		case e.Record.Mirror == syncer.link.Name:
+			d.copied++
+		default:
+			d.foreign++
+		}
+	}
+	for e := range image.ACLs().All() {
+		if b := e.Record.Binding(); e.Record.Mirror == syncer.link.Name && !want[b] {
+			d.remove = append(d.remove, b)
+		}
+	}
+	slices.SortFunc(d.add, acl.Compare)
+	return d
+}
+
+func (d aclDifference) text() string {
+	parts := []string{fmt.Sprintf("%d copied", d.copied)}
+	if d.foreign > 0 {
+		parts = append(parts, fmt.Sprintf("%d written here by others", d.foreign))
+	}
+	if d.leftOut > 0 {
+		parts = append(parts, fmt.Sprintf("%d left out by the filters", d.leftOut))
+	}
+	if d.unenforced {
+		parts = append(parts, "not enforced by this node (authorizer=off)")
+	}
+	return strings.Join(parts, ", ")
+}
+
+// writeACLs makes the changes in an order that opens nothing on the way.
+func (syncer *Syncer) writeACLs(ctx context.Context, d aclDifference) error {
+	of := func(list []acl.Binding, p acl.Permission) []acl.Binding {
+		return slices.DeleteFunc(slices.Clone(list), func(b acl.Binding) bool { return b.Permission != p })
+	}
+	for _, c := range []control.ACLChange{
+		{Mirror: syncer.link.Name, Add: of(d.add, acl.Deny), Remove: of(d.remove, acl.Allow)},
+		{Mirror: syncer.link.Name, Add: of(d.add, acl.Allow)},
+		{Mirror: syncer.link.Name, Remove: of(d.remove, acl.Deny)},
+	} {
+		err := syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+			return control.ChangeACLs(image, c, syncer.link.Node.Me(), syncer.link.Node.Limits())
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

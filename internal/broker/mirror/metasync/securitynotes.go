@@ -1,0 +1,66 @@
+package metasync
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// hasSourceCode reports whether the source rejected a request with the code.
+func hasSourceCode(err error, code source.Code) bool {
+	var se *source.Error
+	return errors.As(err, &se) && se.Code == code
+}
+
+// noteUnlisted explains why the source's ACLs or users (what) could not be listed,
+// if it denied the request. After any other error the last notes still stand.
+func (syncer *Syncer) noteUnlisted(sync string, area verdict.Area, what string, err error) {
+	if !hasSourceCode(err, source.CodeClusterAuthFailed) {
+		return
+	}
+	cfg := syncer.link.Client.Config()
+	fix := cfg.GrantCommand("Describe", source.ClusterResource)
+	syncer.link.Health.Note(sync, []verdict.Note{
+		{Area: verdict.Permissions, Level: verdict.Fail, Fix: fix,
+			Detail: fmt.Sprintf("%s lacks DESCRIBE on the cluster, which is needed to list %s", cfg.Principal(), what)},
+		{Area: area, Level: verdict.Warn, Detail: "the source's " + what + " are unknown"},
+	})
+}
+
+func (d aclDifference) notes() []verdict.Note {
+	note := verdict.Note{Area: verdict.ACLs, Level: verdict.Pass, Detail: d.text()}
+	switch {
+	case d.unenforced:
+		note.Level, note.Fix = verdict.Fail, "restart each node with --set authorizer=acl"
+		note.Detail = verdict.Count(d.copied, "ACL") + " copied from the source but not enforced here"
+	case d.unknown > 0:
+		note.Level, note.Fix = verdict.Warn, "compare the output of kafka-acls.sh --list on both clusters"
+		note.Detail = verdict.Count(d.unknown, "ACL") + " of an unknown kind not copied"
+	}
+	return []verdict.Note{note}
+}
+
+// userNotes reports the source's SCRAM users that could not authenticate here.
+func userNotes(credentials int, missing []string) []verdict.Note {
+	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "every SCRAM user of the source has a credential here"}
+	switch {
+	case len(missing) > 0:
+		note.Level, note.Detail = verdict.Fail, "no credential here for "+verdict.Names(missing)
+		note.Fix = "tidemark user add USER, with the password it has at the source"
+	case credentials == 0:
+		note.Detail = "the source has no SCRAM users"
+	}
+	return []verdict.Note{note}
+}
+
+// noUserListing describes a source before Kafka 2.7. That is a warning only where SCRAM is known to be in use.
+func noUserListing(cfg *source.Config) verdict.Note {
+	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "the source does not support listing SCRAM users"}
+	if cfg.SASL != nil && strings.HasPrefix(cfg.SASL.Mechanism, "SCRAM") {
+		note.Level, note.Fix = verdict.Warn, "tidemark user add USER, for each application user"
+	}
+	return note
+}

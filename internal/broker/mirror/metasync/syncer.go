@@ -1,0 +1,61 @@
+package metasync
+
+import (
+	"sync/atomic"
+
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/inspect"
+	"tidemark/internal/config"
+	"tidemark/internal/core/types"
+)
+
+// Syncer copies one mirror's topics, topic configs, ACLs and SCRAM credentials.
+type Syncer struct {
+	link    *host.Link
+	copiers *copier.Set
+
+	// topicFaults are those of the last discovery, sorted by topic.
+	topicFaults atomic.Pointer[[]topicFault]
+	// woken, inspectDue and configsDue ask for a round before its interval is over.
+	woken, inspectDue chan struct{}
+	configsDue        atomic.Bool
+}
+
+// New returns a syncer that passes the source's metadata on to copiers.
+func New(link *host.Link, copiers *copier.Set) *Syncer {
+	return &Syncer{link: link, copiers: copiers, woken: make(chan struct{}, 1), inspectDue: make(chan struct{}, 1)}
+}
+
+// StartDiscovery starts the sync of topics and their configs.
+func (syncer *Syncer) StartDiscovery() { syncer.link.Spawn(syncer.discover) }
+
+// StartSecurity starts the ACL and SCRAM syncs and the inspection of the mirror user's access.
+func (syncer *Syncer) StartSecurity() {
+	syncer.link.Spawn(func() {
+		syncer.syncEvery(host.SyncACLs, func(s *config.Mirror) types.Millis { return s.ACLSyncMs }, syncer.syncACLs)
+	})
+	syncer.link.Spawn(func() {
+		syncer.syncEvery(host.SyncScram, func(s *config.Mirror) types.Millis { return s.ScramSyncMs }, syncer.syncScram)
+	})
+	if client, ok := syncer.link.Client.(inspect.Client); ok {
+		syncer.link.Spawn(func() { syncer.inspectLoop(client) })
+	}
+}
+
+// Wake asks for a round of discovery now.
+func (syncer *Syncer) Wake() { signal(syncer.woken) }
+
+// SyncNow asks for discovery, a config sync and an inspection now.
+func (syncer *Syncer) SyncNow() {
+	syncer.configsDue.Store(true)
+	signal(syncer.woken)
+	signal(syncer.inspectDue)
+}
+
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,68 @@
+package mirrorconfig
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/source"
+)
+
+// Filter says which topics and groups a mirror copies. The zero value copies nothing.
+type Filter struct {
+	topics, exclude, groups *regexp.Regexp
+	forks                   bool // the expression of topics names those of drills
+}
+
+// Topic reports whether a topic is mirrored; those of a cluster's own never are.
+func (f *Filter) Topic(name string) bool {
+	return f.topics != nil && !IsBrokersOwn(name) && f.topics.MatchString(name) && !f.exclude.MatchString(name)
+}
+
+// LeavesOut reports whether a topic is one of a drill of another Tidemark cluster: a
+// rehearsal's copy of what is mirrored anyway. It is mirrored only where the
+// expression of topics says "drill." itself. Elsewhere such a name means nothing.
+func (f *Filter) LeavesOut(md *source.Metadata, name string) bool {
+	return md.Tidemark && !f.forks && core.IsForkName(name)
+}
+
+// Group reports whether a group's offsets are mirrored.
+func (f *Filter) Group(name string) bool { return f.groups != nil && f.groups.MatchString(name) }
+
+// NewFilter compiles a mirror's RE2 expressions, which match whole names.
+func NewFilter(rec *meta.MirrorRecord) (*Filter, error) {
+	compile := func(what, expr, otherwise string) (*regexp.Regexp, error) {
+		if expr == "" {
+			expr = otherwise
+		}
+		if _, err := regexp.Compile(expr); err != nil {
+			return nil, fmt.Errorf("%w: %s: %q is not an RE2 expression: %w", ErrSpec, what, expr, err)
+		}
+		return regexp.Compile("^(?:" + expr + ")$")
+	}
+	const everything, nothing = "(?s).*", "[^\\s\\S]"
+	f := &Filter{forks: strings.Contains(strings.ReplaceAll(rec.Topics, "\\", ""), core.DrillPrefix)}
+	var err error
+	if f.topics, err = compile("topics", rec.Topics, everything); err != nil {
+		return nil, err
+	}
+	if f.exclude, err = compile("exclude", rec.Exclude, nothing); err != nil {
+		return nil, err
+	}
+	f.groups, err = compile("groups", rec.Groups, everything)
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// IsBrokersOwn reports whether a topic holds a cluster's own state, which means nothing on another.
+func IsBrokersOwn(name string) bool {
+	switch name {
+	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata", "__mirror_state":
+		return true
+	}
+	return strings.HasPrefix(name, "__vault.")
+}

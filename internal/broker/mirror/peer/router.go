@@ -1,0 +1,111 @@
+package peer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/types"
+	"tidemark/internal/wire"
+)
+
+// A verb's change of a partition is its leader's to make (R7). The node that an
+// operator talks to asks every live broker for its part, over the Kafka listener
+// between brokers (key 32001), and puts the outcomes together.
+
+// Handler performs one operation for what this broker leads or coordinates.
+type Handler func(ctx context.Context, p Request) ([]Outcome, error)
+
+// Router sends operations to the brokers of this cluster and dispatches those it receives.
+type Router struct {
+	env      *host.Env
+	handlers map[string]Handler
+}
+
+// NewRouter returns a router without handlers.
+func NewRouter(env *host.Env) *Router { return &Router{env: env, handlers: map[string]Handler{}} }
+
+// Handle registers an operation's handler. All calls must precede the router's first use.
+func (router *Router) Handle(operation string, h Handler) { router.handlers[operation] = h }
+
+// Everywhere has every live broker do its part, and gives all outcomes in order.
+// Brokers that could not be asked are in the error, beside the outcomes of the others.
+func (router *Router) Everywhere(ctx context.Context, what string, p Request, patience time.Duration) ([]Outcome, error) {
+	var live []types.BrokerID
+	for b := range router.env.Node.Image().Brokers() {
+		live = append(live, b.ID)
+	}
+	return router.Ask(ctx, live, what, p, patience)
+}
+
+// Ask has brokers do their part, as everywhere does.
+func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what string, p Request, patience time.Duration) ([]Outcome, error) {
+	me := router.env.Node.Me()
+	p.Broker, p.Epoch = me.ID, me.Epoch
+	body, err := json.Marshal(p)
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex
+	var all []Outcome
+	var faults []error
+	var work sync.WaitGroup
+	for _, id := range brokers {
+		clock.Go(ctx, &work, func() {
+			var list []Outcome
+			var err error
+			if id == me.ID {
+				list, err = router.doPart(ctx, what, p)
+			} else {
+				list, err = router.askPart(ctx, id, what, body, patience)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all = append(all, list...)
+			if err != nil {
+				faults = append(faults, fmt.Errorf("broker %d: %w", id, err))
+			}
+		})
+	}
+	clock.Join(ctx, &work)
+	slices.SortFunc(all, func(a, b Outcome) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
+	return all, errors.Join(faults...)
+}
+
+func (router *Router) askPart(ctx context.Context, id types.BrokerID, what string, body []byte, patience time.Duration) ([]Outcome, error) {
+	raw, err := router.env.Node.AskPeer(ctx, id, what, body, patience)
+	if err != nil {
+		return nil, err
+	}
+	var list []Outcome
+	return list, json.Unmarshal(raw, &list)
+}
+
+// Serve handles an encoded request from another broker of this cluster.
+func (router *Router) Serve(ctx context.Context, what string, body []byte) ([]byte, error) {
+	var p Request
+	if err := json.Unmarshal(body, &p); err != nil {
+		return nil, wire.Errorf(wire.ErrInvalidRequest, "the body of %s can't be read: %v", what, err)
+	}
+	if e, ok := router.env.Node.Image().BrokerEpoch(p.Broker); !ok || e != p.Epoch {
+		return nil, wire.Errorf(wire.ErrClusterAuthorizationFailed, "only registered brokers of this cluster may ask for %s", what)
+	}
+	list, err := router.doPart(ctx, what, p)
+	if err != nil {
+		return nil, wire.Errorf(wire.ErrInvalidRequest, "%v", err)
+	}
+	return json.Marshal(list)
+}
+
+func (router *Router) doPart(ctx context.Context, what string, p Request) ([]Outcome, error) {
+	if h := router.handlers[what]; h != nil {
+		return h(ctx, p)
+	}
+	return nil, fmt.Errorf("this broker knows no part %q: it runs another version", what)
+}

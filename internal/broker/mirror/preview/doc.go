@@ -1,0 +1,2 @@
+// Package preview computes what a failback would truncate, without changing anything.
+package preview

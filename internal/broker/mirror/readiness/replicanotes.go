@@ -1,0 +1,49 @@
+package readiness
+
+import (
+	"fmt"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+)
+
+// replicationNotes reports which mirrored topics would not survive the loss of a node here.
+func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (notes []verdict.Note) {
+	var rejecting, lagging, few, single []string
+	possible, least := control.ReplicasFor(image, host.ReplicasMost), 0
+	for _, p := range partitions {
+		t, ok := image.TopicByName(p.Topic)
+		if !ok {
+			continue
+		}
+		switch rec, _ := image.Partition(t.ID, p.Partition); {
+		case rec == nil:
+		case len(rec.ISR) < rec.MinISRNow() || control.NeedsLeader(image, rec):
+			rejecting = append(rejecting, p.Topic)
+		case len(rec.Target()) < possible:
+			few = append(few, p.Topic)
+		case len(rec.Replicas) == 1:
+			single = append(single, p.Topic)
+		case len(rec.ISR) < len(rec.Replicas):
+			lagging = append(lagging, p.Topic)
+		case least == 0 || len(rec.ISR) < least:
+			least = len(rec.ISR)
+		}
+	}
+	say := func(topics []string, level verdict.Level, detail, fix string) {
+		if len(topics) > 0 {
+			notes = append(notes, verdict.Note{Area: verdict.Replication, Level: level, Detail: verdict.Names(topics) + ": " + detail, Fix: fix})
+		}
+	}
+	say(rejecting, verdict.Fail, "too few in-sync replicas to accept writes with acks=all", "tidemark cluster status")
+	say(few, verdict.Warn, fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible), "add replicas with kafka-reassign-partitions.sh")
+	say(single, verdict.Warn, "only one replica", "add nodes with tidemark serve --join, then replicas with kafka-reassign-partitions.sh")
+	say(lagging, verdict.Warn, "some replicas are out of sync", "tidemark cluster status")
+	if least > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})
+	}
+	return notes
+}

@@ -1,0 +1,53 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+)
+
+// UTC formats a timestamp for messages.
+func UTC(at types.Millis) string {
+	if at <= 0 {
+		return "never"
+	}
+	return time.UnixMilli(int64(at)).UTC().Format("2006-01-02 15:04:05.000 UTC")
+}
+
+// SpanText says milliseconds as people do.
+func SpanText(ms int64) string {
+	d := time.Duration(ms) * time.Millisecond
+	switch {
+	case d < 10*time.Second:
+		return fmt.Sprintf("%d ms", ms)
+	case d < time.Hour:
+		return d.Round(time.Second).String()
+	}
+	return d.Round(time.Minute).String()
+}
+
+// OrNone returns s, or "none" if it is empty.
+func OrNone(s string) string {
+	if s == "" {
+		return "none"
+	}
+	return s
+}
+
+// OrderText says who ordered a cut. Cuts within the cluster and against the source
+// differ in what becomes of the records: the first take what may come again.
+func OrderText(o log.Order) string {
+	switch o {
+	case log.OrderedBySource:
+		return "ordered by the source: it has another history"
+	case log.OrderedByLeader:
+		return "ordered by the leader in this cluster, not by a source: what the leader has, or gets from the source, comes again"
+	case log.OrderedByMetadata:
+		return "ordered by the partition's timelines in this cluster's metadata"
+	case "":
+		return "ordered by whom was not noted"
+	}
+	return "ordered by " + string(o)
+}

@@ -1,0 +1,190 @@
+package switchover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/wire"
+)
+
+// The source's side of a switchover: its fences, as another cluster's mirror asks for
+// them, and as an operator here takes them back.
+
+// Operations that a mirror requests from its source's brokers.
+const (
+	askFence  = "fence"
+	askReopen = "reopen"
+	// askTakeBack is reopen of a fence that names an attempt: an older program doesn't know it.
+	askTakeBack = "take-back"
+	askReverse  = "reverse"
+	askSettle   = "end-transactions"
+
+	askReverseLook = "reverse-look"
+)
+
+// holdsFence reports whether a partition is closed for who asks.
+func (q *asked) holdsFence(rec *meta.PartitionRecord) bool {
+	return rec != nil && rec.Fence != nil && rec.Fence.IsOfStart(meta.Fence{ClusterID: q.ClusterID, StartID: q.StartID}) &&
+		(rec.Fence.Attempt.IsZero() || rec.Fence.Attempt == q.Attempt)
+}
+
+// ServeSource answers what another cluster's mirror asks of its source.
+func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) ([]byte, error) {
+	var q asked
+	if err := json.Unmarshal(body, &q); err != nil || q.ClusterID == "" || q.StartID == "" || len(q.Topics) == 0 {
+		return nil, wire.Errorf(wire.ErrInvalidRequest, "the body of %s can't be read", what)
+	}
+	switch what {
+	case askReverse:
+		return nil, svc.takeReverse(ctx, &q)
+	case askReverseLook:
+		return nil, svc.lookReverse(ctx, &q)
+	case askSettle:
+		return svc.settleSource(ctx, &q)
+	}
+	image := svc.env.Node.Image()
+	_, hasTxns := image.TopicByName(transactions.StateTopic)
+	f := meta.Fence{ClusterID: q.ClusterID, StartID: q.StartID, At: svc.env.Node.Now()}
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts {
+		f.Attempt = q.Attempt
+	}
+	change := fenceChange(what, f)
+	var out []fenced
+	for _, t := range q.Topics {
+		for _, n := range t.Partitions {
+			f := fenced{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: n}, LogEnd: types.NoOffset, LeaderEpoch: types.NoLeaderEpoch, Transactions: hasTxns}
+			if err := svc.changeFence(ctx, meta.PartitionID{Topic: t.ID, Number: n}, &f, change); err != nil {
+				f.Fault = err.Error()
+			}
+			out = append(out, f)
+		}
+	}
+	svc.tellFences(out, fmt.Sprintf("start %s of cluster %s, switchover %d", q.StartID, q.ClusterID, q.Attempt.Number))
+	return json.Marshal(out)
+}
+
+// fenceChange is what a mirror's question makes of a partition's record.
+func fenceChange(what string, f meta.Fence) func(*meta.PartitionRecord) (meta.PartitionRecord, error) {
+	return func(rec *meta.PartitionRecord) (meta.PartitionRecord, error) {
+		switch {
+		case what == askFence:
+			return core.CloseForSwitchover(rec, f)
+		case what == askReopen && (f.Attempt.IsZero() || rec.Fence != nil && rec.Fence.Attempt.IsZero()):
+			return core.Reopen(rec, f.StartID)
+		}
+		return core.TakeBack(rec, f)
+	}
+}
+
+// changeFence writes one partition's fence and gives the log end in the new epoch,
+// once that is committed: no client's write follows it.
+func (svc *Service) changeFence(ctx context.Context, id meta.PartitionID, f *fenced, change func(*meta.PartitionRecord) (meta.PartitionRecord, error)) error {
+	for try := 1; ; try++ {
+		p, held := svc.env.Node.Partition(id.Topic, id.Number)
+		if !held {
+			return errors.New("this broker doesn't hold the partition")
+		}
+		_, rec, rev, err := copier.Snapshot(ctx, p)
+		if err != nil {
+			return err
+		}
+		next, err := change(rec)
+		if err != nil {
+			return err
+		}
+		if string(next.Encode()) != string(rec.Encode()) {
+			refused, err := svc.env.WriteAll(ctx, []*host.Awaited{host.NewAwaited(id, rev, next)})
+			if err != nil {
+				return err
+			}
+			switch {
+			case refused > 0 && try < host.CommitTries:
+				continue
+			case refused > 0:
+				return fmt.Errorf("others wrote its record each of the %d times that its fence was to change; try again", try)
+			}
+			f.Opened, f.closed = rec.Fence != nil && next.Fence == nil, f.closed || rec.Fence == nil && next.Fence != nil
+		}
+		if err := host.AwaitServing(ctx, p, next.LeaderEpoch); err != nil {
+			return err
+		}
+		err = p.Do(ctx, func(o host.Owned) error {
+			if rec, _ = o.Record(); rec == nil || o.Log() == nil || !o.Leading() {
+				return errors.New("this broker doesn't lead the partition")
+			}
+			if next.Fence != nil && (rec.Fence == nil || *rec.Fence != *next.Fence) {
+				return errors.New("its fence was taken back meanwhile")
+			}
+			// Together: where nothing is open, the end is final.
+			f.LeaderEpoch, f.LogEnd, f.Open = rec.LeaderEpoch, o.Log().View().LogEnd, peer.OpenOf(o.Log())
+			return nil
+		})
+		if err == nil && f.LeaderEpoch != next.LeaderEpoch && try < host.CommitTries {
+			continue // an election in between: what the fence said holds in that epoch too
+		}
+		return err
+	}
+}
+
+// Reopen opens what a switchover closed here and did not take back, by an
+// operator's word. Whoever opens a source whose mirror was promoted has two primaries.
+func (svc *Service) Reopen(ctx context.Context, topics []string) ([]string, error) {
+	list, err := svc.peers.Everywhere(ctx, peer.OpReopen, peer.Request{Topics: topics}, peer.OperationTimeout)
+	var words []string
+	for _, o := range list {
+		if o.Reason != "" {
+			err = errors.Join(err, errors.New(o.Sentence()))
+		} else {
+			words = append(words, o.String()+": clients may write again")
+		}
+	}
+	left := svc.closedOf(topics, list)
+	for _, tp := range left {
+		err = errors.Join(err, fmt.Errorf("%s is still closed for a switchover: no leader of it has answered; try again once it has one: %w", tp, status.ErrState))
+	}
+	if len(list)+len(left) == 0 && err == nil {
+		err = fmt.Errorf("no partition is closed for a switchover: %w", status.ErrState)
+	}
+	return words, err
+}
+
+// closedOf lists the partitions that are closed for a switchover, and that no leader spoke for.
+func (svc *Service) closedOf(topics []string, spoken []peer.Outcome) []types.TopicPartition {
+	image, p := svc.env.Node.Image(), peer.Request{Topics: topics}
+	var left []types.TopicPartition
+	for t := range image.TopicsByName() {
+		for e := range image.PartitionsOf(t.ID) {
+			tp := types.TopicPartition{Topic: t.Record.Name, Partition: e.ID.Number}
+			if e.Record != nil && e.Record.Fence != nil && p.Names(t.Record.Name) &&
+				!slices.ContainsFunc(spoken, func(o peer.Outcome) bool { return o.TopicPartition == tp }) {
+				left = append(left, tp)
+			}
+		}
+	}
+	return left
+}
+
+func (svc *Service) reopenHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+	list := svc.env.LedHere(svc.env.Node.Image(), func(t *meta.Topic, e *meta.Partition) bool { return e.Record.Fence != nil && p.Names(t.Record.Name) })
+	out, fences := make([]peer.Outcome, len(list)), make([]fenced, len(list))
+	for i, l := range list {
+		out[i].TopicPartition, fences[i].TopicPartition = l.Name, l.Name
+		err := svc.changeFence(ctx, l.ID, &fences[i], func(rec *meta.PartitionRecord) (meta.PartitionRecord, error) { return core.Reopen(rec, "") })
+		if err != nil {
+			out[i] = peer.RefusedOutcome(l.Name, err)
+		}
+	}
+	svc.tellFences(fences, "an operator's order to reopen")
+	return out, nil
+}

@@ -1,0 +1,17 @@
+package switchover
+
+import (
+	"testing"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+func TestMain(m *testing.M) { await.NoLeaks(m) }
+
+func newTestSwitchover(t *testing.T, o host.Options) *Service {
+	env := mirrortest.NewEnv(t, o)
+	return New(Deps{Env: env, Peers: peer.NewRouter(env), Ended: func() {}})
+}

@@ -1,0 +1,56 @@
+package switchover
+
+import (
+	"context"
+	"sync"
+
+	"tidemark/internal/broker/mirror/groupsync"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+)
+
+// Deps is all that a switchover may use.
+type Deps struct {
+	Env   *host.Env
+	Peers *peer.Router
+	// Running returns nils for a mirror that does not run on this node.
+	Running func(mirror string) (*host.Link, *groupsync.Syncer)
+	// Status reports a mirror as this node sees it.
+	Status func(ctx context.Context, mirror string) (status.Status, error)
+	// Promote promotes the drained partitions.
+	Promote func(ctx context.Context, p peer.Request) (status.Status, error)
+	// Create and Failback set up the reverse mirror when this cluster is the old source.
+	Create   func(ctx context.Context, spec mirrorconfig.Spec) error
+	Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)
+	// Ended is called when this node stops working on a switchover, which may leave a rollback due.
+	Ended func()
+}
+
+// Service runs both sides of a switchover: the standby's and the source's.
+type Service struct {
+	env   *host.Env
+	peers *peer.Router
+	deps  Deps
+
+	mu        sync.Mutex
+	switching map[string]int // switchovers in progress on this node, by mirror; guarded by mu
+}
+
+// New returns the service and registers its operations with d.Peers.
+func New(d Deps) *Service {
+	svc := &Service{env: d.Env, peers: d.Peers, deps: d, switching: map[string]int{}}
+	d.Peers.Handle(peer.OpReopen, svc.reopenHere)
+	d.Peers.Handle(peer.OpSettle, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) { return svc.settleHere(ctx, p), nil })
+	return svc
+}
+
+// IsSourceOperation reports whether an operation comes from another cluster's mirror, and so is for ServeSource.
+func IsSourceOperation(operation string) bool {
+	switch operation {
+	case askFence, askReopen, askTakeBack, askReverse, askReverseLook, askSettle:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,59 @@
+package switchover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/broker/mirror/exactlyonce"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+// A switchover's last group sync. All records are mirrored and no transaction is open in them,
+// so offsets match the records once the source's group coordinators have every marker too.
+
+const finalSyncRetry = 200 * time.Millisecond
+
+// SyncGroups has every coordinator of this cluster copy the source's stable offsets.
+func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
+	until := clock.Now(ctx).Add(s.timeout)
+	for {
+		err := s.groups.SyncFinal(ctx)
+		if err == nil {
+			return s.stillDrained(ctx, drained)
+		}
+		if errors.Is(err, source.ErrAuth) || clock.Now(ctx).After(until) || !host.Sleep(ctx, finalSyncRetry) {
+			return fmt.Errorf("group offsets: %w", err)
+		}
+	}
+}
+
+// groupWarnings reports a last sync that older nodes could not take part in.
+func (s *sides) groupWarnings() []string {
+	if s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
+		return nil
+	}
+	return []string{fmt.Sprintf("Groups coordinated by other nodes have the offsets of their last periodic sync, because %v.", exactlyonce.ErrLevelTooLow)}
+}
+
+// stillDrained fails if an unfenced source took records, to which the copied offsets may belong.
+func (s *sides) stillDrained(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
+	if s.tidemark {
+		return nil
+	}
+	ends, err := s.sourceEnds(ctx)
+	if err != nil {
+		return err
+	}
+	for _, tp := range host.InOrder(ends, host.Itself) {
+		if ends[tp] != drained[tp] {
+			return fmt.Errorf("%s was written at the source while group offsets were copied: stop its writers first", tp)
+		}
+	}
+	return nil
+}

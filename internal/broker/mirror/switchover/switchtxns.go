@@ -1,0 +1,169 @@
+package switchover
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/types"
+	"tidemark/internal/wire"
+)
+
+// Transactions at a switchover (docs/internals/adr/0028). The source's fence keeps data out and
+// lets the markers in that end what is open in a log; a log in which nothing is open has its
+// final end. What its producers have not ended is aborted by its coordinators, once
+// all partitions are closed. So no copy is promoted in which a transaction is open, and
+// each is committed in all of them or in none.
+
+func openWords(tp types.TopicPartition, list []peer.OpenTxn) string {
+	return fmt.Sprintf("%s has a transaction of producer %d open, from offset %d on", tp, list[0].Producer, list[0].First)
+}
+
+// pendingTransactions says what has to be waited for, "" if nothing.
+func pendingTransactions(s *peer.Settled) string {
+	switch {
+	case len(s.Silent) > 0:
+		return fmt.Sprintf("no coordinator speaks for the transactions of %s", s.Silent[0])
+	case len(s.Left) > 0:
+		return fmt.Sprintf("%d transactions aren't complete at the source: %s", len(s.Left), someOf(s.Left))
+	}
+	return ""
+}
+
+// someOf names at most five.
+func someOf(ids []string) string {
+	if len(ids) > 5 {
+		return strings.Join(ids[:5], ", ") + " and others"
+	}
+	return strings.Join(ids, ", ")
+}
+
+// endTransactions has the source's coordinators abort what is open and touches the closed
+// partitions, and waits until everything that they have decided is carried out: also
+// in the groups' offsets, which are copied afterwards.
+func (s *sides) endTransactions(ctx context.Context) error {
+	client, err := s.link.Source()
+	if err != nil {
+		return err
+	}
+	q := &asked{ClusterID: s.svc.env.Node.ClusterID(), StartID: s.start, Attempt: s.attempt}
+	for _, p := range s.list {
+		q.add(p)
+	}
+	body, err := json.Marshal(q)
+	if err != nil {
+		return err
+	}
+	for {
+		var a peer.Settled
+		raw, err := client.Verb(ctx, s.list[0].leader, askSettle, body, peer.QueryTimeout)
+		if err == nil {
+			err = json.Unmarshal(raw, &a)
+		}
+		waits := pendingTransactions(&a)
+		if err != nil {
+			waits = fmt.Sprintf("the source's coordinators can't be asked: %v", err)
+		}
+		s.aborted = append(s.aborted, a.Aborted...)
+		if waits == "" {
+			return nil
+		}
+		if !host.Sleep(ctx, switchLook) {
+			return fmt.Errorf("transactions aren't ended within %s: %s", s.timeout, waits)
+		}
+		if err != nil {
+			_ = s.find(ctx) // its leader may be another one by now; the next attempt tells
+		}
+	}
+}
+
+// openAsKnown says, for a dry run, what is open in the copies.
+func (s *sides) openAsKnown() []string {
+	_, open := s.ends()
+	producers := map[types.ProducerID]bool{}
+	for _, p := range s.list {
+		for _, t := range open[p.tp] {
+			producers[t.Producer] = true
+		}
+	}
+	switch {
+	case len(producers) == 0:
+		return nil
+	case s.tidemark:
+		return []string{fmt.Sprintf("%d producers have a transaction open there, as far as it is mirrored: what they don't end before it is closed is aborted, whole.", len(producers))}
+	}
+	return []string{fmt.Sprintf("%d producers have a transaction open there, as far as it is mirrored: it is waited for until they, or its time-out, end it.", len(producers))}
+}
+
+// abortedWords says which transactions were taken from their producers.
+func (s *sides) abortedWords() []string {
+	slices.Sort(s.aborted)
+	if s.aborted = slices.Compact(s.aborted); len(s.aborted) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%d transactions that were open when the source was closed were aborted there, whole: %s.", len(s.aborted), someOf(s.aborted))}
+}
+
+// settleSource has the coordinators of this cluster, the source, end what touches
+// the partitions. Only who holds their fence may ask.
+func (svc *Service) settleSource(ctx context.Context, q *asked) ([]byte, error) {
+	image := svc.env.Node.Image()
+	var tps []types.TopicPartition
+	for _, t := range q.Topics {
+		topic, ok := image.Topic(t.ID)
+		for _, n := range t.Partitions {
+			rec, _ := image.Partition(t.ID, n)
+			if !ok || !q.holdsFence(rec) {
+				return nil, wire.Errorf(wire.ErrPolicyViolation, "%s-%d is not closed for start %s of cluster %s", t.Name, n, q.StartID, q.ClusterID)
+			}
+			tps = append(tps, types.TopicPartition{Topic: topic.Record.Name, Partition: n})
+		}
+	}
+	state, ok := image.TopicByName(transactions.StateTopic)
+	if !ok {
+		return json.Marshal(peer.Settled{})
+	}
+	// A broker that doesn't answer may coordinate nothing: what nobody spoke for is told.
+	list, _ := svc.peers.Everywhere(ctx, peer.OpSettle, peer.Request{Settle: tps}, peer.QueryTimeout)
+	var all peer.Settled
+	for n := range state.Record.Partitions {
+		tp := types.TopicPartition{Topic: transactions.StateTopic, Partition: n}
+		i := slices.IndexFunc(list, func(o peer.Outcome) bool { return o.TopicPartition == tp && o.Settled != nil })
+		if i < 0 {
+			all.Silent = append(all.Silent, tp)
+			continue
+		}
+		all.Aborted = append(all.Aborted, list[i].Settled.Aborted...)
+		all.Left = append(all.Left, list[i].Settled.Left...)
+	}
+	return json.Marshal(all)
+}
+
+// settleHere does so for the partitions of the state topic that this node coordinates.
+func (svc *Service) settleHere(ctx context.Context, p peer.Request) []peer.Outcome {
+	var list []peer.Outcome
+	for _, w := range svc.env.Node.EndWithin(ctx, p.Settle) {
+		o := peer.Outcome{TopicPartition: types.TopicPartition{Topic: transactions.StateTopic, Partition: w.Partition}, Settled: &peer.Settled{}}
+		for _, l := range w.Aborted {
+			o.Settled.Aborted = append(o.Settled.Aborted, l.ID)
+		}
+		for _, l := range w.Left {
+			o.Settled.Left = append(o.Settled.Left, l.ID+" ("+stateWords(l.State)+")")
+		}
+		list = append(list, o)
+	}
+	return list
+}
+
+func stateWords(s transaction.State) string {
+	if s == transaction.Ongoing {
+		return "open, about to be aborted"
+	}
+	return s.String()
+}

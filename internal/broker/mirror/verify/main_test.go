@@ -1,0 +1,9 @@
+package verify
+
+import (
+	"testing"
+
+	"tidemark/internal/testkit/await"
+)
+
+func TestMain(m *testing.M) { await.NoLeaks(m) }

@@ -1,0 +1,76 @@
+package mirror
+
+import (
+	"context"
+
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/drill"
+	"tidemark/internal/broker/mirror/failback"
+	"tidemark/internal/broker/mirror/failover"
+	"tidemark/internal/broker/mirror/groupsync"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/switchover"
+	"tidemark/internal/broker/mirror/verify"
+	"tidemark/internal/core/meta"
+)
+
+// assemble connects the services of a node. It starts no mirror.
+func assemble(env *host.Env) *Mirrors {
+	peers := peer.NewRouter(env)
+	m := &Mirrors{env: env, peers: peers, runs: map[string]*run{}, changed: map[meta.PartitionID]bool{}, all: true, wake: make(chan struct{}, 1)}
+	m.promotions = copier.NewPromotions(m.copiersOf, m.recheck)
+	m.verifier = verify.New(env, m.linkOf)
+	m.planner = preview.New(env, peers)
+	m.failovers = failover.New(failover.Deps{Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf})
+	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
+	m.switchovers = switchover.New(switchover.Deps{
+		Env: env, Peers: peers, Running: m.running, Status: m.Status, Promote: m.failovers.Promote,
+		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain,
+	})
+	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
+	groupsync.Register(env, peers, m.groupsOf)
+	peers.Handle(peer.OpState, m.stateHere)
+	peers.Handle(peer.OpGap, m.acceptGapHere)
+	peers.Handle(peer.OpEnds, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) { return m.endsHere(p), nil })
+	peers.Handle(peer.OpStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) { return m.statusHere(p), nil })
+	return m
+}
+
+// The lookups below give a service the part of a running mirror that it needs, or nil.
+
+func (m *Mirrors) running(name string) (*host.Link, *groupsync.Syncer) {
+	if r := m.run(name); r != nil {
+		return r.link, r.groups
+	}
+	return nil, nil
+}
+
+func (m *Mirrors) linkOf(name string) *host.Link {
+	if r := m.run(name); r != nil {
+		return r.link
+	}
+	return nil
+}
+
+func (m *Mirrors) copiersOf(name string) *copier.Set {
+	if r := m.run(name); r != nil {
+		return r.copiers
+	}
+	return nil
+}
+
+func (m *Mirrors) groupsOf(name string) *groupsync.Syncer {
+	if r := m.run(name); r != nil {
+		return r.groups
+	}
+	return nil
+}
+
+func (m *Mirrors) promoterOf(name string) *failover.Promoter {
+	if r := m.run(name); r != nil {
+		return r.promoter
+	}
+	return nil
+}
