@@ -59,6 +59,7 @@ var edges = map[string][]string{
 	"internal/testkit/vectors/...": {},
 	"internal/journal/...":         {"internal/vfs"},
 	"internal/replay/...":          {"internal/vault", "internal/batch", "internal/core/..."},
+	"internal/testkit/mirrortest":  {"internal/broker/mirror/host", "internal/batch", "internal/config", "internal/core/...", "internal/log", "internal/metastore/...", "internal/source", "internal/vfs"},
 	"internal/testkit/await":       {},
 	"internal/assert":              {},
 	"internal/testkit/asserttest":  {"internal/assert"},
@@ -73,6 +74,30 @@ var edges = map[string][]string{
 func commandDeps(more ...string) []string {
 	return append(more, "internal/batch", "internal/broker/...", "internal/config", "internal/console", "internal/core/...", "internal/log",
 		"internal/metastore/...", "internal/net", "internal/properties", "internal/replay", "internal/source", "internal/telemetry", "internal/vault", "internal/vfs/...")
+}
+
+// mirrorLayers orders the packages under internal/broker/mirror: each may import only those of
+// earlier layers. "." is the root.
+var mirrorLayers = [][]string{
+	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
+	{"status"},
+	{"eventlog"},
+	{"host"},
+	{"peer", "copier"},
+	{"metasync", "groupsync", "verify", "preview"},
+	{"exactlyonce", "readiness"},
+	{"failover", "failback", "switchover", "drill"},
+	{"."},
+}
+
+// breaksMirrorLayers reports an import within the mirror tree that does not lead to an earlier layer.
+func breaksMirrorLayers(from, to string) bool {
+	const root = "internal/broker/mirror"
+	layer := func(path string) int {
+		name, _ := filepath.Rel(root, path)
+		return slices.IndexFunc(mirrorLayers, func(names []string) bool { return slices.Contains(names, name) })
+	}
+	return matches(root+"/...", from) && matches(root+"/...", to) && (layer(to) < 0 || layer(to) >= layer(from))
 }
 
 // pureStd is all that internal/core may import of the standard library: no
@@ -149,7 +174,7 @@ func edgeFault(from, to string) string {
 		if !known {
 			return "has no place in the table of allowed edges"
 		}
-		if !slices.ContainsFunc(allowed, func(p string) bool { return matches(p, dep) }) {
+		if !slices.ContainsFunc(allowed, func(p string) bool { return matches(p, dep) }) || breaksMirrorLayers(from, dep) {
 			return "must not import " + dep
 		}
 		return ""
@@ -202,6 +227,9 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/metastore/embed", "go.etcd.io/etcd/server/v3/embed", false)
 	f("internal/nowhere", "tidemark/internal/log", true)
 	f("internal/broker/mirror", "crypto/rand", true)
+	f("internal/broker/mirror/failover", "tidemark/internal/broker/mirror/copier", false)
+	f("internal/broker/mirror/failover", "tidemark/internal/broker/mirror/drill", true)
+	f("internal/broker/mirror/failover", "tidemark/internal/broker/mirror", true)
 	f("internal/broker/ids", "crypto/rand", false)
 }
 
