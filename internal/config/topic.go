@@ -110,10 +110,7 @@ var ErrTopicConfig = errors.New("invalid topic config")
 
 // ValidateTopic checks a topic's own configs; the error names every fault.
 func ValidateTopic(configs map[string]string) error {
-	index := make(map[string]topicKey)
-	for _, k := range topicKeys() {
-		index[k.name] = k
-	}
+	index := topicKeyIndex()
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		k, ok := index[name]

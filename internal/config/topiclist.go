@@ -3,16 +3,22 @@ package config
 import (
 	"slices"
 	"strings"
+	"sync"
 )
 
 // topicKeyOf finds a topic config by name.
 func topicKeyOf(name string) (topicKey, bool) {
-	i := slices.IndexFunc(topicKeys(), func(k topicKey) bool { return k.name == name })
-	if i < 0 {
-		return topicKey{}, false
-	}
-	return topicKeys()[i], true
+	k, ok := topicKeyIndex()[name]
+	return k, ok
 }
+
+var topicKeyIndex = sync.OnceValue(func() map[string]topicKey {
+	index := make(map[string]topicKey)
+	for _, k := range topicKeys() {
+		index[k.name] = k
+	}
+	return index
+})
 
 // IsTopicConfig reports whether a topic can have this config.
 func IsTopicConfig(name string) bool {
