@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"tidemark/internal/properties"
 )
 
 // Default gives a node's configuration when nothing is set.
@@ -19,7 +21,7 @@ func Default() *Broker {
 
 // FromFile reads the settings of a server.properties file.
 func FromFile(file string) ([]Setting, error) {
-	props, err := ReadProperties(file)
+	props, err := properties.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/properties"
 	"tidemark/internal/vfs"
 )
 
@@ -31,59 +32,22 @@ type MetaProperties struct {
 func FormatMetaProperties(m MetaProperties) []byte {
 	var b strings.Builder
 	b.WriteString("#\n")
-	fmt.Fprintf(&b, "cluster.id=%s\n", escapeProperty(m.ClusterID))
+	fmt.Fprintf(&b, "cluster.id=%s\n", properties.Escape(m.ClusterID))
 	if m.DirectoryID != "" {
-		fmt.Fprintf(&b, "directory.id=%s\n", escapeProperty(m.DirectoryID))
+		fmt.Fprintf(&b, "directory.id=%s\n", properties.Escape(m.DirectoryID))
 	}
 	fmt.Fprintf(&b, "node.id=%d\n", m.NodeID)
 	b.WriteString("version=1\n")
 	return []byte(b.String())
 }
 
-// escapeProperty writes a value so that Java's Properties reads it back.
-func escapeProperty(s string) string {
-	return strings.NewReplacer("\\", "\\\\", "=", "\\=", ":", "\\:", "#", "\\#", "!", "\\!", "\n", "\\n", "\r", "\\r").Replace(s)
-}
-
-// unescapeProperty undoes escapeProperty, for keys and values.
-func unescapeProperty(s string) string {
-	if !strings.Contains(s, "\\") {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		c := s[i]
-		if c == '\\' && i+1 < len(s) {
-			i++
-			switch c = s[i]; c {
-			case 'n':
-				c = '\n'
-			case 'r':
-				c = '\r'
-			case 't':
-				c = '\t'
-			}
-		}
-		b.WriteByte(c)
-	}
-	return b.String()
-}
-
 // ParseMetaProperties reads the file's content, versions 0 (broker.id) and 1.
 func ParseMetaProperties(data []byte) (MetaProperties, error) {
 	m := MetaProperties{NodeID: types.NoBroker, Other: map[string]string{}}
 	version := ""
-	for line := range strings.SplitSeq(string(data), "\n") {
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' || line[0] == '!' {
-			continue
-		}
-		key, value, ok := strings.Cut(line, "=")
-		if !ok {
-			return m, fmt.Errorf("%s: line %.60q has no =", MetaPropertiesFile, line)
-		}
-		value = unescapeProperty(strings.TrimSpace(value))
-		switch key = strings.TrimSpace(key); key {
+	entries, err := properties.ParseLines(string(data))
+	for _, e := range entries {
+		switch key, value := e.Key, e.Value; key {
 		case "version":
 			version = value
 		case "cluster.id":
@@ -99,6 +63,9 @@ func ParseMetaProperties(data []byte) (MetaProperties, error) {
 		default:
 			m.Other[key] = value
 		}
+	}
+	if err != nil {
+		return m, fmt.Errorf("%s: %w", MetaPropertiesFile, err)
 	}
 	if version != "0" && version != "1" {
 		return m, fmt.Errorf("%s: version %.20q, known are 0 and 1", MetaPropertiesFile, version)

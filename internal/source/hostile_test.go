@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/config"
 	"tidemark/internal/core/types"
+	"tidemark/internal/properties"
 )
 
 // liar is a broker made by hand: answers are built from the request and may be anything.
@@ -273,7 +273,7 @@ func FuzzProperties(f *testing.F) {
 	f.Add("sasl.jaas.config=M required username=\"a\\\"b\";\nbootstrap.servers=a:1\\\n,b:2")
 	f.Add("a\\u00e9:b\n# c\n\\")
 	f.Fuzz(func(t *testing.T, text string) {
-		props, err := config.ParseProperties("fuzz", text)
+		props, err := properties.Parse("fuzz", text)
 		if err != nil {
 			return
 		}

@@ -1,4 +1,6 @@
-package config
+// Package properties reads Java properties files. Parse accepts the full syntax, for
+// files that users write; ParseLines accepts the restricted form of generated files.
+package properties
 
 import (
 	"errors"
@@ -17,23 +19,23 @@ type Property struct {
 	Line       int // line where the entry begins, from 1
 }
 
-// A PropertiesError is a text that java.util.Properties would refuse too.
-type PropertiesError struct {
+// A SyntaxError is a text that java.util.Properties would refuse too.
+type SyntaxError struct {
 	File    string
 	Line    int
 	Problem string
 }
 
 // Error gives file:line and the problem.
-func (e *PropertiesError) Error() string {
+func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Problem)
 }
 
-// propertiesMaxBytes bounds what ReadProperties takes: a settings file, not a data file.
+// propertiesMaxBytes bounds what ReadFile takes: a settings file, not a data file.
 const propertiesMaxBytes = 4 << 20
 
-// ReadProperties reads a properties file from disk.
-func ReadProperties(file string) ([]Property, error) {
+// ReadFile reads a properties file from disk.
+func ReadFile(file string) ([]Property, error) {
 	st, err := os.Stat(file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -49,18 +51,18 @@ func ReadProperties(file string) ([]Property, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ParseProperties(file, string(data))
+	return Parse(file, string(data))
 }
 
-// ParseProperties reads a text in the form of java.util.Properties.load:
+// Parse reads a text in the form of java.util.Properties.load:
 // comments with # or !, `=`, `:` or white space between key and value, lines
 // continued by a trailing backslash, \t \n \r \f and \uXXXX escapes (surrogate
 // pairs included). Bytes above 127 are taken as UTF-8. Entries come in the
 // order of the text; a key given twice appears twice. Unlike Java, an entry
 // without a key is an error, and so is text that isn't UTF-8.
-func ParseProperties(file, text string) ([]Property, error) {
+func Parse(file, text string) ([]Property, error) {
 	if i := firstInvalid(text); i >= 0 {
-		return nil, &PropertiesError{File: file, Line: 1 + strings.Count(text[:i], "\n"), Problem: "not UTF-8 text; is it a key store?"}
+		return nil, &SyntaxError{File: file, Line: 1 + strings.Count(text[:i], "\n"), Problem: "not UTF-8 text; is it a key store?"}
 	}
 	var out []Property
 	for l := (lineReader{text: text}); ; {
@@ -78,7 +80,7 @@ func ParseProperties(file, text string) ([]Property, error) {
 			err = errNoKey
 		}
 		if err != nil {
-			return nil, &PropertiesError{File: file, Line: number, Problem: err.Error()}
+			return nil, &SyntaxError{File: file, Line: number, Problem: err.Error()}
 		}
 		out = append(out, p)
 	}
@@ -116,7 +118,7 @@ func (l *lineReader) next() (logical string, number int, ok bool) {
 			return "", 0, false
 		}
 		s = strings.TrimLeft(s, " \t\f")
-		if s == "" || s[0] == '#' || s[0] == '!' {
+		if isBlankOrComment(s) {
 			continue
 		}
 		number = l.line
@@ -231,3 +233,5 @@ func escapedByte(c byte) byte {
 		return c
 	}
 }
+
+func isBlankOrComment(line string) bool { return line == "" || line[0] == '#' || line[0] == '!' }

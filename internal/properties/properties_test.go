@@ -1,4 +1,4 @@
-package config
+package properties
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 func TestParseProperties(t *testing.T) {
 	f := func(name, text string, want ...Property) {
 		t.Helper()
-		got, err := ParseProperties("f", text)
+		got, err := Parse("f", text)
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, want)
 		}
@@ -32,8 +32,8 @@ func TestParseProperties(t *testing.T) {
 func TestParsePropertiesFailure(t *testing.T) {
 	f := func(text string, line int) {
 		t.Helper()
-		_, err := ParseProperties("f.properties", text)
-		var e *PropertiesError
+		_, err := Parse("f.properties", text)
+		var e *SyntaxError
 		if !errors.As(err, &e) || e.Line != line || !strings.Contains(err.Error(), "f.properties:") {
 			t.Errorf("%q: %v, want a fault in line %d", text, err, line)
 		}
@@ -49,7 +49,7 @@ func FuzzParseProperties(f *testing.F) {
 	f.Add("a=1\nb:2\\\n  3\n#c\n")
 	f.Add("\\u0041\\uD83D=\\")
 	f.Fuzz(func(t *testing.T, text string) {
-		props, err := ParseProperties("f", text)
+		props, err := Parse("f", text)
 		if err != nil {
 			return
 		}
@@ -64,18 +64,13 @@ func FuzzParseProperties(f *testing.F) {
 	})
 }
 
-func TestNearest(t *testing.T) {
-	names := []string{"num.partitions", "log.dirs", "log.dir", "node.id"}
-	f := func(s, want string) {
-		t.Helper()
-		if got := Nearest(s, names); got != want {
-			t.Errorf("Nearest(%q) = %q, want %q", s, got, want)
-		}
+func TestParseLines(t *testing.T) {
+	const value = "x=:#!\\\n\r"
+	got, err := ParseLines("#M\xe4rz\r\n a = 1 \r\nb=2\\\nc=" + Escape(value) + "\ncluster.id\n")
+	if want := []Property{{"a", "1", 2}, {"b", `2\`, 3}, {"c", value, 4}}; !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
-	f("num.partition", "num.partitions")
-	f("nmu.partitions", "num.partitions")
-	f("log.dirss", "log.dirs")
-	f("node_id", "node.id")
-	f("completely.different.thing", "")
-	f("", "")
+	if err == nil || err.Error() != `line "cluster.id" has no =` {
+		t.Errorf("a truncated line: %v", err)
+	}
 }
