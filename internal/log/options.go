@@ -4,6 +4,7 @@ import (
 	"log/slog"
 
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 	"tidemark/internal/vfs"
 )
@@ -48,29 +49,8 @@ type Options struct {
 	Random func(b []byte)
 }
 
-// Rules names rules that the simulator switches off to see that its checks find
-// it. The zero value has every rule on.
-type Rules struct {
-	EpochAtBatch      bool // R4: a copied epoch's entry starts at its batch and not at the old log end
-	KeepTrailingEntry bool // R3: a follower keeps the entry of its own election without records
-	CutKeepsHistory   bool // R1 step 5: the history is not cut with the log
-	// EpochAtFirstRecord (R3): an election leaves no entry; the epoch begins with the first record that it writes.
-	EpochAtFirstRecord bool
-	// EpochUnsynced (R3): the history is written beside the log and not synced.
-	EpochUnsynced bool
-	// RetainAboveMark: retention doesn't stop at the high watermark.
-	RetainAboveMark bool
-	// CompactNewest: compaction drops the newest record of a key with the others.
-	CompactNewest bool
-	// CompactAborted (KIP-98): a record of an aborted transaction counts as the newest of its key.
-	CompactAborted bool
-	// DropMarkers (KIP-98): compaction drops markers while records of their transactions are left.
-	DropMarkers bool
-	// AnyCoordinatorEpoch (KIP-98): a marker is taken of a coordinator that a later one has followed.
-	AnyCoordinatorEpoch bool
-	// CutSharedInPlace (I-310): a file that a fork holds too is cut like any other.
-	CutSharedInPlace bool
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.Log
 
 // Config is the part of a topic's configuration that its log obeys. Names and
 // meanings are Kafka's topic configs; see DefaultConfig for the defaults.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
@@ -58,12 +59,8 @@ type Deps struct {
 	SessionRules SessionRules
 }
 
-// SessionRules names rules that the simulator switches off to see that its checks
-// find it. The zero value has every rule on.
-type SessionRules struct {
-	// NoNews (KIP-227): a mark that has moved isn't told by itself, only with records.
-	NoNews bool
-}
+// SessionRules are the rules that the simulator and tests can disable.
+type SessionRules = mutation.FetchSessions
 
 // Settings are the broker settings that handlers look at. The names in the
 // comments are those of server.properties; zero values are not defaults.

@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
-	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -30,20 +30,8 @@ type Options struct {
 	Random func(b []byte)
 }
 
-// Rules names rules that the simulator switches off to see that its checks find
-// it. The zero value has every rule on.
-type Rules struct {
-	// AckUnreplicated: a write is done once it is in the leader's log (R14).
-	AckUnreplicated bool
-	// NoFence: who led a partition goes on coordinating its groups (R10).
-	NoFence bool
-	// OffsetsAtOnce: a transaction's offsets are the group's before it has ended (KIP-98).
-	OffsetsAtOnce bool
-	// ForgetPending: a load leaves out offsets whose transactions are open (KIP-98).
-	ForgetPending bool
-	// Members are those of groups of the new protocol.
-	Members consumer.Rules
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.GroupCoordinator
 
 // Coordinator is the group coordinator of one node. Its methods may be called
 // from any goroutine.

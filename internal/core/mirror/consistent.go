@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/assert"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -113,18 +114,10 @@ func BelowCompaction(cut, end, cleaned types.Offset) *Refusal {
 // Each cut is at a marker, and cutting takes other markers along, so it goes on until nothing changes.
 // The result doesn't depend on the order: cuts only fall, and the highest consistent one is unique.
 func ConsistentCuts(parts []TxnFacts, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
-	return consistentCuts(parts, cutRules{}, ongoing...)
+	return consistentCuts(parts, mutation.ConsistentFailover{}, ongoing...)
 }
 
-// cutRules names what a test switches off to see that its checks find it.
-type cutRules struct {
-	noHorizon   bool // an unseen part counts as none
-	noFollow    bool // a part that is given up takes no other along
-	oneEpochOne bool // parts of one epoch are taken apart by their order alone
-	looseTimes  bool // two times of one millisecond are in order
-}
-
-func consistentCuts(parts []TxnFacts, rules cutRules, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
+func consistentCuts(parts []TxnFacts, rules mutation.ConsistentFailover, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
 	c := cutter{
 		rules: rules, parts: parts, cuts: make([]types.Offset, len(parts)), older: map[types.ProducerID][]int{},
 		commits: commitsByProducer(parts), readers: readersByInput(parts), ongoing: ongoingByProducer(ongoing),
@@ -138,7 +131,7 @@ func consistentCuts(parts []TxnFacts, rules cutRules, ongoing ...Ongoing) ([]typ
 	if len(parts) < 2 {
 		return c.cuts, nil // a transaction has one part at most
 	}
-	if !rules.noHorizon {
+	if !rules.NoHorizon {
 		if r := c.horizon(); r != nil {
 			return nil, r
 		}
@@ -160,7 +153,7 @@ func consistentCuts(parts []TxnFacts, rules cutRules, ongoing ...Ongoing) ([]typ
 
 // cutter looks for the highest consistent cut.
 type cutter struct {
-	rules   cutRules
+	rules   mutation.ConsistentFailover
 	parts   []TxnFacts
 	cuts    []types.Offset
 	commits map[types.ProducerID][][]endAt // per partition, by offset
@@ -248,7 +241,7 @@ func (c *cutter) horizon() *Refusal {
 // before reports whether what was known by the one time had happened at the
 // other. Within one millisecond the order isn't known.
 func (c *cutter) before(known, at types.Millis) bool {
-	return known < at || c.rules.looseTimes && known == at
+	return known < at || c.rules.LooseTimes && known == at
 }
 
 func sinceWhen(at types.Millis) string {
@@ -260,7 +253,7 @@ func sinceWhen(at types.Millis) string {
 
 // follow gives up the other parts of a part's transaction.
 func (c *cutter) follow(p part) *Refusal {
-	if c.rules.noFollow {
+	if c.rules.NoFollow {
 		return nil
 	}
 	ordered := map[int]bool{p.at: true} // partitions whose remaining markers are all earlier
@@ -280,7 +273,7 @@ func (c *cutter) follow(p part) *Refusal {
 	for _, i := range c.older[p.producer] {
 		q := &c.parts[i]
 		switch {
-		case ordered[i], c.ongoingBetween(q.FromKnown, p), c.rules.oneEpochOne, q.Older[p.producer] < p.epoch, c.before(q.FromKnown, p.absent), c.sameOpen(i, p):
+		case ordered[i], c.ongoingBetween(q.FromKnown, p), c.rules.OneEpochOne, q.Older[p.producer] < p.epoch, c.before(q.FromKnown, p.absent), c.sameOpen(i, p):
 			continue
 		}
 		return &Refusal{UnknownTransactions, fmt.Sprintf(
@@ -297,7 +290,7 @@ func (c *cutter) isEarlier(e endAt, p part) bool {
 	if most == UnknownEpoch {
 		most = e.end.Epoch
 	}
-	if c.rules.oneEpochOne && most <= p.epoch && e.end.Epoch == most {
+	if c.rules.OneEpochOne && most <= p.epoch && e.end.Epoch == most {
 		return true
 	}
 	return most < p.epoch || c.before(e.end.KnownBy, p.absent) || c.sameOpen(e.part, p) ||

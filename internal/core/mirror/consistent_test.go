@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -365,11 +366,11 @@ func TestConsistentCutsAreTheHighest(t *testing.T) {
 
 // TestConsistentCutsMutations: each rule that is switched off leaves a half transaction in some history.
 func TestConsistentCutsMutations(t *testing.T) {
-	for name, rules := range map[string]cutRules{
-		"an unseen part counts as none":           {noHorizon: true},
-		"what is given up takes nothing along":    {noFollow: true},
-		"one epoch's transactions are told apart": {oneEpochOne: true},
-		"times of one millisecond are in order":   {looseTimes: true},
+	for name, rules := range map[string]mutation.ConsistentFailover{
+		"an unseen part counts as none":           {NoHorizon: true},
+		"what is given up takes nothing along":    {NoFollow: true},
+		"one epoch's transactions are told apart": {OneEpochOne: true},
+		"times of one millisecond are in order":   {LooseTimes: true},
 	} {
 		found := false
 		for seed := uint64(0); seed < 20000 && !found; seed++ {

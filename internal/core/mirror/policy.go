@@ -1,7 +1,7 @@
 package mirror
 
 import (
-	"tidemark/internal/core/timeline"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -39,24 +39,5 @@ const DefaultEpochHeadroom = 8
 // DefaultPromotionStep is mirror.promotion.step's default (R23).
 const DefaultPromotionStep = 65_536
 
-// Rules names rules that a test switches off to see that its checks find it. The
-// zero value has every rule on; nothing but tests sets it.
-type Rules struct {
-	NoRaise       bool // R21: batches above the local epoch are appended as they come
-	NoProbe       bool // R26: the last batch is not compared
-	NoRealign     bool // R20: the leader cuts without the transaction
-	NoFirstCut    bool // R19
-	FirstCut      timeline.Rules
-	NoIdentity    bool // R26: ids are not compared
-	NoEpochMemory bool // R26: a lower source epoch is believed
-	NoGapCheck    bool // R28
-	NoConsent     bool // R24: no plan is asked for
-	NoRootConsent bool // R24: no plan is asked for a source without a common root
-	NoPath        bool // R25: the source's mirror path is not looked at
-	NoMirrorAhead bool // R27: a source that is a mirror and shorter counts as diverged
-	NoGivenUp     bool // R28: what the adoption gave up counts as a gap
-	NoRounds      bool // R20: a source that contradicts itself is followed for ever
-	NoTakenOver   bool // R16: what a KIP-1279 source says makes no entry of the list
-	// KeepsCompacted: a cut below what the own compaction has reached goes no further down (docs/internals/adr/0027).
-	KeepsCompacted bool
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.MirrorCore

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"tidemark/internal/assert"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 	"tidemark/internal/probe"
 )
@@ -43,14 +44,8 @@ func (s *Session) epochMax() types.LeaderEpoch {
 	return s.LeaderEpoch
 }
 
-// Rules names rules that a test switches off to see that its checks find it. The
-// zero value has every rule on; nothing but tests sets it.
-type Rules struct {
-	TakeLate           bool // R13: an answer is taken whatever session and offset it was for
-	CutToHighWatermark bool // R13: a divergence cuts to the high watermark
-	OwnEndOnly         bool // R13: a divergence cuts where the answer's epoch ends here, whatever its end there
-	IgnoreDivergence   bool // R13: no epoch comparison
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.Follower
 
 // Follower follows one leader at a time. The zero value follows nobody.
 type Follower struct {

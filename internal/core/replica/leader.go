@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/assert"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -35,14 +36,8 @@ type Leader struct {
 	logStart   types.Offset // its own
 }
 
-// LeaderRules names rules that a test switches off to see that its checks find
-// it. The zero value has every rule on; nothing but tests sets it.
-type LeaderRules struct {
-	CountUnproved       bool // R14: who has not fetched in this leader epoch counts as if it held everything
-	JoinBelowEpochStart bool // R15: reaching the high watermark is enough
-	JoinInAnyEpoch      bool // R15: a join carries the present registration, whichever the fetch was of
-	JoinBelowLogStart   bool // R15: who joins may hold records that this leader has deleted
-}
+// LeaderRules are the rules that the simulator and tests can disable.
+type LeaderRules = mutation.Leader
 
 // progress is one follower's.
 type progress struct {

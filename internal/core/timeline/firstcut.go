@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -52,15 +53,8 @@ type Replica struct {
 
 func (r *Replica) isEmpty() bool { return r.LogEnd <= r.LogStart }
 
-// Rules names what a test switches off to see that its checks find it. The zero
-// value has every rule on.
-type Rules struct {
-	NoCut          bool // R19: the list is taken without the cut
-	EpochsOnly     bool // R19: the record's first unshared offset is not looked at
-	BelieveOlder   bool // R19: a record older than the checkpoint is applied
-	UnknownIsEqual bool // R19: a missing checkpoint counts as the record's list
-	LargerBound    bool // R17: the bound is the larger of the two first unshared epochs
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.Timeline
 
 // FirstCutUnder is FirstCut with rules switched off.
 func FirstCutUnder(rules Rules, r Replica, record List, recordEpoch types.LeaderEpoch) Owed {

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/config"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -73,14 +74,8 @@ type Options struct {
 	Rules Rules
 }
 
-// Rules are rules that the simulator switches off, to see that its checks find it.
-type Rules struct {
-	Table transaction.Rules
-	// NoFence: who led a partition goes on coordinating its transactions (R10).
-	NoFence bool
-	// AckUnreplicated: a decision is taken for durable once it is in the leader's log (R14).
-	AckUnreplicated bool
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.TxnCoordinator
 
 // Coordinator is the transaction coordinator of one node. Its methods may be
 // called from any goroutine.

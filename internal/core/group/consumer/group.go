@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/assert"
+	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
 
@@ -20,18 +21,8 @@ type Config struct {
 	Rules Rules
 }
 
-// Rules names rules that the simulator switches off to see that its checks find it. The
-// zero value has every rule on (KIP-848).
-type Rules struct {
-	// ReleaseUnasked: a member has let go of what it is to with its next heartbeat, whatever that says.
-	ReleaseUnasked bool
-	// ForgetOwners: who loads a group doesn't know what its members have.
-	ForgetOwners bool
-	// CommitUnfenced: anybody may commit, in any epoch.
-	CommitUnfenced bool
-	// KeepsSilent: who is silent stays a member.
-	KeepsSilent bool
-}
+// Rules are the rules that the simulator and tests can disable.
+type Rules = mutation.ConsumerGroup
 
 // Group is one consumer group. It has one owner; nothing in it is safe for concurrent use.
 type Group struct {
