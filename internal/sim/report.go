@@ -6,11 +6,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"tidemark/internal/sim/kernel"
 )
 
 // WriteStory prints what happened, one line an event, with the options before and the failure after.
 func (r *Result) WriteStory(w io.Writer) error {
-	head := fmt.Sprintf("seed %d, profile %s\n%s\n\n%s\n", r.Run.Seed, r.Run.Profile, r.Options, legend)
+	head := fmt.Sprintf("seed %d, profile %s\n%s\n\n%s\n", r.Run.Seed, r.Run.Profile, r.Options, kernel.Legend)
 	if r.Run.Mixture != "" {
 		head = fmt.Sprintf("mixture %s\n%s", r.Run.Mixture, head)
 	}
@@ -24,7 +26,7 @@ func (r *Result) WriteStory(w io.Writer) error {
 	if _, err := io.WriteString(w, head); err != nil {
 		return err
 	}
-	if err := r.story.write(w); err != nil {
+	if err := r.story.Write(w); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\n%s\n", r.Summary())
@@ -62,4 +64,9 @@ func ProbeTable(reached map[string]int, known []string) string {
 		fmt.Fprintf(&b, "%10s  %s\n", count, name)
 	}
 	return b.String()
+}
+
+// Never gives the known probes that were not reached.
+func Never(reached map[string]int, known []string) []string {
+	return slices.DeleteFunc(slices.Clone(known), func(name string) bool { return reached[name] > 0 })
 }

@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"io"
-	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"tidemark/internal/probe"
+	"tidemark/internal/sim/kernel"
 )
 
 // Search says what to look through.
@@ -91,26 +91,10 @@ func Look(s Search) (Totals, error) {
 	t.Took = time.Since(began)
 	for name, n := range probe.Counts() {
 		if n -= before[name]; n > 0 {
-			t.Probes[codeProbe+name] += int(n)
+			t.Probes[kernel.CodeProbe+name] += int(n)
 		}
 	}
 	return t, fault
-}
-
-// codeProbe begins the name of a probe that stands in the product (package probe).
-const codeProbe = "code: "
-
-// Profiles lists the mixtures that runs can be made with.
-func Profiles() []string {
-	return slices.Sorted(func(yield func(string) bool) {
-		for _, list := range []iter.Seq[string]{maps.Keys(profiles), maps.Keys(clusterProfiles), maps.Keys(mirrorsProfiles)} {
-			for name := range list {
-				if !yield(name) {
-					return
-				}
-			}
-		}
-	})
 }
 
 func (s *Search) runOf(seed uint64) Run {
@@ -182,8 +166,8 @@ func Shrink(r *Result, runsMost int) (*Result, error) {
 	keep := r.Run.Keep
 	if keep == nil {
 		for _, a := range r.plan {
-			if a.at <= r.Failure.At {
-				keep = append(keep, a.number)
+			if a.At <= r.Failure.At {
+				keep = append(keep, a.Number)
 			}
 		}
 	}
@@ -293,7 +277,7 @@ func (r *Run) set(key, value string) (err error) {
 // WritePlan prints the actions that a run kept.
 func (r *Result) WritePlan(w io.Writer) error {
 	for _, a := range r.plan {
-		if r.Run.Keep != nil && !slices.Contains(r.Run.Keep, a.number) {
+		if r.Run.Keep != nil && !slices.Contains(r.Run.Keep, a.Number) {
 			continue
 		}
 		if _, err := fmt.Fprintln(w, a); err != nil {

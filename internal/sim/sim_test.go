@@ -6,6 +6,9 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"tidemark/internal/sim/cluster"
+	"tidemark/internal/sim/standby"
 )
 
 // run makes a run and fails the test, with the story's end, if anything is found.
@@ -27,9 +30,54 @@ func run(t *testing.T, r Run) *Result {
 	return out
 }
 
+// seeds is how many seeds a test runs: n, or one with -short.
+func seeds(n uint64) uint64 {
+	if testing.Short() {
+		return 1
+	}
+	return n
+}
+
+// skipIfShort leaves a CPU-heavy search to the full suite.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("CPU-heavy: runs without -short")
+	}
+}
+
+// A name that two systems share would silently select the first.
+func TestNamesAreUniqueAcrossSystems(t *testing.T) {
+	var mutations []string
+	for _, m := range Mutations() {
+		mutations = append(mutations, m.Name)
+	}
+	for _, sorted := range [][]string{Profiles(), mutations} {
+		for i := 1; i < len(sorted); i++ {
+			if sorted[i] == sorted[i-1] {
+				t.Errorf("%s is declared twice", sorted[i])
+			}
+		}
+	}
+}
+
+func TestASystemAcceptsOnlyItsOwnMutations(t *testing.T) {
+	for _, owner := range systems {
+		name := owner.Mutations()[0].Name
+		for _, s := range systems {
+			for _, r := range []Run{{Mutation: name}, {Mixture: name}} {
+				r.Profile, r.Steps = s.Profiles()[0], 1
+				if _, err := Make(r); (err == nil) != (s == owner) {
+					t.Errorf("%s: error %v", SeedLine(r, ""), err)
+				}
+			}
+		}
+	}
+}
+
 // Invariant I-161: a run is a function of its seed, options and plan.
 func TestSameSeedSameRun(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range seeds(8) {
 		a := run(t, Run{Seed: seed})
 		b := run(t, Run{Seed: seed, Story: true})
 		if a.Trace != b.Trace || a.Steps != b.Steps {
@@ -41,6 +89,7 @@ func TestSameSeedSameRun(t *testing.T) {
 	}
 }
 
+// With -short only the first seed of each profile runs.
 func TestRegressionSeeds(t *testing.T) {
 	text, err := os.ReadFile("testdata/seeds.txt")
 	if err != nil {
@@ -50,8 +99,15 @@ func TestRegressionSeeds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	seen := map[string]bool{}
 	for _, r := range runs {
-		t.Run(SeedLine(r, ""), func(t *testing.T) { run(t, r) })
+		t.Run(SeedLine(r, ""), func(t *testing.T) {
+			if seen[r.Profile] {
+				skipIfShort(t)
+			}
+			seen[r.Profile] = true
+			run(t, r)
+		})
 	}
 }
 
@@ -59,6 +115,7 @@ func TestRegressionSeeds(t *testing.T) {
 // change is why. TIDEMARK_SIM_SEED gives another first one ("fresh" one that
 // nobody has run before), TIDEMARK_SIM_RUNS how many; tidemark sim --search looks for as long as it is told.
 func TestSeedsFindNothing(t *testing.T) {
+	skipIfShort(t)
 	from, count := uint64(1_000_000), 120
 	if s := os.Getenv("TIDEMARK_SIM_SEED"); s == "fresh" {
 		from = uint64(time.Now().UnixNano()) >> 16
@@ -89,16 +146,16 @@ func TestSeedsFindNothing(t *testing.T) {
 
 // TestProfilesFindNothing runs a few seeds of each mixture.
 func TestProfilesFindNothing(t *testing.T) {
-	for name := range profiles {
+	for _, name := range (standby.System{}).Profiles() {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(6) {
+			for seed := range seeds(6) {
 				run(t, Run{Seed: seed, Profile: name})
 			}
 		})
 	}
-	for name := range clusterProfiles {
+	for _, name := range (cluster.System{}).Profiles() {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(3) {
+			for seed := range seeds(3) {
 				run(t, Run{Seed: seed, Profile: name})
 			}
 		})
@@ -109,11 +166,15 @@ func TestProfilesFindNothing(t *testing.T) {
 // can't fail is no check.
 func TestMutationsAreFound(t *testing.T) {
 	const runsMost = 120
+	quick := []string{"no-raise", "epoch-unsynced", "mirrors-no-raise"} // one of each system
 	for _, m := range Mutations() {
 		t.Run(m.Name, func(t *testing.T) {
+			if !slices.Contains(quick, m.Name) {
+				skipIfShort(t)
+			}
 			t.Parallel()
 			var found *Result
-			totals, err := Look(Search{From: m.from, Count: runsMost, Profile: m.Profile, Mutation: m.Name, Stop: true, Found: func(r *Result) { found = r }})
+			totals, err := Look(Search{From: m.FirstSeed, Count: runsMost, Profile: m.Profile, Mutation: m.Name, Stop: true, Found: func(r *Result) { found = r }})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -177,5 +238,41 @@ func TestMixturesOfMutations(t *testing.T) {
 	}
 	if _, err := Make(Run{Mutation: "no-identity", Mixture: "no-identity"}); err == nil {
 		t.Error("a run has rules off and on")
+	}
+}
+
+// A run of the cluster is a function of its seed too (I-161).
+func TestClusterSameSeedSameRun(t *testing.T) {
+	for seed := range seeds(6) {
+		a := run(t, Run{Seed: seed, Profile: "cluster"})
+		b := run(t, Run{Seed: seed, Profile: "cluster", Story: true})
+		if a.Trace != b.Trace || a.Steps != b.Steps {
+			t.Fatalf("seed %d: trace %x after %d steps, then %x after %d", seed, a.Trace, a.Steps, b.Trace, b.Steps)
+		}
+	}
+}
+
+// A run of several clusters is a function of its seed too (I-161).
+func TestMirrorsSameSeedSameRun(t *testing.T) {
+	for seed := range seeds(3) {
+		a := run(t, Run{Seed: seed, Profile: "mirrors"})
+		b := run(t, Run{Seed: seed, Profile: "mirrors", Story: true})
+		if a.Trace != b.Trace || a.Steps != b.Steps {
+			t.Fatalf("seed %d: trace %x after %d steps, then %x after %d", seed, a.Trace, a.Steps, b.Trace, b.Steps)
+		}
+	}
+}
+
+// TestMirrorsFindNothing looks through the same seeds each time: when it fails, a change is why.
+func TestMirrorsFindNothing(t *testing.T) {
+	skipIfShort(t)
+	for profile, count := range map[string]int{"mirrors": 18, "mirrors-calm": 6, "mirrors-kafka": 8, "mirrors-kip1279": 8} {
+		totals, err := Look(Search{From: 3_000_000, Count: count, Profile: profile, Found: func(r *Result) {
+			t.Errorf("%s\nreplay: tidemark sim --seed %d --profile %s", r.Summary(), r.Run.Seed, profile)
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%s: %v", profile, totals)
 	}
 }

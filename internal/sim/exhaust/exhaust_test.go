@@ -8,10 +8,13 @@ import (
 )
 
 // TestEveryOrder looks at every order to a small depth. A counterexample is
-// printed as its story.
+// printed as its story. With -short the search is two steps shallower.
 func TestEveryOrder(t *testing.T) {
 	f := func(name string, depth int, sample uint64) {
 		t.Helper()
+		if testing.Short() {
+			depth -= 2
+		}
 		w, err := worldNamed(name)
 		if err != nil {
 			t.Fatal(err)
@@ -35,6 +38,9 @@ func TestEveryOrder(t *testing.T) {
 // TestRulesAreNeeded switches off each rule: within its depth an invariant breaks.
 // With -v it prints at which.
 func TestRulesAreNeeded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("CPU-heavy: runs without -short")
+	}
 	err := SwitchOff(func(f Found) {
 		t.Log(f)
 		switch {

@@ -1,0 +1,230 @@
+package cluster
+
+import (
+	"bytes"
+	"fmt"
+	"time"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/sim/kernel"
+	"tidemark/internal/sim/workload"
+	"tidemark/internal/vault"
+)
+
+// remembered is what a machine's log held when its process ended.
+type remembered struct {
+	batches []workload.Batch
+	start   types.Offset
+	end     types.Offset
+	// synced is the recovery point: below it everything survives a loss of power.
+	synced    types.Offset
+	lostPower bool
+}
+
+// Lost takes note of the end of a machine's process, and of what it had made durable.
+func (j *Judge) Lost(m *Machine, power bool) {
+	for _, h := range m.Parts {
+		v, ok := h.Part.View()
+		if !ok || !h.Known {
+			continue
+		}
+		m.kept[h.ID] = &remembered{batches: h.Batches, start: h.Start, end: h.End, synced: v.RecoveryPoint}
+	}
+	for _, r := range m.kept {
+		r.lostPower = r.lostPower || power
+	}
+}
+
+// opened judges a log at the first look after a start: what was durable is there,
+// or in the vault (a cut was under way), or was deleted by its owner (VaultComplete, R1).
+func (j *Judge) opened(m *Machine, h *Held, l *ledger) {
+	old := m.kept[h.ID]
+	delete(m.kept, h.ID)
+	for i := range m.owed[h.ID] {
+		j.mustBeKept(m, h, &m.owed[h.ID][i], "it was cut before the process ended")
+	}
+	delete(m.owed, h.ID)
+	if old == nil || l.compacted || m.lateKept > 0 {
+		return
+	}
+	for i := range old.batches {
+		b := &old.batches[i]
+		durable := !old.lostPower || b.Next <= old.synced
+		if !durable || b.Next <= max(h.Start, l.starts.legal) && h.Start <= old.end || h.Has(b) {
+			continue
+		}
+		j.mustBeKept(m, h, b, fmt.Sprintf("it was durable (log [%d, %d), synced to %d) when the process ended", old.start, old.end, old.synced))
+	}
+}
+
+// forgotten drops what is known of a replica that a machine is to hold no more.
+func (j *Judge) forgotten(id meta.PartitionID, rec *meta.PartitionRecord) {
+	for _, m := range j.c.Machines {
+		if rec == nil || !isReplica(rec, m.ID) {
+			delete(m.kept, id)
+			delete(m.owed, id)
+		}
+	}
+}
+
+func isReplica(rec *meta.PartitionRecord, id types.BrokerID) bool {
+	for _, r := range rec.Replicas {
+		if r == id {
+			return true
+		}
+	}
+	return false
+}
+
+// removed judges what went from a log: by a cut it is in the vault (VaultComplete).
+// What a log start passed was let go by its owner: startMoved judges that.
+func (j *Judge) removed(m *Machine, h *Held, l *ledger, old *workload.Shadow) {
+	if l.compacted {
+		return
+	}
+	anew := h.Start > old.End
+	if anew {
+		j.c.Kernel.Probe("follower: log begins anew above its end")
+	}
+	for i := range old.Batches {
+		b := &old.Batches[i]
+		if h.Has(b) || !anew && b.Next <= h.Start {
+			continue
+		}
+		j.mustBeKept(m, h, b, "it was cut")
+		if j.c.Kernel.Failure != nil {
+			return
+		}
+	}
+}
+
+// mustBeKept asks the machine's vault for a removed batch.
+func (j *Judge) mustBeKept(m *Machine, h *Held, b *workload.Batch, why string) {
+	if m.lateKept > 0 {
+		m.owed[h.ID] = append(m.owed[h.ID], *b)
+		return // the mutation's turn comes when the process ends
+	}
+	v := m.Node.Broker().Vault()
+	if v.Usage().DroppedRecords > 0 {
+		j.c.Kernel.Probe("vault: full, uncommitted records dropped")
+		j.droppedRightly(m, h, b)
+		return // R29 let some go, and they are counted
+	}
+	if !j.inVault(m, v, h.ID, b.Raw) {
+		j.fail("VaultComplete", "%s %s: %s is gone from the log [%d, %d) and not in the vault: %s", m.Name, h.Part.Name(), b, h.Start, h.End, why)
+	}
+}
+
+// droppedRightly demands that a record which anybody was promised is never dropped unkept (R29).
+func (j *Judge) droppedRightly(m *Machine, h *Held, b *workload.Batch) {
+	w := j.ledger(h.ID).committed[b.Base]
+	if w == nil || w.Epoch != b.Epoch || j.inVault(m, m.Node.Broker().Vault(), h.ID, b.Raw) {
+		return
+	}
+	j.fail("VaultComplete", "%s %s: %s was %s and is dropped unkept by a full vault (R29)", m.Name, h.Part.Name(), b, w.how)
+}
+
+// inVault looks for a batch in a machine's vault.
+func (j *Judge) inVault(m *Machine, v *vault.Vault, id meta.PartitionID, raw []byte) bool {
+	entries, err := v.List()
+	if err != nil {
+		j.fail("VaultComplete", "the vault of %s can't be read: %v", m.Name, err)
+		return true
+	}
+	for i := range entries {
+		e := &entries[i]
+		if e.TopicID != id.Topic || e.Partition != id.Number || e.Damaged != "" {
+			continue
+		}
+		for _, b := range j.entryBatches(m, v, e.ID) {
+			if bytes.Equal(b, raw) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// entryBatches reads an entry once; what is kept never changes.
+func (j *Judge) entryBatches(m *Machine, v *vault.Vault, id string) [][]byte {
+	key := m.Name + " " + id
+	if list, ok := j.vaults[key]; ok {
+		return list
+	}
+	var list [][]byte
+	err := v.Batches(id, func(_ *batch.Header, raw []byte) error {
+		list = append(list, bytes.Clone(raw))
+		return nil
+	})
+	if err != nil {
+		if !m.Disk.Dead {
+			j.fail("VaultComplete", "entry %s of %s can't be read: %v", id, m.Name, err)
+		}
+		return nil
+	}
+	j.vaults[key] = list
+	return list
+}
+
+// keeper is what takes a cut's records in the place of the vault, for mutations.
+func (m *Mutation) keeper(of *Machine) func(log.Keeper) log.Keeper {
+	switch {
+	case m.NoVault:
+		return func(log.Keeper) log.Keeper { return workload.NoKeeper{} }
+	case m.VaultLate:
+		return func(v log.Keeper) log.Keeper { return &lateClusterKeeper{m: of, p: of.Process, vault: v} }
+	}
+	return nil
+}
+
+// lateClusterKeeper keeps a removal a while after the cut.
+type lateClusterKeeper struct {
+	m     *Machine
+	p     *kernel.Process
+	vault log.Keeper
+}
+
+// Keep implements log.Keeper.
+func (l *lateClusterKeeper) Keep(r log.Removal) (string, error) {
+	copied, err := workload.CopyRemoval(r)
+	if err != nil {
+		return "", err
+	}
+	l.m.lateKept++
+	l.p.Later(2*time.Second, "keep late", func() {
+		if l.m.lateKept--; l.m.lateKept == 0 {
+			clear(l.m.owed)
+		}
+		_, _ = l.vault.Keep(copied) // what comes of it is what the checkers are to see
+	})
+	return "kept-later", nil
+}
+
+// rulesOf are the rules of a process of a machine.
+func (m *Mutation) rulesOf(of *Machine) broker.VirtualRules {
+	r := m.Rules
+	if k := m.keeper(of); k != nil {
+		r.Mirrors.Keeper = k
+	}
+	return r
+}
+
+// raiseVaults is the operator who gives full vaults room after the faults: one
+// node after the other is restarted with a larger bound.
+func (c *Cluster) raiseVaults() {
+	if c.Options.VaultBytes <= 0 || c.Host != nil {
+		return
+	}
+	c.Options.VaultBytes = 0
+	for i, m := range c.Machines {
+		c.Kernel.After(time.Duration(i)*8*time.Second, "operator raises vault.max.bytes", func() {
+			if m.Up() && !m.ShutDown(100*time.Millisecond) {
+				m.kill()
+			}
+		})
+	}
+}

@@ -1,0 +1,67 @@
+package mirrors
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/sim/kernel"
+)
+
+// System implements sim.System for clusters that mirror each other.
+type System struct{}
+
+// Profiles lists the system's profiles.
+func (System) Profiles() []string { return slices.Sorted(maps.Keys(mirrorsProfiles)) }
+
+// Mutations lists the rules that the system can disable.
+func (System) Mutations() []*kernel.Mutation { return append(mirrorsMutations(), drillMutations()...) }
+
+// Build draws a run's options and plan and creates its world.
+func (System) Build(s kernel.Spec) (*kernel.Simulation, error) {
+	m, ok := kernel.ChangeOf[mutation](s.Mutation)
+	if !ok {
+		return nil, fmt.Errorf("mutation %s is not for the profiles of several clusters", s.Mutation.Name)
+	}
+	o, err := Swarm(s.Seed, s.Profile)
+	if err != nil {
+		return nil, err
+	}
+	if m.adjust != nil {
+		m.adjust(&o)
+	}
+	plan := mirrorsActions.Plan(s.Seed, o.Rates, o.Length)
+	w := newMirrors(s.Seed, &o, m, s.Story)
+	return &kernel.Simulation{Kernel: w.k, World: w, Options: &o, Plan: plan}, nil
+}
+
+// Probes lists the rare branches that a long search of a profile must reach.
+func (System) Probes(profile string) []string {
+	switch profile {
+	case "mirrors-drills":
+		return knownDrillProbes
+	case "mirrors-txn":
+		return knownCutProbes
+	case "mirrors-switch-txn":
+		return knownCrossingProbes
+	}
+	return nil
+}
+
+// knownDrillProbes are those of drills.
+var knownDrillProbes = []string{
+	"action: drill", "action: drill-delete", "action: drill-write", "broker says: fork of a drill that came to nothing is removed",
+	"drill: a fork is there", "verb: drill done", "verb: drill-delete done",
+}
+
+// knownCutProbes are those of failovers at a consistent cut.
+var knownCutProbes = []string{
+	"action: failover-consistent", "promotion: at a consistent cut below the log end", "promotion: judged for its transactions",
+}
+
+// knownCrossingProbes are those of transactions that go through switchovers.
+var knownCrossingProbes = []string{
+	"action: txn-dies", "broker says: transaction is aborted: partitions of it are closed for a switchover",
+	"end: a transaction is aborted", "end: a transaction is committed", "end: a transaction is open",
+	"switchover: a marker passes the fence", "switchover: judged for its transactions", "switchover: ordered", "switchover: taken back",
+}
