@@ -32,7 +32,15 @@ var edges = map[string][]string{
 	"internal/broker/partition":       {"internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/mirror/...", "internal/broker/ids", "internal/log", "internal/batch", "internal/vfs", "internal/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/admin":           {"internal/broker/metadata", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/metastore", "internal/config", "internal/core/...", "internal/assert", "internal/clock"},
 	"internal/broker":                 {"internal/..."},
-	"internal/sim/...":                {"internal/sim/...", "internal/core/...", "internal/log", "internal/batch", "internal/vfs", "internal/vfs/...", "internal/vault", "internal/metastore", "internal/metastore/mem", "internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/wire", "internal/assert", "internal/clock", "internal/source", "internal/probe"},
+	"internal/sim/kernel":             {"internal/core/types", "internal/vfs", "internal/metastore/mem", "internal/telemetry", "internal/assert", "internal/clock", "internal/probe"},
+	"internal/sim/kafkamodel":         {"internal/sim/kernel", "internal/core/...", "internal/batch"},
+	"internal/sim/workload":           {"internal/sim/kernel", "internal/sim/kafkamodel", "internal/core/...", "internal/batch", "internal/log", "internal/vfs", "internal/wire"},
+	"internal/sim/standby":            simulatorDeps("internal/sim/kernel", "internal/sim/kafkamodel", "internal/sim/workload"),
+	"internal/sim/cluster":            simulatorDeps("internal/sim/kernel", "internal/sim/workload"),
+	"internal/sim/mirrors":            simulatorDeps("internal/sim/kernel", "internal/sim/kafkamodel", "internal/sim/workload", "internal/sim/cluster"),
+	"internal/sim/exhaust":            simulatorDeps(),
+	"internal/sim/scenario":           simulatorDeps(),
+	"internal/sim":                    {"internal/sim/kernel", "internal/sim/standby", "internal/sim/cluster", "internal/sim/mirrors", "internal/probe"},
 	"internal/console/...":            {"internal/..."},
 	"internal/demo/...":               {"internal/..."},
 	"internal/cli":                    {"internal/cli/..."},
@@ -70,6 +78,12 @@ var edges = map[string][]string{
 	"internal/core/...":            {"internal/core/...", "internal/assert", "internal/probe"},
 
 	"test/...": {"internal/...", "test/..."},
+}
+
+// simulatorDeps are the production packages that a simulated system may import, and more.
+func simulatorDeps(more ...string) []string {
+	return append(more, "internal/core/...", "internal/log", "internal/batch", "internal/vfs", "internal/vfs/...", "internal/vault", "internal/metastore", "internal/metastore/mem",
+		"internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/wire", "internal/assert", "internal/clock", "internal/source", "internal/probe")
 }
 
 // commandDeps are the packages that any command may import, and more.
@@ -114,7 +128,7 @@ var reserved = map[string][]string{
 	"go.etcd.io/etcd/server/": {"internal/metastore/embed"},
 	"go.etcd.io/etcd/client/": {"internal/metastore/etcd", "internal/metastore/embed"},
 	"github.com/twmb/franz-go/pkg/kmsg": {
-		"internal/wire", "internal/source", "internal/broker/api", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/compare", "internal/sim",
+		"internal/wire", "internal/source", "internal/broker/api", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/compare", "internal/sim/cluster", "internal/sim/mirrors",
 	},
 	"github.com/twmb/franz-go/pkg/kgo":  {"internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/compare", "internal/demo"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/demo"},

@@ -8,7 +8,7 @@
 // (world.go) says where the search begins and how often that is.
 // A step is one operation from outside (a write, a crash, an election, a verb) or
 // one piece of work that a broker does by itself. It calls the core as the
-// broker's shard does, in its order: broker/serve.go, lead.go, firstcut.go,
+// broker's shard does, in its order: broker/partition/serve.go, lead.go, firstcut.go,
 // following.go, mirror/copier.go, carry.go, failover.go, failback.go, abandon.go.
 // Whoever changes those files changes step.go, mirror.go and verbs.go here.
 //

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// shown is the shard's answer to a new record (broker/serve.go): lead or follow
+// shown is the shard's answer to a new record (broker/partition/serve.go): lead or follow
 // what it says, then the mirror's machine.
 func (x *step) shown(c, i int) {
 	k := &x.s.c[c]
@@ -79,7 +79,7 @@ func (n *node) becomeFollower(keepTrailing bool) {
 	}
 }
 
-// firstCut is R19, for whoever leads a writable partition or follows (broker/firstcut.go).
+// firstCut is R19, for whoever leads a writable partition or follows (broker/partition/firstcut.go).
 func (x *step) firstCut(c, i int) bool {
 	n := x.node(c, i)
 	if x.w.rules.skipsFirstCut(n) {
@@ -108,7 +108,7 @@ func (x *step) firstCut(c, i int) bool {
 	return !x.isDown(c, i)
 }
 
-// lead shows the record to the leader's count, or ends it (broker/lead.go).
+// lead shows the record to the leader's count, or ends it (broker/partition/lead.go).
 func (x *step) lead(c, i int) {
 	n := x.node(c, i)
 	if !n.leading || n.assigned != n.rec.LeaderEpoch {
@@ -141,7 +141,7 @@ func (x *step) setBrokers(c, i int) {
 	}
 }
 
-// follow begins a session with the leader that the record names (broker/following.go).
+// follow begins a session with the leader that the record names (broker/partition/following.go).
 func (x *step) follow(c, i int) {
 	n := x.node(c, i)
 	n.owesCut = false

@@ -171,17 +171,17 @@ func (n *node) own() *mirror.Own {
 	return &mirror.Own{Log: n.view(), Checkpoint: n.point, HasCheckpoint: n.hasPoint}
 }
 
-// leads reports whether the node counts followers: it leads and is prepared (broker/lead.go).
+// leads reports whether the node counts followers: it leads and is prepared (broker/partition/lead.go).
 func (n *node) leads() bool {
 	return n.up && n.rec != nil && n.leading && n.assigned == n.rec.LeaderEpoch && n.leader != nil
 }
 
-// lacksCut is broker/firstcut.go's owesCut.
+// lacksCut is broker/partition/firstcut.go's owesCut.
 func (n *node) lacksCut() bool {
 	return !n.hasPoint || len(n.rec.Timelines) == 0 || !n.point.List.Equal(n.rec.Timelines) || n.rec.LeaderEpoch < n.point.LeaderEpoch
 }
 
-// serves reports whether clients and followers are answered (broker/serve.go, refusal).
+// serves reports whether clients and followers are answered (broker/partition/serve.go, refusal).
 func (n *node) serves() bool {
 	return n.up && n.rec != nil && n.leading && n.assigned == n.rec.LeaderEpoch && !n.held && (n.rec.Writable || !n.lacksCut())
 }

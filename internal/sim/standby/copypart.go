@@ -160,7 +160,7 @@ func (c *copyPart) tellStatus(s *mirror.Stepper) {
 	}
 }
 
-// dispatch starts what an effect asks for outside the shard (broker/mirror/dispatch.go).
+// dispatch starts what an effect asks for outside the shard (broker/mirror/copier/dispatch.go).
 func (c *copyPart) dispatch(s *mirror.Stepper, e core.Effect) {
 	give := func(ev core.Event) {
 		if c.step == s {
@@ -219,7 +219,7 @@ func (c *copyPart) call(s *mirror.Stepper, what string, serve func(reply func(ev
 	}, func() { here(lost) })
 }
 
-// look is one look at the source (broker/mirror/lookup.go).
+// look is one look at the source (broker/mirror/copier/lookup.go).
 func (c *copyPart) look(shown func(core.Source, int) core.Event, failed func(core.Reason) core.Event) {
 	d := c.k.Dice("look-ups")
 	c.call(c.step, "look up", func(reply func(func() core.Event)) {
@@ -321,7 +321,7 @@ func (c *copyPart) vouch(s *mirror.Stepper, e core.AskVouch) {
 	})
 }
 
-// probeBatch compares the last own batch with the source's (broker/mirror/probe.go).
+// probeBatch compares the last own batch with the source's (broker/mirror/copier/probe.go).
 func (c *copyPart) probeBatch(s *mirror.Stepper, e core.Probe) {
 	fail := func(why string) core.Event {
 		return core.SourceFailed{Ticket: e.Ticket, Reason: core.SourceUnreachable, Detail: why}

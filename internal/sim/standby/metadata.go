@@ -16,7 +16,7 @@ import (
 )
 
 // What a node does with the metadata store off its shards: the calls of
-// broker/view.go, commit.go and register.go, and broker/mirror/writer.go, each
+// broker/metadata/view.go, commit.go and register.go, and broker/mirror/host/writer.go, each
 // with its answer as a later event.
 
 const (
@@ -406,7 +406,7 @@ func (n *standby) elect() {
 	}, func(error) { n.electing = false })
 }
 
-// change is a new record for one partition on its way (broker/mirror/writer.go).
+// change is a new record for one partition on its way (broker/mirror/host/writer.go).
 type change struct {
 	n      *standby
 	id     meta.PartitionID
@@ -471,7 +471,7 @@ func (c *change) outcome() (decided, applied bool) {
 	return true, rec != nil && bytes.Equal(rec.Encode(), c.record.Encode())
 }
 
-// discover makes the mirrored topic once the source shows it (broker/mirror/discover.go).
+// discover makes the mirrored topic once the source shows it (broker/mirror/metasync/discover.go).
 func (n *standby) discover() {
 	if _, ok := n.image.TopicByName(topicName); ok {
 		return

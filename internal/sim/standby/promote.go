@@ -39,7 +39,7 @@ func (m mirrorNode) Me() control.Me { return m.n.me() }
 // Now implements mirror.Node.
 func (m mirrorNode) Now() types.Millis { return m.n.clock.Now() }
 
-// promoteAll fails every mirrored partition over (broker/mirror/failover.go).
+// promoteAll fails every mirrored partition over (broker/mirror/failover/promoter.go).
 func (n *standby) promoteAll() {
 	for _, c := range n.parts {
 		if n.alive() {
