@@ -133,4 +133,3 @@ func readStories(t testing.TB) (all struct {
 	}
 	return all
 }
-
