@@ -15,10 +15,10 @@ const (
 // NewCredential makes what is kept of a password for a SCRAM mechanism.
 func NewCredential(mechanism, password string) (Credential, error) {
 	if mechanism != ScramSHA256 && mechanism != ScramSHA512 {
-		return Credential{}, fmt.Errorf("mechanism %q keeps no passwords; %s and %s do", mechanism, ScramSHA256, ScramSHA512)
+		return Credential{}, fmt.Errorf("mechanism %q stores no credentials; use %s or %s", mechanism, ScramSHA256, ScramSHA512)
 	}
 	if password == "" || len(password) > passwordBytesMax {
-		return Credential{}, fmt.Errorf("a password of %d bytes; 1 to %d are possible", len(password), passwordBytesMax)
+		return Credential{}, fmt.Errorf("the password has %d bytes; it must have 1 to %d", len(password), passwordBytesMax)
 	}
 	c := Credential{Salt: make([]byte, newSaltBytes), Iterations: newIterations}
 	_, _ = rand.Read(c.Salt) // crypto/rand never fails (Go 1.24)

@@ -70,7 +70,7 @@ func (l *Login) Begin(mechanism string) error {
 		return l.fail(wire.Errorf(wire.ErrIllegalSaslState, "Exactly one SASL handshake must precede authentication."))
 	case !slices.Contains(l.offered, mechanism):
 		// The connection may not go on: the client learns what there is and connects anew.
-		return l.fail(wire.Errorf(wire.ErrUnsupportedSaslMechanism, "Mechanism %q isn't taken here; %s is.", mechanism, strings.Join(l.offered, ", ")))
+		return l.fail(wire.Errorf(wire.ErrUnsupportedSaslMechanism, "Mechanism %q is not enabled; enabled mechanisms: %s.", mechanism, strings.Join(l.offered, ", ")))
 	}
 	l.mechanism, l.first = mechanism, true
 	l.attempt.mechanism, l.attempt.user = mechanism, ""
@@ -100,7 +100,7 @@ const messageBytesMax = 16 << 10
 // Step implements wire.Login.
 func (l *Login) Step(ctx context.Context, message []byte) ([]byte, error) {
 	if l.failed.Load() || l.mechanism == "" {
-		return nil, l.fail(wire.Errorf(wire.ErrIllegalSaslState, "SaslHandshake comes first."))
+		return nil, l.fail(wire.Errorf(wire.ErrIllegalSaslState, "Send SaslHandshake first."))
 	}
 	if len(message) > messageBytesMax {
 		return nil, l.refuse(ctx)

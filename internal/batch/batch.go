@@ -56,10 +56,10 @@ const (
 
 // Errors. ErrShort alone means that more bytes may make the batch whole.
 var (
-	ErrShort                  = errors.New("batch cut short")
+	ErrShort                  = errors.New("incomplete batch")
 	ErrMagic                  = errors.New("unsupported batch format")
-	ErrLength                 = errors.New("impossible batch length")
-	ErrCRC                    = errors.New("batch checksum differs")
+	ErrLength                 = errors.New("invalid batch length")
+	ErrCRC                    = errors.New("batch checksum mismatch")
 	ErrCorrupt                = errors.New("corrupt batch")
 	ErrInvalidRecord          = errors.New("invalid record")
 	ErrTooLarge               = errors.New("batch too large")

@@ -125,7 +125,7 @@ func unsnappy(dst, src []byte, limit int) ([]byte, error) {
 	src = src[xerialHeader:]
 	for len(src) > 0 {
 		if len(src) < 4 {
-			return dst, errors.New("block length cut short")
+			return dst, errors.New("incomplete block length")
 		}
 		n := binary.BigEndian.Uint32(src)
 		src = src[4:]
@@ -151,7 +151,7 @@ func unsnappyBlock(dst, src []byte, limit int) ([]byte, error) {
 		return dst, errDecodedTooLarge(limit)
 	}
 	if n > snappyRatioMost*len(src) {
-		return dst, fmt.Errorf("%d bytes can't come from %d", n, len(src))
+		return dst, fmt.Errorf("%d bytes cannot be decompressed from %d", n, len(src))
 	}
 	if need := len(dst) + n; need > cap(dst) {
 		dst = grow(dst, min(limit, max(need, 2*cap(dst))))

@@ -10,9 +10,9 @@ import (
 
 // Why a walk over copied batches stopped, beside ErrShort, ErrCRC and header damage.
 var (
-	ErrOffsetFalls = errors.New("offsets step back")              // a base offset below the log end
-	ErrEpochFalls  = errors.New("leader epoch falls")             // below that of the record before (R2, R13)
-	ErrEpochAhead  = errors.New("leader epoch above the fetch's") // R13; on a mirror R21 raises the local epoch
+	ErrOffsetFalls = errors.New("offsets decrease")                                // a base offset below the log end
+	ErrEpochFalls  = errors.New("leader epoch decreases")                          // below that of the record before (R2, R13)
+	ErrEpochAhead  = errors.New("leader epoch is above that of the fetch request") // R13; on a mirror R21 raises the local epoch
 )
 
 // Chain is the state that copied or recovered batches must continue: where the

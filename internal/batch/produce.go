@@ -120,7 +120,7 @@ func ValidateForProduce(raw []byte, rules ProduceRules, scratch *Scratch) (Produ
 func checkProducedHeader(h *Header, rules ProduceRules) error {
 	switch {
 	case h.BaseOffset != 0:
-		return fmt.Errorf("%w: base offset %d, a client's is 0", ErrInvalidRecord, h.BaseOffset)
+		return fmt.Errorf("%w: base offset %d, a client must send 0", ErrInvalidRecord, h.BaseOffset)
 	case h.RecordsCount == 0:
 		return fmt.Errorf("%w: no records", ErrInvalidRecord)
 	case h.RecordsCount != h.LastOffsetDelta+1:
@@ -136,7 +136,7 @@ func checkProducedHeader(h *Header, rules ProduceRules) error {
 	case h.Compression() == Zstd && rules.RefuseZstd:
 		return fmt.Errorf("%w: zstd needs Produce v7", ErrUnsupportedCompression)
 	case h.IsLogAppendTime():
-		return fmt.Errorf("%w: LogAppendTime is the broker's to set", ErrInvalidTimestamp)
+		return fmt.Errorf("%w: only the broker may set LogAppendTime", ErrInvalidTimestamp)
 	}
 	return nil
 }

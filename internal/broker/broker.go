@@ -301,7 +301,7 @@ func (b *Broker) Ready() error {
 		return err
 	}
 	if b.session.Lapsed() {
-		return errors.New("the registration has lapsed: the metadata store can't be reached")
+		return errors.New("the registration has expired: the metadata store can't be reached")
 	}
 	for _, d := range b.dirs.Opened() {
 		if err := d.LacksRoom(); err != nil {

@@ -35,7 +35,7 @@ func TestDeletedPartitionsAreNotLost(t *testing.T) {
 			w.fs = down
 			closeNode(t, w.open())
 			b = w.open()
-			if h.says("are missing since the clean stop") || b.dirs.CleanShutdownEpoch() == types.NoBrokerEpoch {
+			if h.says("are missing since the clean shutdown") || b.dirs.CleanShutdownEpoch() == types.NoBrokerEpoch {
 				t.Error("a clean start counts as an unclean one because of a deleted topic")
 			}
 			closeNode(t, b)
@@ -45,7 +45,7 @@ func TestDeletedPartitionsAreNotLost(t *testing.T) {
 				t.Fatal(err)
 			}
 			b = w.open()
-			if !h.says("are missing since the clean stop") || b.dirs.CleanShutdownEpoch() != types.NoBrokerEpoch {
+			if !h.says("are missing since the clean shutdown") || b.dirs.CleanShutdownEpoch() != types.NoBrokerEpoch {
 				t.Error("a folder that was lost is passed over")
 			}
 		})

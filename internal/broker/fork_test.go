@@ -211,7 +211,7 @@ func TestForksThatComeToNothing(t *testing.T) {
 	})
 	late := forkRequest(t, b, "late")
 	endDrill(t, b)
-	if _, err := n.Fork(testContext(t), late); err == nil || !strings.Contains(err.Error(), "was given up") {
+	if _, err := n.Fork(testContext(t), late); err == nil || !strings.Contains(err.Error(), "canceled") {
 		t.Error(err)
 	}
 	if _, err := n.Fork(testContext(t), forkRequest(t, b, "a crash")); err != nil {
@@ -241,7 +241,7 @@ func TestForkOfWhatIsNotCommittedIsRefused(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
-	f("another leader epoch", func(r *mirror.ForkRequest) { r.LeaderEpoch = 1 })
+	f("has changed", func(r *mirror.ForkRequest) { r.LeaderEpoch = 1 })
 	f("the fork ends at 4", func(r *mirror.ForkRequest) { r.To = 4 })
 	f("of epoch 0 here and of 5", func(r *mirror.ForkRequest) { r.LastEpoch = 5 })
 	f("doesn't hold", func(r *mirror.ForkRequest) { r.Of.Number = 7 })
@@ -268,10 +268,10 @@ func TestADiskThatRefusesAFork(t *testing.T) {
 		says string
 	}{
 		{faultfs.Link, syscall.EMLINK, "delete earlier drills"},
-		{faultfs.Link, syscall.EMFILE, "raise the limit"},
+		{faultfs.Link, syscall.EMFILE, "raise the node's limit"},
 		{faultfs.Link, syscall.ENOSPC, "free some space"},
 		{faultfs.Link, &os.LinkError{Op: "link", Err: syscall.EOPNOTSUPP}, "delete earlier drills"},
-		{faultfs.Create, syscall.ENFILE, "raise the limit"},
+		{faultfs.Create, syscall.ENFILE, "raise the node's limit"},
 	} {
 		fault := faults.Inject(faultfs.Rule{Kinds: refusal.kind, Pattern: "/*/*.fork/*", Err: refusal.err})
 		_, err := (mirrorNode{b}).Fork(testContext(t), forkRequest(t, b, "run"))

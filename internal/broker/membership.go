@@ -29,7 +29,7 @@ const JoinPath = "/api/v1/cluster/join"
 const joinTimeout = 60 * time.Second
 
 // errForeignStore says that the members of this cluster are not ours to change.
-var errForeignStore = errors.New("the metadata lives in an etcd that you run: a node joins by naming it, with --set metadata=etcd://HOST:PORT, and its members are changed with etcdctl")
+var errForeignStore = errors.New("the metadata is in an external etcd: add a node with --set metadata=etcd://HOST:PORT, and change etcd members with etcdctl")
 
 // MetadataDir is the folder of a node's part in the metadata quorum.
 func MetadataDir(cfg *config.Broker) string {
@@ -133,7 +133,7 @@ func (b *Broker) askToJoin(ctx context.Context, r member.JoinRequest) (member.Jo
 			Error string `json:"error"`
 		}
 		if json.Unmarshal(data, &problem) == nil && problem.Error != "" {
-			return answer, fmt.Errorf("%s doesn't take this node in: %s", b.cfg.MetadataJoin, problem.Error)
+			return answer, fmt.Errorf("%s rejected this node's request to join: %s", b.cfg.MetadataJoin, problem.Error)
 		}
 		return answer, fmt.Errorf("--join %s: %s; is it the HTTP API of a tidemark node?", b.cfg.MetadataJoin, resp.Status)
 	}
@@ -165,7 +165,7 @@ func (b *Broker) Admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 	answer, err := b.quorum.Admit(ctx, r)
 	answer.ClusterID = b.ClusterID()
 	if err == nil && !r.Probe {
-		b.logger.Info("a node joins", "node", r.NodeID, "voter", answer.Voter, "peer", r.PeerURL)
+		b.logger.Info("a node is joining", "node", r.NodeID, "voter", answer.Voter, "peer", r.PeerURL)
 	}
 	return answer, err
 }

@@ -41,7 +41,7 @@ func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string,
 	}
 	peer, ok := peers{n.Broker}.Peer(id)
 	if !ok || n.peerClient == nil {
-		return nil, fmt.Errorf("broker %d is not registered on the listener between brokers", id)
+		return nil, fmt.Errorf("broker %d is not registered on the inter-broker listener", id)
 	}
 	n.peerClient.SetBroker(peer)
 	return n.peerClient.Verb(ctx, id, verb, body, patience)

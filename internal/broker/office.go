@@ -64,7 +64,7 @@ func (b *Broker) officeChanged(image *meta.Image, c control.Change) {
 	b.elected.Add(c.Kind, name)
 	switch c.Kind {
 	case "":
-		b.logger.Debug("ISR settled", "partition", name, "isr", c.Record.ISRIDs(), "elr", c.Record.ELRIDs())
+		b.logger.Debug("ISR updated", "partition", name, "isr", c.Record.ISRIDs(), "elr", c.Record.ELRIDs())
 	case control.ElectedRestored:
 		b.logger.Info("leader elected after the restore", "partition", name, "leader", c.Record.Leader, "leaderEpoch", c.Record.LeaderEpoch,
 			"logs", control.ReportsOf(image, c.Partition))

@@ -76,7 +76,7 @@ func TestADiskThatIsNeitherReadNorWritten(t *testing.T) {
 	b = w.open()
 	p := mustPartition(t, b, "a", 0)
 	eventually(t, "the dir is offline", func() bool { return p.Dir().Failure() != nil })
-	if err := p.Dir().Failure(); !errors.Is(err, log.ErrOffline) || !strings.Contains(err.Error(), bad) || !strings.Contains(err.Error(), "nor is one written") {
+	if err := p.Dir().Failure(); !errors.Is(err, log.ErrOffline) || !strings.Contains(err.Error(), bad) || !strings.Contains(err.Error(), "a test write failed") {
 		t.Errorf("the dir is offline because of %v", err)
 	}
 	for n := range int32(4) {

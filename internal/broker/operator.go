@@ -37,7 +37,7 @@ func (o operator) Forget(ctx context.Context, id types.BrokerID) error {
 // Quorum implements api.Operator.
 func (o operator) Quorum(ctx context.Context) (api.Quorum, error) {
 	if o.b.quorum == nil {
-		return api.Quorum{}, wire.Errorf(wire.ErrUnsupportedVersion, "The metadata lives in an etcd of its own: etcdctl endpoint status describes it.")
+		return api.Quorum{}, wire.Errorf(wire.ErrUnsupportedVersion, "The metadata is in an external etcd: etcdctl endpoint status describes it.")
 	}
 	q, err := o.b.quorum.Quorum(ctx)
 	if err != nil {

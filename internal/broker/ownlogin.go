@@ -52,7 +52,7 @@ func (b *Broker) settleOwnLogIn(ctx context.Context) error {
 		return err
 	}
 	if why := b.ownLogInFault(b.Image()); why != "" {
-		b.logger.Error("this node can't log in at other brokers: its replicas will stay behind", "user", b.ownLogIn.Username, "mechanism", b.ownLogIn.Mechanism, "why", why)
+		b.logger.Error("this node cannot authenticate to other brokers: its replicas will fall behind", "user", b.ownLogIn.Username, "mechanism", b.ownLogIn.Mechanism, "why", why)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (b *Broker) makeFirstUser(ctx context.Context) error {
 		return []meta.Plan{plan}, err
 	})
 	if err == nil && made {
-		b.logger.Warn("the cluster had no users: it has this node's own one now, by sasl.jaas.config", "user", b.ownLogIn.Username)
+		b.logger.Warn("the cluster had no users: created this node's user from sasl.jaas.config", "user", b.ownLogIn.Username)
 	}
 	return err
 }

@@ -46,6 +46,6 @@ func (b *Broker) purgeVault() {
 		b.logger.Warn("vault can't be purged", "err", err)
 	}
 	if len(gone) > 0 {
-		b.logger.Info("vault entries purged for their age", "entries", len(gone))
+		b.logger.Info("expired vault entries purged", "entries", len(gone))
 	}
 }

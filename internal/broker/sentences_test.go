@@ -64,7 +64,7 @@ func TestWhatANodeThatCantStartSays(t *testing.T) {
 		w.store = mem.New()
 		t.Cleanup(func() { _ = w.store.Close() })
 		return w
-	}, "knows nothing of cluster", "restore the metadata")
+	}, "has no cluster", "restore the metadata")
 	f("an empty folder in place of a full one", func(w *world) *world { w.fs = vfs.NewMem(); return w },
 		"is the disk mounted?", "tidemark cluster replace 1")
 	f("a node id in use", func(w *world) *world {

@@ -33,7 +33,7 @@ type txnPeers struct{ *Broker }
 func (n txnPeers) client(id types.BrokerID) (*source.Client, error) {
 	peer, ok := peers{n.Broker}.Peer(id)
 	if !ok || n.peerClient == nil {
-		return nil, fmt.Errorf("broker %d is not registered on the listener between brokers", id)
+		return nil, fmt.Errorf("broker %d is not registered on the inter-broker listener", id)
 	}
 	n.peerClient.SetBroker(peer)
 	return n.peerClient, nil

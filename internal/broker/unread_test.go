@@ -41,7 +41,7 @@ func TestAnOpenLogsBadSector(t *testing.T) {
 			if cause := p.Dir().Failure(); cause != nil {
 				t.Errorf("the whole log dir is offline: %v", cause)
 			}
-			if !h.says("a file of an open log can't be read") || !h.says("file=/data/a-0/") {
+			if !h.says("cannot read a file of an open log") || !h.says("file=/data/a-0/") {
 				t.Error("nobody is told which file, and what to do")
 			}
 			closeFailed(t, b)

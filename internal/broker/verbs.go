@@ -100,7 +100,7 @@ func (b *Broker) MayAdd(ctx context.Context, id types.BrokerID) (member.Addition
 		return out, nil
 	}
 	if out.Join == "" {
-		return out, errors.New("this node has no HTTP API that another one could ask (http.listener): ask another node")
+		return out, errors.New("this node has no HTTP API for a new node to join through (http.listener): use another node")
 	}
 	all, err := b.quorum.Members(ctx)
 	if err != nil {
@@ -110,7 +110,7 @@ func (b *Broker) MayAdd(ctx context.Context, id types.BrokerID) (member.Addition
 	for _, m := range all {
 		switch {
 		case m.Learner:
-			return out, fmt.Errorf("another node is joining: member %s at %s is a learner still, and is taken first; wait until tidemark cluster status shows it as a voter, or, if it never comes up: tidemark cluster remove %s", m.ID, m.Peer, m.ID)
+			return out, fmt.Errorf("another node is joining: member %s at %s is still a learner; wait until tidemark cluster status shows it as a voter, or, if it never comes up, run tidemark cluster remove %s", m.ID, m.Peer, m.ID)
 		case m.Healthy:
 			healthy++
 		default:

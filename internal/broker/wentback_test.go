@@ -107,7 +107,7 @@ func TestALogKnowsTheStoresPast(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := w.try()
-	if err == nil || !strings.Contains(err.Error(), "METADATA_WENT_BACK: the log of a-0 knows leader epoch") {
+	if err == nil || !strings.Contains(err.Error(), "METADATA_WENT_BACK: the log of a-0 has leader epoch") {
 		t.Fatalf("a start: %v", err)
 	}
 }

@@ -68,7 +68,7 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 	f("nope", "mirror", "failback", "nope", "--plan", "p")
 	f("nope", "mirror", "alter", "nope", "--topics", "x")
 	f("nope", "mirror", "drill", "delete", "nope")
-	f("no partition is closed", "mirror", "reopen", "--topic", "nope")
+	f("no partition is fenced", "mirror", "reopen", "--topic", "nope")
 	f("mirror held exists", "mirror", "import-mm2", mm2, "--name", "held")
 	f(`no vault entry "nope"`, "vault", "purge", "nope")
 	f(`nope`, "vault", "replay", "nope")

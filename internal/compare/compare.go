@@ -271,7 +271,7 @@ func boundsAt(ctx context.Context, s Side, p place, leader int32) (start, end ty
 		}
 		resp := raw.(*kmsg.ListOffsetsResponse)
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return 0, 0, fmt.Errorf("offsets of %s: the answer lacks the partition", s.Name)
+			return 0, 0, fmt.Errorf("offsets of %s: the response omits the partition", s.Name)
 		}
 		rsp := resp.Topics[0].Partitions[0]
 		if err := kerr.ErrorForCode(rsp.ErrorCode); err != nil {

@@ -19,7 +19,7 @@ const fetchBytes = 4 << 20
 const emptyFetchesMax = 20
 
 // errStuck means that a side served nothing at an offset below the end that it had named itself.
-var errStuck = errors.New("serves nothing below its own end")
+var errStuck = errors.New("returned no records below its end offset")
 
 // reader gives one partition's raw batches in order.
 type reader struct {
@@ -98,7 +98,7 @@ func (r *reader) fetchFrom(ctx context.Context, leader int32) error {
 		return fmt.Errorf("fetch from %s: %w", r.side.Name, err)
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("fetch from %s: the answer lacks the partition", r.side.Name)
+		return fmt.Errorf("fetch from %s: the response omits the partition", r.side.Name)
 	}
 	rp := resp.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(rp.ErrorCode); err != nil {

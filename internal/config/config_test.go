@@ -115,7 +115,7 @@ func TestResolveFailure(t *testing.T) {
 	f("log.cleanup.policy", "delete,shred", "compact")
 	f("listeners", "127.0.0.1:9092", "NAME://host:port")
 	f("listeners", "PLAINTEXT://h:1,PLAINTEXT://h:2", "twice")
-	f("listeners", "GSSAPI://h:1", "correct its entry")
+	f("listeners", "GSSAPI://h:1", "listener GSSAPI has no entry in listener.security.protocol.map")
 	f("listeners", "PLAINTEXT://h:70000", "65535")
 	f("advertised.listeners", "PLAINTEXT://0.0.0.0:9092", "no host that a client could reach")
 	f("advertised.listeners", "OTHER://h:9092", "no listener OTHER")
@@ -127,12 +127,12 @@ func TestResolveFailure(t *testing.T) {
 	f("super.users", "admin", "User:admin")
 	f("sasl.enabled.mechanisms", "GSSAPI", "SCRAM-SHA-512")
 	f("sasl.kerberos.service.name", "kafka", "SASL")
-	f("ssl.principal.mapping.rules", "RULE:^CN=(.*?),.*$/$1/", "principals")
+	f("ssl.principal.mapping.rules", "RULE:^CN=(.*?),.*$/$1/", "full subject")
 	f("inter.broker.listener.name", "INTERNAL", "one of listeners")
 	f("security.inter.broker.protocol", "SASL_SSL", "one of listeners")
 	f("security.inter.broker.protocol", "TLS", "SASL_SSL")
 	f("http.read.token.file", "/t", "http.token.file")
-	f("listener.name.internal.ssl.keystore.location", "x", "single listener")
+	f("listener.name.internal.ssl.keystore.location", "x", "per-listener")
 	f("log.dirs", " , ", "at least one")
 	f("log.dirs", "/a,/b,/a", "twice")
 	f("queued.max.request.bytes", "1000", "socket.request.max.bytes")
@@ -159,7 +159,7 @@ func TestForeignKeysWarn(t *testing.T) {
 	f("process.roles", "broker,controller", "roles")
 	f("controller.quorum.voters", "1@h:9093", "etcd")
 	f("num.io.threads", "8", "goroutines")
-	f("remote.log.storage.system.enable", "false", "as here")
+	f("remote.log.storage.system.enable", "false", "already the behavior")
 	f("ssl.protocol", "TLSv1.3", "PEM")
 }
 
@@ -267,11 +267,11 @@ func TestMetadataSecurity(t *testing.T) {
 		}
 	}
 	f("", "metadata.ssl.keystore.location=/k", "metadata.ssl.truststore.location=/t")
-	f("members show each other certificates", "metadata.ssl.keystore.location=/k")
-	f("members show each other certificates", "metadata.ssl.truststore.location=/t")
+	f("members use mutual TLS", "metadata.ssl.keystore.location=/k")
+	f("members use mutual TLS", "metadata.ssl.truststore.location=/t")
 	f("", "metadata=etcd://h:1", "metadata.ssl.truststore.location=/t")
 	f("because metadata.ssl.keystore.location is set", "metadata=etcd://h:1", "metadata.ssl.keystore.location=/k")
 	f("the embedded store has no users", "metadata.username=u")
 	f("", "metadata=etcd://h:1", "metadata.username=u", "metadata.password=p")
-	f("whose password", "metadata=etcd://h:1", "metadata.password=p")
+	f("because metadata.password is set", "metadata=etcd://h:1", "metadata.password=p")
 }

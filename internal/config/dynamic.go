@@ -22,8 +22,8 @@ const (
 const Unthrottled = int64(math.MaxInt64)
 
 var dynamicDocs = map[string]string{
-	LeaderThrottleRate:   "Bytes per second that this broker gives, as a leader, to replicas named by leader.replication.throttled.replicas of their topics. Replicas in sync are not held back.",
-	FollowerThrottleRate: "Bytes per second that this broker fetches for its replicas named by follower.replication.throttled.replicas of their topics. Replicas in sync are not held back.",
+	LeaderThrottleRate:   "Maximum bytes per second that this broker sends as a leader for replicas listed in leader.replication.throttled.replicas. In-sync replicas are not throttled.",
+	FollowerThrottleRate: "Maximum bytes per second that this broker fetches for replicas listed in follower.replication.throttled.replicas. In-sync replicas are not throttled.",
 }
 
 // ErrDynamicConfig marks a broker config that can't be changed at run time, or a value out of range (Kafka: INVALID_CONFIG).

@@ -13,19 +13,19 @@ var ignoredReasons = map[string]string{
 	"metadata.log.":                                    "there is no KRaft metadata log here: metadata lives in etcd (key metadata)",
 	"metadata.max.":                                    "there is no KRaft metadata log here: metadata lives in etcd (key metadata)",
 	"process.roles":                                    "a node's roles follow from the key metadata",
-	"broker.id.generation.enable":                      "node ids are given, never generated",
-	"reserved.broker.max.id":                           "node ids are given, never generated",
+	"broker.id.generation.enable":                      "node ids are configured, never generated",
+	"reserved.broker.max.id":                           "node ids are configured, never generated",
 	"inter.broker.":                                    "inter.broker.listener.name says how brokers reach each other",
 	"num.network.threads":                              "connections are served by goroutines, not a fixed pool",
 	"num.io.threads":                                   "requests are served by goroutines; num.shards sets the event loops",
 	"background.threads":                               "background work has no fixed pool",
 	"queued.max.requests":                              "requests are bounded by bytes: queued.max.request.bytes",
 	"num.replica.fetchers":                             "followers fetch over one connection for each leading broker; mirrors have mirror.fetchers.per.source.broker",
-	"replica.":                                         "this key of replication has no effect here",
-	"follower.":                                        "throttles of replication are set at run time, by kafka-configs or kafka-reassign-partitions",
-	"leader.":                                          "throttles of replication are set at run time, by kafka-configs or kafka-reassign-partitions",
+	"replica.":                                         "this replication setting does not apply",
+	"follower.":                                        "replication throttles are set at run time, by kafka-configs or kafka-reassign-partitions",
+	"leader.":                                          "replication throttles are set at run time, by kafka-configs or kafka-reassign-partitions",
 	"controlled.shutdown.":                             "a shutdown waits for the controller; it has nothing to retry",
-	"log.cleaner.io.":                                  "compaction is not paced by these keys",
+	"log.cleaner.io.":                                  "these keys do not throttle compaction",
 	"log.dir.failure.timeout.ms":                       "a failed log dir goes offline at once",
 	"log.message.format.version":                       "only record format v2 exists here",
 	"log.message.downconversion.enable":                "records are never converted",
@@ -41,14 +41,14 @@ var ignoredReasons = map[string]string{
 	"group.share.":                                     "share groups are not served",
 	"group.streams.":                                   "streams groups are not served",
 	"group.coordinator.threads":                        "group coordinators run on the partitions' event loops",
-	"group.coordinator.append.linger.ms":               "commits are grouped by what waits, not by time",
+	"group.coordinator.append.linger.ms":               "pending commits are batched without a linger time",
 	"group.coordinator.new.enable":                     "there is one group coordinator",
 	"offsets.commit.required.acks":                     "commits are acks=all",
 	"initial.broker.registration.timeout.ms":           "a registration failure is reported immediately",
 	"broker.heartbeat.interval.ms":                     "follows from broker.session.timeout.ms",
 	"sasl.server.max.receive.size":                     "SASL messages are limited to 16 KiB",
 	"max.connection.creation.rate":                     "new connections are bounded in number, not in rate",
-	"max.connections.per.ip.overrides":                 "max.connections.per.ip holds for every address",
+	"max.connections.per.ip.overrides":                 "max.connections.per.ip applies to every address",
 	"socket.listen.backlog.size":                       "the system's backlog is used",
 	"socket.connection.setup.timeout.":                 "the broker opens no connection but a mirror's (mirror.request.timeout.ms)",
 	"request.timeout.ms":                               "a mirror's requests have mirror.request.timeout.ms",
@@ -65,17 +65,17 @@ var ignoredReasons = map[string]string{
 	"remote.list.offsets.request.timeout.ms":           "there is no tiered storage",
 	"log.local.":                                       "there is no tiered storage",
 	"log.initial.task.delay.ms":                        "background work starts when the node is ready",
-	"producer.purgatory.purge.interval.requests":       "waiting requests are subscriptions and need no purge",
-	"delete.records.purgatory.purge.interval.requests": "waiting requests are subscriptions and need no purge",
+	"producer.purgatory.purge.interval.requests":       "there is no request purgatory to purge",
+	"delete.records.purgatory.purge.interval.requests": "there is no request purgatory to purge",
 	"eligible.leader.replicas.":                        "eligible leader replicas are always kept",
 	"early.start.listeners":                            "listeners open when the node is ready",
-	"unstable.":                                        "unstable switches don't exist here",
+	"unstable.":                                        "there are no unstable features to enable",
 	"ssl.":                                             "TLS listeners take PEM files: ssl.keystore.location, ssl.key.location, ssl.truststore.location, ssl.client.auth",
 	"compression.":                                     "compression levels matter only when the broker recompresses, with default levels",
 
 	"socket.send.buffer.bytes":                                   "the system sizes socket buffers",
 	"socket.receive.buffer.bytes":                                "the system sizes socket buffers",
-	"fetch.purgatory.purge.interval.requests":                    "waiting requests are subscriptions and need no purge",
+	"fetch.purgatory.purge.interval.requests":                    "there is no request purgatory to purge",
 	"log.flush.start.offset.checkpoint.interval.ms":              "log starts are written with the recovery points: log.flush.offset.checkpoint.interval.ms",
 	"producer.id.expiration.check.interval.ms":                   "idle producers are expired during retention checks: log.retention.check.interval.ms",
 	"transaction.partition.verification.enable":                  "partitions of transactions are always verified",
@@ -87,8 +87,8 @@ var ignoredReasons = map[string]string{
 	"group.consumer.":                                            "groups of the consumer protocol (KIP-848) have the keys group.consumer.session.timeout.ms, .heartbeat.interval.ms, .max.size and .assignors",
 	"group.consumer.migration.policy":                            "a group changes its protocol when it has no members, as with the policy disabled",
 	"group.consumer.regex.refresh.interval.ms":                   "expressions are reevaluated when topics change",
-	"mirror.source.unsafe":                                       "a source older than Kafka 2.1 is always refused",
-	"mirror.groups.never.overwrite":                              "groups with members here are always left alone",
+	"mirror.source.unsafe":                                       "a source older than Kafka 2.1 is always rejected",
+	"mirror.groups.never.overwrite":                              "offsets of groups with members here are never overwritten",
 }
 
 // refusal gives the reason why a key of Kafka's with this value can't be taken, or "".
@@ -98,9 +98,9 @@ func refusal(k, v string) string {
 	case k == "remote.log.storage.system.enable" && strings.EqualFold(v, "true"):
 		return "tiered storage is not supported: leave it out, or set it to false"
 	case k == "authorizer.class.name" && v != "" && !slices.Contains(kafkaAuthorizers, v):
-		return "classes can't be loaded: ACLs are enforced with authorizer=acl, and another authorizer would be missing unseen"
+		return "Java classes cannot be loaded, so this authorizer would not run: set authorizer=acl to enforce ACLs"
 	case k == "ssl.principal.mapping.rules" && !strings.EqualFold(v, "DEFAULT"), k == "sasl.kerberos.principal.to.local.rules" && !strings.EqualFold(v, "DEFAULT"):
-		return "principals aren't mapped: ACLs would name other ones than meant"
+		return "principal mapping rules are not supported: ACLs must use the certificate's full subject or the SASL user name"
 	case isForeignSASL(k):
 		return "this SASL key is not supported; authentication uses sasl.enabled.mechanisms and the cluster's SCRAM credentials"
 	case k == "principal.builder.class" && v != "":
@@ -110,9 +110,9 @@ func refusal(k, v string) string {
 	case k == "mirror.source.unsafe" && strings.EqualFold(v, "true"):
 		return "a source older than Kafka 2.1 can't be mirrored: it does not report where its leader epochs end"
 	case k == "mirror.groups.never.overwrite" && strings.EqualFold(v, "false"):
-		return "groups with members here are always left alone in this version"
+		return "offsets of groups with members here are never overwritten in this version"
 	case strings.HasPrefix(k, "listener.name."):
-		return "keys of a single listener are not supported: set the key for all listeners"
+		return "per-listener keys are not supported: set the key for all listeners"
 	default:
 		return ""
 	}
@@ -138,7 +138,7 @@ func ignoredReason(k string) (string, bool) {
 		}
 	}
 	if k == "remote.log.storage.system.enable" || k == "authorizer.class.name" || k == "principal.builder.class" {
-		return "empty or off, as here", true
+		return "empty or off, which is already the behavior", true
 	}
 	return "", false
 }

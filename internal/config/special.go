@@ -32,10 +32,14 @@ func (b *Broker) special() []error {
 	}
 	for _, l := range b.Listeners {
 		if p := b.Protocol(l.Name); !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, p) {
-			fault("listeners", fmt.Sprintf("listeners of protocol PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL; %s resolves to %s, so correct its entry in listener.security.protocol.map", l.Name, p))
+			problem := "is mapped to " + p
+			if _, mapped := b.ProtocolMap[l.Name]; !mapped {
+				problem = "has no entry"
+			}
+			fault("listeners", fmt.Sprintf("listeners of protocol PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL; listener %s %s in listener.security.protocol.map", l.Name, problem))
 		}
 		if b.HasTLS(l.Name) && b.SSLKeystoreLocation == "" {
-			fault("ssl.keystore.location", "a PEM file, because the listener "+l.Name+" speaks TLS")
+			fault("ssl.keystore.location", "a PEM file, because the listener "+l.Name+" uses TLS")
 		}
 	}
 	if b.AdvertisedListeners, err = b.advertised(b.text(index["advertised.listeners"]).Value); err != nil {
@@ -68,9 +72,9 @@ func (b *Broker) metadataSecurity(fault func(name, allowed string)) {
 	embedded := b.Metadata == "embedded"
 	switch {
 	case embedded && b.MetadataSSLKeystoreLocation != "" && b.MetadataSSLTruststoreLocation == "":
-		fault("metadata.ssl.truststore.location", "a PEM file, because metadata.ssl.keystore.location is set: members show each other certificates")
+		fault("metadata.ssl.truststore.location", "a PEM file, because metadata.ssl.keystore.location is set: members use mutual TLS")
 	case embedded && b.MetadataSSLKeystoreLocation == "" && b.MetadataSSLTruststoreLocation != "":
-		fault("metadata.ssl.keystore.location", "a PEM file, because metadata.ssl.truststore.location is set: members show each other certificates")
+		fault("metadata.ssl.keystore.location", "a PEM file, because metadata.ssl.truststore.location is set: members use mutual TLS")
 	case b.MetadataSSLTruststoreLocation == "" && b.MetadataSSLKeystoreLocation != "":
 		fault("metadata.ssl.truststore.location", "a PEM file, because metadata.ssl.keystore.location is set")
 	}
@@ -78,7 +82,7 @@ func (b *Broker) metadataSecurity(fault func(name, allowed string)) {
 	case embedded && b.MetadataUsername != "":
 		fault("metadata.username", "empty: the embedded store has no users; certificates (metadata.ssl.*) protect it")
 	case b.MetadataUsername == "" && b.MetadataPassword != "":
-		fault("metadata.username", "the name of the user whose password metadata.password is")
+		fault("metadata.username", "a user name, because metadata.password is set")
 	}
 }
 

@@ -21,14 +21,14 @@ import (
 const certificateReload = 10 * time.Second
 
 // errUnauthorized is a request without the token that the node asks for.
-var errUnauthorized = errors.New("this node's API asks for its token: name the file with it by --token-file or $TIDEMARK_TOKEN_FILE " +
+var errUnauthorized = errors.New("this node's API requires a token: pass its file with --token-file or $TIDEMARK_TOKEN_FILE " +
 	"(an Authorization header of \"Bearer TOKEN\"; the node's setting is http.token.file)")
 
 // errReadOnly is a request that the token for reading doesn't cover.
 var errReadOnly = errors.New("this token is read-only and cannot change anything or export records or secrets: use the admin token (the node's http.token.file)")
 
 // errCrossOrigin is a change that another site's page had a browser ask for.
-var errCrossOrigin = errors.New("a page of another site may change nothing here")
+var errCrossOrigin = errors.New("cross-origin requests may not change anything")
 
 // Access says who may use the API and what secures its connections. The zero value: whoever reaches it, without TLS.
 type Access struct {

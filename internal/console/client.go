@@ -31,7 +31,7 @@ type Client struct {
 func NewClient(base string, creds Credentials) (*Client, error) {
 	u, err := url.Parse(base)
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
-		return nil, fmt.Errorf("--api %q is no address: want http://HOST:PORT", base)
+		return nil, fmt.Errorf("--api %q is not a valid address: want http://HOST:PORT", base)
 	}
 	if u.Scheme == "http" && creds.CAFile != "" {
 		return nil, fmt.Errorf("--api %s does not use TLS, but --ca-file is set: want https://%s", base, u.Host)

@@ -97,7 +97,7 @@ func (s *Server) clusterFeatures(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if len(req.Levels) == 0 {
-		return fmt.Errorf("%w: no feature is named", errInput)
+		return fmt.Errorf("%w: no feature specified", errInput)
 	}
 	var changes []control.FeatureChange
 	for name, level := range req.Levels {

@@ -196,7 +196,7 @@ func (s *Server) handler() http.Handler {
 	gatherers := prometheus.Gatherers{s.node.Gatherer()}
 	mux.Handle("GET /metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.refuse(w, r, fmt.Errorf("%w: no %s %s here: /api/v1/openapi.json lists what there is", errNotFound, r.Method, r.URL.Path))
+		s.refuse(w, r, fmt.Errorf("%w: no route %s %s: /api/v1/openapi.json lists the routes", errNotFound, r.Method, r.URL.Path))
 	})
 	return s.guard(mux)
 }

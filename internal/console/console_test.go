@@ -354,7 +354,7 @@ func TestStatusCodes(t *testing.T) {
 	f(200, "dry run: true", "DELETE", "/api/v1/drills/friday?dryRun=true", "")
 	f(404, "no such drill", "DELETE", "/api/v1/drills/monday", "")
 	f(404, "openapi.json", "GET", "/api/v2/nothing", "")
-	f(404, "no DELETE", "DELETE", "/healthz", "")
+	f(404, "no route DELETE", "DELETE", "/healthz", "")
 	f(200, `"openapi"`, "GET", "/api/v1/openapi.json", "")
 	n.mirrors.err = fmt.Errorf("%w: paused", mirror.ErrState)
 	f(409, "paused", "POST", "/api/v1/mirrors/m/pause", "")

@@ -31,7 +31,7 @@ func (s *Server) vaultList(w http.ResponseWriter, _ *http.Request) error {
 // vaultError tells an entry that isn't there from a vault that can't be read.
 func vaultError(err error) error {
 	if errors.Is(err, vault.ErrNoEntry) || errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w (`tidemark vault list` shows what there is)", errNotFound, err)
+		return fmt.Errorf("%w: %w (`tidemark vault list` shows the entries)", errNotFound, err)
 	}
 	return err
 }

@@ -62,7 +62,7 @@ type Report struct {
 }
 
 // ErrClaim says that a claim didn't hold.
-var ErrClaim = errors.New("a claim doesn't hold")
+var ErrClaim = errors.New("a demo check failed")
 
 // story is one run.
 type story struct {
@@ -103,7 +103,7 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		}
 	}
 	s.report.TookMillis = time.Since(begin).Milliseconds()
-	s.say("%d claims checked in %s.", len(s.report.Claims), time.Since(begin).Round(time.Millisecond))
+	s.say("%d checks ran in %s.", len(s.report.Claims), time.Since(begin).Round(time.Millisecond))
 	if o.Stay {
 		s.stay(ctx)
 	}
@@ -192,7 +192,7 @@ func (s *story) sides() (source, standby compare.Side) {
 
 // stay keeps both nodes up for the curious.
 func (s *story) stay(ctx context.Context) {
-	s.say("\nThe standby stays up at %s. Interrupt to end.", s.standby.KafkaAddr())
+	s.say("\nThe standby stays up at %s. Press Ctrl-C to stop.", s.standby.KafkaAddr())
 	<-ctx.Done()
 }
 
@@ -226,7 +226,7 @@ func until(ctx context.Context, what string, f func() error) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s: not after %s: %w", what, stepWait, err)
+			return fmt.Errorf("%s: timed out after %s: %w", what, stepWait, err)
 		case <-tick.C:
 		}
 	}

@@ -42,7 +42,7 @@ func ends(ctx context.Context, cl *kgo.Client, topics ...string) (map[types.Topi
 func (s *story) caughtUp(ctx context.Context, topics ...string) error {
 	want, err := ends(ctx, s.atSource, topics...)
 	if err != nil {
-		return fmt.Errorf("ends of the source: %w", err)
+		return fmt.Errorf("read the source's end offsets: %w", err)
 	}
 	return until(ctx, "the standby catches up", func() error {
 		st, err := s.standby.Mirrors().Status(ctx, mirrorName)
@@ -116,11 +116,11 @@ func (s *story) electUncleanly(ctx context.Context) error {
 	if err := s.writeElection(ctx, "after", electionAfter); err != nil {
 		return err
 	}
-	s.say("The source lost its leader; a replica that lacked the last %d records was elected, and %d others were written in their place.", electionLost, electionAfter)
+	s.say("The source had an unclean election: the new leader was missing the last %d records, and %d others were written in their place.", electionLost, electionAfter)
 	if err := s.caughtUp(ctx, electionTopic); err != nil {
 		return err
 	}
-	s.claim(s.cutIsKept(), "the standby followed: the %d records that the source lost are in its vault, and the event names them", electionLost)
+	s.claim(s.cutIsKept(), "the standby truncated to match: the %d records that the source lost are in its vault, and an event reports them", electionLost)
 	return nil
 }
 
@@ -137,7 +137,7 @@ func (s *story) restartSource(ctx context.Context, change func() error) error {
 	}
 	var err error
 	if s.source, err = s.openNode(ctx, "source", addr); err != nil {
-		return fmt.Errorf("source again: %w", err)
+		return fmt.Errorf("restart the source: %w", err)
 	}
 	s.atSource, err = connect(addr)
 	return err

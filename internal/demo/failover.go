@@ -54,9 +54,9 @@ func (s *story) failOver(ctx context.Context) error {
 	}
 	refused := s.atStandby.ProduceSync(ctx, &kgo.Record{Topic: electionTopic, Value: []byte("too early")}).FirstErr()
 	if refused == nil {
-		s.claim(errors.New("the write was accepted"), "before the failover, the standby refuses writes")
+		s.claim(errors.New("the write was accepted"), "before the failover, the standby rejects writes")
 	} else {
-		s.claim(nil, "before the failover, the standby refuses writes")
+		s.claim(nil, "before the failover, the standby rejects writes")
 	}
 	begin := time.Now()
 	st, err := s.standby.Mirrors().Failover(ctx, mirrorName, nil)
@@ -71,13 +71,13 @@ func (s *story) failOver(ctx context.Context) error {
 		case p.Promotion == nil:
 			faults = append(faults, fmt.Errorf("%s is %s: %s", tp, p.State, p.Reason))
 		case int64(p.Promotion.LastMirroredOffset) != before[tp] || int64(p.Promotion.SrcEndLastSeen) != before[tp]:
-			faults = append(faults, fmt.Errorf("%s: %+v, our end was %d", tp, *p.Promotion, before[tp]))
+			faults = append(faults, fmt.Errorf("%s: %+v, the local end offset was %d", tp, *p.Promotion, before[tp]))
 		}
 	}
 	if len(st.Partitions) != len(before) {
-		faults = append(faults, fmt.Errorf("%d partitions in the answer, %d mirrored", len(st.Partitions), len(before)))
+		faults = append(faults, fmt.Errorf("%d partitions in the response, %d mirrored", len(st.Partitions), len(before)))
 	}
-	s.claim(errors.Join(faults...), "one command promoted %d partitions in %d ms and says that nothing is missing", len(st.Partitions), s.report.FailoverMillis)
+	s.claim(errors.Join(faults...), "one command promoted %d partitions in %d ms and reported that nothing is missing", len(st.Partitions), s.report.FailoverMillis)
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (s *story) goOn(ctx context.Context) error {
 		}
 		expected[r.Partition] = r.Offset + 1
 	}
-	s.claim(fault, "the group went on at its committed offsets and read the other %d records, none twice", len(records))
+	s.claim(fault, "the group resumed at its committed offsets and read the other %d records, none twice", len(records))
 
 	end, err := ends(ctx, s.atStandby, electionTopic)
 	if err != nil {
@@ -110,6 +110,6 @@ func (s *story) goOn(ctx context.Context) error {
 	if err == nil && r.Offset != end[types.TopicPartition{Topic: electionTopic}] {
 		err = fmt.Errorf("written at %d, the log ended at %d", r.Offset, end[types.TopicPartition{Topic: electionTopic}])
 	}
-	s.claim(err, "a producer writes on, at the very next offset")
+	s.claim(err, "a producer continues at the next offset")
 	return nil
 }

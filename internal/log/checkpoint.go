@@ -49,7 +49,7 @@ func FormatOffsets(lines []CheckpointLine) []byte {
 func ParseOffsets(data []byte) ([]CheckpointLine, error) {
 	text := strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")
 	if text[0] != "0" {
-		return nil, fmt.Errorf("%w: line 1: version %.20q, known is 0", ErrCheckpoint, text[0])
+		return nil, fmt.Errorf("%w: line 1: version %.20q, expected 0", ErrCheckpoint, text[0])
 	}
 	if len(text) < 2 {
 		return nil, fmt.Errorf("%w: line 2: the count is missing", ErrCheckpoint)

@@ -89,7 +89,7 @@ func (c *DirCheckpoints) Shortened(e types.BrokerEpoch) ([]Short, error) {
 		}
 		found, err := segmentBytes(c.fs, join(c.dir, folder))
 		if err != nil {
-			return nil, fmt.Errorf("look at the segments in %s: %w", folder, err)
+			return nil, fmt.Errorf("inspect the segments in %s: %w", folder, err)
 		}
 		if found < was {
 			short = append(short, Short{folder, was, found})

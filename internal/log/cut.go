@@ -39,7 +39,7 @@ func (l *Log) Cut(o types.Offset, c CutReason) (CutResult, error) {
 	}
 	plan, err := l.planCut(o)
 	if err != nil {
-		return CutResult{}, l.fail("read for a cut", err)
+		return CutResult{}, l.fail("read for truncation", err)
 	}
 	if plan.all {
 		return l.cutAll(plan, c)
@@ -51,7 +51,7 @@ func (l *Log) Cut(o types.Offset, c CutReason) (CutResult, error) {
 	if res.From < res.To { // (1)
 		// Before the keeper links what goes: refused for want of room, nothing is shared.
 		if plan.kept, err = l.keepPart(l.segs[plan.index], plan.pos); err != nil {
-			return CutResult{}, l.refuse("copy what stays of a segment that has another name", err)
+			return CutResult{}, l.refuse("copy the retained part of a hard-linked segment", err)
 		}
 		if res.KeptID, err = l.keep(plan.ranges, res.From, res.To, c); err != nil {
 			l.dropPart(l.segs[plan.index], plan.kept)
@@ -59,7 +59,7 @@ func (l *Log) Cut(o types.Offset, c CutReason) (CutResult, error) {
 		}
 		plan.state, err = l.producersAt(plan.at)
 		if err != nil {
-			return res, l.fail("replay producers for a cut", err)
+			return res, l.fail("rebuild producer state for truncation", err)
 		}
 	}
 	res.LostTransactions = l.reopened(plan.state)
@@ -73,7 +73,7 @@ func (l *Log) Cut(o types.Offset, c CutReason) (CutResult, error) {
 		return res, err
 	}
 	res.HighWatermark = l.marks.high
-	l.log.Info("log cut", "partition", l.o.TopicPartition.String(), "cause", string(c.Cause), "at", int64(o), "log_end", int64(res.LogEnd),
+	l.log.Info("log truncated", "partition", l.o.TopicPartition.String(), "cause", string(c.Cause), "at", int64(o), "log_end", int64(res.LogEnd),
 		"removed_from", int64(res.From), "removed_to", int64(res.To), "bytes", res.Bytes, "kept", res.KeptID)
 	return res, nil
 }
@@ -171,7 +171,7 @@ func (l *Log) keep(ranges []RemovedRange, from, to types.Offset, c CutReason) (s
 	})
 	switch {
 	case errors.Is(err, ErrOffline): // a sync of the log's own bytes failed: the next one proves nothing
-		return "", l.fail("keep what a cut takes", err)
+		return "", l.fail("save truncated records", err)
 	case err != nil:
 		return "", fmt.Errorf("save records %d to %d to the vault before truncating: %w", from, to, err)
 	}

@@ -62,7 +62,7 @@ func DumpSegment(fsys vfs.FS, name string, o DumpOptions, visit func(*DumpedBatc
 		}
 	}
 	if w.err != nil && !isReadError(w.err) {
-		return &CorruptError{File: name, Pos: types.Position(w.pos), Reason: fmt.Sprintf("%d bytes that are no batch", size-w.pos), Err: w.err}
+		return &CorruptError{File: name, Pos: types.Position(w.pos), Reason: fmt.Sprintf("%d bytes that are not a batch", size-w.pos), Err: w.err}
 	}
 	return w.err
 }

@@ -257,7 +257,7 @@ func (l *Log) impliedHistory() (epoch.History, error) {
 			}
 			if _, err := h.AppendedBatch(w.h.PartitionLeaderEpoch, end); err != nil {
 				w.done()
-				return h, &CorruptError{File: s.path(logSuffix), Pos: types.Position(w.at), Reason: "leader epoch falls", Err: err}
+				return h, &CorruptError{File: s.path(logSuffix), Pos: types.Position(w.at), Reason: "leader epoch decreases", Err: err}
 			}
 			end = w.h.NextOffset()
 		}

@@ -47,7 +47,7 @@ func (l *Log) RaiseLogStart(o types.Offset, vouched bool, c CutReason) (CutResul
 func (l *Log) keepBelow(o types.Offset, c CutReason) (string, error) {
 	plan := cutPlan{at: l.segs[0].base}
 	if err := l.planRanges(&plan); err != nil {
-		return "", l.fail("read for the keeper", err)
+		return "", l.fail("read for the vault", err)
 	}
 	ranges := withoutDeleted(plan.ranges, l.marks.start)
 	for i := range ranges {
@@ -63,7 +63,7 @@ func (l *Log) keepBelow(o types.Offset, c CutReason) (string, error) {
 		p := l.segs[l.segmentAt(o)].look()
 		end, err := p.endBelow(o, 0)
 		if err != nil {
-			return "", l.fail("read for the keeper", err)
+			return "", l.fail("read for the vault", err)
 		}
 		last.To, last.Len, last.Whole = o, end-last.Pos, false
 		if last.Len == 0 {

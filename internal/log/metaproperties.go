@@ -68,7 +68,7 @@ func ParseMetaProperties(data []byte) (MetaProperties, error) {
 		return m, fmt.Errorf("%s: %w", MetaPropertiesFile, err)
 	}
 	if version != "0" && version != "1" {
-		return m, fmt.Errorf("%s: version %.20q, known are 0 and 1", MetaPropertiesFile, version)
+		return m, fmt.Errorf("%s: version %.20q, expected 0 or 1", MetaPropertiesFile, version)
 	}
 	if m.NodeID == types.NoBroker {
 		return m, fmt.Errorf("%s: node.id is missing", MetaPropertiesFile)

@@ -208,7 +208,7 @@ func (p *opening) checkTopicID(names []string) error {
 		return &CorruptError{File: name, Pos: -1, Reason: "unreadable", Err: err}
 	}
 	if id != l.o.TopicID {
-		return fmt.Errorf("%w: %s says %s, asked for %s", ErrTopicID, name, id, l.o.TopicID)
+		return fmt.Errorf("%w: %s has %s, expected %s", ErrTopicID, name, id, l.o.TopicID)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (l *Log) producersBelow(o types.Offset) (*txn.State, error) {
 			return state, nil
 		}
 		l.badSnapshots = append(l.badSnapshots, at)
-		l.log.Warn("producer snapshot can't be read and is passed over", "partition", l.o.TopicPartition.String(), "offset", int64(at), "err", err)
+		l.log.Warn("skipping an unreadable producer snapshot", "partition", l.o.TopicPartition.String(), "offset", int64(at), "err", err)
 	}
 	return txn.New(min(l.segs[0].base, o)), nil
 }

@@ -55,7 +55,7 @@ func (l *Log) cutAll(plan cutPlan, c CutReason) (CutResult, error) {
 	at := max(l.marks.start, min(plan.at, l.marks.high))
 	state, err := l.producersAt(plan.at)
 	if err != nil {
-		return CutResult{}, l.fail("replay producers for a cut", err)
+		return CutResult{}, l.fail("rebuild producer state for truncation", err)
 	}
 	state.Advance(at)
 	plan.state = state

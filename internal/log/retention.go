@@ -116,7 +116,7 @@ func (l *Log) removeHead(n int, start types.Offset) error {
 	for _, s := range gone {
 		if l.headUnsynced {
 			if err := l.fs.SyncDir(l.dir); err != nil {
-				return l.fail("sync folder", err)
+				return l.fail("sync directory", err)
 			}
 		}
 		l.headUnsynced = true

@@ -34,7 +34,7 @@ func encodeAborted(dst []byte, entries []txn.Aborted) []byte {
 // offset, or the largest offset where unknown).
 func decodeAborted(b []byte, end types.Offset) ([]txn.Aborted, error) {
 	if len(b)%txnEntrySize != 0 {
-		return nil, fmt.Errorf("%d bytes are no whole number of entries", len(b))
+		return nil, fmt.Errorf("%d bytes is not a multiple of the entry size", len(b))
 	}
 	var out []txn.Aborted
 	for ; len(b) > 0; b = b[txnEntrySize:] {
@@ -51,7 +51,7 @@ func decodeAborted(b []byte, end types.Offset) ([]txn.Aborted, error) {
 			return out, fmt.Errorf("entry %d: impossible offsets %+v", len(out), a)
 		}
 		if n := len(out); n > 0 && a.LastOffset <= out[n-1].LastOffset {
-			return out, fmt.Errorf("entry %d: markers don't rise", n)
+			return out, fmt.Errorf("entry %d: marker offsets do not increase", n)
 		}
 		out = append(out, a)
 	}

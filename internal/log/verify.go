@@ -155,7 +155,7 @@ func (v *verifier) batches(name string, f vfs.File, size int64, s *SegmentReport
 		return w.err
 	}
 	if w.err != nil {
-		v.corrupt(name, w.pos, "%d bytes that are no batch: %v", size-w.pos, w.err)
+		v.corrupt(name, w.pos, "%d bytes that are not a batch: %v", size-w.pos, w.err)
 	}
 	return nil
 }
@@ -198,7 +198,7 @@ func (v *verifier) indexes(s *SegmentReport, last bool) {
 		return
 	}
 	if !whole {
-		v.corrupt(name, int64(len(entries)*indexEntrySize), "bytes that are no rising entries")
+		v.corrupt(name, int64(len(entries)*indexEntrySize), "index entries are invalid or out of order")
 	}
 	s.IndexEntries = len(entries)
 	for i, e := range entries {
@@ -231,7 +231,7 @@ func (v *verifier) timeIndex(s *SegmentReport, last bool) {
 		return
 	}
 	if !whole {
-		v.corrupt(name, int64(len(entries)*timeEntrySize), "bytes that are no rising entries")
+		v.corrupt(name, int64(len(entries)*timeEntrySize), "index entries are invalid or out of order")
 	}
 	s.TimeEntries = len(entries)
 	newest, at := types.NoTimestamp, 0

@@ -49,7 +49,7 @@ func Commit(ctx context.Context, store Store, plan meta.Plan) (Revision, error) 
 				return revision, nil
 			}
 			if lookErr == nil {
-				lookErr = errors.New("refused, and what is there now is not ours")
+				lookErr = errors.New("rejected, and the current value is another writer's")
 			}
 			return 0, fmt.Errorf("%s: %w: %w", plan.Why, ErrUnknownOutcome, lookErr)
 		case errors.Is(err, ErrUnknownOutcome):

@@ -34,7 +34,7 @@ func (s *Server) admit(c *conn) bool {
 	}
 	if len(s.conns) >= s.opts.MaxConns || s.perIP[c.ip] >= s.opts.MaxConnsPerIP {
 		s.stats.Refused.Add(1)
-		s.opts.Logger.Debug("connection refused: too many", "remote", c.nc.RemoteAddr(),
+		s.opts.Logger.Debug("connection rejected: too many connections", "remote", c.nc.RemoteAddr(),
 			"open", len(s.conns), "from_address", s.perIP[c.ip])
 		return false
 	}

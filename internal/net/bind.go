@@ -17,7 +17,7 @@ func Bind(address, option string) (net.Listener, error) {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("%s is in use by another process: stop that one, or choose another address with %s", address, option)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil, fmt.Errorf("%s is no address of this host: choose one with %s", address, option)
+		return nil, fmt.Errorf("%s is not an address of this host: choose one with %s", address, option)
 	case errors.Is(err, syscall.EACCES):
 		return nil, fmt.Errorf("%s: this user may not listen there: choose a port above 1023 with %s", address, option)
 	default:

@@ -58,7 +58,7 @@ type received struct {
 
 var (
 	errIdle = errors.New("idle")
-	errLast = errors.New("the answer ends the connection")
+	errLast = errors.New("the response closes the connection")
 )
 
 // lastWait is how long a client may take to close a connection by itself after an answer that
@@ -332,7 +332,7 @@ func (c *conn) answer(r received) error {
 	}
 	defer resp.Done()
 	if err := c.out.write(resp); err != nil {
-		return fmt.Errorf("write answer of %s: %w", r.req.Key, err)
+		return fmt.Errorf("write %s response: %w", r.req.Key, err)
 	}
 	c.server.stats.BytesOut.Add(resp.Size())
 	if resp.EndsConnection() {

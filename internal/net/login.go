@@ -22,7 +22,7 @@ const (
 )
 
 // errLogin is matched by what ends a connection for its log-in.
-var errLogin = errors.New("log-in")
+var errLogin = errors.New("authentication")
 
 // loginGate keeps a connection to its log-in until that is done: requests of three
 // kinds, small ones, few, one at a time. A nil gate lets everything through.
@@ -78,10 +78,10 @@ func (g *loginGate) patience(o Options) time.Duration {
 // admit judges a request that comes before the log-in is done.
 func (g *loginGate) admit(p wire.Prefix) error {
 	if g.steps++; g.steps > loginStepsMax {
-		return fmt.Errorf("%w: not done after %d requests", errLogin, loginStepsMax)
+		return fmt.Errorf("%w: not complete after %d requests", errLogin, loginStepsMax)
 	}
 	if !isLoginKey(p.Key) && p.Key != wire.KeyApiVersions {
-		return fmt.Errorf("%w: %s comes before it", errLogin, p.Key)
+		return fmt.Errorf("%w: required before %s", errLogin, p.Key)
 	}
 	return nil
 }
@@ -107,7 +107,7 @@ func (g *loginGate) stepDone(isStep bool) error {
 		return nil
 	}
 	if g.login.Failed() {
-		return fmt.Errorf("%w: refused", errLogin)
+		return fmt.Errorf("%w: rejected", errLogin)
 	}
 	if isStep {
 		g.answered <- struct{}{} // has room: the reader awaits each step
@@ -123,7 +123,7 @@ func (g *loginGate) mayHandle(k wire.Key) error {
 	// Invariant I-327: nothing but the log-in is answered to who isn't logged in.
 	assert.That(!g.isPending() || isLoginKey(k) || k == wire.KeyApiVersions, "I-327: %s without a log-in", k)
 	if g.login.Expired() && !isLoginKey(k) {
-		return fmt.Errorf("%w: it has ended and was not renewed", errLogin)
+		return fmt.Errorf("%w: the session expired without reauthentication", errLogin)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func ReloadTLS(ctx context.Context, base *tls.Config, certFile, keyFile string, 
 			}
 			pair, err := tls.LoadX509KeyPair(certFile, keyFile)
 			if err != nil {
-				log.Warn("new certificate can't be used, the old one stays", "file", certFile, "error", err)
+				log.Warn("cannot load the new certificate; keeping the old one", "file", certFile, "error", err)
 				continue
 			}
 			seen = now

@@ -22,7 +22,7 @@ func ReadToken(file string) (string, error) {
 		return "", fmt.Errorf("token file: %w", err)
 	}
 	if fi.Mode().Perm()&0o007 != 0 {
-		return "", fmt.Errorf("token file %s is open to everyone on this machine (mode %o): chmod 600 it, and take a new token", file, fi.Mode().Perm())
+		return "", fmt.Errorf("token file %s is accessible to every user of this machine (mode %o): chmod 600 it, and generate a new token", file, fi.Mode().Perm())
 	}
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -48,11 +48,11 @@ func ClientTLS(truststore string) (*tls.Config, error) {
 	}
 	pem, err := os.ReadFile(truststore)
 	if err != nil {
-		return nil, fmt.Errorf("authorities of the HTTP API: %w", err)
+		return nil, fmt.Errorf("CA file for the HTTP API: %w", err)
 	}
 	cfg.RootCAs = x509.NewCertPool()
 	if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("authorities of the HTTP API: %s holds no certificate in PEM", truststore)
+		return nil, fmt.Errorf("CA file for the HTTP API: %s holds no PEM certificate", truststore)
 	}
 	return cfg, nil
 }

@@ -15,7 +15,7 @@ func TestReadToken(t *testing.T) {
 	}{
 		{name: "one line", text: "0123456789abcdef\n", mode: 0o600, want: "0123456789abcdef"},
 		{name: "for a group", text: "0123456789abcdef", mode: 0o640, want: "0123456789abcdef"},
-		{name: "open to everyone", text: "0123456789abcdef", mode: 0o644, fail: "chmod 600"},
+		{name: "accessible to every user", text: "0123456789abcdef", mode: 0o644, fail: "chmod 600"},
 		{name: "short", text: "0123456789abcde\n", mode: 0o600, fail: "15 characters"},
 		{name: "empty", mode: 0o600, fail: "0 characters"},
 		{name: "long", text: strings.Repeat("x", 4097), mode: 0o600, fail: "4097 characters"},

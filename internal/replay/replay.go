@@ -109,7 +109,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	defer t.client.Close()
 	present, err := t.present(ctx, r.from())
 	if err != nil {
-		return out, fmt.Errorf("look for what was replayed before: %w", err)
+		return out, fmt.Errorf("find previously replayed records: %w", err)
 	}
 	w := &writer{target: t, out: &out}
 	n := int64(0)

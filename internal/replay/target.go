@@ -97,7 +97,7 @@ func (t *target) present(ctx context.Context, from types.Offset) (map[origin]boo
 			idle = time.Now()
 		} else if time.Since(idle) > presentPatience {
 			// Going on without knowing what is there could write it twice.
-			return nil, fmt.Errorf("%s-%d can't be read from offset %d on, and ends at %d", t.topic, t.partition, at, t.end)
+			return nil, fmt.Errorf("cannot read %s-%d from offset %d; it ends at %d", t.topic, t.partition, at, t.end)
 		}
 	}
 	return found, nil
@@ -145,7 +145,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 // sentence, and a mirror's POLICY_VIOLATION alone tells nobody what to do.
 func refused(topic string, partition int32, err error) error {
 	if errors.Is(err, kerr.PolicyViolation) {
-		return fmt.Errorf("write to %s-%d: %w: a topic that is being mirrored takes no records: replay into another topic (--topic NAME --create), or fail the mirror over first (mirror failover NAME --topic %s)", topic, partition, err, topic)
+		return fmt.Errorf("write to %s-%d: %w: a mirrored topic is read-only: replay into another topic (--topic NAME --create), or fail the mirror over first (mirror failover NAME --topic %s)", topic, partition, err, topic)
 	}
 	return fmt.Errorf("write to %s-%d: %w", topic, partition, err)
 }

@@ -217,7 +217,7 @@ func (c *Client) identify(ctx context.Context, cn *conn) error {
 	if err != nil {
 		if errors.Is(err, ErrUnreachable) && c.cfg.SASL == nil {
 			return &Error{Kind: ErrAuth, Broker: cn.address, Op: "Metadata", Cause: err,
-				Sentence: "the broker closed the connection at the first request; the port may want SASL (security.protocol=SASL_PLAINTEXT or SASL_SSL)"}
+				Sentence: "the broker closed the connection at the first request; the port may require SASL (security.protocol=SASL_PLAINTEXT or SASL_SSL)"}
 		}
 		return err
 	}
@@ -236,7 +236,7 @@ func (c *Client) checkCluster(address string, resp *kmsg.MetadataResponse) error
 	}
 	if got != c.clusterID {
 		return &Error{Kind: ErrOtherCluster, Broker: address, ClusterID: got,
-			Sentence: "cluster " + strconv.Quote(got) + " answers at this address; the mirror's source is cluster " + strconv.Quote(c.clusterID)}
+			Sentence: "cluster " + strconv.Quote(got) + " is at this address; the mirror's source is cluster " + strconv.Quote(c.clusterID)}
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func (c *Config) checkKeys(props map[string]string) error {
 			if near := config.Nearest(k, slices.Concat(usedKeys, unusedKeys)); near != "" {
 				return configError(k, "unknown key: did you mean %s?", near)
 			}
-			return configError(k, "unknown key, unlike any of a Kafka client")
+			return configError(k, "unknown key: not a Kafka client property")
 		}
 	}
 	return nil
@@ -209,7 +209,7 @@ func (c *Config) setSecurity(props map[string]string) error {
 	switch protocol {
 	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 	default:
-		return configError("security.protocol", "%q is none of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
+		return configError("security.protocol", "%q must be one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
 	}
 	if strings.HasSuffix(protocol, "SSL") {
 		t, err := tlsFromProperties(props)
@@ -246,7 +246,7 @@ func saslFromProperties(props map[string]string) (*SASLConfig, error) {
 	case "":
 		return nil, configError("sasl.mechanism", "must be set to PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512 (Kafka's default, GSSAPI, is not supported)")
 	default:
-		return nil, configError("sasl.mechanism", "%q is not supported; PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512 are", mechanism)
+		return nil, configError("sasl.mechanism", "%q is not supported; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", mechanism)
 	}
 	if props["sasl.jaas.config"] == "" {
 		return nil, configError("sasl.jaas.config", "must be set for security.protocol=%s", props["security.protocol"])
@@ -256,10 +256,10 @@ func saslFromProperties(props map[string]string) (*SASLConfig, error) {
 		return nil, &Error{Kind: ErrConfig, Op: "sasl.jaas.config", Sentence: "can't be read", Cause: err}
 	}
 	if !strings.HasSuffix(l.module, "."+module) && l.module != module {
-		return nil, configError("sasl.jaas.config", "login module %s doesn't fit sasl.mechanism=%s, which wants %s", l.module, mechanism, module)
+		return nil, configError("sasl.jaas.config", "login module %s does not match sasl.mechanism=%s, which requires %s", l.module, mechanism, module)
 	}
 	if l.options["username"] == "" {
-		return nil, configError("sasl.jaas.config", `names no username="…"`)
+		return nil, configError("sasl.jaas.config", "has no username=\"…\"")
 	}
 	if strings.EqualFold(l.options["tokenauth"], "true") {
 		return nil, configError("sasl.jaas.config", "delegation tokens (tokenauth) are not supported; give the mirror a SCRAM user")

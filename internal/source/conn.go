@@ -120,7 +120,7 @@ func (c *conn) roundTrip(ctx context.Context, req kmsg.Request, timeout time.Dur
 	resp.SetVersion(req.GetVersion())
 	if err := resp.ReadFrom(k.answer.bytes[k.headerSize:]); err != nil {
 		k.answer.release()
-		c.fail(protocolError(c.address, k.op(), "the answer can't be decoded: %v", err))
+		c.fail(protocolError(c.address, k.op(), "cannot decode the response: %v", err))
 		return nil, nil, c.failure()
 	}
 	return resp, k.answer, nil
@@ -224,11 +224,11 @@ func (c *conn) readHead() (*call, int, error) {
 	k := c.oldest()
 	switch {
 	case head[0] == 0x15 && head[1] == 0x03:
-		return nil, 0, &Error{Kind: ErrTLS, Broker: c.address, Sentence: "the broker speaks TLS on this port; set security.protocol to SSL or SASL_SSL"}
+		return nil, 0, &Error{Kind: ErrTLS, Broker: c.address, Sentence: "the broker uses TLS on this port; set security.protocol to SSL or SASL_SSL"}
 	case k == nil:
-		return nil, 0, protocolError(c.address, "", "an answer (%d bytes, correlation id %d) that nothing asked for", size, id)
+		return nil, 0, protocolError(c.address, "", "unexpected response (%d bytes, correlation id %d)", size, id)
 	case size < 4 || int(size) > k.bytesMax:
-		return nil, 0, protocolError(c.address, k.op(), "an answer of %d bytes; 4 to %d are possible", size, k.bytesMax)
+		return nil, 0, protocolError(c.address, k.op(), "a response of %d bytes; the size must be 4 to %d", size, k.bytesMax)
 	case id != k.id:
 		return nil, 0, protocolError(c.address, k.op(), "correlation id %d, expected %d", id, k.id)
 	}
@@ -253,7 +253,7 @@ func (c *conn) readBody(ctx context.Context, k *call, size int) error {
 	if k.tagged {
 		if k.headerSize, err = tagSectionSize(f.bytes); err != nil {
 			f.release()
-			return protocolError(c.address, k.op(), "the answer's header can't be decoded: %v", err)
+			return protocolError(c.address, k.op(), "cannot decode the response header: %v", err)
 		}
 	}
 	c.deliver(k, f)

@@ -33,7 +33,7 @@ func connect(ctx context.Context, cfg *Config, softwareVersion, address string, 
 		}
 		if err = c.negotiateAt(ctx, 0, softwareVersion); errors.Is(err, ErrUnreachable) {
 			err = &Error{Kind: ErrUnreachable, Broker: address, Cause: err,
-				Sentence: "the broker closed the connection at the first request; does security.protocol fit the port?"}
+				Sentence: "the broker closed the connection at the first request; check that security.protocol matches the port"}
 		}
 	}
 	if err == nil && cfg.SASL != nil {
@@ -158,7 +158,7 @@ func (c *conn) logInSCRAM(ctx context.Context) error {
 	// Kafka hashes the password as it is, without SASLprep.
 	client, err := hash.NewClientUnprepped(s.Username, s.Password, "")
 	if err != nil {
-		return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "user or password can't be used", Cause: err}
+		return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "invalid user name or password", Cause: err}
 	}
 	talk := client.NewConversation()
 	challenge := ""
@@ -192,7 +192,7 @@ func (c *conn) saslStep(ctx context.Context, message []byte) ([]byte, error) {
 	}
 	resp := kr.(*kmsg.SASLAuthenticateResponse)
 	if resp.ErrorCode != 0 {
-		sentence := fmt.Sprintf("user %q was refused by %s", c.cfg.SASL.Username, c.cfg.SASL.Mechanism)
+		sentence := fmt.Sprintf("user %q failed %s authentication", c.cfg.SASL.Username, c.cfg.SASL.Mechanism)
 		if resp.ErrorMessage != nil && *resp.ErrorMessage != "" {
 			sentence += ": " + *resp.ErrorMessage
 		}
@@ -214,6 +214,6 @@ func (c *conn) saslClosed(err error) error {
 	if !errors.Is(err, ErrUnreachable) {
 		return err
 	}
-	sentence := fmt.Sprintf("the broker closed the connection during the log-in of user %q; check the password and that the port wants SASL", c.cfg.SASL.Username)
+	sentence := fmt.Sprintf("the broker closed the connection while authenticating user %q; check the password and that the port uses SASL", c.cfg.SASL.Username)
 	return &Error{Kind: ErrAuth, Broker: c.address, Op: "SASL", Sentence: sentence, Cause: err}
 }

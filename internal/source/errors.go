@@ -30,9 +30,9 @@ var (
 	// ErrOtherCluster is a broker that belongs to another cluster than the pinned one (R26).
 	ErrOtherCluster = errors.New("other cluster")
 	// ErrProtocol is an answer that breaks the protocol.
-	ErrProtocol = errors.New("source broke the protocol")
+	ErrProtocol = errors.New("source protocol error")
 	// ErrAnswer is a well-formed answer with a Kafka error code for the whole request; see Code.
-	ErrAnswer = errors.New("source refused the request")
+	ErrAnswer = errors.New("source rejected the request")
 	// ErrThrottled is a fetch that a quota at the source keeps withholding.
 	ErrThrottled = errors.New("source throttled")
 	// ErrClosed is a call on a closed Client.
@@ -172,7 +172,7 @@ func ioError(broker, op string, err error) error {
 	}
 	var ne net.Error
 	if errors.Is(err, context.DeadlineExceeded) || (errors.As(err, &ne) && ne.Timeout()) {
-		return &Error{Kind: ErrTimeout, Broker: broker, Op: op, Sentence: "no answer in time", Cause: err}
+		return &Error{Kind: ErrTimeout, Broker: broker, Op: op, Sentence: "no response in time", Cause: err}
 	}
 	if isAlert(err) {
 		return alertError(broker, err)

@@ -157,7 +157,7 @@ func (c *Client) coordinator(ctx context.Context, group string) (types.BrokerID,
 		code, node := resp.ErrorCode, resp.NodeID
 		if resp.Version >= 4 {
 			if len(resp.Coordinators) != 1 {
-				return protocolError(cn.address, "FindCoordinator", "%d answers to one question", len(resp.Coordinators))
+				return protocolError(cn.address, "FindCoordinator", "%d results for one coordinator key", len(resp.Coordinators))
 			}
 			code, node = resp.Coordinators[0].ErrorCode, resp.Coordinators[0].NodeID
 		}
@@ -257,7 +257,7 @@ func (c *Client) takeOffsets(broker string, groups []string, resp *kmsg.OffsetFe
 	}
 	for _, g := range groups {
 		if _, ok := out[g]; !ok {
-			out[g] = GroupOffsets{Err: protocolError(broker, "OffsetFetch", "no answer for group %q", g)}
+			out[g] = GroupOffsets{Err: protocolError(broker, "OffsetFetch", "no response for group %q", g)}
 		}
 	}
 }

@@ -114,24 +114,24 @@ func TestLyingSource(t *testing.T) {
 		kind error
 		want string
 	}{
-		{"huge length", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\x7f\xff\xff\xff\x00\x00\x00\x01") }, ErrProtocol, "are possible"},
-		{"negative length", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\xff\xff\xff\xff\x00\x00\x00\x01") }, ErrProtocol, "are possible"},
-		{"length too small for an id", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\x00\x00\x00\x02\x00\x00\x00\x01") }, ErrProtocol, "are possible"},
+		{"huge length", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\x7f\xff\xff\xff\x00\x00\x00\x01") }, ErrProtocol, "the size must be"},
+		{"negative length", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\xff\xff\xff\xff\x00\x00\x00\x01") }, ErrProtocol, "the size must be"},
+		{"length too small for an id", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\x00\x00\x00\x02\x00\x00\x00\x01") }, ErrProtocol, "the size must be"},
 		{"wrong correlation id", func(l *liar, k, v int16, _ []byte) []byte { return l.honest(k, v, []byte{9, 9, 9, 9}) }, ErrProtocol, "correlation id"},
-		{"cut short", func(l *liar, k, v int16, c []byte) []byte { return l.honest(k, v, c)[:9] }, ErrProtocol, "can't be decoded"},
+		{"cut short", func(l *liar, k, v int16, c []byte) []byte { return l.honest(k, v, c)[:9] }, ErrProtocol, "cannot decode"},
 		{"huge count", func(l *liar, k, v int16, c []byte) []byte {
 			if k != 3 {
 				return l.honest(k, v, c)
 			}
 			return append(append([]byte(nil), c...), 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x07)
-		}, ErrProtocol, "can't be decoded"},
-		{"http", func(*liar, int16, int16, []byte) []byte { return []byte("RAWHTTP/1.1 400 Bad Request\r\n\r\n") }, ErrProtocol, "are possible"},
+		}, ErrProtocol, "cannot decode"},
+		{"http", func(*liar, int16, int16, []byte) []byte { return []byte("RAWHTTP/1.1 400 Bad Request\r\n\r\n") }, ErrProtocol, "the size must be"},
 		{"closed after versions", func(l *liar, k, v int16, c []byte) []byte {
 			if k == 18 {
 				return l.honest(k, v, c)
 			}
 			return nil
-		}, ErrAuth, "may want SASL"},
+		}, ErrAuth, "may require SASL"},
 		{"broker without address", func(l *liar, k, v int16, c []byte) []byte {
 			if k != 3 {
 				return l.honest(k, v, c)
@@ -161,9 +161,9 @@ func TestLyingSource(t *testing.T) {
 				return l.honest(k, v, c)
 			}
 			return append(append([]byte(nil), c...), 1, 0, 0xff, 0xff, 0x03)
-		}, ErrProtocol, "header can't be decoded"},
+		}, ErrProtocol, "cannot decode the response header"},
 		{"a TLS alert", func(*liar, int16, int16, []byte) []byte { return []byte("RAW\x15\x03\x03\x00\x02\x02\x28\x00") }, ErrTLS, "security.protocol to SSL"},
-		{"never answers", func(l *liar, k, v int16, c []byte) []byte { return []byte("RAW\x00\x00") }, ErrTimeout, "no answer in time"},
+		{"never answers", func(l *liar, k, v int16, c []byte) []byte { return []byte("RAW\x00\x00") }, ErrTimeout, "no response in time"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newLiar(t, tc.lie)

@@ -31,7 +31,7 @@ func parseJAAS(s string) (jaasLogin, error) {
 	rest := words[2:]
 	for len(rest) > 0 {
 		if len(rest) < 3 || rest[1] != "=" {
-			return l, fmt.Errorf("option %q wants a value: name=\"value\"", rest[0])
+			return l, fmt.Errorf("option %q needs a value: name=\"value\"", rest[0])
 		}
 		l.options[rest[0]] = rest[2]
 		rest = rest[3:]

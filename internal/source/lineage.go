@@ -54,7 +54,7 @@ func (c *Client) Lineage(ctx context.Context, broker types.BrokerID, queries []L
 			}
 		}
 		if len(rest) == len(left) {
-			return nil, protocolError(cn.address, "DescribeLineage", "no room in the answer for %s", left[0].TopicPartition)
+			return nil, protocolError(cn.address, "DescribeLineage", "no room in the response for %s", left[0].TopicPartition)
 		}
 		left = rest
 	}
@@ -88,7 +88,7 @@ func (c *conn) lineage(ctx context.Context, queries []LineageQuery, answers map[
 		for _, p := range t.Partitions {
 			tp, ok := asked[place{t.ID, p.Partition}]
 			if !ok {
-				return protocolError(c.address, "DescribeLineage", "an answer for partition %d of topic %s, which was not asked for or came twice", p.Partition, t.ID)
+				return protocolError(c.address, "DescribeLineage", "an unexpected or duplicate response for partition %d of topic %s", p.Partition, t.ID)
 			}
 			delete(asked, place{t.ID, p.Partition})
 			a := Lineage{Code: Code(p.ErrorCode), LeaderEpoch: p.LeaderEpoch, Timelines: p.Timelines,
@@ -100,7 +100,7 @@ func (c *conn) lineage(ctx context.Context, queries []LineageQuery, answers map[
 		}
 	}
 	for _, tp := range asked {
-		return protocolError(c.address, "DescribeLineage", "no answer for %s", tp)
+		return protocolError(c.address, "DescribeLineage", "no response for %s", tp)
 	}
 	return nil
 }

@@ -98,12 +98,12 @@ func TestLyingLineage(t *testing.T) {
 	full := func(n int32) wire.LineagePartition {
 		return wire.LineagePartition{Partition: n, ErrorCode: wire.ErrMessageTooLarge}
 	}
-	f("a partition is missing", "no answer for t-1", ErrProtocol, lineageAnswer(p(0)))
-	f("a partition came twice", "came twice", ErrProtocol, lineageAnswer(p(0), p(0)))
-	f("a partition too many", "not asked for", ErrProtocol, lineageAnswer(p(0), p(1), p(2)))
+	f("a partition is missing", "no response for t-1", ErrProtocol, lineageAnswer(p(0)))
+	f("a partition duplicate", "duplicate", ErrProtocol, lineageAnswer(p(0), p(0)))
+	f("a partition too many", "unexpected", ErrProtocol, lineageAnswer(p(0), p(1), p(2)))
 	f("no leader epoch", "leader epoch -1", ErrProtocol, lineageAnswer(wire.LineagePartition{LeaderEpoch: -1}, p(1)))
 	f("never any room", "no room", ErrProtocol, lineageAnswer(full(0), full(1)))
 	f("refused as a whole", "CLUSTER_AUTHORIZATION_FAILED", ErrAuth, (&wire.LineageResponse{ErrorCode: wire.ErrClusterAuthorizationFailed}).AppendTo(nil))
-	f("cut short", "can't be decoded", ErrProtocol, lineageAnswer(p(0), p(1))[:20])
-	f("something behind it", "can't be decoded", ErrProtocol, append(lineageAnswer(p(0), p(1)), 0))
+	f("cut short", "cannot decode", ErrProtocol, lineageAnswer(p(0), p(1))[:20])
+	f("something behind it", "cannot decode", ErrProtocol, append(lineageAnswer(p(0), p(1)), 0))
 }

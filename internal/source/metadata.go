@@ -122,7 +122,7 @@ func metadataFrom(broker string, resp *kmsg.MetadataResponse) (*Metadata, error)
 			continue
 		}
 		if seen[t.Name] {
-			return nil, protocolError(broker, "Metadata", "topic %q twice", t.Name)
+			return nil, protocolError(broker, "Metadata", "topic %q is listed twice", t.Name)
 		}
 		seen[t.Name] = true
 		m.Topics = append(m.Topics, t)

@@ -37,7 +37,7 @@ const (
 )
 
 // withoutKIP1279 is the way out of every error of Mirrored.
-const withoutKIP1279 = "mirror.kip1279.enable=false mirrors without KIP-1279"
+const withoutKIP1279 = "set mirror.kip1279.enable=false to mirror without KIP-1279"
 
 // Mirrored asks a broker by ListClusterMirrors and DescribeClusterMirrors (KIP-1279, keys 98
 // and 99 of its prototype) what its cluster mirrored from cluster ours; each partition may be
@@ -173,7 +173,7 @@ func (a *mirroredAnswers) describe(ctx context.Context, req *wire.DescribeCluste
 		case m.Name == "":
 			return nil, protocolError(a.line.name(), opDescribeMirrors, "a mirror without a name")
 		case m.SourceClusterID != a.ours:
-			return nil, protocolError(a.line.name(), opDescribeMirrors, "mirror %s is of cluster %q; %s was asked for", m.Name, m.SourceClusterID, a.ours)
+			return nil, protocolError(a.line.name(), opDescribeMirrors, "mirror %s copies cluster %q; %s was requested", m.Name, m.SourceClusterID, a.ours)
 		}
 	}
 	return resp.Mirrors, nil
@@ -195,9 +195,9 @@ func (a *mirroredAnswers) take(m wire.DescribedClusterMirror, asked func(types.T
 			tp := types.TopicPartition{Topic: t.Name, Partition: p.Partition}
 			switch {
 			case !asked(tp):
-				return protocolError(a.line.name(), opDescribeMirrors, "mirror %s: an answer for %s, which was not asked for", m.Name, tp)
+				return protocolError(a.line.name(), opDescribeMirrors, "mirror %s: a response for %s, which was not requested", m.Name, tp)
 			case seen[tp]:
-				return protocolError(a.line.name(), opDescribeMirrors, "mirror %s: two answers for %s", m.Name, tp)
+				return protocolError(a.line.name(), opDescribeMirrors, "mirror %s: two responses for %s", m.Name, tp)
 			case p.State == "":
 				return protocolError(a.line.name(), opDescribeMirrors, "mirror %s: %s has no state", m.Name, tp)
 			case p.LastMirrorEpoch < types.NoLeaderEpoch || p.LastMirrorOffset < types.NoOffset:
@@ -257,7 +257,7 @@ func (a *mirroredAnswers) describeListed(ctx context.Context, queries []Mirrored
 	for _, m := range mirrors {
 		wanted := missing[m.Name]
 		if wanted == nil {
-			return protocolError(a.line.name(), opDescribeMirrors, "mirror %s was not asked for", m.Name)
+			return protocolError(a.line.name(), opDescribeMirrors, "mirror %s was not requested", m.Name)
 		}
 		only := m
 		only.Topics = nil

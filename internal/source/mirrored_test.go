@@ -112,25 +112,25 @@ func TestLyingMirrored(t *testing.T) {
 			t.Errorf("%s: %+v, %v; want %q", name, got, err, want)
 		}
 	}
-	f("another cluster", `mirror m is of cluster "C"; A was asked for`, ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "C", good)))
-	f("no cluster", `of cluster ""`, ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "", good)))
+	f("another cluster", `mirror m copies cluster "C"; A was requested`, ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "C", good)))
+	f("no cluster", `copies cluster ""`, ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "", good)))
 	f("a mirror without a name", "without a name", ErrProtocol, listAnswer(), describeAnswer(describedAs("", "A", good)))
 	f("a listed mirror without a name", "without a name", ErrProtocol, listAnswer(wire.ListedClusterMirror{}))
-	f("another partition", "t-1, which was not asked for", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", mirroredPart(1, "STOPPED", 3, 9))))
-	f("another topic", "u-0, which was not asked for", ErrProtocol, listAnswer(),
+	f("another partition", "t-1, which was not requested", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", mirroredPart(1, "STOPPED", 3, 9))))
+	f("another topic", "u-0, which was not requested", ErrProtocol, listAnswer(),
 		describeAnswer(wire.DescribedClusterMirror{Name: "m", SourceClusterID: "A", Topics: []wire.DescribedMirrorTopic{{Name: "u", Partitions: []wire.DescribedMirrorPartition{good}}}}))
-	f("twice", "two answers for t-0", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", good, good)))
+	f("twice", "two responses for t-0", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", good, good)))
 	f("no state", "has no state", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", mirroredPart(0, "", 3, 9))))
 	f("an epoch below none", "up to epoch -2", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", mirroredPart(0, "STOPPED", -2, 9))))
 	f("an offset below none", "offset -9", ErrProtocol, listAnswer(), describeAnswer(describedAs("m", "A", mirroredPart(0, "STOPPED", 3, -9))))
-	f("a mirror too many by name", "n was not asked for", ErrProtocol, listAnswer(wire.ListedClusterMirror{Name: "m", SourceClusterID: "A", TopicNames: []string{"t"}}), describeAnswer(), describeAnswer(describedAs("n", "A", good)))
+	f("a mirror too many by name", "n was not requested", ErrProtocol, listAnswer(wire.ListedClusterMirror{Name: "m", SourceClusterID: "A", TopicNames: []string{"t"}}), describeAnswer(), describeAnswer(describedAs("n", "A", good)))
 	f("refused as a whole", "CLUSTER_AUTHORIZATION_FAILED", ErrAuth, listAnswer(), (&wire.DescribeClusterMirrorsResponse{ErrorCode: wire.ErrClusterAuthorizationFailed}).AppendTo(nil))
 	f("the list is refused", "CLUSTER_AUTHORIZATION_FAILED", ErrAuth, (&wire.ListClusterMirrorsResponse{ErrorCode: wire.ErrClusterAuthorizationFailed}).AppendTo(nil))
 	f("one mirror is refused", "INVALID_REQUEST", ErrAnswer, listAnswer(), describeAnswer(wire.DescribedClusterMirror{Name: "m", SourceClusterID: "A", ErrorCode: wire.ErrInvalidRequest}))
 	whole := describeAnswer(describedAs("m", "A", good))
 	for n := range len(whole) {
-		f("cut short", "can't be decoded", ErrProtocol, listAnswer(), whole[:n])
+		f("cut short", "cannot decode", ErrProtocol, listAnswer(), whole[:n])
 	}
-	f("something behind it", "can't be decoded", ErrProtocol, listAnswer(), append(slices.Clone(whole), 0))
-	f("a cut list", "can't be decoded", ErrProtocol, listAnswer()[:3])
+	f("something behind it", "cannot decode", ErrProtocol, listAnswer(), append(slices.Clone(whole), 0))
+	f("a cut list", "cannot decode", ErrProtocol, listAnswer()[:3])
 }

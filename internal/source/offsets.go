@@ -70,7 +70,7 @@ func askLeader[Q, A any](ctx context.Context, c *Client, broker types.BrokerID, 
 	wrong := take(kr, answers)
 	for _, q := range queries {
 		if _, ok := answers[key(q)]; !ok && wrong == "" {
-			wrong = "no answer for " + key(q).String()
+			wrong = "no response for " + key(q).String()
 		}
 	}
 	if wrong != "" {

@@ -88,7 +88,7 @@ func (c *Client) ScramUsers(ctx context.Context) ([]ScramUser, error) {
 }
 
 // errNoKeys: the source isn't Tidemark, or too old to give keys.
-var errNoKeys = errors.New("the source doesn't give keys")
+var errNoKeys = errors.New("the source does not export SCRAM keys")
 
 // ScramKeys asks a Tidemark source for its users' credentials with their keys; nil and
 // no error from a source that has no such API.

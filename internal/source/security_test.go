@@ -117,15 +117,15 @@ func TestTLS(t *testing.T) {
 	}{
 		{"trusted", &tls.Config{Certificates: []tls.Certificate{good}}, trust, nil, ""},
 		{"inline trust", &tls.Config{Certificates: []tls.Certificate{good}}, map[string]string{"security.protocol": "SSL", "ssl.truststore.certificates": string(ca.pem)}, nil, ""},
-		{"stranger's certificate", &tls.Config{Certificates: []tls.Certificate{good}}, with("ssl.truststore.location", writeFile(t, "other.pem", string(stranger.pem))), ErrTLS, "authority that the trust store lacks"},
+		{"stranger's certificate", &tls.Config{Certificates: []tls.Certificate{good}}, with("ssl.truststore.location", writeFile(t, "other.pem", string(stranger.pem))), ErrTLS, "untrusted authority"},
 		{"another name", &tls.Config{Certificates: []tls.Certificate{otherName}}, trust, ErrTLS, `is for kafka.example, not for "127.0.0.1"`},
 		{"another name, not checked", &tls.Config{Certificates: []tls.Certificate{otherName}}, with("ssl.endpoint.identification.algorithm", ""), nil, ""},
-		{"stranger, name not checked", &tls.Config{Certificates: []tls.Certificate{good}}, with("ssl.endpoint.identification.algorithm", "", "ssl.truststore.location", writeFile(t, "other.pem", string(stranger.pem))), ErrTLS, "trust store"},
+		{"stranger, name not checked", &tls.Config{Certificates: []tls.Certificate{good}}, with("ssl.endpoint.identification.algorithm", "", "ssl.truststore.location", writeFile(t, "other.pem", string(stranger.pem))), ErrTLS, "untrusted authority"},
 		{"expired", &tls.Config{Certificates: []tls.Certificate{expired}}, trust, ErrTLS, "not valid"},
 		{"client certificate wanted", &tls.Config{Certificates: []tls.Certificate{good}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool}, trust, ErrTLS, "ssl.keystore.location"},
 		{"client certificate given", &tls.Config{Certificates: []tls.Certificate{good}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool}, with("ssl.keystore.location", writeFile(t, "me.pem", clientPEM)), nil, ""},
-		{"TLS to a plain port", nil, trust, ErrTimeout, "does the port speak TLS"},
-		{"plain to a TLS port", &tls.Config{Certificates: []tls.Certificate{good}}, map[string]string{}, ErrUnreachable, "does security.protocol fit the port"},
+		{"TLS to a plain port", nil, trust, ErrTimeout, "check that the port uses TLS"},
+		{"plain to a TLS port", &tls.Config{Certificates: []tls.Certificate{good}}, map[string]string{}, ErrUnreachable, "security.protocol matches the port"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			opts := []kfake.Opt{kfake.NumBrokers(1)}
@@ -179,6 +179,6 @@ func TestSASL(t *testing.T) {
 	t.Run("no log-in where one is wanted", func(t *testing.T) {
 		k := newKfake(t, kfake.NumBrokers(1), kfake.EnableSASL(), kfake.Superuser("PLAIN", "mirror", "right"))
 		_, err := openTo(t, k.ListenAddrs(), nil, Options{}).Metadata(t.Context(), nil)
-		checkKind(t, err, ErrAuth, "may want SASL")
+		checkKind(t, err, ErrAuth, "may require SASL")
 	})
 }

@@ -564,17 +564,17 @@ func (s *Session) answer(broker string, resp *kmsg.FetchResponse, f *frame) (*Fe
 		if resp.Version >= 13 {
 			var ok bool
 			if topic, ok = s.byID[rt.TopicID]; !ok {
-				return nil, protocolError(broker, "Fetch", "an answer for topic id %s, which was not asked for", types.TopicID(rt.TopicID))
+				return nil, protocolError(broker, "Fetch", "a response for topic id %s, which was not requested", types.TopicID(rt.TopicID))
 			}
 		}
 		for j := range rt.Partitions {
 			tp := types.TopicPartition{Topic: topic, Partition: rt.Partitions[j].Partition}
 			w := s.wanted[tp]
 			if w == nil || (resp.Version >= 13 && w.TopicID != types.TopicID(rt.TopicID)) {
-				return nil, protocolError(broker, "Fetch", "an answer for %s, which was not asked for", tp)
+				return nil, protocolError(broker, "Fetch", "a response for %s, which was not requested", tp)
 			}
 			if w.answered == s.answers {
-				return nil, protocolError(broker, "Fetch", "two answers for %s", tp)
+				return nil, protocolError(broker, "Fetch", "two responses for %s", tp)
 			}
 			w.answered = s.answers
 			p := fetchedFrom(broker, w.FetchPartition, &rt.Partitions[j])
@@ -671,7 +671,7 @@ func (c *Client) fetchOne(ctx context.Context, broker types.BrokerID, p FetchPar
 	if resp.ErrorCode != 0 {
 		err = answerError(cn.address, "Fetch", Code(resp.ErrorCode), "")
 	} else if a, err = s.answer(cn.address, resp, f); err == nil && len(a.Partitions) != 1 && !a.Withheld {
-		err = protocolError(cn.address, "Fetch", "no answer for %s", p.TopicPartition)
+		err = protocolError(cn.address, "Fetch", "no response for %s", p.TopicPartition)
 	}
 	if err != nil {
 		f.release()

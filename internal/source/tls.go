@@ -40,7 +40,7 @@ func tlsFromProperties(props map[string]string) (*tls.Config, error) {
 	case strings.TrimSpace(algorithm) == "":
 		verifyChainOnly(t)
 	default:
-		return nil, configError("ssl.endpoint.identification.algorithm", "%q is not supported; https, or empty to accept any host name", algorithm)
+		return nil, configError("ssl.endpoint.identification.algorithm", "%q is not supported; use https, or leave it empty to accept any host name", algorithm)
 	}
 	return t, nil
 }
@@ -55,7 +55,7 @@ func setTLSVersions(t *tls.Config, props map[string]string) error {
 	for _, n := range names {
 		v, ok := known[n]
 		if !ok {
-			return configError("ssl.enabled.protocols", "%q is not supported; TLSv1.2 and TLSv1.3 are", n)
+			return configError("ssl.enabled.protocols", "%q is not supported; use TLSv1.2 or TLSv1.3", n)
 		}
 		if t.MinVersion == 0 || v < t.MinVersion {
 			t.MinVersion = v
@@ -84,11 +84,11 @@ func setKeyPair(t *tls.Config, props map[string]string) error {
 		return nil
 	}
 	if encrypted(key) {
-		return configError("ssl.keystore", "the private key is encrypted; write it in the clear into a file that only the broker's user can read: openssl pkcs8 -in key.pem -out clear.pem")
+		return configError("ssl.keystore", "the private key is encrypted; decrypt it into a file that only the broker's user can read: openssl pkcs8 -in key.pem -out clear.pem")
 	}
 	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {
-		return &Error{Kind: ErrConfig, Op: "ssl.keystore", Sentence: "key and certificate can't be used", Cause: err}
+		return &Error{Kind: ErrConfig, Op: "ssl.keystore", Sentence: "invalid key or certificate", Cause: err}
 	}
 	t.Certificates = []tls.Certificate{pair}
 	return nil
@@ -116,7 +116,7 @@ func pemProperty(props map[string]string, prefix, inline string) ([]byte, error)
 	case "JKS", "PKCS12", "BCFKS":
 		return nil, configError(prefix+".type", "%s stores can't be read; %s", kind, wayOut)
 	default:
-		return nil, configError(prefix+".type", "%q is not supported; PEM is", kind)
+		return nil, configError(prefix+".type", "%q is not supported; use PEM", kind)
 	}
 	if inline != "" && props[inline] != "" {
 		if location != "" {
@@ -180,29 +180,29 @@ func tlsError(ctx context.Context, address, host string, err error) error {
 	var record tls.RecordHeaderError
 	switch {
 	case errors.As(err, &name):
-		e.Sentence = fmt.Sprintf("the broker's certificate is for %s, not for %q; connect by a name that it has, or set ssl.endpoint.identification.algorithm to empty",
+		e.Sentence = fmt.Sprintf("the broker's certificate is for %s, not for %q; connect with a name that it lists, or set ssl.endpoint.identification.algorithm to empty",
 			certificateNames(name.Certificate), host)
 		e.Cause = nil
 	case errors.As(err, &unknown):
-		e.Sentence = "the broker's certificate is signed by an authority that the trust store lacks; add it to ssl.truststore.location"
+		e.Sentence = "the broker's certificate is signed by an untrusted authority; add it to ssl.truststore.location"
 	case errors.As(err, &invalid):
 		e.Sentence = "the broker's certificate is not valid"
 	case errors.As(err, &record):
-		e.Sentence = "the broker doesn't speak TLS on this port; check security.protocol and the port"
+		e.Sentence = "the broker does not use TLS on this port; check security.protocol and the port"
 		e.Cause = nil
 	case isAlert(err):
 		return alertError(address, err)
 	case errors.Is(err, io.EOF):
-		e.Sentence = "the broker closed the connection; does the port speak TLS?"
+		e.Sentence = "the broker closed the connection; check that the port uses TLS"
 		e.Cause = nil
 	case ctx.Err() != nil:
-		e.Kind, e.Sentence = ErrTimeout, "no answer in time; does the port speak TLS?"
+		e.Kind, e.Sentence = ErrTimeout, "no response in time; check that the port uses TLS"
 	default:
 		var ne *net.OpError
 		if errors.As(err, &ne) && !strings.Contains(err.Error(), "tls:") {
 			return ioError(address, "TLS handshake", err)
 		}
-		e.Sentence = "failed (does the port speak TLS, and does it want a client certificate?)"
+		e.Sentence = "failed (check that the port uses TLS, and whether it requires a client certificate)"
 	}
 	return e
 }
@@ -213,7 +213,7 @@ func isAlert(err error) bool { return strings.Contains(err.Error(), "remote erro
 
 func alertError(address string, err error) error {
 	return &Error{Kind: ErrTLS, Broker: address, Op: "TLS", Cause: err,
-		Sentence: "the broker refused the connection; if it wants client certificates, set ssl.keystore.location"}
+		Sentence: "the broker rejected the connection; if it requires client certificates, set ssl.keystore.location"}
 }
 
 func certificateNames(c *x509.Certificate) string {

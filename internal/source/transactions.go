@@ -87,7 +87,7 @@ func (c *Client) AddPartitionsToTxn(ctx context.Context, broker types.BrokerID, 
 			}
 		}
 	}
-	return 0, &Error{Kind: ErrAnswer, Op: "AddPartitionsToTxn", Sentence: "the answer names no partition"}
+	return 0, &Error{Kind: ErrAnswer, Op: "AddPartitionsToTxn", Sentence: "the response lists no partition"}
 }
 
 func askBroker[R kmsg.Response](ctx context.Context, c *Client, broker types.BrokerID, req kmsg.Request) (R, error) {

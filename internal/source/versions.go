@@ -69,7 +69,7 @@ func (t versionTable) choose(broker string, key int16) (int16, error) {
 	v := min(a.max, offer.max)
 	if v < a.min || v < offer.min {
 		return 0, &Error{Kind: ErrTooOld, Broker: broker, Op: a.name, Code: CodeUnsupportedVersion,
-			Sentence: fmt.Sprintf("the source offers versions %d to %d, a mirror speaks %d to %d", offer.min, offer.max, a.min, a.max)}
+			Sentence: fmt.Sprintf("the source offers versions %d to %d, a mirror supports %d to %d", offer.min, offer.max, a.min, a.max)}
 	}
 	return v, nil
 }
@@ -86,9 +86,9 @@ func (t versionTable) checkRequired(broker string) error {
 		case !ok:
 			lacks = append(lacks, a.name+" is not offered")
 		case offer.max < a.min:
-			lacks = append(lacks, fmt.Sprintf("%s goes up to version %d, needed is %d", a.name, offer.max, a.min))
+			lacks = append(lacks, fmt.Sprintf("%s goes up to version %d, but %d is required", a.name, offer.max, a.min))
 		case offer.min > a.max:
-			lacks = append(lacks, fmt.Sprintf("%s starts at version %d, known are versions up to %d", a.name, offer.min, a.max))
+			lacks = append(lacks, fmt.Sprintf("%s starts at version %d, but a mirror supports only up to %d", a.name, offer.min, a.max))
 		}
 	}
 	if len(lacks) == 0 {

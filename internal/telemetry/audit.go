@@ -109,7 +109,7 @@ func (a *Audit) LogInRefused(l LogIn) {
 		mechanism = "OTHER"
 	}
 	a.m.FailedLogIns.WithLabelValues(l.Listener, mechanism).Inc()
-	a.tell("log-in refused", []string{l.User, l.Host, l.Listener, l.Reason},
+	a.tell("authentication failed", []string{l.User, l.Host, l.Listener, l.Reason},
 		"user", l.User, "host", l.Host, "mechanism", mechanism, "listener", l.Listener, "client", l.Client, "reason", l.Reason)
 }
 
@@ -128,7 +128,7 @@ func (a *Audit) HTTPRefused(reason, host, method, path string) {
 		return
 	}
 	a.m.HTTPRefused.WithLabelValues(reason).Inc()
-	a.tell("HTTP request refused", []string{reason, host, method, path}, "reason", reason, "host", host, "method", method, "path", path)
+	a.tell("HTTP request denied", []string{reason, host, method, path}, "reason", reason, "host", host, "method", method, "path", path)
 }
 
 // tell writes a line unless one with the same key was written a moment ago, or too

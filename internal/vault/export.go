@@ -94,7 +94,7 @@ func (v *Vault) eachBatch(e *Entry, visit func(h *batch.Header, raw []byte) erro
 			}
 			h, err := batch.ParseHeader(head[:])
 			if err != nil || int64(h.Size()) > size-pos {
-				return fmt.Errorf("%s at byte %d: %d bytes that are no whole batch: %w", file.Name, pos, size-pos, orShort(err))
+				return fmt.Errorf("%s at byte %d: %d bytes that are not a complete batch: %w", file.Name, pos, size-pos, orShort(err))
 			}
 			if cap(raw) < h.Size() {
 				raw = make([]byte, h.Size())

@@ -29,7 +29,7 @@ func (v *Vault) Keep(r log.Removal) (id string, err error) {
 	}
 	s, err := survey(r)
 	if err != nil {
-		return "", fmt.Errorf("vault: read what %s is about to lose: %w", r.TopicPartition, err)
+		return "", fmt.Errorf("vault: read the records to be truncated from %s: %w", r.TopicPartition, err)
 	}
 	switch id, ok, err := v.known(&r, s); {
 	case err != nil:
@@ -51,7 +51,7 @@ func (v *Vault) Keep(r log.Removal) (id string, err error) {
 	v.mu.Unlock()
 	if err := v.write(&r, e); err != nil {
 		if cleanup := v.opts.FS.RemoveAll(e.dir + vfs.TempSuffix); cleanup != nil {
-			v.opts.Logger.Warn("remains of a removal that wasn't kept", "entry", e.ID, "error", cleanup)
+			v.opts.Logger.Warn("cannot remove an incomplete vault entry", "entry", e.ID, "error", cleanup)
 		}
 		return v.refuse(&r, s, v.fullDisk(s.bytes, err))
 	}
@@ -60,7 +60,7 @@ func (v *Vault) Keep(r log.Removal) (id string, err error) {
 	v.putLocked(e)
 	v.mu.Unlock()
 	v.changed()
-	v.opts.Logger.Info("removed records kept", "partition", r.TopicPartition.String(), "entry", e.ID, "cause", string(r.Cause), "orderedBy", string(r.Order),
+	v.opts.Logger.Info("removed records saved in the vault", "partition", r.TopicPartition.String(), "entry", e.ID, "cause", string(r.Cause), "orderedBy", string(r.Order),
 		"from", int64(r.From), "to", int64(r.To), "records", e.Records, "bytes", e.Bytes)
 	return e.ID, nil
 }
@@ -78,12 +78,12 @@ func mayDrop(r *log.Removal) bool {
 func (v *Vault) refuse(r *log.Removal, s *summary, err error) (string, error) {
 	var full *ErrFull
 	if !errors.As(err, &full) || !mayDrop(r) {
-		return "", fmt.Errorf("vault: keep %d records of %s: %w", s.records, r.TopicPartition, err)
+		return "", fmt.Errorf("vault: save %d records of %s: %w", s.records, r.TopicPartition, err)
 	}
 	v.mu.Lock()
 	v.dropped += s.records
 	v.mu.Unlock()
-	v.opts.Logger.Warn("uncommitted records dropped unkept: the vault is full", "partition", r.TopicPartition.String(),
+	v.opts.Logger.Warn("uncommitted records dropped without saving: the vault is full", "partition", r.TopicPartition.String(),
 		"from", int64(r.From), "to", int64(r.To), "records", s.records, "bytes", s.bytes, "error", err)
 	return "", nil
 }
@@ -414,7 +414,7 @@ func (v *Vault) ownFiles(e *Entry) error {
 			return err
 		}
 		if err := v.replaceByCopy(name, f.Bytes); err != nil {
-			return fmt.Errorf("own copy of %s: %w", name, err)
+			return fmt.Errorf("copy %s: %w", name, err)
 		}
 	}
 	return nil

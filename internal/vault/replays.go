@@ -71,6 +71,6 @@ func (v *Vault) readReplays(e *Entry) {
 	}
 	if err != nil {
 		e.Replays = nil
-		v.opts.Logger.Warn("notes of replays can't be read", "entry", e.ID, "error", err)
+		v.opts.Logger.Warn("cannot read the replay history", "entry", e.ID, "error", err)
 	}
 }

@@ -236,7 +236,7 @@ func (r *reader) strings() []string {
 		return nil
 	}
 	if n > len(r.rest) {
-		r.fail("an array is cut short")
+		r.fail("an array is truncated")
 		n = 0
 	}
 	list := make([]string, 0, n)

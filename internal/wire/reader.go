@@ -26,7 +26,7 @@ func (r *reader) fail(what string) {
 // take gives the next n bytes, nil after an error.
 func (r *reader) take(n int, what string) []byte {
 	if r.err == nil && n > len(r.rest) {
-		r.fail(what + " is cut short")
+		r.fail(what + " is truncated")
 	}
 	if r.err != nil {
 		return nil
@@ -86,7 +86,7 @@ func (r *reader) length(most int, what string) int {
 	}
 	r.rest = r.rest[n:]
 	if v == 0 || v-1 > uint64(most) {
-		r.fail(fmt.Sprintf("%s of length %d, 0 to %d are possible", what, int64(v)-1, most))
+		r.fail(fmt.Sprintf("%s of length %d, must be 0 to %d", what, int64(v)-1, most))
 		return 0
 	}
 	return int(v - 1)
@@ -96,7 +96,7 @@ func (r *reader) length(most int, what string) int {
 func (r *reader) count(size, most int) int {
 	n := r.length(most, "an array")
 	if n*size > len(r.rest) {
-		r.fail("an array is cut short")
+		r.fail("an array is truncated")
 		return 0
 	}
 	return n

@@ -137,7 +137,7 @@ func TestDrill(t *testing.T) {
 	if err := standby.Mirrors().Pause(harness.Context(t), "m"); err != nil {
 		t.Fatal(err)
 	}
-	if says := op.fails("mirror", "drill", "m", "friday"); !strings.Contains(says, "only of a running mirror") {
+	if says := op.fails("mirror", "drill", "m", "friday"); !strings.Contains(says, "a drill needs a running mirror") {
 		t.Errorf("a drill of a paused mirror: %s", says)
 	}
 }
@@ -295,7 +295,7 @@ func TestADrillThatCantBeMadeLeavesNothing(t *testing.T) {
 	awaitEnd(t, standby, "t", 0, 1)
 	standby.CreateTopic(t, "drill_d_t", 1, nil)
 	_, err := standby.Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "d"})
-	if err == nil || !strings.Contains(err.Error(), "nothing of it was made") {
+	if err == nil || !strings.Contains(err.Error(), "nothing was created") {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "nothing is left of it", func() bool { return len(forkFolders(t, standby)) == 0 })

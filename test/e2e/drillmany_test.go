@@ -171,7 +171,7 @@ func TestADrillOfManyTopics(t *testing.T) {
 		list, err := c.Nodes[2].Mirrors().Drills(harness.Context(t))
 		return err == nil && len(list) == 1 && len(list[0].Topics) > 0
 	})
-	if _, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "many"}); err == nil || !strings.Contains(err.Error(), "is being made through broker 1") {
+	if _, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "many"}); err == nil || !strings.Contains(err.Error(), "is being created by broker 1") {
 		t.Errorf("the same name on another node: %v", err)
 	}
 	if err := c.Nodes[2].Client(t).ProduceSync(harness.Context(t), &kgo.Record{Topic: "drill.many.t000", Value: []byte("too early")}).FirstErr(); err == nil {
@@ -182,11 +182,11 @@ func TestADrillOfManyTopics(t *testing.T) {
 		t.Errorf("the list says %+v, %v", list, err)
 	}
 	words, err := c.Nodes[2].Mirrors().DeleteDrill(harness.Context(t), "many", false)
-	if err != nil || !strings.Contains(strings.Join(words, "\n"), "made through broker 1: was given up") {
+	if err != nil || !strings.Contains(strings.Join(words, "\n"), "created by broker 1: was canceled") {
 		t.Errorf("%q, %v", words, err)
 	}
 	let()
-	if err, _ := harness.Receive(t, "the drill ends", done); err == nil || !strings.Contains(err.Error(), "given up meanwhile") {
+	if err, _ := harness.Receive(t, "the drill ends", done); err == nil || !strings.Contains(err.Error(), "canceled") {
 		t.Errorf("a drill that was dropped: %v", err)
 	}
 	nothing()

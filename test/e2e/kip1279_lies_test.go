@@ -55,24 +55,24 @@ func kipLies(topic types.TopicID) []kipLie {
 		{"an epoch above the leader's", wire.KeyDescribeClusterMirrors, eachPartition(func(p *wire.DescribedMirrorPartition) { p.LastMirrorEpoch = 1<<31 - 1 }),
 			[]string{"SOURCE_INCONSISTENT", "its leader epoch is", off}},
 		{"another topic id", wire.KeyMetadata, func(body []byte) []byte { return bytes.ReplaceAll(body, topic[:], other[:]) },
-			[]string{"TOPIC_ID_MISMATCH", topic.String(), other.String(), "deleted and made again"}},
+			[]string{"TOPIC_ID_MISMATCH", topic.String(), other.String(), "it was recreated"}},
 		{"another topic", wire.KeyDescribeClusterMirrors, describedBy(func(r *wire.DescribeClusterMirrorsResponse) {
 			for m := range r.Mirrors {
 				for t := range r.Mirrors[m].Topics {
 					r.Mirrors[m].Topics[t].Name = "others"
 				}
 			}
-		}), []string{"SOURCE_CORRUPT", "others-0, which was not asked for", off}},
+		}), []string{"SOURCE_CORRUPT", "others-0, which was not requested", off}},
 		{"another cluster's mirror", wire.KeyDescribeClusterMirrors, describedBy(func(r *wire.DescribeClusterMirrorsResponse) {
 			for m := range r.Mirrors {
 				r.Mirrors[m].SourceClusterID = "elsewhere"
 			}
-		}), []string{"SOURCE_CORRUPT", `mirror m is of cluster "elsewhere"`, off}},
+		}), []string{"SOURCE_CORRUPT", `mirror m copies cluster "elsewhere"`, off}},
 		{"one partition twice", wire.KeyDescribeClusterMirrors, describedBy(func(r *wire.DescribeClusterMirrorsResponse) {
 			r.Mirrors = append(r.Mirrors, r.Mirrors...)
 			r.Mirrors[0].Topics = append(r.Mirrors[0].Topics, r.Mirrors[0].Topics...)
 		}),
-			[]string{"SOURCE_CORRUPT", "two answers for", off}},
+			[]string{"SOURCE_CORRUPT", "two responses for", off}},
 		{"an answer cut short", wire.KeyDescribeClusterMirrors, func(body []byte) []byte { return body[:len(body)-7] },
 			[]string{"SOURCE_CORRUPT", "DescribeClusterMirrors", off}},
 		{"a list cut short", wire.KeyListClusterMirrors, func(body []byte) []byte { return body[:len(body)-3] },
@@ -86,7 +86,7 @@ func kipLies(topic types.TopicID) []kipLie {
 					parts[0].Partition, parts[0].LastMirrorEpoch, parts[0].LastMirrorOffset = 0, -1, -1
 				}
 			}
-		}), []string{"UNRELATED_LOGS", "no last mirrored epoch", "into the vault"}},
+		}), []string{"UNRELATED_LOGS", "no last mirrored epoch", "saved in the vault"}},
 	}
 }
 

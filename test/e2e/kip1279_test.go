@@ -158,7 +158,7 @@ func TestForgottenLastMirroredEpoch(t *testing.T) {
 	a.failOver(t, 1)
 	a.write(t, 1, "own", 2)
 	end := a.logEnd(t, 0)
-	a.refusedBecause(t, "UNRELATED_LOGS", "no last mirrored epoch", "into the vault")
+	a.refusedBecause(t, "UNRELATED_LOGS", "no last mirrored epoch", "saved in the vault")
 	if now := a.logEnd(t, 0); now != end {
 		t.Errorf("the log ended at %d, and ends at %d", end, now)
 	}
@@ -196,7 +196,7 @@ func TestKIP1279IsOff(t *testing.T) {
 	if _, err := m.Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{"mirror.kip1279.enable": "false"}}); err != nil {
 		t.Fatal(err)
 	}
-	a.refusedBecause(t, "UNRELATED_LOGS", "shares no beginning")
+	a.refusedBecause(t, "UNRELATED_LOGS", "shares no history")
 	if rec := a.record(0); !rec.Writable || rec.Mirror != nil && rec.Mirror.State != meta.MirrorStopped {
 		t.Errorf("record %+v", rec)
 	}

@@ -60,7 +60,7 @@ func TestLossIsStatedWithoutTheSource(t *testing.T) {
 		}
 	}
 	text := strings.Join(st.Message, "\n")
-	if !strings.Contains(text, "big-0: taken up to offset") || !strings.Contains(text, "at most") {
+	if !strings.Contains(text, "big-0: mirrored up to offset") || !strings.Contains(text, "at most") {
 		t.Errorf("the failover says:\n%s", text)
 	}
 	// It is in the metadata: a restart doesn't forget it.

@@ -42,7 +42,7 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 	}
 	repeated, err := m.Switchover(ctx, "m", mirror.SwitchoverRequest{StartID: first})
 	if err != nil || *repeated.Partitions[0].Promotion != *done.Partitions[0].Promotion ||
-		!slices.ContainsFunc(repeated.Message, func(line string) bool { return strings.Contains(line, "had ended before") }) {
+		!slices.ContainsFunc(repeated.Message, func(line string) bool { return strings.Contains(line, "has already failed over") }) {
 		t.Errorf("a switchover of a start that has ended: %+v, %v", repeated, err)
 	}
 
@@ -136,7 +136,7 @@ func TestALateOrderForATopic(t *testing.T) {
 			_, err := m.FailoverOf(ctx, "m", late)
 			_, abandoned := m.AbandonOf(ctx, "m", only, late.StartID)
 			for what, err := range map[string]error{"failover": err, "abandon": abandoned} {
-				if !errors.Is(err, mirror.ErrState) || !strings.Contains(err.Error(), "STALE_REQUEST: the order is for start "+late.StartID) || !strings.Contains(err.Error(), "follows start "+want) {
+				if !errors.Is(err, mirror.ErrState) || !strings.Contains(err.Error(), "STALE_REQUEST: the request is for generation "+late.StartID) || !strings.Contains(err.Error(), "is now in generation "+want) {
 					t.Errorf("round %d: a late %s of start %s: %v", round, what, late.StartID, err)
 				}
 			}

@@ -285,7 +285,7 @@ func TestSourcePartitionWithoutLeader(t *testing.T) {
 	awaitEnd(t, standby, "orders", 0, 3)
 	c.Nodes[2].Stop(t)
 	p := awaitReason(t, standby, "orders", 0, core.SourceNoLeader)
-	for _, want := range []string{"orders-0 of the source", "in-sync replicas [2]", "--bootstrap-server " + c.Nodes[1].Addr + " --election-type unclean --topic orders --partition 0"} {
+	for _, want := range []string{"orders-0 at the source", "in-sync replicas [2]", "--bootstrap-server " + c.Nodes[1].Addr + " --election-type unclean --topic orders --partition 0"} {
 		if !strings.Contains(p.Reason, want) {
 			t.Errorf("%q lacks %q", p.Reason, want)
 		}
@@ -450,7 +450,7 @@ func TestMirrorReconnects(t *testing.T) {
 		}
 	}
 	f(mirror.Spec{Bootstrap: []string{"127.0.0.1:1"}, Topics: "moved"})
-	f(mirror.Spec{Bootstrap: []string{source.Addr}, Topics: "mo.*", Groups: "g"}, `topics stays "moved"`, `groups stays ""`, "addresses or client properties are changed")
+	f(mirror.Spec{Bootstrap: []string{source.Addr}, Topics: "mo.*", Groups: "g"}, `topics stays "moved"`, `groups stays ""`, "addresses or client properties were updated")
 	awaitEnd(t, standby, "moved", 0, 2)
 	if _, err := standby.Mirrors().Reconnect(harness.Context(t), mirror.Spec{Name: "m", Bootstrap: []string{"nowhere"}}); !errors.Is(err, mirror.ErrSpec) {
 		t.Errorf("a bad address: %v", err)

@@ -114,7 +114,7 @@ func TestAnInterruptedStartCanBeAbandoned(t *testing.T) {
 	a.restart(t)
 	op := operate(t, a.any())
 	harness.Eventually(t, "the partition is closed", func() bool { return a.record(0).Mirror != nil && a.record(0).Mirror.State == meta.MirrorStarting })
-	if out, _ := op.run("mirror", "abandon", "m", "--dry-run"); !strings.Contains(out, backTopic+"-0 would be writable again; nothing was cut") {
+	if out, _ := op.run("mirror", "abandon", "m", "--dry-run"); !strings.Contains(out, backTopic+"-0 would be writable again; nothing was truncated") {
 		t.Errorf("the dry run says %q", out)
 	}
 	if rec := a.record(0); rec.Writable {
@@ -126,7 +126,7 @@ func TestAnInterruptedStartCanBeAbandoned(t *testing.T) {
 	if after := a.any().LogBytes(t, backTopic, 0); !strings.HasPrefix(string(after), string(before)) {
 		t.Error("the log lost what it had")
 	}
-	if says := op.fails("mirror", "abandon", "m", "--dry-run"); !strings.Contains(says, "no start is under way") {
+	if says := op.fails("mirror", "abandon", "m", "--dry-run"); !strings.Contains(says, "no failback is in progress") {
 		t.Errorf("a second abandon: %s", says)
 	}
 }
@@ -176,10 +176,10 @@ func TestReopen(t *testing.T) {
 		t.Fatal("it took a write")
 	}
 	op := operate(t, b)
-	if out, _ := op.run("mirror", "reopen", "--dry-run"); !strings.Contains(out, "t-0 would take clients' writes again; start s1 of cluster standby closed it") {
+	if out, _ := op.run("mirror", "reopen", "--dry-run"); !strings.Contains(out, "t-0 would accept writes again; generation s1 of cluster standby fenced it") {
 		t.Errorf("the dry run says %q", out)
 	}
-	if says := op.fails("mirror", "reopen", "--topic", "other", "--yes"); !strings.Contains(says, "no partition is closed") {
+	if says := op.fails("mirror", "reopen", "--topic", "other", "--yes"); !strings.Contains(says, "no partition is fenced") {
 		t.Errorf("another topic: %s", says)
 	}
 	if b.RecordOf("t", 0).Fence == nil {
@@ -209,7 +209,7 @@ func TestReopen(t *testing.T) {
 		return a != nil && o != nil && a.Fence != nil && o.Fence != nil && o.Leader != b.NodeID()
 	})
 	words, err := b.Mirrors().Reopen(harness.Context(t), nil)
-	if len(words) != 1 || err == nil || !strings.Contains(err.Error(), "other-0 is still closed for a switchover: no leader of it has answered") {
+	if len(words) != 1 || err == nil || !strings.Contains(err.Error(), "other-0 is still fenced for a switchover: no leader responded") {
 		t.Errorf("it opened %q, and says of the other one: %v", words, err)
 	}
 }
@@ -225,7 +225,7 @@ func TestAcceptGap(t *testing.T) {
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}, Settings: map[string]string{"gap.policy": "fail"}})
 	awaitEnd(t, standby, "t", 0, 2)
 	op := operate(t, standby)
-	if says := op.fails("mirror", "accept-gap", "m", "--yes"); !strings.Contains(says, "no partition stands at a gap") {
+	if says := op.fails("mirror", "accept-gap", "m", "--yes"); !strings.Contains(says, "no partition is blocked by a gap") {
 		t.Errorf("without a gap: %s", says)
 	}
 	gap := func(from int64, end int64) {
@@ -247,7 +247,7 @@ func TestAcceptGap(t *testing.T) {
 		}
 	}
 	gap(4, 2)
-	if out, _ := op.run("mirror", "accept-gap", "m", "--dry-run"); !strings.Contains(out, "t-0 would go on behind the gap, once") || !strings.Contains(out, "2-3") {
+	if out, _ := op.run("mirror", "accept-gap", "m", "--dry-run"); !strings.Contains(out, "t-0 would skip this gap") || !strings.Contains(out, "2-3") {
 		t.Errorf("the dry run says %q", out)
 	}
 	if p := statusOf(t, standby, "t", 0); p.End != 2 {
@@ -291,7 +291,7 @@ func TestDryRunsOfPlainVerbs(t *testing.T) {
 		}
 	}
 	says("would be started", "start", "m")
-	says("would be forgotten", "delete", "m")
+	says("would be deleted", "delete", "m")
 	refuses("only a running mirror can be paused", "pause", "m")
 	if st := status(t, standby); st.State != "CREATED" {
 		t.Fatalf("dry runs changed it: %+v", st)
@@ -305,7 +305,7 @@ func TestDryRunsOfPlainVerbs(t *testing.T) {
 		t.Fatalf("dry runs changed it: %+v", st)
 	}
 	op.run("mirror", "pause", "m")
-	says("would go on copying", "resume", "m")
+	says("would resume copying", "resume", "m")
 	refuses("resume it", "start", "m")
-	refuses("only of a running mirror", "drill", "m", "d")
+	refuses("a drill needs a running mirror", "drill", "m", "d")
 }

@@ -45,7 +45,7 @@ func TestAnyNodeKnowsHowAMirrorStands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := fmt.Sprintf("its leader, broker %d, can't be asked", leader); !strings.Contains(st.Partitions[0].Reason, want) {
+	if want := fmt.Sprintf("its leader, broker %d, did not respond", leader); !strings.Contains(st.Partitions[0].Reason, want) {
 		t.Errorf("%+v, want %q", st.Partitions[0], want)
 	}
 }

@@ -129,7 +129,7 @@ func TestMirrorAlter(t *testing.T) {
 	}
 	awaitEnd(t, standby, "b", 0, 1)
 	op.json(&done, "mirror", "alter", "m", "--unset", "gap.policy", "--yes")
-	if !slices.Contains(done.Changes, `setting gap.policy: "continue" goes back to the node's`) {
+	if !slices.Contains(done.Changes, `setting gap.policy: "continue" reverts to the node's default`) {
 		t.Errorf("%+v", done)
 	}
 }

@@ -108,14 +108,16 @@ func TestABrokersWrongPassword(t *testing.T) {
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2, 3}, map[string]string{"min.insync.replicas": "2"})
 	c.AwaitISR(t, "orders", 1, 2, 3)
 	c.RestartWith(t, 3, brokersLogIn("SCRAM-SHA-512", "forgotten")...)
-	if !book.has("can't log in at other brokers", "sasl.jaas.config", "tidemark user passwd broker", "user=broker") {
+	if !book.has("cannot authenticate to other brokers", "sasl.jaas.config", "tidemark user passwd broker", "user=broker") {
 		t.Error("it doesn't say at its start what is wrong")
 	}
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 3)...)
 	harness.Eventually(t, "the refusal names the setting", func() bool {
 		return book.has("fetch from a leader failed", "SCRAM-SHA-512", "sasl.jaas.config", "tidemark user passwd broker")
 	})
-	harness.Eventually(t, "the leader's audit names who was refused", func() bool { return book.has("log-in refused", "audit=true", "user=broker", "listener=INTERNAL") })
+	harness.Eventually(t, "the leader's audit names who was refused", func() bool {
+		return book.has("authentication failed", "audit=true", "user=broker", "listener=INTERNAL")
+	})
 	c.AwaitISR(t, "orders", 1, 2)
 	setPassword(t, c.Nodes[1], "broker", "forgotten")
 	c.AwaitISR(t, "orders", 1, 2, 3)
@@ -239,7 +241,7 @@ func TestLockedSidesChangeRoles(t *testing.T) {
 		t.Fatal(err)
 	}
 	st, err := b.Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{Reverse: true})
-	if err != nil || !strings.Contains(strings.Join(st.Message, "\n"), "mirrors this cluster now") {
+	if err != nil || !strings.Contains(strings.Join(st.Message, "\n"), "now mirrors this cluster") {
 		t.Fatalf("%v, %q", err, st.Message)
 	}
 	b.Produce(t, "orders", 0, "b")

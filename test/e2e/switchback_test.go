@@ -78,7 +78,7 @@ func TestASourceOpensAfterItsSwitchoversNode(t *testing.T) {
 	harness.Eventually(t, "it is told", func() bool {
 		for _, id := range []types.BrokerID{2, 3} {
 			if slices.ContainsFunc(s.b.nodes[id].Mirrors().Events(), func(e mirror.Event) bool {
-				return e.Kind == mirror.SwitchoverReturned && strings.Contains(e.Message, "broker 1 was at work at") && strings.Contains(e.Message, "1 partitions of the source are opened")
+				return e.Kind == mirror.SwitchoverReturned && strings.Contains(e.Message, "on broker 1 was interrupted") && strings.Contains(e.Message, "1 source partitions accept writes again")
 			}) {
 				return true
 			}
@@ -92,7 +92,7 @@ func TestASourceOpensAfterItsSwitchoversNode(t *testing.T) {
 	if _, err := s.b.nodes[2].Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{throttleSetting: unthrottled}}); err != nil {
 		t.Fatal(err)
 	}
-	if err, _ := harness.Receive(t, "the switchover ends", s.done); err == nil || !errors.Is(err, mirror.ErrState) && !strings.Contains(err.Error(), "went back") {
+	if err, _ := harness.Receive(t, "the switchover ends", s.done); err == nil || !errors.Is(err, mirror.ErrState) && !strings.Contains(err.Error(), "the switchover was canceled") {
 		t.Errorf("the switchover of the frozen node: %v", err)
 	}
 	harness.Eventually(t, "the mirror has everything", func() bool {

@@ -52,7 +52,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 					t.Errorf("not promoted: %+v", p)
 				}
 			}
-			if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "mirrors this cluster now") || strings.Contains(text, "SOURCE_MOVED") {
+			if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "now mirrors this cluster") || strings.Contains(text, "SOURCE_MOVED") {
 				t.Errorf("it says %s", text)
 			}
 			values, _ := harness.Receive(t, "the writer ends", acked)
@@ -125,7 +125,7 @@ func TestSwitchoverGoesBack(t *testing.T) {
 	a.write(t, 1, strings.Repeat("x", 1000), 3) // more than the throttle lets through
 	before := a.record(0).LeaderEpoch
 	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: 3000})
-	if err == nil || !strings.Contains(err.Error(), "went back") {
+	if err == nil || !strings.Contains(err.Error(), "the switchover was canceled") {
 		t.Fatalf("a switchover that can't drain: %v", err)
 	}
 	harness.Eventually(t, "the source is open again", func() bool { rec := a.record(0); return rec.Writable && rec.Fence == nil })
@@ -161,14 +161,14 @@ func TestSwitchoverFromAnotherSource(t *testing.T) {
 	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: 3000, SettleMs: 2000}) // a stall that the writer shares is shorter
 	close(stop)
 	harness.Receive(t, "the writer ends", done)
-	if err == nil || !strings.Contains(err.Error(), "still move") {
+	if err == nil || !strings.Contains(err.Error(), "still advancing") {
 		t.Fatalf("a source that moves: %v", err)
 	}
 	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience / time.Millisecond), SettleMs: 200, Reverse: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "is no Tidemark") {
+	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "is not a Tidemark") {
 		t.Errorf("it says %s", text)
 	}
 	b.awaitWrites(t)

@@ -146,7 +146,7 @@ func TestSwitchoverKeepsTransactionsWhole(t *testing.T) {
 						t.Fatal(err)
 					}
 					harness.Join(t, "the producers end", &load.work)
-					if text := strings.Join(st.Message, "\n"); strings.Contains(text, "SOURCE_MOVED") || !strings.Contains(text, "mirrors this cluster now") {
+					if text := strings.Join(st.Message, "\n"); strings.Contains(text, "SOURCE_MOVED") || !strings.Contains(text, "now mirrors this cluster") {
 						t.Fatalf("it says %s", text)
 					}
 					load.check(t, to)
@@ -187,13 +187,13 @@ func TestSwitchoverAbortsWhatIsOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "1 producers have a transaction open there") {
+	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "1 producers have an open transaction") {
 		t.Errorf("the dry run says %s", text)
 	}
 	if st, err = b.any().Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "aborted there, whole: idle") {
+	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "aborted there: idle") {
 		t.Errorf("it says %s", text)
 	}
 	if err := c.EndTransaction(ctx, kgo.TryCommit); err == nil {
@@ -233,7 +233,7 @@ func TestSwitchoverWaitsForTransactionsOfAnotherSource(t *testing.T) {
 	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: src.ListenAddrs()})
 	awaitEnd(t, b.any(), backTopic, 0, 1)
 	_, err := b.any().Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{TimeoutMs: 600, SettleMs: 100})
-	if err == nil || !strings.Contains(err.Error(), "ends by its time-out") || !strings.Contains(err.Error(), "orders-0 has a transaction of producer") {
+	if err == nil || !strings.Contains(err.Error(), "ends after transaction.timeout.ms") || !strings.Contains(err.Error(), "orders-0 has an open transaction of producer") {
 		t.Fatalf("with a transaction open: %v", err)
 	}
 	if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {

@@ -139,9 +139,9 @@ func (u *upgrade) refused(n *harness.Process, program harness.Program) {
 	if err == nil {
 		u.t.Fatalf("node %d started with the %s program", n.ID, program.Name)
 	}
-	words := fmt.Sprintf("the cluster's %s is at level %d and this program supports %d to %d: it is too old for the cluster, start a newer tidemark",
+	words := fmt.Sprintf("the cluster's %s is at level %d and this version supports %d to %d: it is too old for the cluster, start a newer tidemark",
 		meta.FeatureMetadata, u.new.Levels.Max, u.old.Levels.Min, u.old.Levels.Max)
-	if n.ExitCode() != 1 || !strings.Contains(err.Error(), words) {
+	if n.ExitCode() != 1 || !strings.Contains(strings.Replace(err.Error(), "this program", "this version", 1), words) { // the first release says "program"
 		u.t.Errorf("node %d with the %s program: %v; want exit code 1 and %q", n.ID, program.Name, err, words)
 	}
 }
@@ -339,9 +339,9 @@ func TestRollingUpgradeOfThreeNodes(t *testing.T) {
 	u.command(u.nodes[0], 1, fmt.Sprintf("supports %d to %d; upgrade it first", u.old.Levels.Min, u.old.Levels.Max), "cluster", "upgrade")
 	u.roll(u.nodes[1], u.new, l)
 	u.roll(u.nodes[2], u.new, l)
-	u.command(u.nodes[2], 0, fmt.Sprintf("could be at level %d, before at %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade", "--dry-run")
+	u.command(u.nodes[2], 0, fmt.Sprintf("could be at level %d, previously %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade", "--dry-run")
 	u.command(u.nodes[2], 0, fmt.Sprintf("%s %d (this node supports %d: tidemark cluster upgrade)", meta.FeatureMetadata, u.old.Levels.Max, u.new.Levels.Max), "cluster", "status")
-	u.command(u.nodes[2], 0, fmt.Sprintf("is now at level %d, before at %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade")
+	u.command(u.nodes[2], 0, fmt.Sprintf("is now at level %d, previously %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade")
 	for _, n := range u.nodes { // the others hear of it a moment later
 		await.NoError(t, harness.Patience, fmt.Sprintf("node %d is at the new level", n.ID), func() error {
 			if _, out := n.Command("cluster", "status"); !strings.Contains(out, fmt.Sprintf("%s %d", meta.FeatureMetadata, u.new.Levels.Max)) {

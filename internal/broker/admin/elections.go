@@ -133,7 +133,7 @@ func (e *Elections) each(ctx context.Context, n int, plan func(i int, image *met
 		}
 		limits.Ops = max(limits.Ops/4, 8) // what is contended must not hold up the rest
 	}
-	return failPending(errs, pending, wire.Errorf(wire.ErrRequestTimedOut, "The partition's record changed too often meanwhile."))
+	return failPending(errs, pending, wire.Errorf(wire.ErrRequestTimedOut, "The partition's metadata kept changing concurrently; try again."))
 }
 
 func failPending(errs []error, pending []bool, err error) []error {

@@ -53,7 +53,7 @@ func (s *ProducerIDs) Next(ctx context.Context) (types.ProducerID, error) {
 		if err != nil {
 			// Whatever it is, it passes: the store is away, or the registration has lapsed. Any
 			// other code than this one (Kafka parity) has Java's producer give up for good.
-			s.logger.Warn("no producer ids can be had now", "err", err)
+			s.logger.Warn("cannot allocate producer ids now", "err", err)
 			return types.NoProducer, wire.ErrCoordinatorLoadInProgress
 		}
 		s.block, s.used = block, 0

@@ -45,7 +45,7 @@ func (t *Topics) Create(ctx context.Context, r api.CreateTopic) (api.CreatedTopi
 		return api.CreatedTopic{}, KafkaError(err)
 	}
 	if strings.HasPrefix(r.Name, api.ViewPrefix) {
-		return api.CreatedTopic{}, wire.Errorf(wire.ErrInvalidTopic, "Names that begin with %s are the vault's.", api.ViewPrefix)
+		return api.CreatedTopic{}, wire.Errorf(wire.ErrInvalidTopic, "Names that begin with %s are reserved for the vault.", api.ViewPrefix)
 	}
 	r = t.withCoordinators(r)
 	configs := make(map[string]string, len(r.Configs))
@@ -169,7 +169,7 @@ func (t *Topics) AddPartitions(ctx context.Context, r api.AddPartitions) error {
 		if !ok {
 			return nil, wire.Errorf(wire.ErrUnknownTopicOrPartition, "Topic %s doesn't exist.", r.Topic)
 		}
-		if err := t.refuseMirrored(i, topic, "given partitions"); err != nil {
+		if err := t.refuseMirrored(i, topic, "expanded"); err != nil {
 			return nil, err
 		}
 		if r.Count <= topic.Record.Partitions {
@@ -211,7 +211,7 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		if !ok {
 			return nil, wire.Errorf(wire.ErrUnknownTopicOrPartition, "Topic %s doesn't exist.", r.Name)
 		}
-		if err := t.refuseMirrored(i, topic, "given configs"); err != nil {
+		if err := t.refuseMirrored(i, topic, "reconfigured"); err != nil {
 			return nil, err
 		}
 		next, err := t.applyChanges(topic.Record.Configs, changes, replace)

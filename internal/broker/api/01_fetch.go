@@ -198,7 +198,7 @@ func (f *fetchCall) attach(p *fetchPart) error {
 	if f.replica != types.NoBroker {
 		rec, _ := f.Image.Partition(part.TopicID(), p.index)
 		if rec == nil || !slices.Contains(rec.Replicas, f.replica) || f.replica == f.NodeID {
-			return wire.Errorf(wire.ErrNotLeaderOrFollower, "broker %d follows no replica of %s", f.replica, part.Name())
+			return wire.Errorf(wire.ErrNotLeaderOrFollower, "broker %d is not a follower of %s", f.replica, part.Name())
 		}
 	}
 	p.part = part

@@ -38,11 +38,11 @@ func (c *Call) deleteTopics(in *kmsg.DeleteTopicsRequest) (kmsg.Response, error)
 		var err error
 		switch {
 		case t.Topic == nil && t.TopicID == [16]byte{}:
-			err = wire.Errorf(wire.ErrInvalidRequest, "Neither a name nor an id names the topic.")
+			err = wire.Errorf(wire.ErrInvalidRequest, "A topic name or id is required.")
 		case twice[ref], same[ref] > 1:
 			err = wire.Errorf(wire.ErrInvalidRequest, "The topic is named more than once.")
 		case t.Topic != nil && t.TopicID != [16]byte{}:
-			err = wire.Errorf(wire.ErrInvalidRequest, "A topic is named either by name or by id.")
+			err = wire.Errorf(wire.ErrInvalidRequest, "Specify a topic by name or by id, not both.")
 		default:
 			err = c.deleteTopic(ctx, in.Version, ref, &to)
 		}

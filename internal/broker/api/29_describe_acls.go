@@ -81,7 +81,7 @@ func filterOf(resource kmsg.ACLResourceType, name *string, pattern kmsg.ACLResou
 
 func checkFilter(f acl.Filter) error {
 	if err := f.Validate(); err != nil {
-		return wire.Errorf(wire.ErrInvalidRequest, "The filter can't be used: %s.", err)
+		return wire.Errorf(wire.ErrInvalidRequest, "Invalid filter: %s.", err)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func (c *Call) describeScramKeys(in *wire.ScramKeysRequest) (kmsg.Response, erro
 		return out, nil
 	}
 	if !c.Req.Secure {
-		out.ErrorCode, out.Message = wire.ErrSecurityDisabled, "users' keys are given over TLS alone: mirror this cluster by a listener of protocol SASL_SSL or SSL"
+		out.ErrorCode, out.Message = wire.ErrSecurityDisabled, "SCRAM keys are exported only over TLS: mirror this cluster through a SASL_SSL or SSL listener"
 		return out, nil
 	}
 	for e := range c.Image.ScramsFrom(in.AfterUser, in.AfterMechanism) {
@@ -37,6 +37,6 @@ func (c *Call) describeScramKeys(in *wire.ScramKeysRequest) (kmsg.Response, erro
 		out.Credentials = append(out.Credentials, wire.ScramCredential{User: r.User, Mechanism: r.Mechanism,
 			Salt: r.Salt, StoredKey: r.StoredKey, ServerKey: r.ServerKey, Iterations: r.Iterations})
 	}
-	c.Logger.Info("users' keys were given away", "principal", c.Req.Principal, "remote", c.Req.Remote, "credentials", len(out.Credentials))
+	c.Logger.Info("SCRAM keys exported", "principal", c.Req.Principal, "remote", c.Req.Remote, "credentials", len(out.Credentials))
 	return out, nil
 }

@@ -55,7 +55,7 @@ func (c *Call) configResource(kind int8, name string) (ConfigResource, error) {
 			return r, nil
 		}
 		if id, err := strconv.ParseInt(name, 10, 32); err != nil || int32(id) != int32(c.NodeID) {
-			return r, wire.Errorf(wire.ErrInvalidRequest, "Broker %q isn't this one: ask broker %s itself, or name none for the defaults of all (this is %d).", name, name, c.NodeID)
+			return r, wire.Errorf(wire.ErrInvalidRequest, "Unexpected broker id %q: send the request to broker %s, or use an empty name for the cluster defaults (this is broker %d).", name, name, c.NodeID)
 		}
 	default:
 		return r, wire.Errorf(wire.ErrInvalidRequest, "Resource type %d has no configs here.", kind)

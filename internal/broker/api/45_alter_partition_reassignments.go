@@ -63,7 +63,7 @@ func (c *Call) reassignment(in *kmsg.AlterPartitionAssignmentsRequest, topic str
 	change.Replicas = brokerIDs(p.Replicas)
 	rec, _ := c.Image.Partition(t.ID, p.Partition)
 	if in.Version >= 1 && !in.AllowReplicationFactorChange && rec != nil && len(rec.Target()) != len(p.Replicas) {
-		return change, wire.Errorf(wire.ErrInvalidReplicationFactor, "%s-%d has %d replicas, %d are asked for, and the request forbids a change of their number.",
+		return change, wire.Errorf(wire.ErrInvalidReplicationFactor, "%s-%d has %d replicas and %d are requested, but the request does not allow changing the replication factor.",
 			topic, p.Partition, len(rec.Target()), len(p.Replicas))
 	}
 	return change, nil

@@ -118,14 +118,14 @@ func credentialOf(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion, mechanism s
 	}
 	switch {
 	case u.Iterations < meta.ScramIterationsMin:
-		return r, wire.Errorf(wire.ErrUnacceptableCredential, "Too few iterations: %d; the least is %d.", u.Iterations, meta.ScramIterationsMin)
+		return r, wire.Errorf(wire.ErrUnacceptableCredential, "Too few iterations: %d; the minimum is %d.", u.Iterations, meta.ScramIterationsMin)
 	case u.Iterations > meta.ScramIterationsMax:
-		return r, wire.Errorf(wire.ErrUnacceptableCredential, "Too many iterations: %d; the most is %d.", u.Iterations, meta.ScramIterationsMax)
+		return r, wire.Errorf(wire.ErrUnacceptableCredential, "Too many iterations: %d; the maximum is %d.", u.Iterations, meta.ScramIterationsMax)
 	case len(u.SaltedPassword) != meta.ScramKeyBytes(mechanism):
 		return r, wire.Errorf(wire.ErrUnacceptableCredential, "A salted password of %s has %d bytes, not %d.", mechanism, meta.ScramKeyBytes(mechanism), len(u.SaltedPassword))
 	}
 	if err := r.Check(); err != nil {
-		return r, wire.Errorf(wire.ErrUnacceptableCredential, "The credential can't be used: %s.", err)
+		return r, wire.Errorf(wire.ErrUnacceptableCredential, "Invalid credential: %s.", err)
 	}
 	return r, nil
 }

@@ -22,7 +22,7 @@ func (c *Call) describeCluster(in *kmsg.DescribeClusterRequest) (kmsg.Response, 
 	var err error
 	switch {
 	case in.Version >= 1 && in.EndpointType == 2:
-		err = wire.Errorf(wire.ErrMismatchedEndpointType, "This is a broker's address; controllers have none of their own.")
+		err = wire.Errorf(wire.ErrMismatchedEndpointType, "This is a broker endpoint; there are no separate controller endpoints.")
 	case in.Version >= 1 && in.EndpointType != 1:
 		err = wire.Errorf(wire.ErrUnsupportedEndpointType, "Endpoint type %d is unknown.", in.EndpointType)
 	}

@@ -69,7 +69,7 @@ func clusterRules() []rule {
 		})},
 		{wire.KeyMirrorVerb, asWhole(func(c *Call, _ *wire.MirrorVerbRequest) wire.ErrCode { return c.mayActForCluster() },
 			func(_ *wire.MirrorVerbRequest, out *wire.MirrorVerbResponse, code wire.ErrCode) {
-				out.ErrorCode, out.Message = code, "this takes CLUSTER_ACTION or ALTER on the cluster"
+				out.ErrorCode, out.Message = code, "this requires CLUSTER_ACTION or ALTER on the cluster"
 			})},
 		{wire.KeyWakeFetch, onCluster(acl.ClusterAction, func(_ *wire.WakeFetchRequest, out *wire.WakeFetchResponse, code wire.ErrCode) {
 			out.ErrorCode = code
@@ -82,7 +82,7 @@ func securityRules() []rule {
 	return []rule{
 		{wire.KeyDescribeScramKeys, asWhole(func(c *Call, _ *wire.ScramKeysRequest) wire.ErrCode { return c.mayAskKeys() },
 			func(_ *wire.ScramKeysRequest, out *wire.ScramKeysResponse, code wire.ErrCode) {
-				out.ErrorCode, out.Message = code, "users' keys are given to principals with CLUSTER_ACTION or ALTER on the cluster, by TLS or SASL"
+				out.ErrorCode, out.Message = code, "SCRAM keys are exported only to principals authenticated by TLS or SASL that have CLUSTER_ACTION or ALTER on the cluster"
 			})},
 		{wire.KeyDescribeAcls, onCluster(acl.Describe, func(_ *kmsg.DescribeACLsRequest, out *kmsg.DescribeACLsResponse, code wire.ErrCode) {
 			out.ErrorCode = int16(code)

@@ -65,7 +65,7 @@ func (c *Call) enlist(in *kmsg.ProduceRequest, j *produceJob, h *batch.Header, p
 	switch code {
 	case wire.ErrConcurrentTransactions, wire.ErrCoordinatorLoadInProgress, wire.ErrCoordinatorNotAvailable, wire.ErrNotCoordinator:
 		// What any producer sends again (Kafka parity).
-		return wire.Errorf(wire.ErrNotEnoughReplicas, "The transaction's coordinator can't be asked about %s now: %s.", p.Name(), code)
+		return wire.Errorf(wire.ErrNotEnoughReplicas, "Cannot verify %s with the transaction coordinator: %s.", p.Name(), code)
 	case wire.ErrTransactionAbortable:
 		if in.Version < produceKnowsAbortable {
 			code = wire.ErrInvalidTxnState

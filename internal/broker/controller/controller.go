@@ -155,7 +155,7 @@ func (c *Controller) Run(ctx context.Context) {
 			return
 		}
 		if err := c.Step(ctx); err != nil && ctx.Err() == nil {
-			c.o.Logger.Warn("controller: the metadata can't be written; trying again", "err", err)
+			c.o.Logger.Warn("controller: cannot write the metadata; retrying", "err", err)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (c *Controller) grow(ctx context.Context) error {
 		}
 		g, due, err := control.Grow(image, t, c.o.Grow[name], me)
 		if err != nil {
-			c.o.Logger.Error("a topic of the cluster's own can't get more replicas", "topic", name, "replicas", c.o.Grow[name], "err", err)
+			c.o.Logger.Error("cannot add replicas to an internal topic", "topic", name, "replicas", c.o.Grow[name], "err", err)
 			continue
 		}
 		if !due {
@@ -47,7 +47,7 @@ func (c *Controller) grow(ctx context.Context) error {
 		if _, err := n.Commit(ctx, g.Done); err != nil && !errors.Is(err, metastore.ErrRefused) {
 			return err
 		}
-		c.o.Logger.Info("a topic of the cluster's own gets more replicas", "topic", name, "replicas", g.To, "partitions", len(g.Plans))
+		c.o.Logger.Info("adding replicas to an internal topic", "topic", name, "replicas", g.To, "partitions", len(g.Plans))
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (l *loop) lookForDeleted(ctx context.Context) {
 		}
 		gone := deletedOf(image, committed)
 		for _, d := range gone {
-			l.Logger.Info("offsets of a deleted topic are removed", "deleted", d.Name, "id", d.ID.String())
+			l.Logger.Info("removing the offsets of a deleted topic", "deleted", d.Name, "id", d.ID.String())
 		}
 		l.inbox.Post(ctx, func(group.RequestID) {
 			l.looking = false

@@ -58,7 +58,7 @@ func (r *loader) replay(h *batch.Header, raw []byte) error {
 		if err != nil {
 			r.skipped++
 			if !errors.Is(err, errOtherRecord) {
-				r.loop.Logger.Warn("unreadable record in the offsets topic is passed over", "offset", it.Record.Offset, "err", err)
+				r.loop.Logger.Warn("skipping an unreadable record in the offsets topic", "offset", it.Record.Offset, "err", err)
 			}
 			continue
 		}

@@ -97,7 +97,7 @@ func (f *fetcher) nudge() {
 	}
 	probeNudged.Reached()
 	if err := s.Wake(f.f.ctx); err != nil && f.f.ctx.Err() == nil {
-		f.f.o.Logger.Debug("a waiting fetch could not be ended", "leader", f.leader, "err", err)
+		f.f.o.Logger.Debug("cannot cancel a pending fetch", "leader", f.leader, "err", err)
 	}
 }
 
@@ -374,7 +374,7 @@ func isFailure(c source.Code) bool {
 // refused puts a partition off that the leader had nothing but an error for.
 func (f *fetcher) refused(w *wanted, p *source.FetchedPartition) {
 	probeRefused.Reached()
-	f.f.o.Logger.Debug("the leader refused a fetch", "partition", w.TopicPartition.String(), "leader", f.leader, "code", p.Code.String(), "err", p.Err)
+	f.f.o.Logger.Debug("the leader rejected a fetch", "partition", w.TopicPartition.String(), "leader", f.leader, "code", p.Code.String(), "err", p.Err)
 	f.leave(w.TopicPartition)
 	f.delay(w.TopicPartition, w)
 }

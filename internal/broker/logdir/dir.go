@@ -137,7 +137,7 @@ func (d *Dir) readState(l *slog.Logger) (err error) {
 	var problems []error
 	d.Checkpoints, problems, err = log.OpenCheckpoints(d.FS, d.Path)
 	for _, p := range problems {
-		l.Error("checkpoint file can't be read: its logs are checked whole, and records deleted on request may come back", "err", p)
+		l.Error("cannot read the checkpoint file: its logs are checked in full, and records removed by DeleteRecords may reappear", "err", p)
 	}
 	return err
 }
@@ -209,7 +209,7 @@ func (d *Dir) distrustLosses(l *slog.Logger) {
 	if !d.clean || d.cleanEpoch == types.NoBrokerEpoch {
 		return
 	}
-	const counts = "since the clean stop: it counts as an unclean one, so that replicas elsewhere go before this node's"
+	const counts = "since the clean shutdown: treating it as unclean, so that elections prefer replicas on other nodes"
 	epoch := d.cleanEpoch
 	distrust := func(what string, args ...any) {
 		d.cleanEpoch = types.NoBrokerEpoch

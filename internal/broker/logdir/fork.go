@@ -168,7 +168,7 @@ func (s *Set) DropEndedForks(image *meta.Image) {
 	}
 	for _, d := range s.dirs {
 		for _, id := range d.forks.ended(image, wants) {
-			s.o.Logger.Warn("fork of a drill that came to nothing is removed", "folder", filepath.Join(d.Path, forkFolder(id)))
+			s.o.Logger.Warn("removing the fork of a failed drill", "folder", filepath.Join(d.Path, forkFolder(id)))
 			s.DropFork(d, id)
 		}
 	}
@@ -207,7 +207,7 @@ func (s *Set) clearFork(image *meta.Image, d *Dir, name string) {
 		return // it becomes the partition's when its log is opened
 	}
 	d.forks.take(id)
-	s.o.Logger.Warn("fork of a drill that came to nothing is removed", "folder", filepath.Join(d.Path, name))
+	s.o.Logger.Warn("removing the fork of a failed drill", "folder", filepath.Join(d.Path, name))
 	s.RemoveLater(d, filepath.Join(d.Path, name), 0)
 }
 
@@ -225,7 +225,7 @@ func (d *Dir) ClaimFork(id meta.PartitionID, tp types.TopicPartition, run meta.D
 	}
 	if earlier, ok := s.waiting[id]; ok {
 		if earlier.making == nil {
-			return nil, false, errors.New("this fork was begun before the broker started")
+			return nil, false, errors.New("this fork was started before the broker restarted")
 		}
 		return earlier.making, false, nil
 	}

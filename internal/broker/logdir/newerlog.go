@@ -36,7 +36,7 @@ func (d *Dir) newerLog(image *meta.Image) (why string, found bool) {
 			continue // what comes from a backup is older by right, and says so
 		}
 		if last, ok := d.lastEpoch(name, t.ID); ok && last > r.LeaderEpoch {
-			return fmt.Sprintf("the log of %s knows leader epoch %d, and the metadata has it at %d", tp, last, r.LeaderEpoch), true
+			return fmt.Sprintf("the log of %s has leader epoch %d, but the metadata has %d", tp, last, r.LeaderEpoch), true
 		}
 	}
 	return "", false

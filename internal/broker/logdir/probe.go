@@ -22,7 +22,7 @@ func (d *Dir) Probe(cause error) {
 		err = d.FS.Remove(name)
 	}
 	if vfs.IsDiskFault(err) {
-		d.Fail(fmt.Errorf("%w: a file can't be used, nor is one written: %w: %w", log.ErrOffline, cause, err))
+		d.Fail(fmt.Errorf("%w: a file is unusable and a test write failed: %w: %w", log.ErrOffline, cause, err))
 	}
 }
 

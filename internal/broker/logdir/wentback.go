@@ -15,7 +15,7 @@ import (
 
 // RollbackRemedy is what an operator does whose metadata went back.
 const RollbackRemedy = "Its in-sync replica sets may be out of date. If it is the right store, " +
-	"stop all nodes and run tidemark cluster restore --in-place with this node's settings: partitions then elect the best of all replicas' logs"
+	"stop all nodes and run tidemark cluster restore --in-place with this node's settings: each partition then elects its most complete replica"
 
 // CheckMetadata compares the metadata with what this node's log dirs have
 // followed. Metadata that came from a backup says so by its restore id: folders
@@ -111,7 +111,7 @@ func (s *Set) RecordRestore(image *meta.Image) {
 		if d.Failure() != nil {
 			continue
 		}
-		s.wroteIn(d, d.writeEntered(markOf(image)), "that the metadata came from a backup can't be noted: the disk is full")
+		s.wroteIn(d, d.writeEntered(markOf(image)), "cannot record that the metadata was restored from a backup: the disk is full")
 	}
 }
 
@@ -160,7 +160,7 @@ func (s *Set) RefuseLostMetadata() error {
 		for name := range d.found {
 			if _, ok := ParsePartitionDir(name); ok {
 				return &RefusedError{Dir: d.Path, Reason: fmt.Sprintf(
-					"it holds partitions (%s, ...) but the metadata store knows nothing of cluster %s; restore the metadata (tidemark cluster restore FILE; without a backup, where this was the only node, --from-folders), or start with an empty directory", name, s.clusterID)}
+					"it holds partitions (%s, ...) but the metadata store has no cluster %s; restore the metadata (tidemark cluster restore FILE; without a backup, where this was the only node, --from-folders), or start with an empty directory", name, s.clusterID)}
 			}
 		}
 	}

@@ -161,7 +161,7 @@ func (s *Session) Unregister(ctx context.Context) error {
 		return nil
 	case errors.Is(err, metastore.ErrUnknownOutcome) || errors.Is(err, metastore.ErrUnavailable):
 		// No quorum: the lease ends by itself, and nothing is lost by waiting for it.
-		s.o.Logger.Warn("the registration could not be ended and lapses in time", "err", err)
+		s.o.Logger.Warn("cannot unregister the node; its registration will expire", "err", err)
 		return nil
 	}
 	return err

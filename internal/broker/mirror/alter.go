@@ -97,7 +97,7 @@ func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecor
 	maps.Copy(s.Settings, a.Settings)
 	for _, key := range a.Unset {
 		if _, ok := s.Settings[key]; !ok {
-			return *rec, fmt.Errorf("mirror %s: %w: it has no setting %s of its own", rec.Name, mirrorconfig.ErrSpec, key)
+			return *rec, fmt.Errorf("mirror %s: %w: setting %s is not set on this mirror", rec.Name, mirrorconfig.ErrSpec, key)
 		}
 		delete(s.Settings, key)
 	}
@@ -139,7 +139,7 @@ func differences(old, now *meta.MirrorRecord) []string {
 		b, has := now.Settings[key]
 		switch {
 		case had && !has:
-			out = append(out, fmt.Sprintf("setting %s: %q goes back to the node's", key, a))
+			out = append(out, fmt.Sprintf("setting %s: %q reverts to the node's default", key, a))
 		default:
 			say("setting "+key, a, b)
 		}
@@ -170,7 +170,7 @@ func (m *Mirrors) leftOut(rec *meta.MirrorRecord) []string {
 		}
 		for p := range image.PartitionsOf(t.ID) {
 			if p.Record != nil && p.Record.IsMirror() && p.Record.Mirror.Name == rec.Name {
-				out = append(out, fmt.Sprintf("topic %s is mirrored already and goes on: fail it over (mirror failover %s --topic %s) or delete it", t.Record.Name, rec.Name, t.Record.Name))
+				out = append(out, fmt.Sprintf("topic %s is already mirrored and stays so: fail it over (mirror failover %s --topic %s) or delete it", t.Record.Name, rec.Name, t.Record.Name))
 				break
 			}
 		}

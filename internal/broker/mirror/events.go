@@ -32,7 +32,7 @@ func (m *Mirrors) Events() []status.Event {
 	if m.env.Vault != nil {
 		entries, err := m.env.Vault.List()
 		if err != nil {
-			m.env.Logger.Warn("the vault can't be listed for the event log", "err", err)
+			m.env.Logger.Warn("cannot list the vault for the event log", "err", err)
 		}
 		for i := range entries {
 			if e := &entries[i]; !inVault[e.ID] && e.Damaged == "" {
@@ -64,7 +64,7 @@ func (m *Mirrors) cutEvent(image *meta.Image, e *vault.Entry) status.Event {
 	out := status.Event{
 		Seq: int64(e.At) * 1000, Node: m.env.Node.NodeID(), At: e.At, Kind: string(core.CutDone), Topic: e.Topic, Partition: e.Partition,
 		From: e.From, To: e.To, Records: e.Records, VaultID: e.ID, OrderedBy: e.OrderedBy,
-		Message: fmt.Sprintf("%s: %d records (offsets %d to %d) were cut because of %s, %s; vault entry %s", name, e.Records, e.From, e.To-1, e.Cause, status.OrderText(e.OrderedBy), e.ID),
+		Message: fmt.Sprintf("%s: %d records (offsets %d to %d) were truncated because of %s, %s; vault entry %s", name, e.Records, e.From, e.To-1, e.Cause, status.OrderText(e.OrderedBy), e.ID),
 	}
 	if rec, _ := image.Partition(e.TopicID, e.Partition); rec != nil && rec.Mirror != nil {
 		out.Mirror = rec.Mirror.Name

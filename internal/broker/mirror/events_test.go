@@ -48,10 +48,10 @@ func TestCutsSayWhoOrderedThem(t *testing.T) {
 			t.Errorf("%s: %+v; want it ordered by %q and %q said", id, e, o, words)
 		}
 	}
-	f("leader", log.OrderedByLeader, "ordered by the leader in this cluster, not by a source")
-	f("metadata", log.OrderedByMetadata, "ordered by the partition's timelines")
-	f("old", "", "ordered by whom was not noted")
-	f("source", log.OrderedBySource, "ordered by the source")
+	f("leader", log.OrderedByLeader, "required by the leader in this cluster, not by a source")
+	f("metadata", log.OrderedByMetadata, "required by the partition's timelines")
+	f("old", "", "origin not recorded")
+	f("source", log.OrderedBySource, "required by the source")
 	if len(got) != 5 {
 		t.Errorf("%d events, want 5: %+v", len(got), got)
 	}

@@ -21,11 +21,11 @@ func (m *Mirrors) AcceptGap(ctx context.Context, name string, topics []string) (
 	var words []string
 	for _, o := range list {
 		if o.Reason == "" {
-			words = append(words, o.String()+": goes on behind the gap, once; what is held here goes to the vault")
+			words = append(words, o.String()+": skipping this gap; the local log moves to the vault")
 		}
 	}
 	if len(words) == 0 {
-		return nil, fmt.Errorf("mirror %s: no partition stands at a gap: %w", name, status.ErrState)
+		return nil, fmt.Errorf("mirror %s: no partition is blocked by a gap: %w", name, status.ErrState)
 	}
 	if r := m.run(name); r != nil {
 		r.copiers.RetryNow()

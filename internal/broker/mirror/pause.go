@@ -31,7 +31,7 @@ func (m *Mirrors) Resume(ctx context.Context, name string) error {
 func (m *Mirrors) partitionsTo(ctx context.Context, name, want string) error {
 	list, err := m.peers.Everywhere(ctx, peer.OpState, peer.Request{Mirror: name, Want: want}, peer.OperationTimeout)
 	if err != nil {
-		return fmt.Errorf("mirror %s is to be %s; not all of its partitions are yet, and the rest follow by themselves: %w", name, want, err)
+		return fmt.Errorf("mirror %s is set to %s; some partitions have not changed yet and will follow automatically: %w", name, want, err)
 	}
 	for _, o := range list {
 		if o.Reason != "" {
@@ -72,7 +72,7 @@ func (r *run) finishTurn(ctx context.Context) {
 			return
 		}
 		if _, err := r.m.stateHere(ctx, p); err != nil {
-			r.m.env.Logger.Warn("partitions can't be paused or resumed as their mirror was yet", "mirror", r.link.Name, "want", p.Want, "partitions", len(left), "err", err)
+			r.m.env.Logger.Warn("cannot pause or resume some of the mirror's partitions yet", "mirror", r.link.Name, "want", p.Want, "partitions", len(left), "err", err)
 		}
 		if !host.Sleep(ctx, r.link.Backoff(n)) {
 			return
@@ -120,7 +120,7 @@ func (m *Mirrors) changeHere(ctx context.Context, p peer.Request, change func(*m
 		case refused == 0:
 			return done, nil
 		case try == host.CommitTries:
-			return nil, fmt.Errorf("mirror %s: %d partitions can't be written; try again", p.Mirror, refused)
+			return nil, fmt.Errorf("mirror %s: cannot update the metadata of %d partitions; try again", p.Mirror, refused)
 		}
 	}
 }

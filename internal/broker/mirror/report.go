@@ -146,7 +146,7 @@ func (m *Mirrors) summarize(s *status.Status, rec *meta.MirrorRecord) {
 	case meta.WantStopped:
 		s.State = status.StateStopped
 		if alarmed > 0 {
-			s.Reason = fmt.Sprintf("split brain: the old source took writes or elected after the failover, in %d partitions", alarmed)
+			s.Reason = fmt.Sprintf("split brain: the old source accepted writes or elected a leader after the failover, in %d partitions", alarmed)
 		}
 		if promoted < len(s.Partitions) {
 			s.State = status.StateStopping
@@ -180,7 +180,7 @@ func (m *Mirrors) summarize(s *status.Status, rec *meta.MirrorRecord) {
 	if failed > 0 && failed+promoted == len(s.Partitions) {
 		s.State = status.StateFailed
 		if s.Reason == "" {
-			s.Reason = "every partition has failed; their reasons say why"
+			s.Reason = "every partition has failed; see each partition's reason"
 		}
 	} else if failed > 0 && s.Reason == "" {
 		s.Reason = fmt.Sprintf("%d of %d partitions have failed", failed, len(s.Partitions))

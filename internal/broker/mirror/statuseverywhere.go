@@ -49,7 +49,7 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 			continue
 		}
 		if leader := host.LedBy(image, p); unasked != nil && leader >= 0 && leader != m.env.Node.Me().ID && p.Reason == "" {
-			p.Reason = fmt.Sprintf("its leader, broker %d, can't be asked", leader)
+			p.Reason = fmt.Sprintf("its leader, broker %d, did not respond", leader)
 		}
 		// This node's own view of the source is too old to count.
 		if p.MarkUnreported(); p.Promotion == nil {

@@ -76,7 +76,7 @@ func (m *Mirrors) Reconnect(ctx context.Context, s mirrorconfig.Spec) (words []s
 		if slices.Equal(rec.Bootstrap, want.Bootstrap) && maps.Equal(rec.ClientConfig, want.ClientConfig) {
 			return nil
 		}
-		words = append(words, "the source's addresses or client properties are changed as asked")
+		words = append(words, "the source's addresses or client properties were updated")
 		rec.Bootstrap, rec.ClientConfig = want.Bootstrap, want.ClientConfig
 		return nil
 	})

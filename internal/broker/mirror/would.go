@@ -24,7 +24,7 @@ func (m *Mirrors) toStart(rec *meta.MirrorRecord) error {
 	case meta.WantPaused:
 		return fmt.Errorf("mirror %s is paused: %w; resume it", rec.Name, status.ErrState)
 	case meta.WantStopped:
-		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To copy the other way, make a mirror on the other cluster", rec.Name, status.ErrState)
+		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To undo that, use mirror failback --rollback. If the other cluster runs Tidemark, create a mirror there to copy the other way", rec.Name, status.ErrState)
 	}
 	return nil
 }
@@ -70,26 +70,26 @@ func (m *Mirrors) Would(ctx context.Context, name, verb string, topics []string)
 	}
 	switch verb {
 	case "start":
-		return wouldTurn(image, e.Record, m.toStart, "be started: its source is reached and its topics are made")
+		return wouldTurn(image, e.Record, m.toStart, "be started: it would connect to the source and create its topics")
 	case "pause":
 		return wouldTurn(image, e.Record, toPause, "stop copying; its topics stay read-only")
 	case "resume":
-		return wouldTurn(image, e.Record, toResume, "go on copying")
+		return wouldTurn(image, e.Record, toResume, "resume copying")
 	case "delete":
 		if _, err := control.DeleteMirror(image, name, m.env.Node.Me()); err != nil {
 			return nil, deleteFault(name, err)
 		}
-		return []string{fmt.Sprintf("mirror %s would be forgotten; its topics stay", name)}, nil
+		return []string{fmt.Sprintf("mirror %s would be deleted; its topics stay", name)}, nil
 	case "abandon":
-		return wouldOnTopics(image, name, topics, "no start is under way", wouldAbandon)
+		return wouldOnTopics(image, name, topics, "no failback is in progress", wouldAbandon)
 	case "accept-gap":
 		m.awaitGaps(ctx, peer.Request{Mirror: name, Topics: topics})
-		return wouldOnTopics(m.env.Node.Image(), name, topics, "no partition stands at a gap", func(rec *meta.PartitionRecord) (string, bool) {
+		return wouldOnTopics(m.env.Node.Image(), name, topics, "no partition is blocked by a gap", func(rec *meta.PartitionRecord) (string, bool) {
 			_, err := core.AcceptGap(rec)
-			return "would go on behind the gap, once; what is held here would go to the vault: " + rec.Mirror.Reason, err == nil
+			return "would skip this gap; the local log would move to the vault: " + rec.Mirror.Reason, err == nil
 		})
 	}
-	return nil, fmt.Errorf("%w: no verb %q", mirrorconfig.ErrSpec, verb)
+	return nil, fmt.Errorf("%w: unknown operation %q", mirrorconfig.ErrSpec, verb)
 }
 
 // wouldTurn plays a change of a mirror's record.
@@ -110,9 +110,9 @@ func wouldTurn(image *meta.Image, rec *meta.MirrorRecord, change func(*meta.Mirr
 	if next.Want != rec.Want {
 		return []string{fmt.Sprintf("mirror %s, with %d partitions here, would %s", rec.Name, partitions, what)}, nil
 	}
-	words := fmt.Sprintf("mirror %s is %s already", rec.Name, rec.Want)
+	words := fmt.Sprintf("mirror %s is already %s", rec.Name, rec.Want)
 	if failed > 0 {
-		words += fmt.Sprintf("; its %d failed partitions would be tried again at once", failed)
+		words += fmt.Sprintf("; its %d failed partitions would be retried immediately", failed)
 	}
 	return []string{words}, nil
 }
@@ -139,12 +139,12 @@ func wouldOnTopics(image *meta.Image, name string, topics []string, none string,
 
 func wouldAbandon(rec *meta.PartitionRecord) (string, bool) {
 	if rec.Mirror.State == meta.MirrorStarting {
-		return "would be writable again; nothing was cut", true
+		return "would be writable again; nothing was truncated", true
 	}
 	if core.Abandonable(rec) != nil {
 		return "", false
 	}
-	return fmt.Sprintf("would be writable again, up to offset %d; what its first cut took would be read back from the vault", rec.Mirror.EndBefore), true
+	return fmt.Sprintf("would be writable again, up to offset %d; the truncated records would be restored from the vault", rec.Mirror.EndBefore), true
 }
 
 func wouldReopen(image *meta.Image, topics []string) ([]string, error) {
@@ -155,13 +155,13 @@ func wouldReopen(image *meta.Image, topics []string) ([]string, error) {
 		}
 		for e := range image.PartitionsOf(t.ID) {
 			if e.Record != nil && e.Record.Fence != nil {
-				words = append(words, fmt.Sprintf("%s would take clients' writes again; start %s of cluster %s closed it",
+				words = append(words, fmt.Sprintf("%s would accept writes again; generation %s of cluster %s fenced it",
 					types.TopicPartition{Topic: t.Record.Name, Partition: e.ID.Number}, e.Record.Fence.StartID, e.Record.Fence.ClusterID))
 			}
 		}
 	}
 	if len(words) == 0 {
-		return nil, fmt.Errorf("no partition is closed for a switchover: %w", status.ErrState)
+		return nil, fmt.Errorf("no partition is fenced for a switchover: %w", status.ErrState)
 	}
 	return words, nil
 }

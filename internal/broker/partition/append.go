@@ -86,7 +86,7 @@ func (s *serving) mayAppend(tp types.TopicPartition, req api.AppendRequest) erro
 
 // errFenced refuses what a switchover's fence keeps out.
 func errFenced(tp types.TopicPartition) error {
-	return wire.Errorf(wire.ErrPolicyViolation, "Partition %s is closed to writes: a switchover to another cluster is under way.", tp)
+	return wire.Errorf(wire.ErrPolicyViolation, "Partition %s is fenced: a switchover to another cluster is in progress.", tp)
 }
 
 // fence checks the leader epoch that a request believes in (KIP-320).

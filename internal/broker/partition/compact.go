@@ -108,7 +108,7 @@ func (c *compactor) compact(ctx context.Context, p *Partition) {
 	}
 	c.resting[p] = clock.Now(c.set.env.ctx).Add(compactionRest)
 	c.set.env.metrics.Log.CompactionErrors.Inc()
-	c.set.env.logger.Error("compaction failed; the partition is left alone for a while", "partition", p.tp.String(), "err", err, "for", compactionRest)
+	c.set.env.logger.Error("compaction failed; the partition will be retried later", "partition", p.tp.String(), "err", err, "for", compactionRest)
 }
 
 func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {

@@ -32,7 +32,7 @@ func (p *Partition) DeleteRecords(ctx context.Context, before types.Offset) (typ
 	}
 	if _, err := p.shard.wait(ctx, clock.Forever, op.done); err != nil {
 		if ctx.Err() != nil {
-			return types.NoOffset, wire.Errorf(wire.ErrRequestTimedOut, "the in-sync replicas of %s didn't raise their log starts to %d in time; they will", p.tp, op.at)
+			return types.NoOffset, wire.Errorf(wire.ErrRequestTimedOut, "timed out waiting for the in-sync replicas of %s to advance their log start offsets to %d; the deletion continues", p.tp, op.at)
 		}
 		return types.NoOffset, outcomeOf(err)
 	}
@@ -45,7 +45,7 @@ func (p *Partition) deleteBefore(o *Owned, before types.Offset, op *deleteOp) er
 		return err
 	}
 	if !s.deletes {
-		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted: cleanup.policy has no delete.", p.tp)
+		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted: cleanup.policy does not include delete.", p.tp)
 	}
 	if before == types.NoOffset {
 		before = o.Log().View().HighWatermark

@@ -104,7 +104,7 @@ func (p *Partition) firstCutCause(owed timeline.Owed) (log.Cause, string) {
 			return log.CauseConsistent, "consistent failover of mirror " + last.Mirror
 		}
 	}
-	return log.CauseTimeline, "first cut"
+	return log.CauseTimeline, "timeline truncation"
 }
 
 // cutEverything empties a follower's log whose history the record doesn't name:

@@ -177,7 +177,7 @@ func (p *Partition) received(a follow.Answer) {
 		err = p.cutTo(a, v.At)
 	case replica.VerdictRestart:
 		p.agreed = 0
-		err = p.restartAt(v.At, "the leader's range begins there")
+		err = p.restartAt(v.At, "the leader's log starts there")
 	case replica.VerdictEnd:
 		later = true // the record of the leader's epoch, or ours, is on its way
 	case replica.VerdictBroken:
@@ -331,7 +331,7 @@ func (p *Partition) tellFollowFault(err error) {
 	}
 	if text := err.Error(); text != p.toldFault {
 		p.toldFault = text
-		p.env.logger.Error("partition can't follow its leader; trying again", "partition", p.tp.String(), "leader", p.record.Leader, "err", err)
+		p.env.logger.Error("cannot replicate the partition from its leader; retrying", "partition", p.tp.String(), "leader", p.record.Leader, "err", err)
 	}
 }
 

@@ -31,7 +31,7 @@ func (set *Set) Fork(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize
 		return mirror.ForkSize{}, err
 	}
 	if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
-		return mirror.ForkSize{}, fmt.Errorf("drill %s was given up", r.Run.Name)
+		return mirror.ForkSize{}, fmt.Errorf("drill %s was canceled", r.Run.Name)
 	}
 	if _, taken := set.session.Image().NameEntry(r.Name.Topic); taken {
 		return mirror.ForkSize{}, fmt.Errorf("topic %s exists", r.Name.Topic)
@@ -61,7 +61,7 @@ func (set *Set) makeFork(ctx context.Context, p *Partition, r mirror.ForkRequest
 	// Gone before the claim, it may be that its forks are forgotten (ended).
 	if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
 		p.dir.CancelFork(r.As)
-		return mirror.ForkSize{}, fmt.Errorf("drill %s was given up meanwhile", r.Run.Name)
+		return mirror.ForkSize{}, fmt.Errorf("drill %s has since been canceled", r.Run.Name)
 	}
 	size, err := p.fork(ctx, r)
 	if err == nil {
@@ -69,7 +69,7 @@ func (set *Set) makeFork(ctx context.Context, p *Partition, r mirror.ForkRequest
 		// shows a later one finds a fork that is made.
 		p.dir.FinishFork(r.As)
 		if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
-			err = fmt.Errorf("drill %s was given up meanwhile", r.Run.Name)
+			err = fmt.Errorf("drill %s has since been canceled", r.Run.Name)
 		}
 	}
 	if err != nil {
@@ -84,9 +84,9 @@ func forkFault(err error) error {
 	case vfs.IsNoSpace(err):
 		return fmt.Errorf("%w; the disk is full: free some space, or fork fewer topics (--topics)", err)
 	case vfs.IsNoHandle(err):
-		return fmt.Errorf("%w; there is no file handle left: raise the limit of the node (ulimit -n, LimitNOFILE), or fork fewer topics (--topics)", err)
+		return fmt.Errorf("%w; out of file descriptors: raise the node's limit (ulimit -n, LimitNOFILE), or fork fewer topics (--topics)", err)
 	case vfs.IsNoLink(err):
-		return fmt.Errorf("%w; the file system allows no other name of that file: delete earlier drills (mirror drill list), which hold some", err)
+		return fmt.Errorf("%w; the file has too many hard links: delete earlier drills (mirror drill list)", err)
 	}
 	return err
 }
@@ -161,7 +161,7 @@ func (p *Partition) mayFork(r mirror.ForkRequest) error {
 	v := p.log.View()
 	switch {
 	case p.record == nil || p.record.LeaderEpoch != r.LeaderEpoch:
-		return fmt.Errorf("%s has another leader epoch by now", p.tp)
+		return fmt.Errorf("the leader epoch of %s has changed", p.tp)
 	case !p.record.InISR(p.env.nodeID):
 		return fmt.Errorf("%s is not in sync here any more", p.tp)
 	case v.LogEnd < r.To || v.LogStart > r.To:
@@ -184,7 +184,7 @@ func (p *Partition) lostFork(rec *meta.PartitionRecord) error {
 	if !forked || rec.Promotions[0].LogEnd <= 0 || !rec.InISR(p.env.nodeID) {
 		return nil
 	}
-	return fmt.Errorf("%w (%s in %s): delete the drill (mirror drill delete %s) and make it again", errForkLost, p.tp, p.dir.Path, drill)
+	return fmt.Errorf("%w (%s in %s): delete the drill (mirror drill delete %s) and create it again", errForkLost, p.tp, p.dir.Path, drill)
 }
 
 // Prove checks a fork: one record is written to a partition with acks=all,
@@ -223,5 +223,5 @@ func readBack(l *log.Log, at types.Offset, value []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the record written at %d is not what is read there", at)
+	return fmt.Errorf("the record read at %d differs from the one written", at)
 }

@@ -115,7 +115,7 @@ func (p *Partition) mayJoin(op *appendOp) error {
 	if p.log.InTransaction(h.ProducerID, h.ProducerEpoch) || p.guards.admits(h.ProducerID, h.ProducerEpoch, op.req.Guard) {
 		return nil
 	}
-	return wire.Errorf(wire.ErrInvalidTxnState, "The transaction of producer %d has ended before its batch came to %s.", h.ProducerID, p.tp)
+	return wire.Errorf(wire.ErrInvalidTxnState, "The transaction of producer %d ended before its batch reached %s.", h.ProducerID, p.tp)
 }
 
 // joined takes note of a batch that was appended: a transaction's, or a marker.

@@ -66,7 +66,7 @@ func (p *Partition) countFetches() {
 		p.leader.SetBroker(f.Replica, p.env.peer(f.Replica))
 		_, change, denied := p.leader.Fetched(f)
 		if denied != replica.Granted {
-			p.env.logger.Debug("a follower's fetch doesn't count", "partition", p.tp.String(), "follower", f.Replica, "brokerEpoch", f.BrokerEpoch, "leaderEpoch", f.LeaderEpoch)
+			p.env.logger.Debug("ignoring a follower's fetch position", "partition", p.tp.String(), "follower", f.Replica, "brokerEpoch", f.BrokerEpoch, "leaderEpoch", f.LeaderEpoch)
 		}
 		p.propose(change)
 	}
@@ -241,9 +241,9 @@ func (p *Partition) proposed(c *replica.ISRChange, err error, unknown bool) {
 	}
 	switch {
 	case unknown:
-		p.env.logger.Warn("an ISR change may have happened or not; waiting for the record", "partition", p.tp.String(), "err", err)
+		p.env.logger.Warn("the outcome of an ISR change is unknown; waiting for the metadata", "partition", p.tp.String(), "err", err)
 	case err != nil:
-		p.env.logger.Debug("ISR change refused", "partition", p.tp.String(), "err", err)
+		p.env.logger.Debug("ISR change rejected", "partition", p.tp.String(), "err", err)
 		p.leader.ISRRefused()
 		p.refresh()
 	}

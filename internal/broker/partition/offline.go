@@ -71,7 +71,7 @@ func (p *Partition) blame(cause error) {
 	case !unread:
 		p.dir.Fail(cause)
 	case p.dir.Failure() == nil:
-		p.env.logger.Error("a file of an open log can't be read: the partition is offline here until the node is started again, and another replica in sync leads it; "+
+		p.env.logger.Error("cannot read a file of an open log: the partition is offline here until the node restarts, and another in-sync replica takes over; "+
 			"if the file stays unreadable, stop the node and move the partition's directory away to copy it again from the other replicas",
 			"partition", p.tp.String(), "file", file, "err", cause)
 	}
@@ -113,7 +113,7 @@ func (p *Partition) reopen() {
 	u.show()
 	if p.log != nil {
 		p.down.Store(false)
-		p.env.logger.Info("partition could be opened again", "partition", p.tp.String())
+		p.env.logger.Info("partition reopened", "partition", p.tp.String())
 	}
 }
 

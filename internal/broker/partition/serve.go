@@ -104,7 +104,7 @@ func (p *Partition) refuseTwice() error {
 	if !ok || last.Epoch < p.record.LeaderEpoch || p.entered == int32(p.record.LeaderEpoch) || p.env.rules.KeepsEpoch {
 		return nil
 	}
-	return fmt.Errorf("METADATA_WENT_BACK: this log knows leader epoch %d already, which the metadata gives out again. %s", last.Epoch, logdir.RollbackRemedy)
+	return fmt.Errorf("METADATA_WENT_BACK: this log already has leader epoch %d, which the metadata is assigning again. %s", last.Epoch, logdir.RollbackRemedy)
 }
 
 // prepareAgain prepares a partition once more that could not be: on a full disk,
@@ -161,7 +161,7 @@ func (p *Partition) tellLoss() {
 	}
 	promoted := p.record.Promotions[n-1]
 	if end := p.log.View().LogEnd; end < promoted.LogEnd {
-		p.env.logger.Error("records that the promotion found are lost", "partition", p.tp.String(),
+		p.env.logger.Error("records present at the promotion are lost", "partition", p.tp.String(),
 			"from", end, "to", promoted.LogEnd, "promotedEpoch", promoted.PromotedEpoch)
 	}
 }
@@ -279,7 +279,7 @@ var (
 	errOwesCut     = errNotLeader("the partition's history is being aligned")
 	errHeld        = errNotLeader("the partition's log is being truncated")
 	errGroupsAhead = errNotLeader("committed offsets have not yet been lowered to the truncated log end")
-	errLapsed      = errNotLeader("this broker's registration has lapsed")
+	errLapsed      = errNotLeader("this broker's registration has expired")
 )
 
 // refusal says why clients aren't answered, nil if they are.

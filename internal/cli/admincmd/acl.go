@@ -117,7 +117,7 @@ func exactly(b acl.Binding) (*kadm.ACLBuilder, error) {
 	case acl.DelegationToken:
 		one.DelegationTokens(b.Name)
 	default:
-		return nil, fmt.Errorf("%s: entries about resources of type %s are changed with kafka-acls", b, b.Resource)
+		return nil, fmt.Errorf("%s: use kafka-acls to change ACLs for resource type %s", b, b.Resource)
 	}
 	if b.Permission == acl.Deny {
 		return one.Deny(b.Principal).DenyHosts(b.Host), nil
@@ -201,7 +201,7 @@ func (c *aclRemoveCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	found := matching(all, filters)
 	if len(found) == 0 {
-		return fmt.Errorf("no entry is like that: tidemark acl list shows what there is; --operation (ALL unless given), hosts and --resource-pattern-type must be the entry's own")
+		return fmt.Errorf("no ACL matches: --operation (ALL by default), hosts and --resource-pattern-type must match exactly; see tidemark acl list")
 	}
 	rows := rowsOf(found)
 	if !c.DryRun {
@@ -233,7 +233,7 @@ func (c *aclRemoveCmd) removeAll(ctx context.Context, adm *kadm.Client, s cmdenv
 			}
 		}
 		if err != nil {
-			return c.Reach(fmt.Errorf("%s: %w (%d of %d entries are removed)", b, err, i, len(found)))
+			return c.Reach(fmt.Errorf("%s: %w (%d of %d entries were removed)", b, err, i, len(found)))
 		}
 	}
 	return nil

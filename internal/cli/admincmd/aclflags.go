@@ -123,13 +123,13 @@ func (c *aclEntries) grants(r *aclResources) ([]acl.Grant, error) {
 	for _, res := range r.resources() {
 		for _, op := range ops {
 			if !slices.Contains(acl.Applicable(res.kind), op) {
-				return nil, fmt.Errorf("%w: %s means nothing for a resource of type %s; %v do", cmdenv.ErrUsage, op, res.kind, acl.Applicable(res.kind))
+				return nil, fmt.Errorf("%w: %s does not apply to resource type %s; valid operations are %v", cmdenv.ErrUsage, op, res.kind, acl.Applicable(res.kind))
 			}
 		}
 		out = append(out, acl.Grant{Resource: res.kind, Name: res.name, Operations: ops})
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("%w: name what it is about: --topic, --group, --transactional-id, --delegation-token or --cluster", cmdenv.ErrUsage)
+		return nil, fmt.Errorf("%w: specify a resource: --topic, --group, --transactional-id, --delegation-token or --cluster", cmdenv.ErrUsage)
 	}
 	return out, nil
 }
@@ -140,21 +140,21 @@ func (c *aclEntries) checkConvenience(r *aclResources) error {
 	wrong := func(why string) error { return fmt.Errorf("%w: %s", cmdenv.ErrUsage, why) }
 	switch {
 	case c.Idempotent && !c.Producer:
-		return wrong("--idempotent goes with --producer")
+		return wrong("--idempotent requires --producer")
 	case !chosen:
 		return nil
 	case len(c.Operation) > 0 || len(c.DenyPrincipal) > 0 || len(c.DenyHost) > 0:
-		return wrong("--producer and --consumer allow what they stand for: leave out --operation, --deny-principal and --deny-host")
+		return wrong("--producer and --consumer cannot be combined with --operation, --deny-principal or --deny-host")
 	case len(r.Topic) == 0:
-		return wrong("--producer and --consumer want a --topic")
+		return wrong("--producer and --consumer require --topic")
 	case c.Consumer && len(r.Group) == 0:
-		return wrong("--consumer wants a --group")
+		return wrong("--consumer requires --group")
 	case !c.Consumer && len(r.Group) > 0:
-		return wrong("--producer has no use for a --group")
+		return wrong("--group does not apply to --producer")
 	case !c.Producer && len(r.TransactionalID) > 0:
-		return wrong("--consumer has no use for a --transactional-id")
+		return wrong("--transactional-id does not apply to --consumer")
 	case r.Cluster || len(r.DelegationToken) > 0:
-		return wrong("--producer and --consumer are about topics, groups and transactional ids")
+		return wrong("--producer and --consumer apply only to topics, groups and transactional ids")
 	}
 	return nil
 }
@@ -173,7 +173,7 @@ func (c *aclEntries) whoms() ([]whom, error) {
 	}{{whom{acl.Allow, c.AllowPrincipal, c.AllowHost}, "allow"}, {whom{acl.Deny, c.DenyPrincipal, c.DenyHost}, "deny"}} {
 		switch {
 		case len(w.principals) == 0 && len(w.hosts) > 0:
-			return nil, fmt.Errorf("%w: --%s-host goes with --%s-principal", cmdenv.ErrUsage, w.flag, w.flag)
+			return nil, fmt.Errorf("%w: --%s-host requires --%s-principal", cmdenv.ErrUsage, w.flag, w.flag)
 		case len(w.principals) == 0:
 			continue
 		case len(w.hosts) == 0:
@@ -203,7 +203,7 @@ func (c *aclEntries) bindings(r *aclResources) ([]acl.Binding, error) {
 	}
 	pattern, err := r.pattern()
 	if err != nil || pattern != acl.Literal && pattern != acl.Prefixed {
-		return nil, fmt.Errorf("%w: --resource-pattern-type %s: an entry is literal or prefixed", cmdenv.ErrUsage, r.ResourcePatternType)
+		return nil, fmt.Errorf("%w: --resource-pattern-type %s: must be literal or prefixed", cmdenv.ErrUsage, r.ResourcePatternType)
 	}
 	var out []acl.Binding
 	for _, g := range grants {

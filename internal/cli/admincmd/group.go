@@ -240,7 +240,7 @@ func (c *groupResetCmd) target(ctx context.Context, adm *kadm.Client, topics []s
 	}
 	when, err := time.Parse(time.RFC3339, c.To)
 	if err != nil {
-		return nil, fmt.Errorf("%w: --to %s is none of earliest, latest, an offset, a time such as 2006-01-02T15:04:05Z, or a move such as -10", cmdenv.ErrUsage, c.To)
+		return nil, fmt.Errorf("%w: --to %s: must be earliest, latest, an offset, a time such as 2006-01-02T15:04:05Z, or a shift such as -10", cmdenv.ErrUsage, c.To)
 	}
 	at, err := adm.ListOffsetsAfterMilli(ctx, when.UnixMilli(), topics...)
 	if err != nil {

@@ -72,7 +72,7 @@ type credentialFlags struct {
 // the user of the principal User:User:NAME.
 func (c *credentialFlags) name() (string, error) {
 	if rest, isPrincipal := strings.CutPrefix(c.Name, "User:"); isPrincipal {
-		return "", fmt.Errorf("%w: a user's name has no User: in front: %s", cmdenv.ErrUsage, rest)
+		return "", fmt.Errorf("%w: give the user name without the User: prefix: %s", cmdenv.ErrUsage, rest)
 	}
 	return c.Name, nil
 }
@@ -148,7 +148,7 @@ func (a *account) setPassword(ctx context.Context, s cmdenv.Streams, from *cmden
 	for i, m := range mechanisms {
 		err := a.alter(ctx, m, nil, []kadm.UpsertSCRAM{{User: a.name, Mechanism: m, Iterations: iterations(m), Password: password}})
 		if err != nil && i > 0 {
-			err = fmt.Errorf("%w (the password for %s is set: the same command again does the rest)", err, mechanismNames(mechanisms[:i]))
+			err = fmt.Errorf("%w (the password for %s is set: run the command again to set the rest)", err, mechanismNames(mechanisms[:i]))
 		}
 		if err != nil {
 			return err
@@ -235,7 +235,7 @@ func (c *userPasswdCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	defer user.close()
 	if len(user.has) == 0 {
-		return fmt.Errorf("there is no user %s: tidemark user add %s makes it", user.name, user.name)
+		return fmt.Errorf("there is no user %s: create it with tidemark user add %s", user.name, user.name)
 	}
 	all := user.having(allMechanisms())
 	mechanisms, err := c.mechanisms(all)
@@ -250,7 +250,7 @@ func (c *userPasswdCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	fmt.Fprintf(s.Out, "changed the password of %s (%s)\n", user.name, mechanismNames(mechanisms))
 	if rest := slices.DeleteFunc(all, func(m kadm.ScramMechanism) bool { return slices.Contains(mechanisms, m) }); len(rest) > 0 {
-		fmt.Fprintf(s.Err, "%s still has the password it had for %s; PLAIN takes either\n", user.name, mechanismNames(rest))
+		fmt.Fprintf(s.Err, "%s keeps its old password for %s; PLAIN accepts either\n", user.name, mechanismNames(rest))
 	}
 	return nil
 }
@@ -278,7 +278,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if len(wanted) == 0 {
 		return fmt.Errorf("there is no user %s with such a credential: see tidemark user list", user.name)
 	}
-	if err := cmdenv.Confirm(s, c.Yes, fmt.Sprintf("User %s can't log in any more by %s.", user.name, mechanismNames(wanted)), user.name); err != nil {
+	if err := cmdenv.Confirm(s, c.Yes, fmt.Sprintf("User %s will no longer be able to authenticate with %s.", user.name, mechanismNames(wanted)), user.name); err != nil {
 		return err
 	}
 	for _, m := range wanted {

@@ -61,7 +61,7 @@ func (c *clusterStatusCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		fmt.Fprintf(s.Out, "%s\n\n", closed.Message)
 	}
 	if len(st.Members) == 0 {
-		fmt.Fprintln(s.Out, "The metadata lives in an etcd of its own: etcdctl member list shows its members.")
+		fmt.Fprintln(s.Out, "The metadata is in an external etcd: etcdctl member list shows its members.")
 		return nil
 	}
 	return memberTable(st).Write(s.Out, c.Output == "wide")
@@ -109,7 +109,7 @@ func brokerTable(st console.Cluster) cmdenv.Table {
 func memberTable(st console.Cluster) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"MEMBER", "NAME", "ROLE", "HEALTH", "PEER", "CLIENT"}, WideFrom: 4}
 	for _, m := range st.Members {
-		role, health := "voter", "no answer"
+		role, health := "voter", "no response"
 		if m.Learner {
 			role = "learner"
 		}
@@ -174,7 +174,7 @@ func (c *clusterDecommissionCmd) Run(ctx context.Context, s cmdenv.Streams) erro
 	if err != nil {
 		return err
 	}
-	warning := fmt.Sprintf("This moves every replica off broker %d, those of %d partitions.", c.Node, held.Left)
+	warning := fmt.Sprintf("This moves every replica off broker %d (%d partitions).", c.Node, held.Left)
 	if err := cmdenv.Confirm(s, c.Yes, warning, fmt.Sprint(c.Node)); err != nil {
 		return err
 	}
@@ -185,7 +185,7 @@ func (c *clusterDecommissionCmd) Run(ctx context.Context, s cmdenv.Streams) erro
 			return err
 		}
 		if d.Left == 0 {
-			fmt.Fprintf(s.Out, "broker %d holds no partition any more: stop it, take its member out of the metadata quorum if it has one (tidemark cluster remove), and tidemark cluster forget %d\n", c.Node, c.Node)
+			fmt.Fprintf(s.Out, "broker %d holds no more partitions: stop it, remove it from the metadata quorum if it is a member (tidemark cluster remove), and run tidemark cluster forget %d\n", c.Node, c.Node)
 			return nil
 		}
 		if d.Left != last {

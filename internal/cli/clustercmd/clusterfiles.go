@@ -103,7 +103,7 @@ func (c *clusterRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if cfg.Metadata == "embedded" {
 		where = "the metadata in " + broker.MetadataDir(cfg)
 	}
-	warning := "This makes what is restored " + where + ". All nodes of the cluster must be stopped: one left running would be a second cluster with the same id. " +
+	warning := "This restore replaces " + where + ". All nodes of the cluster must be stopped: one left running would be a second cluster with the same id. " +
 		"Later metadata changes are lost: newer topics are set aside in the log dirs, deleted ones come back empty, and each partition elects its most complete replica."
 	if taken != nil {
 		warning += fmt.Sprintf("\nThe backup is of cluster %s at revision %d, taken %s.", taken.ClusterID, taken.Revision, time.UnixMilli(int64(taken.TakenAt)).UTC().Format(time.RFC3339))

@@ -76,7 +76,7 @@ func fromFolders(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) {
 	alone, err := embed.WasLone(broker.MetadataDir(cfg))
 	if err == nil && (!alone || cfg.MetadataJoin != "") {
 		err = fmt.Errorf("the metadata in %s was one copy of several, and other nodes may hold partitions that this node does not: "+
-			"make a member that is whole the only one (tidemark cluster reset), or restore from a database (--from-database)", broker.MetadataDir(cfg))
+			"make an intact member the only one (tidemark cluster reset), or restore from a database (--from-database)", broker.MetadataDir(cfg))
 	}
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (f salvageFlags) warning() string {
 		return "\nThe database lags slightly behind its write-ahead log: the latest changes, such as a topic just created, may be missing."
 	case f.FromFolders:
 		return "\nThe log dirs hold only names, ids and records: topic settings, ACLs, users, quotas and mirrors are lost. " +
-			"Topics come back with endless retention, and what a mirror wrote comes back writable: set retention, cleanup.policy and security again before clients return."
+			"Topics are restored with unlimited retention, and mirrored topics become writable: set retention, cleanup.policy and security again before clients return."
 	}
 	return ""
 }

@@ -40,14 +40,14 @@ func (c *clusterAddCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if c.Output != "table" && c.Output != "wide" {
 		return c.Print(s.Out, a, nil)
 	}
-	role := "it will only ask the members of the metadata quorum"
+	role := "it will be a client of the metadata quorum, not a member"
 	switch {
 	case a.Metadata != "":
-		role = "the metadata lives in an etcd of its own"
+		role = "the metadata is in an external etcd"
 	case a.Voter:
 		role = "it will be a voter of the metadata quorum"
 	}
-	fmt.Fprintf(s.Out, "cluster %s can take node %d in: %s\nOn the new machine:\n\n  %s\n", a.ClusterID, a.NodeID, role, startLine(int32(a.NodeID), a.Join, a.Metadata, a.TLS))
+	fmt.Fprintf(s.Out, "cluster %s can add node %d: %s\nOn the new machine:\n\n  %s\n", a.ClusterID, a.NodeID, role, startLine(int32(a.NodeID), a.Join, a.Metadata, a.TLS))
 	for _, m := range a.Unhealthy {
 		fmt.Fprintf(s.Err, "member %s (%s) is not responding\n", m.ID, cmdenv.OrDash(m.Name))
 	}
@@ -98,7 +98,7 @@ func awaitNode(ctx context.Context, progress io.Writer, cl *console.Client, id i
 	}
 }
 
-const nodeIn = "it is in"
+const nodeIn = "it has joined"
 
 func nodeState(st console.Cluster, id int32, voter bool) string {
 	registered := slices.ContainsFunc(st.Brokers, func(b *meta.BrokerRecord) bool { return int32(b.ID) == id })
@@ -108,7 +108,7 @@ func nodeState(st console.Cluster, id int32, voter bool) string {
 		}
 		switch {
 		case m.Learner:
-			return "it copies the metadata, and is a voter after that"
+			return "it is copying the metadata and will then become a voter"
 		case registered:
 			return nodeIn
 		}
@@ -117,9 +117,9 @@ func nodeState(st console.Cluster, id int32, voter bool) string {
 	case registered && !voter:
 		return nodeIn
 	case registered:
-		return "it is registered, and no voter yet"
+		return "it is registered but not a voter yet"
 	}
-	return "it has not come yet"
+	return "it has not joined yet"
 }
 
 type clusterReplaceCmd struct {
@@ -213,7 +213,7 @@ func (c *clusterRecoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Out, "%d partitions elect the best of the replicas that are there\n", done.Partitions)
+	fmt.Fprintf(s.Out, "%d partitions will elect the most complete available replica\n", done.Partitions)
 	return nil
 }
 
@@ -254,7 +254,7 @@ func (c *clusterUpgradeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		verb = "could be"
 	}
 	for _, name := range slices.Sorted(maps.Keys(levels)) {
-		fmt.Fprintf(s.Out, "%s %s at level %d, before at %d\n", name, verb, levels[name], st.Levels[name])
+		fmt.Fprintf(s.Out, "%s %s at level %d, previously %d\n", name, verb, levels[name], st.Levels[name])
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ func ExistingFile(ctx *kong.DecodeContext, target reflect.Value) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("there is no file %s: check the path", path)
 	case err != nil:
-		return fmt.Errorf("the file can't be looked at, check its owner and permissions: %w", err)
+		return fmt.Errorf("cannot access the file; check its owner and permissions: %w", err)
 	case info.IsDir():
 		return fmt.Errorf("%s is a directory: name the file in it", path)
 	}

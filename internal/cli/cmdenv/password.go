@@ -31,11 +31,11 @@ func (f *PasswordFlags) ReadPassword(s Streams, user string) (string, error) {
 	case f.PasswordEnv != "":
 		var set bool
 		if text, set = os.LookupEnv(f.PasswordEnv); !set {
-			err = fmt.Errorf("the environment has no %s", f.PasswordEnv)
+			err = fmt.Errorf("environment variable %s is not set", f.PasswordEnv)
 		}
 	case f.Password != "":
 		text = f.Password
-		fmt.Fprintln(s.Err, "warning: a password on the command line can be read by everybody on this machine, and stays in the shell's history: take --password-file or --password-env")
+		fmt.Fprintln(s.Err, "warning: a password on the command line is visible to other users of this machine and stays in the shell's history: use --password-file or --password-env")
 	default:
 		text, err = askPassword(s, user)
 	}
@@ -72,7 +72,7 @@ func passwordFrom(s Streams, name string) (string, error) {
 func askPassword(s Streams, user string) (string, error) {
 	in, isFile := s.In.(*os.File)
 	if !s.InTerminal || !isFile {
-		return "", fmt.Errorf("%w: standard input is no terminal to ask for the password at: add --password-file (- is standard input) or --password-env", ErrUsage)
+		return "", fmt.Errorf("%w: cannot prompt for the password because standard input is not a terminal: add --password-file (- is standard input) or --password-env", ErrUsage)
 	}
 	ask := func(prompt string) (string, error) {
 		fmt.Fprintf(s.Err, prompt, user)

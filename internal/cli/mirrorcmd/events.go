@@ -81,7 +81,7 @@ func (c *EventsCmd) follow(ctx context.Context, s cmdenv.Streams, list []mirror.
 			var err error
 			if list, err = c.look(ctx, s, from); err != nil {
 				if ctx.Err() == nil {
-					fmt.Fprintln(s.Err, "events can't be had at the moment:", err)
+					fmt.Fprintln(s.Err, "cannot fetch events:", err)
 				}
 				list = nil
 				return false, nil

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 )
 
@@ -62,7 +63,7 @@ func (c *mirrorCreateCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if err := nameIsFree(ctx, cl, c.Name); err != nil {
 			return err
 		}
-		fmt.Fprintf(s.Err, "mirror %s would be made; nothing was changed\n", c.Name)
+		fmt.Fprintf(s.Err, "mirror %s would be created; nothing was changed\n", c.Name)
 		return nil
 	}
 	st, err := cl.Create(ctx, spec)
@@ -113,11 +114,19 @@ func printStatus(t cmdenv.Target, s cmdenv.Streams, st mirror.Status) error {
 func statusTable(st mirror.Status) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "SRC-END", "END", "LAG", "LAG-MS", "REASON", "SRC-EPOCH", "EPOCH", "SRC-START", "START", "LAG-BYTES", "VERIFIED-TO", "LOSS-RECORDS", "LOSS-MS", "SOURCE-SEEN-AT"}, WideFrom: 8}
 	for _, p := range st.Partitions {
-		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, fmt.Sprint(p.SrcEnd), fmt.Sprint(p.End), fmt.Sprint(p.LagRecords), fmt.Sprint(p.LagMs),
+		row := []string{p.Topic, fmt.Sprint(p.Partition), stateText(p), fmt.Sprint(p.SrcEnd), fmt.Sprint(p.End), fmt.Sprint(p.LagRecords), fmt.Sprint(p.LagMs),
 			p.Reason, fmt.Sprint(p.SrcEpoch), fmt.Sprint(p.Epoch), fmt.Sprint(p.SrcStart), fmt.Sprint(p.Start), fmt.Sprint(p.LagBytes), fmt.Sprint(p.VerifiedTo)}
 		out.Rows = append(out.Rows, append(row, lossColumns(p)...))
 	}
 	return out
+}
+
+// stateText explains STOPPED, which alone reads like a failure after a successful failover.
+func stateText(p mirror.PartitionStatus) string {
+	if p.State == meta.MirrorStopped && p.IsWritable() {
+		return p.State + " (promoted, writable)"
+	}
+	return p.State
 }
 
 // headline is a mirror's state in one line.
@@ -288,7 +297,7 @@ func (c *mirrorDeleteCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if _, err := cl.TryDelete(ctx, c.Name); err != nil {
 		return err
 	}
-	if err := cmdenv.Confirm(s, c.Yes, "This forgets the mirror "+c.Name+". Its topics stay.", c.Name); err != nil {
+	if err := cmdenv.Confirm(s, c.Yes, "This deletes the mirror "+c.Name+". Its topics stay.", c.Name); err != nil {
 		return err
 	}
 	if err := cl.Delete(ctx, c.Name); err != nil {

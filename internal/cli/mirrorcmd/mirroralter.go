@@ -54,7 +54,7 @@ func (c *mirrorAlterCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return err
 		}
 	}
-	if err := cmdenv.Confirm(s, c.Yes, "This changes mirror "+c.Name+" as said.", c.Name); err != nil {
+	if err := cmdenv.Confirm(s, c.Yes, "This changes mirror "+c.Name+" as shown.", c.Name); err != nil {
 		return err
 	}
 	a.DryRun = false

@@ -30,12 +30,15 @@ func (c *mirrorPreviewCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.printPreview(s, p)
+	return c.printPreview(s, p, false)
 }
 
-func (n named) printPreview(s cmdenv.Streams, p mirror.Preview) error {
+// printPreview omits the node's request for a plan if the user has already confirmed it.
+func (n named) printPreview(s cmdenv.Streams, p mirror.Preview, confirmed bool) error {
 	for _, line := range p.Message {
-		fmt.Fprintln(s.Err, line)
+		if !confirmed || !strings.HasPrefix(line, "A plan is needed") {
+			fmt.Fprintln(s.Err, line)
+		}
 	}
 	if p.Plan != "" {
 		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
@@ -92,11 +95,11 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if err != nil {
 			return err
 		}
-		if err := c.printPreview(s, p); err != nil || c.DryRun {
+		if err := c.printPreview(s, p, c.Yes && !c.DryRun); err != nil || c.DryRun {
 			return err
 		}
 		if plan != "" && plan != p.Plan {
-			return fmt.Errorf("plan %s doesn't hold any more: what it showed has changed, and is plan %s now", plan, cmdenv.OrDash(p.Plan))
+			return fmt.Errorf("plan %s is out of date, the current plan is %s: review the preview and pass the new id with --plan", plan, cmdenv.OrDash(p.Plan))
 		}
 		plan = p.Plan
 	}
@@ -138,7 +141,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	req.StartID = start
 	if !c.DryRun {
-		warning := fmt.Sprintf("This closes the source of mirror %s to writes, and makes its topics writable here once all of it is copied. Ctrl-C before that takes it back.", c.Name)
+		warning := fmt.Sprintf("This fences the source of mirror %s and makes its topics writable here once everything is copied. Ctrl-C before then cancels the switchover.", c.Name)
 		if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
 			return err
 		}
@@ -224,7 +227,7 @@ func printWords(s cmdenv.Streams, dryRun bool, words []string, err error) error 
 type mirrorAbandonCmd struct{ onTopics }
 
 func (c *mirrorAbandonCmd) Run(ctx context.Context, s cmdenv.Streams) error {
-	warning := fmt.Sprintf("This takes the failback of mirror %s back: its topics are writable here again, as they were, and copy nothing.", c.Name)
+	warning := fmt.Sprintf("This cancels the failback of mirror %s: its topics are restored, stop mirroring and become writable here again.", c.Name)
 	return c.run(ctx, s, "abandon", warning)
 }
 
@@ -255,7 +258,7 @@ func (c *mirrorReopenCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if err != nil || c.DryRun {
 			return printWords(s, c.DryRun, words, err)
 		}
-		warning := "This lets clients write here again to what a switchover closed. If the other side was promoted, there are two primaries then."
+		warning := "This lifts a switchover's fence so that clients can write here again. If the other cluster was promoted, there will be two primaries."
 		if err := cmdenv.Confirm(s, c.Yes, strings.Join(append(words, warning), "\n"), "reopen"); err != nil {
 			return err
 		}

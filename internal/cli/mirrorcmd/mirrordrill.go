@@ -52,7 +52,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if n := unproved(report); n > 0 {
-		return fmt.Errorf("%d partitions or groups of the drill don't work: see FAULT", n)
+		return fmt.Errorf("%d partitions or groups failed the drill: see FAULT", n)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	warning := fmt.Sprintf("This makes the topics of mirror %s writable here and stops mirroring them. Make sure that nobody writes to the source any more.", c.Name)
 	if c.Plan != "" && !c.Consistent {
-		return fmt.Errorf("%w: --plan belongs to a consistent failover: add --consistent", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: --plan applies only to a consistent failover: add --consistent", cmdenv.ErrUsage)
 	}
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 // order sends a failover, one order for each start that its topics are in.
 func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, orders []mirror.FailoverOrder) (all mirror.Status, err error) {
 	if c.Consistent && len(orders) > 1 {
-		return all, fmt.Errorf("%w: the topics were started at different times (mirror status -o json, startId): a consistent failover takes those of one start, or the whole mirror", cmdenv.ErrUsage)
+		return all, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage)
 	}
 	for i, o := range orders {
 		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID})
@@ -103,7 +103,7 @@ func (c *mirrorFailoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl *c
 	if err != nil {
 		return err
 	}
-	return c.printPreview(s, p)
+	return c.printPreview(s, p, false)
 }
 
 // unpromoted counts the partitions of the topics (all if none are named) that aren't writable.

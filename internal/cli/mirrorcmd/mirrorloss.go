@@ -42,9 +42,9 @@ func lossText(p mirror.PartitionStatus) string {
 	case l == nil || p.Promotion != nil:
 		return ""
 	case l.MadeAgain:
-		return name + ": the source has deleted the topic and made it again: what was written to the new one isn't here"
+		return name + ": the source recreated the topic: writes to the new topic are not here"
 	case !l.Known:
-		return name + ": what the source has is not known: the partition is unavailable here, or has not fetched from it"
+		return name + ": the loss is not known: the partition is unavailable here, or has not fetched from the source"
 	case l.BelowStart > 0:
 		return fmt.Sprintf("%s: at most %d records are missing, %d of them below the log start", name, l.Records, l.BelowStart)
 	case l.Records > 0:

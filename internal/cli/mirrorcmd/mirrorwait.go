@@ -85,9 +85,9 @@ func (c *mirrorWaitCmd) missing(st mirror.Status) string {
 		case c.For != "stopped" && p.State != meta.MirrorMirroring:
 			return strings.TrimSpace(fmt.Sprintf("%s is %s %s", name, p.State, p.Reason))
 		case c.For == "caught-up" && p.LagRecords < 0:
-			return name + ": what it lacks is unknown: its source's end wasn't seen yet"
+			return name + ": the lag is unknown: the source's end offset has not been read yet"
 		case c.For == "caught-up" && p.LagRecords > c.MaxLag:
-			return fmt.Sprintf("%s lacks %d records", name, p.LagRecords)
+			return fmt.Sprintf("%s is %d records behind", name, p.LagRecords)
 		}
 	}
 	if n, blocked := st.Verdict.Blocker(); blocked && c.For == "caught-up" {

@@ -182,7 +182,7 @@ func (f *mm2File) choose(flow string) error {
 	case flow == "" && len(enabled) == 0:
 		return fmt.Errorf("%w: no flow is enabled (a->b.enabled = true): name one with --flow", cmdenv.ErrUsage)
 	case flow == "":
-		return fmt.Errorf("%w: several flows are enabled, a mirror is one of them: choose with --flow among %s", cmdenv.ErrUsage, strings.Join(enabled, ", "))
+		return fmt.Errorf("%w: several flows are enabled and a mirror replaces only one: use --flow to choose among %s", cmdenv.ErrUsage, strings.Join(enabled, ", "))
 	}
 	from, to, ok := strings.Cut(flow, "->")
 	if !ok || !slices.Contains(f.clusters, from) || !slices.Contains(f.clusters, to) {
@@ -207,13 +207,13 @@ func (f *mm2File) defaults() {
 		tell("topics.exclude", mm2Carried, "MirrorMaker leaves out *.internal, *-internal and *.replica by default; topics beginning with __ are never mirrored")
 	}
 	if !has("groups.exclude", "groups.blacklist") {
-		tell("groups.exclude", mm2Lost, "MirrorMaker leaves out console-consumer-*, connect-* and __* by default; a mirror has no list of groups to leave out, their offsets are copied too")
+		tell("groups.exclude", mm2Lost, "MirrorMaker excludes console-consumer-*, connect-* and __* by default; a mirror has no group exclude list and copies their offsets too")
 	}
 	if !has("replication.policy.class") {
 		tell("replication.policy.class", mm2Lost, "MirrorMaker renames topics to "+f.from+".TOPIC by default; a mirror keeps names, ids and offsets")
 	}
 	if !has("sync.topic.acls.enabled") {
-		tell("sync.topic.acls.enabled", mm2Carried, "ACLs are copied by default, of groups too")
+		tell("sync.topic.acls.enabled", mm2Carried, "ACLs are copied by default, including group ACLs")
 	}
 }
 

@@ -17,13 +17,13 @@ func (f *mm2File) fate(p *mm2Line) (fate, why string) {
 	key := p.Key
 	if key == "clusters" || strings.HasSuffix(key, ".enabled") && strings.Contains(key, "->") {
 		if key != "clusters" && !strings.HasPrefix(key, f.from+"->"+f.to+".") {
-			return mm2Other, "of another flow: a mirror on that flow's target cluster"
+			return mm2Other, "belongs to another flow, which needs a mirror on its own target cluster"
 		}
 		return mm2Carried, "chooses the flow"
 	}
 	if flow, rest, ok := strings.Cut(key, "."); ok && strings.Contains(flow, "->") {
 		if flow != f.from+"->"+f.to {
-			return mm2Other, "of another flow"
+			return mm2Other, "belongs to another flow"
 		}
 		return f.flowKey(p, rest)
 	}
@@ -65,7 +65,7 @@ func (f *mm2File) clientKey(p *mm2Line, key string) (fate, why string) {
 	known := strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.") || key == "security.protocol"
 	switch {
 	case err == nil && len(cfg.Unused) > 0:
-		return mm2Lost, "the client of a mirror has no such property"
+		return mm2Lost, "the mirror's client has no such property"
 	case err != nil && !known:
 		return mm2Lost, err.Error()
 	}
@@ -89,27 +89,27 @@ var mm2Prefixes = []struct{ prefix, fate, why string }{
 	{"offset-syncs.", mm2Needless, "offsets are the same on both sides: nothing is translated"},
 	{"offset.lag.max", mm2Needless, "offsets are the same on both sides: nothing is translated"},
 	{"emit.offset-syncs", mm2Needless, "offsets are the same on both sides: nothing is translated"},
-	{"refresh.groups", mm2Needless, "groups are looked for with every sync of offsets"},
-	{"refresh.topics.enabled", mm2Lost, "a mirror always looks for new topics and partitions"},
+	{"refresh.groups", mm2Needless, "groups are discovered on every offset sync"},
+	{"refresh.topics.enabled", mm2Lost, "a mirror always discovers new topics and partitions"},
 	{"replication.policy.separator", mm2Needless, "names stay as they are"},
 	{"replication.policy.internal", mm2Needless, "names stay as they are"},
-	{"tasks.max", mm2Needless, "every node copies the partitions that it leads; mirror.fetchers.per.source.broker is the nearest"},
-	{"dedicated.mode", mm2Needless, "there is no Connect"},
+	{"tasks.max", mm2Needless, "every node copies the partitions that it leads; the closest setting is mirror.fetchers.per.source.broker"},
+	{"dedicated.mode", mm2Needless, "Kafka Connect is not used"},
 	{"exactly.once", mm2Needless, "batches are copied as they are, once"},
 	{"header.converter", mm2Needless, "records aren't converted"},
 	{"key.converter", mm2Needless, "records aren't converted"},
 	{"value.converter", mm2Needless, "records aren't converted"},
 	{"transforms", mm2Lost, "records are copied byte for byte and can't be transformed"},
 	{"predicates", mm2Lost, "records are copied byte for byte and can't be filtered"},
-	{"config.storage", mm2Needless, "there is no Connect"},
-	{"offset.storage", mm2Needless, "there is no Connect"},
-	{"status.storage", mm2Needless, "there is no Connect"},
-	{"offset.flush", mm2Needless, "there is no Connect"},
-	{"listeners", mm2Needless, "there is no Connect"},
-	{"rest.", mm2Needless, "there is no Connect"},
-	{"plugin.", mm2Needless, "there is no Connect"},
-	{"connector.", mm2Needless, "there is no Connect"},
-	{"name", mm2Needless, "there is no Connect"},
+	{"config.storage", mm2Needless, "Kafka Connect is not used"},
+	{"offset.storage", mm2Needless, "Kafka Connect is not used"},
+	{"status.storage", mm2Needless, "Kafka Connect is not used"},
+	{"offset.flush", mm2Needless, "Kafka Connect is not used"},
+	{"listeners", mm2Needless, "Kafka Connect is not used"},
+	{"rest.", mm2Needless, "Kafka Connect is not used"},
+	{"plugin.", mm2Needless, "Kafka Connect is not used"},
+	{"connector.", mm2Needless, "Kafka Connect is not used"},
+	{"name", mm2Needless, "Kafka Connect is not used"},
 	{"metric", mm2Needless, "metrics are at /metrics"},
 	{"producer.", mm2Needless, "the target is this cluster itself"},
 	{"target.", mm2Needless, "the target is this cluster itself"},
@@ -131,7 +131,7 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 		}
 		return f.expressionKey(p, &f.spec.Groups)
 	case "groups.exclude", "groups.blacklist":
-		return mm2Lost, "a mirror has no list of groups to leave out: narrow --groups instead"
+		return mm2Lost, "a mirror has no group exclude list: narrow --groups instead"
 	case "replication.factor":
 		if p.value == "-1" {
 			return mm2Needless, "the target's default is one replica on each live broker, at most three"
@@ -143,7 +143,7 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 		if strings.HasSuffix(p.value, "IdentityReplicationPolicy") {
 			return mm2Carried, "names stay as they are"
 		}
-		return mm2Lost, "topics aren't renamed: a mirror keeps names, ids and offsets, so its cluster can't have others of these names"
+		return mm2Lost, "topics aren't renamed: a mirror keeps names, ids and offsets, so these names must be unused on the target"
 	case "sync.group.offsets.enabled":
 		if strings.EqualFold(p.value, "false") {
 			f.spec.Groups = `[^\s\S]`
@@ -159,7 +159,7 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 		if strings.EqualFold(p.value, "false") {
 			return f.setting("mirror.acl.sync.ms", "-1")
 		}
-		return mm2Carried, "ACLs are copied, of groups too, and WRITE as it is: mirrored topics are read-only until the failover"
+		return mm2Carried, "ACLs are copied, including group and WRITE ACLs: mirrored topics are read-only until the failover"
 	}
 	for _, known := range mm2Prefixes {
 		if strings.HasPrefix(key, known.prefix) {
@@ -177,7 +177,7 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 	if strings.HasPrefix(key, "security.") || strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.") {
 		return f.clientKey(p, key)
 	}
-	return mm2Lost, "unknown to a mirror"
+	return mm2Lost, "no equivalent in a mirror"
 }
 
 func (f *mm2File) expressionKey(p *mm2Line, to *string) (fate, why string) {
@@ -260,7 +260,7 @@ func (c *mirrorImportMM2Cmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := nameIsFree(ctx, cl, imp.Spec.Name); err != nil {
 		return err
 	}
-	if err := cmdenv.Confirm(s, c.Yes, "This makes mirror "+imp.Spec.Name+" as said. Stop MirrorMaker's flow first: both would write the same topics.", imp.Spec.Name); err != nil {
+	if err := cmdenv.Confirm(s, c.Yes, "This creates mirror "+imp.Spec.Name+" as shown. Stop MirrorMaker's flow first: both would write the same topics.", imp.Spec.Name); err != nil {
 		return err
 	}
 	st, err := cl.Create(ctx, imp.Spec)

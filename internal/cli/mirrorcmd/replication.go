@@ -8,7 +8,7 @@ import (
 
 // replicationText says how many replicas a mirror's new topics get, by what, and which have fewer.
 func replicationText(r mirror.Replication) string {
-	by := "as mirror.replication.factor says"
+	by := "set by mirror.replication.factor"
 	if r.Setting == 0 {
 		by = "one on each live broker, at most three, as mirror.replication.factor is not set"
 	}

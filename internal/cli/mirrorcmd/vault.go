@@ -55,12 +55,12 @@ func usageText(id types.BrokerID, u vault.Usage) string {
 	line := fmt.Sprintf("node %d keeps %s in %d entries", id, cmdenv.BytesText(u.Bytes), u.Entries)
 	switch {
 	case u.MaxBytes == 0:
-		line += ", of none allowed (vault.max.bytes)"
+		line += ", with a limit of 0 (vault.max.bytes)"
 	case u.MaxBytes > 0:
 		line += fmt.Sprintf(", %.0f%% of %s (vault.max.bytes)", 100*float64(u.Bytes)/float64(u.MaxBytes), cmdenv.BytesText(u.MaxBytes))
 	}
 	if u.DroppedRecords > 0 {
-		line += fmt.Sprintf("; %d uncommitted records were dropped unkept since the node's start, because it was full", u.DroppedRecords)
+		line += fmt.Sprintf("; %d uncommitted records were dropped since startup because the vault was full", u.DroppedRecords)
 	}
 	return line
 }

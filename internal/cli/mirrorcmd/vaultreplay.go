@@ -73,7 +73,7 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if !c.DryRun {
 		done := vault.Replay{Topic: c.Topic, TopicID: topicID, Partition: c.Partition, Records: out.Replayed + out.Present}
 		if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
-			return fmt.Errorf("everything is written, but the vault could not note it: %w", err)
+			return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
 		}
 	}
 	return c.Print(s.Out, out, func() cmdenv.Table { return replayTable(out) })
@@ -97,7 +97,7 @@ func (c *vaultReplayCmd) target(ctx context.Context, s cmdenv.Streams) (types.To
 	}
 	if topics.Has(c.Topic) || !c.Create {
 		if !topics.Has(c.Topic) {
-			return types.TopicID{}, fmt.Errorf("there is no topic %s: --create makes it", c.Topic)
+			return types.TopicID{}, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)
 		}
 		return types.TopicID(topics[c.Topic].ID), nil
 	}
@@ -106,7 +106,7 @@ func (c *vaultReplayCmd) target(ctx context.Context, s cmdenv.Streams) (types.To
 	}
 	made, err := adm.CreateTopic(ctx, c.Partition+1, -1, nil, c.Topic)
 	if err != nil {
-		return types.TopicID{}, fmt.Errorf("make topic %s: %w", c.Topic, err)
+		return types.TopicID{}, fmt.Errorf("create topic %s: %w", c.Topic, err)
 	}
 	fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	return types.TopicID(made.ID), nil

@@ -12,7 +12,7 @@ import (
 func waysOut(st mirror.Status) []string {
 	var out []string
 	if st.WayOut != "" {
-		out = append(out, "the source can't be looked at, and is tried again and again: "+st.WayOut)
+		out = append(out, "Cannot connect to the source; retrying. To fix: "+st.WayOut)
 	}
 	told := map[core.Reason]bool{}
 	for _, p := range st.Partitions {

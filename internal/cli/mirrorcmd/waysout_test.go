@@ -19,14 +19,14 @@ func TestStatusNamesTheWayOut(t *testing.T) {
 		{Topic: "e", Reason: "TOPIC_ID_MISMATCH: made again"},
 	}}
 	want := []string{
-		"SOURCE_GAP: the source has dropped records that are missing here: `mirror accept-gap dr --topic=b` goes on behind them",
-		"TOPIC_ID_MISMATCH: `mirror failover dr --topic=e` keeps this copy, writable; `topic delete e` then makes room, and the source's new topic is mirrored",
+		"SOURCE_GAP: the source deleted records before they were copied: run `mirror accept-gap dr --topic=b` to skip them and resume mirroring",
+		"TOPIC_ID_MISMATCH: run `mirror failover dr --topic=e` to make this copy writable; to discard it and mirror the source's new topic, then run `topic delete e`",
 	}
 	if got := waysOut(st); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 	dead := mirror.Status{Mirror: "dr", State: "RUNNING", Reason: "a:9092: connect: can't be reached: connection refused", FailingMs: 190_400, WayOut: "is it running?"}
-	if got := waysOut(dead); len(got) != 1 || !strings.HasSuffix(got[0], "tried again and again: is it running?") {
+	if got := waysOut(dead); len(got) != 1 || !strings.HasSuffix(got[0], "retrying. To fix: is it running?") {
 		t.Errorf("of a source that can't be reached: %q", got)
 	}
 	if got := headline(dead); got != "mirror dr of cluster -: RUNNING: a:9092: connect: can't be reached: connection refused (for 3m10s)" {
@@ -102,6 +102,6 @@ func TestWhatAMirrorWaitsFor(t *testing.T) {
 		}
 	}
 	f(5, "")
-	f(6, "t-0 lacks 6 records")
-	f(-1, "t-0: what it lacks is unknown: its source's end wasn't seen yet")
+	f(6, "t-0 is 6 records behind")
+	f(-1, "t-0: the lag is unknown: the source's end offset has not been read yet")
 }

@@ -30,6 +30,6 @@ func harm(o *broker.Options) error {
 		return fmt.Errorf("%s: %w", boardVariable, err)
 	}
 	o.Now = func() types.Millis { return types.Millis(b.Now().UnixMilli()) }
-	o.Logger.Warn("a test build: disk and clock can be harmed through the switchboard", "dir", dir)
+	o.Logger.Warn("test build: disk and clock faults can be injected through the switchboard", "dir", dir)
 	return nil
 }

@@ -112,7 +112,7 @@ func segmentFiles(path string) ([]string, error) {
 	}
 	if !info.IsDir() {
 		if !strings.HasSuffix(path, ".log") {
-			return nil, fmt.Errorf("%w: %s is no segment file (.log)", cmdenv.ErrUsage, path)
+			return nil, fmt.Errorf("%w: %s is not a segment file (.log)", cmdenv.ErrUsage, path)
 		}
 		return []string{path}, nil
 	}

@@ -59,7 +59,7 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 		{"--join", "metadata.join", f.Join},
 	}
 	if _, _, err := net.SplitHostPort(f.Join); f.Join != "" && err != nil {
-		return nil, nil, fmt.Errorf("%w: --join %q: want HOST:PORT, the HTTP API (default port 9644) of a node that runs", cmdenv.ErrUsage, f.Join)
+		return nil, nil, fmt.Errorf("%w: --join %q: want HOST:PORT, the HTTP API (default port 9644) of a running node", cmdenv.ErrUsage, f.Join)
 	}
 	for _, addr := range []struct{ flag, key, value string }{{"--listen", "listeners", f.Listen}, {"--advertise", "advertised.listeners", f.Advertise}} {
 		if addr.value == "" {
@@ -229,7 +229,7 @@ func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
 		n.log.Info("using the existing mirror", "mirror", spec.Name, "state", st.State)
 		words, err := mirrors.Reconnect(ctx, spec)
 		for _, w := range words {
-			n.log.Warn("flags differ from the mirror's record", "mirror", spec.Name, "so", w)
+			n.log.Warn("flags differ from the mirror's stored settings", "mirror", spec.Name, "so", w)
 		}
 		return err
 	case !errors.Is(err, mirror.ErrUnknownMirror):

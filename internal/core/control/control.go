@@ -30,31 +30,31 @@ import (
 
 // Refusals. The comments give the Kafka error that a client gets.
 var (
-	ErrNodeIDInUse          = errors.New("the node id is in use")                   // DUPLICATE_BROKER_REGISTRATION
-	ErrOtherFolder          = errors.New("the node id is another data directory's") // DUPLICATE_BROKER_REGISTRATION
-	ErrNodeReplaced         = errors.New("the node was replaced")                   // DUPLICATE_BROKER_REGISTRATION
-	ErrUnknownNode          = errors.New("there is no such node")                   // BROKER_ID_NOT_REGISTERED
-	ErrFeatureLevel         = errors.New("feature level")                           // INVALID_UPDATE_VERSION
-	ErrNotRegistered        = errors.New("this registration has ended")             // STALE_BROKER_EPOCH
-	ErrNotLeader            = errors.New("this broker doesn't lead")                // NOT_LEADER_OR_FOLLOWER
-	ErrTopicExists          = errors.New("the topic exists")                        // TOPIC_ALREADY_EXISTS
-	ErrInvalidTopic         = errors.New("invalid topic name")                      // INVALID_TOPIC_EXCEPTION
-	ErrUnknownTopic         = errors.New("the topic doesn't exist")                 // UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID
-	ErrUnknownPartition     = errors.New("the partition doesn't exist")             // UNKNOWN_TOPIC_OR_PARTITION
-	ErrInvalidPartitions    = errors.New("invalid number of partitions")            // INVALID_PARTITIONS
-	ErrInvalidReplication   = errors.New("invalid replication factor")              // INVALID_REPLICATION_FACTOR
-	ErrInvalidAssignment    = errors.New("invalid replica assignment")              // INVALID_REPLICA_ASSIGNMENT
-	ErrInvalidConfig        = errors.New("invalid config")                          // INVALID_CONFIG
-	ErrInvalidRequest       = errors.New("invalid request")                         // INVALID_REQUEST
-	ErrUnreadable           = errors.New("the metadata can't be read")              // KAFKA_STORAGE_ERROR
-	ErrMirrorExists         = errors.New("the mirror exists")                       // INVALID_REQUEST
-	ErrUnknownMirror        = errors.New("the mirror doesn't exist")                // RESOURCE_NOT_FOUND
-	ErrMirrorInUse          = errors.New("partitions still follow the mirror")      // INVALID_REQUEST
-	ErrElectionNotNeeded    = errors.New("the partition has the leader it should")  // ELECTION_NOT_NEEDED
-	ErrPreferredUnavailable = errors.New("the preferred leader isn't in sync")      // PREFERRED_LEADER_NOT_AVAILABLE
-	ErrEligibleUnavailable  = errors.New("no replica may lead")                     // ELIGIBLE_LEADERS_NOT_AVAILABLE
-	ErrNoReassignment       = errors.New("no reassignment is under way")            // NO_REASSIGNMENT_IN_PROGRESS
-	ErrLeaderEpochExhausted = errors.New("the leader epoch can't rise any more")    // UNKNOWN_SERVER_ERROR
+	ErrNodeIDInUse          = errors.New("the node id is in use")                    // DUPLICATE_BROKER_REGISTRATION
+	ErrOtherFolder          = errors.New("the node id is another data directory's")  // DUPLICATE_BROKER_REGISTRATION
+	ErrNodeReplaced         = errors.New("the node was replaced")                    // DUPLICATE_BROKER_REGISTRATION
+	ErrUnknownNode          = errors.New("there is no such node")                    // BROKER_ID_NOT_REGISTERED
+	ErrFeatureLevel         = errors.New("feature level")                            // INVALID_UPDATE_VERSION
+	ErrNotRegistered        = errors.New("this registration has ended")              // STALE_BROKER_EPOCH
+	ErrNotLeader            = errors.New("this broker is not the leader")            // NOT_LEADER_OR_FOLLOWER
+	ErrTopicExists          = errors.New("the topic exists")                         // TOPIC_ALREADY_EXISTS
+	ErrInvalidTopic         = errors.New("invalid topic name")                       // INVALID_TOPIC_EXCEPTION
+	ErrUnknownTopic         = errors.New("the topic doesn't exist")                  // UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID
+	ErrUnknownPartition     = errors.New("the partition doesn't exist")              // UNKNOWN_TOPIC_OR_PARTITION
+	ErrInvalidPartitions    = errors.New("invalid number of partitions")             // INVALID_PARTITIONS
+	ErrInvalidReplication   = errors.New("invalid replication factor")               // INVALID_REPLICATION_FACTOR
+	ErrInvalidAssignment    = errors.New("invalid replica assignment")               // INVALID_REPLICA_ASSIGNMENT
+	ErrInvalidConfig        = errors.New("invalid config")                           // INVALID_CONFIG
+	ErrInvalidRequest       = errors.New("invalid request")                          // INVALID_REQUEST
+	ErrUnreadable           = errors.New("the metadata can't be read")               // KAFKA_STORAGE_ERROR
+	ErrMirrorExists         = errors.New("the mirror exists")                        // INVALID_REQUEST
+	ErrUnknownMirror        = errors.New("the mirror doesn't exist")                 // RESOURCE_NOT_FOUND
+	ErrMirrorInUse          = errors.New("the mirror still has partitions")          // INVALID_REQUEST
+	ErrElectionNotNeeded    = errors.New("no election is needed")                    // ELECTION_NOT_NEEDED
+	ErrPreferredUnavailable = errors.New("the preferred leader isn't in sync")       // PREFERRED_LEADER_NOT_AVAILABLE
+	ErrEligibleUnavailable  = errors.New("no replica is eligible to lead")           // ELIGIBLE_LEADERS_NOT_AVAILABLE
+	ErrNoReassignment       = errors.New("no reassignment is in progress")           // NO_REASSIGNMENT_IN_PROGRESS
+	ErrLeaderEpochExhausted = errors.New("the leader epoch has reached its maximum") // UNKNOWN_SERVER_ERROR
 )
 
 // Me is the writer of a plan: a broker in its present registration. Every plan

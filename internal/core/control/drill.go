@@ -10,7 +10,7 @@ import (
 // Refusals of drills.
 var (
 	ErrDrillExists = errors.New("the drill exists")
-	ErrDrillLevel  = errors.New("the cluster's level holds no drills")
+	ErrDrillLevel  = errors.New("the cluster's feature level does not support drills")
 	ErrDrillOver   = errors.New("the drill is no longer being created")
 )
 
@@ -47,7 +47,7 @@ func beingMade(image *meta.Image, run meta.DrillMark, me Me) (*meta.Drill, error
 	case !ok || !d.Record.Is(run) || d.Record.State != meta.DrillMaking:
 		return nil, fmt.Errorf("drill %s: %w", run.Name, ErrDrillOver)
 	case d.Record.Broker != me.ID || d.Record.BrokerEpoch != me.Epoch:
-		return nil, fmt.Errorf("drill %s is made by broker %d, epoch %d: %w", run.Name, d.Record.Broker, d.Record.BrokerEpoch, ErrNotRegistered)
+		return nil, fmt.Errorf("drill %s is being created by broker %d, epoch %d: %w", run.Name, d.Record.Broker, d.Record.BrokerEpoch, ErrNotRegistered)
 	}
 	return d, nil
 }

@@ -319,7 +319,7 @@ func TestDrillsThatAreRefused(t *testing.T) {
 	few.Partitions[0].MinISR, few.Partitions[0].Replicas = 2, []types.BrokerID{1, 2}
 	f(control.ErrInvalidReplication, "1 of 2", few)
 	_, err = control.WriteForks(c.image, d.run, d.topics, other, limits)
-	wantError(t, err, control.ErrNotRegistered, "made by broker 1")
+	wantError(t, err, control.ErrNotRegistered, "created by broker 1")
 	_, err = control.FinishDrill(c.image, d.run, d.topics, me, limits)
 	wantError(t, err, control.ErrDrillOver, "0 of 2 topics")
 	c.commit(c.writes(d)...)

@@ -58,17 +58,17 @@ func checkFeature(image *meta.Image, present int16, c FeatureChange, supported m
 	own, known := supported[c.Name]
 	switch {
 	case !known:
-		return fmt.Errorf("%w: %s: this cluster knows no such feature", ErrFeatureLevel, c.Name)
+		return fmt.Errorf("%w: %s: unknown feature", ErrFeatureLevel, c.Name)
 	case c.Level == 0 && own.Min > 0:
 		return fmt.Errorf("%w: %s can't be turned off", ErrFeatureLevel, c.Name)
 	case c.Level < own.Min || c.Level > own.Max:
-		return fmt.Errorf("%w: %s %d: the broker that was asked supports %d to %d", ErrFeatureLevel, c.Name, c.Level, own.Min, own.Max)
+		return fmt.Errorf("%w: %s %d: this broker supports %d to %d", ErrFeatureLevel, c.Name, c.Level, own.Min, own.Max)
 	case c.Level < present && !c.Down:
 		return fmt.Errorf("%w: %s is at level %d: lowering it to %d requires an explicit downgrade", ErrFeatureLevel, c.Name, present, c.Level)
 	case c.Level > present && c.Down:
-		return fmt.Errorf("%w: %s is at level %d: %d is no downgrade", ErrFeatureLevel, c.Name, present, c.Level)
+		return fmt.Errorf("%w: %s is at level %d: %d is not a downgrade", ErrFeatureLevel, c.Name, present, c.Level)
 	case c.Level < present && c.Name == meta.FeatureMetadata && !c.Unsafe:
-		return fmt.Errorf("%w: %s: records may have been written in the form of level %d, which programs at level %d can't read; only an unsafe downgrade does it",
+		return fmt.Errorf("%w: %s: metadata may have been written in the format of level %d, which versions at level %d cannot read; this requires an unsafe downgrade",
 			ErrFeatureLevel, c.Name, present, c.Level)
 	}
 	for b := range image.Brokers() {

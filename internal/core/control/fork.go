@@ -93,7 +93,7 @@ func FinishDrill(image *meta.Image, run meta.DrillMark, topics []ForkedTopic, me
 		}
 	}
 	if most := limits.ops(); len(plan.If) > most {
-		return meta.Plan{}, fmt.Errorf("%w: the fork's replicas are on %d brokers, and one transaction of this metadata store compares %d registrations: choose topics on fewer brokers",
+		return meta.Plan{}, fmt.Errorf("%w: the fork's replicas are on %d brokers, and a transaction in this metadata store can check at most %d: choose topics on fewer brokers",
 			ErrInvalidRequest, len(registrations), most-1)
 	}
 	return checked(plan), nil

@@ -96,7 +96,7 @@ func claim(image *meta.Image, b *meta.BrokerRecord) (plans []meta.Plan, held met
 		}
 	}
 	plan := checked(meta.Plan{
-		Why:  fmt.Sprintf("remember the data folders of node %d", b.ID),
+		Why:  fmt.Sprintf("record the data directories of node %d", b.ID),
 		If:   []meta.Compare{meta.ModRevisionIs(key, revision)},
 		Then: []meta.Op{meta.Put(key, record.Encode())},
 	})

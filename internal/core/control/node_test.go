@@ -194,7 +194,7 @@ func TestUpdateFeatures(t *testing.T) {
 		wantSentence(t, err, control.ErrFeatureLevel, words)
 	}
 	_, err = update(control.FeatureChange{Name: "metadata.version", Level: 20})
-	wantSentence(t, err, control.ErrFeatureLevel, "no such feature")
+	wantSentence(t, err, control.ErrFeatureLevel, "unknown feature")
 	f(control.FeatureChange{Level: 4}, "supports 1 to 3")
 	f(control.FeatureChange{Level: 0}, "can't be turned off")
 	f(control.FeatureChange{Level: 3}, "broker 2 (")
@@ -206,7 +206,7 @@ func TestUpdateFeatures(t *testing.T) {
 	}
 	f(control.FeatureChange{Level: 1}, "explicit downgrade")
 	f(control.FeatureChange{Level: 1, Down: true}, "unsafe")
-	f(control.FeatureChange{Level: 3, Down: true}, "no downgrade")
+	f(control.FeatureChange{Level: 3, Down: true}, "not a downgrade")
 	stale, _, err := control.UpdateFeatures(c.image, []control.FeatureChange{{Name: meta.FeatureMetadata, Level: 1, Down: true, Unsafe: true}}, is(1, 3), one)
 	if err != nil {
 		t.Fatal(err)

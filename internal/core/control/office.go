@@ -26,7 +26,7 @@ func TakeOffice(image *meta.Image, me Me, lease meta.LeaseID) (plans []meta.Plan
 			ended = meta.CreateRevisionIs(holder, meta.Revision(epoch))
 		}
 		plans = append(plans, checked(meta.Plan{
-			Why:  fmt.Sprintf("end the office of broker %d, whose registration has ended", old.Record.Broker),
+			Why:  fmt.Sprintf("remove controller %d, whose registration has ended", old.Record.Broker),
 			If:   []meta.Compare{meta.CreateRevisionIs(key, old.CreateRevision), ended},
 			Then: []meta.Op{meta.Delete(key)},
 		}))

@@ -108,7 +108,7 @@ func choose(brokers []site, leader, shift, replication int) []types.BrokerID {
 
 func (p placement) checkAssignment(image *meta.Image) error {
 	if len(p.assignment) != int(p.count) {
-		return fmt.Errorf("%w: %d partitions are assigned, %d are asked for", ErrInvalidAssignment, len(p.assignment), p.count)
+		return fmt.Errorf("%w: %d partitions are assigned, %d are requested", ErrInvalidAssignment, len(p.assignment), p.count)
 	}
 	for i, replicas := range p.assignment {
 		n := int(p.first) + i
@@ -117,7 +117,7 @@ func (p placement) checkAssignment(image *meta.Image) error {
 		}
 		for j, id := range replicas {
 			if id < 0 || slices.Contains(replicas[:j], id) {
-				return fmt.Errorf("%w: partition %d names broker %d twice or impossibly", ErrInvalidAssignment, n, id)
+				return fmt.Errorf("%w: partition %d has a duplicate or invalid broker id %d", ErrInvalidAssignment, n, id)
 			}
 			if _, ok := image.Broker(id); !ok {
 				return fmt.Errorf("%w: partition %d is assigned to broker %d, which isn't registered", ErrInvalidAssignment, n, id)

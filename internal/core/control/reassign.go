@@ -56,7 +56,7 @@ func checkTarget(image *meta.Image, r *meta.PartitionRecord, target []types.Brok
 	}
 	for i, id := range target {
 		if id < 0 || slices.Contains(target[:i], id) {
-			return fmt.Errorf("%w: broker %d is named twice or impossibly", ErrInvalidAssignment, id)
+			return fmt.Errorf("%w: duplicate or invalid broker id %d", ErrInvalidAssignment, id)
 		}
 		if _, ok := image.Broker(id); !ok && !slices.Contains(r.Replicas, id) {
 			return fmt.Errorf("%w: broker %d isn't registered", ErrInvalidAssignment, id)
@@ -90,7 +90,7 @@ func (c *Change) dropReplicas(image *meta.Image, stay []types.BrokerID) error {
 	}
 	m, ok := firstOf(r, r.ISR, func(m meta.ISRMember) bool { return live(image, m) })
 	if !ok {
-		return fmt.Errorf("%w: of the replicas that stay, %v, none is in sync", ErrInvalidAssignment, stay)
+		return fmt.Errorf("%w: none of the remaining replicas %v is in sync", ErrInvalidAssignment, stay)
 	}
 	probeReassigned.Reached()
 	r.Leader, r.LeaderBrokerEpoch = m.ID, m.BrokerEpoch

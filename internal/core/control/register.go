@@ -56,7 +56,7 @@ func mayEnd(old *meta.Broker, id types.BrokerID, folders []string) error {
 	if overlap(foldersOf(old.Record), folders) {
 		return nil
 	}
-	where := "another data folder"
+	where := "another data directory"
 	if len(old.Record.Endpoints) > 0 {
 		e := old.Record.Endpoints[0]
 		where = fmt.Sprintf("the broker at %s:%d", e.Host, e.Port)

@@ -12,9 +12,9 @@ import (
 
 // Refusals of changes to ACLs and credentials, with the Kafka error that a client gets.
 var (
-	ErrUnknownCredential = errors.New("there is no such credential")           // RESOURCE_NOT_FOUND
-	ErrBadCredential     = errors.New("the credential can't be used")          // UNACCEPTABLE_CREDENTIAL
-	ErrSecurityLevel     = errors.New("the cluster's level holds no security") // UNSUPPORTED_VERSION
+	ErrUnknownCredential = errors.New("there is no such credential")                                      // RESOURCE_NOT_FOUND
+	ErrBadCredential     = errors.New("invalid credential")                                               // UNACCEPTABLE_CREDENTIAL
+	ErrSecurityLevel     = errors.New("the cluster's feature level does not support ACLs or credentials") // UNSUPPORTED_VERSION
 )
 
 // securityWriter refuses writers that may not write ACLs and credentials: every

@@ -70,7 +70,7 @@ func Settle(image *meta.Image, t *meta.Topic, p *meta.Partition, policy Policy, 
 	}
 	// Invariant I-192: the controller never writes an ISR without the leader.
 	assert.That(c.Record.InISR(c.Record.Leader), "I-192: leader %d of %v is not in the ISR %v", c.Record.Leader, p.ID, c.Record.ISR)
-	verb := "settle the ISR of"
+	verb := "update the ISR of"
 	if c.Kind != "" {
 		verb = "elect the leader of"
 	}

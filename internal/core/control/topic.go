@@ -68,7 +68,7 @@ func (r CreateTopicRequest) check(image *meta.Image, me Me) error {
 		return err
 	}
 	if r.Partitions < 1 || r.Partitions > partitionsPerTopicMax {
-		return fmt.Errorf("%w: %d, from 1 to %d can be asked for", ErrInvalidPartitions, r.Partitions, partitionsPerTopicMax)
+		return fmt.Errorf("%w: %d, must be from 1 to %d", ErrInvalidPartitions, r.Partitions, partitionsPerTopicMax)
 	}
 	if r.ID.IsZero() {
 		return fmt.Errorf("%w: no topic id", ErrInvalidRequest)
@@ -172,7 +172,7 @@ func CreatePartitions(image *meta.Image, r CreatePartitionsRequest, me Me, limit
 	}
 	have := t.Record.Partitions
 	if r.Count <= have || r.Count > partitionsPerTopicMax {
-		return nil, fmt.Errorf("%w: topic %s has %d partitions, %d are asked for", ErrInvalidPartitions, t.Record.Name, have, r.Count)
+		return nil, fmt.Errorf("%w: topic %s has %d partitions, %d are requested", ErrInvalidPartitions, t.Record.Name, have, r.Count)
 	}
 	born := birth{minISR: r.MinISR, timelineID: r.TimelineID, mirrors: r.Mirrors}
 	if err := born.check(r.Count - have); err != nil {

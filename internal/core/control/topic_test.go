@@ -85,7 +85,7 @@ func TestCreateTopicRefuses(t *testing.T) {
 	f(control.ErrInvalidRequest, "timeline", func(r req) { r.TimelineID = "" })
 	f(control.ErrInvalidRequest, "2 mirror states for 1", func(r req) { r.Mirrors = make([]meta.MirrorState, 2) })
 	f(control.ErrInvalidAssignment, "isn't registered", func(r req) { r.Assignment = [][]types.BrokerID{{2}} })
-	f(control.ErrInvalidAssignment, "twice", func(r req) { r.Assignment = [][]types.BrokerID{{1, 1}} })
+	f(control.ErrInvalidAssignment, "duplicate", func(r req) { r.Assignment = [][]types.BrokerID{{1, 1}} })
 	f(control.ErrInvalidAssignment, "2 partitions are assigned", func(r req) { r.Assignment = [][]types.BrokerID{{1}, {1}} })
 	f(control.ErrInvalidAssignment, "0 replicas", func(r req) { r.Assignment = [][]types.BrokerID{{}} })
 }
@@ -217,7 +217,7 @@ func TestCreatePartitions(t *testing.T) {
 	if n := len(slices.Collect(c.image.PartitionsOf(topic.ID))); n != 300 {
 		t.Fatalf("%d partitions", n)
 	}
-	wantError(t, grow(req{Count: 300}), control.ErrInvalidPartitions, "has 300 partitions, 300 are asked for")
+	wantError(t, grow(req{Count: 300}), control.ErrInvalidPartitions, "has 300 partitions, 300 are requested")
 	wantError(t, grow(req{Count: 2}), control.ErrInvalidPartitions)
 	wantError(t, grow(req{Count: 301, Assignment: [][]types.BrokerID{{7}}}), control.ErrInvalidAssignment)
 	wantError(t, grow(req{Count: 301, Mirrors: []meta.MirrorState{{}, {}}}), control.ErrInvalidRequest)

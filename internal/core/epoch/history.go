@@ -36,7 +36,7 @@ var (
 	// ErrInvalid refuses a negative epoch or a negative start offset.
 	ErrInvalid = errors.New("negative leader epoch or start offset")
 	// ErrEpochFalls refuses a batch whose epoch is below the epoch of a record that precedes it (R2, R13).
-	ErrEpochFalls = errors.New("leader epoch falls")
+	ErrEpochFalls = errors.New("leader epoch decreases")
 )
 
 // History is the list of entries, oldest first. The zero value is an empty

@@ -92,7 +92,7 @@ func (t *Table) consumerHeartbeat(now types.Millis, ev ConsumerHeartbeat, out *E
 	case !isConsumer && g != nil && (!g.isEmpty() || len(g.pendingJoin) > 0):
 		fail(errcode.GroupIDNotFound, "Cannot upgrade classic group "+ev.Group+" to consumer group because online upgrade is disabled.")
 	case isConsumer && len(g.consumer.waiting) >= mostWaiting:
-		fail(errcode.CoordinatorNotAvailable, "Too many heartbeats of the group wait.")
+		fail(errcode.CoordinatorNotAvailable, "The group has too many pending heartbeats.")
 	default:
 		g = t.openConsumer(ev.Group)
 		g.consumer.waiting = append(g.consumer.waiting, ev)
@@ -164,7 +164,7 @@ func (t *Table) pump(g *group, now types.Millis, out *Effects) {
 	}
 	env := t.env(now)
 	for _, e := range c.Expire(env) {
-		t.noteConsumer(g, e.MemberID, "member is taken out: "+e.Why, out)
+		t.noteConsumer(g, e.MemberID, "member removed: "+e.Why, out)
 	}
 	answers := t.stepConsumer(g, env, waiting, out)
 	// What a failed write left in doubt is settled before anybody is answered again, not sooner.
@@ -202,7 +202,7 @@ func (t *Table) stepConsumer(g *group, env consumer.Env, waiting []ConsumerHeart
 		case refused != nil:
 			answers[i].response = refusedHeartbeat(refused)
 		case ev.Epoch == consumer.StaticLeaveEpoch:
-			t.noteConsumer(g, ev.MemberID, "static member is away", out)
+			t.noteConsumer(g, ev.MemberID, "static member left temporarily", out)
 		case ev.Epoch == consumer.LeaveEpoch:
 			t.noteConsumer(g, ev.MemberID, "member left", out)
 		case g.consumer.Size() > members:

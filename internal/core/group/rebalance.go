@@ -38,7 +38,7 @@ func (t *Table) prepareRebalance(g *group, now types.Millis, out *Effects) {
 	g.syncWrite = 0
 	g.initial = g.state == Empty
 	g.setState(PreparingRebalance, t.wall(now))
-	out.note(g, "", "group rebalances")
+	out.note(g, "", "group is rebalancing")
 	timeout := g.rebalanceTimeout()
 	if g.initial && t.cfg.InitialRebalanceDelay > 0 {
 		g.newcomer = false
@@ -85,7 +85,7 @@ func (t *Table) completeJoin(g *group, now types.Millis, out *Effects) {
 	for _, m := range g.inOrder() {
 		if m.joining == NoRequest && m.instance == "" {
 			g.remove(m, errcode.UnknownMemberID, out)
-			out.note(g, m.id, "member didn't join again in time")
+			out.note(g, m.id, "member did not rejoin in time")
 		}
 	}
 	if len(g.members) > 0 && !g.electJoinedLeader() {
@@ -178,7 +178,7 @@ func (t *Table) expire(g *group, now types.Millis, out *Effects) {
 	for _, m := range g.inOrder() {
 		if m.deadline != 0 && m.deadline <= now {
 			g.remove(m, errcode.UnknownMemberID, out)
-			out.note(g, m.id, "member's session ended")
+			out.note(g, m.id, "member's session expired")
 			stale = true
 		}
 	}
@@ -201,7 +201,7 @@ func (t *Table) expireSync(g *group, now types.Millis, out *Effects) {
 	for _, m := range g.inOrder() {
 		if _, missing := g.pendingSync[m.id]; missing {
 			g.remove(m, errcode.UnknownMemberID, out)
-			out.note(g, m.id, "member didn't ask for its assignment in time")
+			out.note(g, m.id, "member did not send SyncGroup in time")
 			left = true
 		}
 	}

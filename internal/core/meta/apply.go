@@ -10,7 +10,7 @@ import (
 
 // ErrWentBack is matched when a snapshot is older than the image: the store
 // was restored from a backup, or it is another one (R9, R19).
-var ErrWentBack = errors.New("the metadata store went back")
+var ErrWentBack = errors.New("the metadata store was rolled back")
 
 // Load builds the image of a cluster from a consistent snapshot of everything
 // below its root. The delta names everything as created.

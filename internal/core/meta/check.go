@@ -38,7 +38,7 @@ func (r *PartitionRecord) checkReplicas() error {
 	}
 	for i, id := range r.Replicas {
 		if id < 0 || slices.Contains(r.Replicas[:i], id) {
-			return fmt.Errorf("replica %d is impossible or named twice", id)
+			return fmt.Errorf("replica %d is invalid or listed twice", id)
 		}
 	}
 	if r.Leader != types.NoBroker && !slices.Contains(r.Replicas, r.Leader) {
@@ -91,7 +91,7 @@ func (r *PartitionRecord) checkMirror() error {
 func (r *PartitionRecord) checkFence() error {
 	switch {
 	case r.Writable:
-		return errors.New("writable behind a fence")
+		return errors.New("writable while fenced")
 	case len(r.Timelines) == 0:
 		return errors.New("fenced without a timeline")
 	case r.Mirror != nil && r.Mirror.State != MirrorStopped && r.Mirror.State != MirrorFailed:
@@ -163,7 +163,7 @@ func (r *ControllerRecord) check() error {
 
 func (r *MirrorRecord) check() error {
 	if r.Name == "" || !slices.Contains(mirrorWants, r.Want) {
-		return fmt.Errorf("mirror %q is asked to be %q", r.Name, r.Want)
+		return fmt.Errorf("mirror %q has desired state %q", r.Name, r.Want)
 	}
 	if s := r.Switch; s != nil && (s.Attempt.Number < 1 || !slices.Contains(switchStates, s.State)) {
 		return fmt.Errorf("mirror %q: switchover %d is %q", r.Name, s.Attempt.Number, s.State)
@@ -174,7 +174,7 @@ func (r *MirrorRecord) check() error {
 	for topic, list := range r.Cut.Offsets {
 		for n, at := range list {
 			if at < types.NoOffset {
-				return fmt.Errorf("mirror %q: cut %s promotes partition %d of topic id %s at offset %d", r.Name, r.Cut.ID, n, topic, at)
+				return fmt.Errorf("mirror %q: consistent point %s promotes partition %d of topic id %s at offset %d", r.Name, r.Cut.ID, n, topic, at)
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func (e *ValueError) Error() string {
 		return fmt.Sprintf("metadata key %s: %v; a newer tidemark wrote it: start that version, or restore the metadata from before the upgrade", e.Key, e.Err)
 	}
 	if errors.Is(e.Err, ErrKey) {
-		return fmt.Sprintf("metadata: %v; nothing of ours has such a key: delete it", e.Err)
+		return fmt.Sprintf("metadata: %v; tidemark does not use such a key: delete it", e.Err)
 	}
 	return fmt.Sprintf("metadata key %s: %v; restore the metadata from a backup, or delete the topic or entry that the key belongs to", e.Key, e.Err)
 }
@@ -57,7 +57,7 @@ func decode[T any, P interface {
 		return nil, &ValueError{Key: key, Err: fmt.Errorf("%w: %w", ErrValue, err)}
 	}
 	if len(bytes.TrimSpace(data[dec.InputOffset():])) > 0 {
-		return nil, &ValueError{Key: key, Err: fmt.Errorf("%w: something follows the record", ErrValue)}
+		return nil, &ValueError{Key: key, Err: fmt.Errorf("%w: trailing data after the record", ErrValue)}
 	}
 	if err := rec.check(); err != nil {
 		return nil, &ValueError{Key: key, Err: fmt.Errorf("%w: %w", ErrValue, err)}

@@ -187,7 +187,7 @@ func summarizeNode(r *NodeRecord) string {
 	if len(r.Directories) == 0 {
 		return "waits for a new directory"
 	}
-	return "folders " + strings.Join(r.Directories, ",")
+	return "directories " + strings.Join(r.Directories, ",")
 }
 
 func summarizeBroker(r *BrokerRecord) string {
@@ -195,7 +195,7 @@ func summarizeBroker(r *BrokerRecord) string {
 	for _, e := range r.Endpoints {
 		at = append(at, fmt.Sprintf("%s://%s:%d", e.Listener, e.Host, e.Port))
 	}
-	s := fmt.Sprintf("%s folder %s", strings.Join(at, ","), r.DirectoryID)
+	s := fmt.Sprintf("%s directory %s", strings.Join(at, ","), r.DirectoryID)
 	if r.Rack != "" {
 		s += " rack " + r.Rack
 	}

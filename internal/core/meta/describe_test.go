@@ -22,11 +22,11 @@ func TestDescribe(t *testing.T) {
 	want := `cluster c1 at revision 2
 
 KEY                                  REVISION  VALUE
-brokers/1                            2         PLAINTEXT://h:9092 folder d clean since epoch 7
+brokers/1                            2         PLAINTEXT://h:9092 directory d clean since epoch 7
 configs/brokers/default              2         a=b ssl.key.password=[hidden]
 mirrors/standby                      2         running from kafka:9092
 names/a                              2         AAEBAAAAAAAAAAAAAAAAAA
-names/a/b                            0         unreadable: metadata: "/tidemark/c1/names/a/b": malformed metadata key; nothing of ours has such a key: delete it
+names/a/b                            0         unreadable: metadata: "/tidemark/c1/names/a/b": malformed metadata key; tidemark does not use such a key: delete it
 partitions/AAEBAAAAAAAAAAAAAAAAAA/0  2         leader 1 epoch 0 replicas [1] isr [1] writable root@0:0
 partitions/AAEBAAAAAAAAAAAAAAAAAA/1  2         leader 1 epoch 4 replicas [1] isr [1] read-only root@0:0 mirror standby MIRRORING source 0-4720
 partitions/AAEBAAAAAAAAAAAAAAAAAA/2  2         unreadable: metadata key /tidemark/c1/partitions/AAEBAAAAAAAAAAAAAAAAAA/2: unknown version 9 (this tidemark reads 1); a newer tidemark wrote it: start that version, or restore the metadata from before the upgrade

@@ -59,7 +59,7 @@ func (r *DrillRecord) check() error {
 	case !slices.Contains(drillStates, r.State):
 		return fmt.Errorf("drill %q in state %q", r.Name, r.State)
 	case r.Broker < 0:
-		return fmt.Errorf("drill %q is made by broker %d", r.Name, r.Broker)
+		return fmt.Errorf("drill %q is created by broker %d", r.Name, r.Broker)
 	}
 	return nil
 }
@@ -162,5 +162,5 @@ func unveiled(old, next *Image, drills []Change[Drill]) []types.TopicID {
 }
 
 func summarizeDrill(r *DrillRecord) string {
-	return fmt.Sprintf("%s, of mirror %s, run %s, made by broker %d, epoch %d", r.State, r.Mirror, r.Run, r.Broker, r.BrokerEpoch)
+	return fmt.Sprintf("%s, of mirror %s, run %s, created by broker %d, epoch %d", r.State, r.Mirror, r.Run, r.Broker, r.BrokerEpoch)
 }

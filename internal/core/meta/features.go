@@ -69,8 +69,8 @@ func KnownFeatures() []Feature {
 		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1,
 			Tells: []string{"groups of the consumer protocol (KIP-848)"}},
 		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelSourceState}, Absent: 1, Fresh: LevelSourceState,
-			Tells: []string{"topics, partitions, mirrors, nodes", "ACLs, SCRAM credentials, the cuts of consistent failovers", "drills of any size",
-				"switchovers whose source opens again after their node has died", "mirrors that record more of their source's state"}},
+			Tells: []string{"topics, partitions, mirrors, nodes", "ACLs, SCRAM credentials, consistent failovers", "drills of any size",
+				"automatic rollback of a switchover whose node has died", "mirrors that record more of their source's state"}},
 		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2,
 			Tells: []string{"flexible fields in the state of transactions", "an epoch for each transaction, partitions added by the brokers (KIP-890)"}},
 	}
@@ -144,12 +144,12 @@ func (s Features) Refuses(finalized map[string]int16) string {
 		switch {
 		case level == 0:
 		case !known:
-			return fmt.Sprintf("the cluster uses %s at level %d, which this program doesn't know: it is too old for the cluster, start a newer tidemark", name, level)
+			return fmt.Sprintf("the cluster uses %s at level %d, which this version does not support: it is too old for the cluster, start a newer tidemark", name, level)
 		case level > r.Max:
-			return fmt.Sprintf("the cluster's %s is at level %d and this program supports %d to %d: it is too old for the cluster, start a newer tidemark", name, level, r.Min, r.Max)
+			return fmt.Sprintf("the cluster's %s is at level %d and this version supports %d to %d: it is too old for the cluster, start a newer tidemark", name, level, r.Min, r.Max)
 		case level < r.Min:
-			return fmt.Sprintf("the cluster's %s is at level %d and this program supports %d to %d: it is too new for the cluster; "+
-				"start the version before, raise the level (tidemark cluster upgrade), and come back", name, level, r.Min, r.Max)
+			return fmt.Sprintf("the cluster's %s is at level %d and this version supports %d to %d: it is too new for the cluster; "+
+				"start the previous version, raise the level (tidemark cluster upgrade), then start this one", name, level, r.Min, r.Max)
 		}
 	}
 	return ""

@@ -34,7 +34,7 @@ func TestRefuses(t *testing.T) {
 	f(is(1, 2), 0, "")
 	f(is(1, 2), 3, "start a newer tidemark")
 	f(is(2, 3), 1, "tidemark cluster upgrade")
-	f(Features{}, 1, "doesn't know")
+	f(Features{}, 1, "does not support")
 }
 
 // TestFeatureLevels: what is absent has the level from before there were levels.

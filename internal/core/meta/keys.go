@@ -200,7 +200,7 @@ func parseConfigKey(key, arg string) (Key, error) {
 func parseNumber(key, s string) (int32, error) {
 	n, err := strconv.ParseInt(s, 10, 32)
 	if err != nil || n < 0 || strconv.FormatInt(n, 10) != s {
-		return 0, fmt.Errorf("%q: %q is not a number from 0 up: %w", key, s, ErrKey)
+		return 0, fmt.Errorf("%q: %q is not a non-negative number: %w", key, s, ErrKey)
 	}
 	return int32(n), nil
 }

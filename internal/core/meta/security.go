@@ -122,7 +122,7 @@ func (r *ScramRecord) check() error {
 	case len(r.Salt) == 0 || len(r.Salt) > ScramSaltBytesMax:
 		return fmt.Errorf("a salt of %d bytes", len(r.Salt))
 	case r.Iterations < ScramIterationsMin || r.Iterations > ScramIterationsMax:
-		return fmt.Errorf("%d iterations; %d to %d are possible", r.Iterations, ScramIterationsMin, ScramIterationsMax)
+		return fmt.Errorf("%d iterations; must be %d to %d", r.Iterations, ScramIterationsMin, ScramIterationsMax)
 	}
 	return nil
 }

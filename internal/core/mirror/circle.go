@@ -76,12 +76,12 @@ func (p *Partition) breakCircle(own *Own, out *Effects) bool {
 }
 
 func (p *Partition) failCircle(own *Own, out *Effects) {
-	asks := fmt.Sprintf("to cut them at %d, where epoch %d ends", p.cutAt(), p.answer.Epoch)
+	asks := fmt.Sprintf("truncation at %d, where epoch %d ends", p.cutAt(), p.answer.Epoch)
 	if p.restart {
-		asks = fmt.Sprintf("to begin anew at %d", p.restartAt)
+		asks = fmt.Sprintf("restarting the log at %d", p.restartAt)
 	}
 	p.failWith(trouble{reason: SourceInconsistent, from: p.cutAt(), to: own.LogEnd, detail: fmt.Sprintf(
-		"%d times in its leader epoch %d the source gave records up to %d and then asked %s: its epoch history contradicts its batches",
+		"%d times in leader epoch %d the source returned records up to %d and then required %s: its epoch history contradicts its batches",
 		p.rounds.n, p.source.LeaderEpoch, own.LogEnd, asks)}, out)
 }
 

@@ -96,7 +96,7 @@ func BelowCompaction(cut, end, cleaned types.Offset) *Refusal {
 		return nil
 	}
 	return &Refusal{CutBelowCompaction, fmt.Sprintf(
-		"this log was compacted up to offset %d, above the consistent cut at %d: keys written between them would be left without the values that they had at the cut", cleaned, cut)}
+		"this log was compacted up to offset %d, above the consistent point at %d: keys written in between would lose the values they had at that point", cleaned, cut)}
 }
 
 // ConsistentCuts gives for each partition the offset up to which it may be kept
@@ -229,7 +229,7 @@ func (c *cutter) horizon() *Refusal {
 			// Nothing is known of the other partition, or nothing old enough: not
 			// every transaction ever committed is given up for that.
 			return &Refusal{UnknownTransactions, fmt.Sprintf(
-				"whether the transactions in %s were whole isn't known, because %s was %s: leave its topic out, or fail over without --consistent",
+				"cannot determine whether the transactions in %s are complete, because %s was %s: leave its topic out, or fail over without --consistent",
 				p.TopicPartition, c.parts[holder].TopicPartition, sinceWhen(c.parts[holder].CompleteAt))}
 		case at >= 0:
 			c.lower(i, p.Ends[at].At)
@@ -246,9 +246,9 @@ func (c *cutter) before(known, at types.Millis) bool {
 
 func sinceWhen(at types.Millis) string {
 	if at < 0 {
-		return "not seen complete by this node yet"
+		return "never seen caught up by this node"
 	}
-	return fmt.Sprintf("last seen complete at %d ms", at)
+	return fmt.Sprintf("last seen caught up at %d ms", at)
 }
 
 // follow gives up the other parts of a part's transaction.
@@ -277,7 +277,7 @@ func (c *cutter) follow(p part) *Refusal {
 			continue
 		}
 		return &Refusal{UnknownTransactions, fmt.Sprintf(
-			"producer %d (epoch %d) has a transaction in %s that may have ended in %s below offset %d, and its epoch doesn't tell: the source's transactions need transaction.version=2 for that; leave these topics out, or fail over without --consistent",
+			"producer %d (epoch %d) has a transaction in %s that may have ended in %s below offset %d; determining that needs transaction.version=2 at the source; leave these topics out, or fail over without --consistent",
 			p.producer, p.epoch, c.parts[p.at].TopicPartition, q.TopicPartition, q.From)}
 	}
 	return nil

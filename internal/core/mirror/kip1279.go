@@ -45,20 +45,20 @@ func (m *Mirrored) refusal(rec *meta.PartitionRecord, pol Policy, s *Source) Ref
 	case m.LastEpoch < 0:
 		return Refusal{}
 	case s.LeaderEpoch < 0:
-		return Refusal{SourceNotReady, "the source says no leader epoch for the partition"}
+		return Refusal{SourceNotReady, "the source reports no leader epoch for the partition"}
 	case m.LastEpoch >= s.LeaderEpoch:
 		return m.cannotBe(fmt.Sprintf("its leader epoch is %d, and a promotion raises it above the last mirrored one", s.LeaderEpoch))
 	case len(rec.Timelines) > 0 && m.LastEpoch > rec.LeaderEpoch:
 		return m.cannotBe(fmt.Sprintf("this cluster's leader epoch is only %d (was its metadata restored from a backup?)", rec.LeaderEpoch))
 	}
 	if taken, ok := m.adopted(rec, pol, s); ok && (m.LastEpoch >= taken.FirstEpoch || m.LastEpoch == taken.FirstEpoch-1 && taken != m.entry(pol, s, taken.FirstOffset)) {
-		return m.cannotBe(fmt.Sprintf("epoch %d, offset %d was what this mirror started from: fail over here and back again, with a preview", taken.FirstEpoch-1, taken.FirstOffset))
+		return m.cannotBe(fmt.Sprintf("this mirror started from epoch %d, offset %d: fail over here, then preview and fail back", taken.FirstEpoch-1, taken.FirstOffset))
 	}
 	return Refusal{}
 }
 
 func (m *Mirrored) cannotBe(why string) Refusal {
-	return Refusal{SourceInconsistent, fmt.Sprintf("the source says that its mirror %s last copied epoch %d, offset %d of this cluster, which can't be: %s. Nothing is cut by it; mirror.kip1279.enable=false (mirror alter) mirrors without what it says", m.Mirror, m.LastEpoch, m.LastOffset, why)}
+	return Refusal{SourceInconsistent, fmt.Sprintf("the source reports that its mirror %s last copied epoch %d, offset %d of this cluster, which is impossible: %s. Nothing was truncated; to ignore the report, set mirror.kip1279.enable=false (mirror alter)", m.Mirror, m.LastEpoch, m.LastOffset, why)}
 }
 
 // beyond refuses a last mirrored offset that no log reaches, as a start is to adopt

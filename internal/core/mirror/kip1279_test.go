@@ -149,7 +149,7 @@ func TestMirroredIsJudged(t *testing.T) {
 			t.Errorf("after the adoption %+v: %+v, list %v", m, got, listFor(at, pol, s, own))
 		}
 	}
-	f("a higher epoch later", Mirrored{State: "STOPPED", LastEpoch: 6, LastOffset: 20}, SourceInconsistent, "epoch 5, offset 20 was what this mirror started from")
+	f("a higher epoch later", Mirrored{State: "STOPPED", LastEpoch: 6, LastOffset: 20}, SourceInconsistent, "this mirror started from epoch 5, offset 20")
 	f("another offset later", Mirrored{State: "STOPPED", LastEpoch: 5, LastOffset: 12}, SourceInconsistent, "epoch 5, offset 20")
 	// Another start, after a promotion here, asks afresh: ours is then ahead.
 	promoted := adopted.Clone()

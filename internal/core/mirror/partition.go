@@ -352,7 +352,7 @@ func (p *Partition) oweFirstCut(own *Own, out *Effects) bool {
 				p.lookUp(out)
 				return true
 			}
-			p.fail(TimelineUnknown, owed.Why+", and the source doesn't have all that is held here", out)
+			p.fail(TimelineUnknown, owed.Why+", and the source does not have all the local records", out)
 			return true
 		}
 	}
@@ -418,7 +418,7 @@ func (p *Partition) applied(now types.Millis, out *Effects) {
 	switch p.proposed {
 	case ForRealign:
 		p.realignedAt = p.rec.LeaderEpoch
-		out.add(Tell{Code: Realigned, Epoch: p.rec.LeaderEpoch, Detail: fmt.Sprintf("leader epoch %d before a cut", p.rec.LeaderEpoch)})
+		out.add(Tell{Code: Realigned, Epoch: p.rec.LeaderEpoch, Detail: fmt.Sprintf("leader epoch %d before a truncation", p.rec.LeaderEpoch)})
 	case ForSeen:
 		p.persisted = p.facts
 	case ForAdoption:

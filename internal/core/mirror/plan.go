@@ -166,7 +166,7 @@ func (d *dryRun) compare(pol Policy, ask Ask) error {
 		}
 	}
 	_ = pol
-	return &Refusal{SourceInconsistent, "the comparison of epochs comes to no end"}
+	return &Refusal{SourceInconsistent, "the comparison of leader epochs does not converge"}
 }
 
 // restart: all that is left goes.
@@ -217,20 +217,20 @@ func (p *Plan) Consent(rec *meta.PartitionRecord, r StartRequest, rules Rules) R
 	}
 	wasWritable := rec.Writable || rec.Fence != nil || rec.Mirror != nil && rec.Mirror.WasWritable
 	needed := p.ownEntry || p.noRoot && !rules.NoRootConsent || p.Takes() && wasWritable
-	facts := fmt.Sprintf("%s: %d offsets from %d on would go", p.Relation, p.offsets(), p.CutAt)
+	facts := fmt.Sprintf("%s: %d offsets starting at %d would be truncated", p.Relation, p.offsets(), p.CutAt)
 	switch {
 	case p.ownEntry && p.Relation == timeline.Ahead.String() && !r.Rollback:
-		return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d, which the source doesn't know: make the source a mirror of this cluster, or roll this promotion back", p.FirstUnshared)}
+		return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d and the source was not: undo the failover with --rollback or, if the source runs Tidemark, make it a mirror of this cluster", p.FirstUnshared)}
 	case !needed:
 		return Refusal{}
 	case r.PlanID == "" && p.noRoot && p.forgot:
-		return Refusal{UnrelatedLogs, "the source knows no last mirrored epoch of this cluster: it never mirrored the topic from here, or its mirror was deleted; nothing says what is shared, " + facts + ", into the vault; look at the preview and quote its plan"}
+		return Refusal{UnrelatedLogs, "the source has no last mirrored epoch for this cluster (it never mirrored the topic from here, or its mirror was deleted), so the shared history is unknown; " + facts + "and saved in the vault; to confirm, pass the preview's plan with --plan"}
 	case r.PlanID == "" && p.noRoot:
-		return Refusal{UnrelatedLogs, "the source's log shares no beginning with ours; " + facts}
+		return Refusal{UnrelatedLogs, "the source's log shares no history with the local log; " + facts}
 	case r.PlanID == "":
-		return Refusal{PlanRequired, facts + "; look at the preview and quote its plan"}
+		return Refusal{PlanRequired, facts + "; to confirm, pass the preview's plan with --plan"}
 	case r.PlanID != p.ID:
-		return Refusal{PlanStale, fmt.Sprintf("plan %s no longer holds, now it is %s (%s)", r.PlanID, p.ID, facts)}
+		return Refusal{PlanStale, fmt.Sprintf("plan %s is out of date, the current plan is %s (%s)", r.PlanID, p.ID, facts)}
 	}
 	return Refusal{}
 }

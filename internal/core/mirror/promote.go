@@ -153,13 +153,13 @@ func promotable(rec *meta.PartitionRecord, r PromoteRequest) error {
 	case !rec.IsMirror(), rec.Mirror.State == meta.MirrorStarting:
 		return &Refusal{NotPromoted, "the partition is not a mirror"}
 	case r.StartID != "" && r.StartID != rec.Mirror.StartID:
-		return &Refusal{StaleRequest, fmt.Sprintf("the request ends start %s, the present start is %s", r.StartID, rec.Mirror.StartID)}
+		return &Refusal{StaleRequest, fmt.Sprintf("the request is for generation %s, but the current one is %s", r.StartID, rec.Mirror.StartID)}
 	}
 	if owed := timeline.FirstCut(r.Own.replica(), rec.Timelines, rec.LeaderEpoch); owed.Kind != timeline.CutNothing {
-		return &Refusal{FirstCutOwed, "this replica has not made its first cut yet; try again"}
+		return &Refusal{FirstCutOwed, "this replica has not truncated to the current timeline yet; try again"}
 	}
 	if r.At != nil && (*r.At > r.Own.LogEnd || *r.At < r.Own.LogStart) {
-		return &Refusal{CutOutOfReach, fmt.Sprintf("the consistent cut is at offset %d and this replica holds %d to %d: have the replica lead that the cut was found on, or fail over without --consistent",
+		return &Refusal{CutOutOfReach, fmt.Sprintf("the consistent point is at offset %d and this replica holds %d to %d: move leadership back to the replica on which the point was chosen, or fail over without --consistent",
 			*r.At, r.Own.LogStart, r.Own.LogEnd-1)}
 	}
 	if r.At != nil && !r.Compacted {

@@ -29,7 +29,7 @@ func Adopt(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, now types.
 		return *rec, refused(CorruptSource, "%v", err)
 	}
 	if last, _ := list.Last(); s.LeaderEpoch >= 0 && last.FirstEpoch > s.LeaderEpoch {
-		return *rec, refused(CorruptSource, "the source's list ends at epoch %d, above its leader epoch %d", last.FirstEpoch, s.LeaderEpoch)
+		return *rec, refused(CorruptSource, "the source's last timeline starts at epoch %d, above its leader epoch %d", last.FirstEpoch, s.LeaderEpoch)
 	}
 	c := timeline.Compare(rec.Timelines, list)
 	if !pol.Rules.NoConsent && (pol.Consented == "" || pol.Consented != rec.Mirror.StartID) {
@@ -73,12 +73,12 @@ func consent(rec *meta.PartitionRecord, pol Policy, list timeline.List, c timeli
 			continue
 		}
 		if c.Relation == timeline.Ahead {
-			return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d, which the source doesn't know", e.FirstEpoch)}
+			return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d and the source was not", e.FirstEpoch)}
 		}
-		return Refusal{PlanRequired, fmt.Sprintf("this cluster was promoted at epoch %d, the source went on without it", e.FirstEpoch)}
+		return Refusal{PlanRequired, fmt.Sprintf("this cluster was promoted at epoch %d, and the source continued on another timeline", e.FirstEpoch)}
 	}
 	if c.Relation == timeline.NoCommon && !own.IsEmpty() && len(list) > 0 && !pol.Rules.NoRootConsent {
-		return Refusal{UnrelatedLogs, "the source's log shares no beginning with ours"}
+		return Refusal{UnrelatedLogs, "the source's log shares no history with the local log"}
 	}
 	return Refusal{}
 }

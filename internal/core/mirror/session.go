@@ -87,7 +87,7 @@ func Identify(rec *meta.PartitionRecord, pol Policy, s Source) Refusal {
 	m := rec.Mirror
 	switch {
 	case !pol.Rules.NoIdentity && m.SourceClusterID != "" && s.ClusterID != "" && s.ClusterID != m.SourceClusterID:
-		return Refusal{OtherCluster, fmt.Sprintf("cluster %s answers, this mirror copies from %s", s.ClusterID, m.SourceClusterID)}
+		return Refusal{OtherCluster, fmt.Sprintf("the source's address belongs to cluster %s, but this mirror copies from %s", s.ClusterID, m.SourceClusterID)}
 	case isOtherTopic(rec, pol, s).Reason != "":
 		return isOtherTopic(rec, pol, s)
 	case !pol.Rules.NoEpochMemory && s.LeaderEpoch >= 0 && s.LeaderEpoch < m.SourceEpochMax && isAdopted(rec):
@@ -99,7 +99,7 @@ func Identify(rec *meta.PartitionRecord, pol Policy, s Source) Refusal {
 	case s.LeaderEpoch > epochMost:
 		return noEpochLeft(s.LeaderEpoch)
 	case s.Timelines != nil && len(s.Timelines) == 0:
-		return Refusal{SourceNotReady, "the source is a mirror itself, and has not taken over its own source's timelines yet"}
+		return Refusal{SourceNotReady, "the source is itself a mirror and has not adopted its own source's timelines yet"}
 	}
 	return s.Mirrored.refusal(rec, pol, &s)
 }
@@ -111,7 +111,7 @@ const epochMost = types.LeaderEpoch(1<<31 - 1 - 1<<24)
 // noEpochLeft refuses an epoch above which no election would be possible here: a partition
 // would stand for good, and every controller with it.
 func noEpochLeft(shown types.LeaderEpoch) Refusal {
-	return Refusal{SourceInconsistent, fmt.Sprintf("the source shows leader epoch %d; above %d no room is left for elections here", shown, epochMost)}
+	return Refusal{SourceInconsistent, fmt.Sprintf("the source reports leader epoch %d; above %d too few epochs are left for elections here", shown, epochMost)}
 }
 
 // isOtherTopic refuses a topic that has our topic's name alone (R26).
@@ -119,11 +119,11 @@ func isOtherTopic(rec *meta.PartitionRecord, pol Policy, s Source) Refusal {
 	if pol.Rules.NoIdentity || isKnownID(rec.Mirror, pol.TopicID, s.TopicID) || lacksSourceID(rec) && s.Timelines == nil {
 		return Refusal{}
 	}
-	return Refusal{TopicIDMismatch, fmt.Sprintf("the source's topic has id %s, ours %s: it was deleted and made again", s.TopicID, pol.TopicID)}
+	return Refusal{TopicIDMismatch, fmt.Sprintf("the topic has id %s at the source and %s here: it was recreated", s.TopicID, pol.TopicID)}
 }
 
 func regressed(shown, seen types.LeaderEpoch) Refusal {
-	return Refusal{SourceEpochRegressed, fmt.Sprintf("the source shows leader epoch %d, %d was seen", shown, seen)}
+	return Refusal{SourceEpochRegressed, fmt.Sprintf("the source reports leader epoch %d after reporting %d", shown, seen)}
 }
 
 // listOf is the source's list, its root derived where the source knows none (R16).
@@ -196,7 +196,7 @@ func (p *Partition) gap(own *Own) (trouble, bool) {
 	}
 	return trouble{
 		reason: SourceGap, from: own.LogEnd, to: p.source.LogStart,
-		detail: fmt.Sprintf("%d-%d: the source's log starts at %d, ours ends at %d", own.LogEnd, p.source.LogStart-1, p.source.LogStart, own.LogEnd),
+		detail: fmt.Sprintf("%d-%d: the source's log starts at %d, the local log ends at %d", own.LogEnd, p.source.LogStart-1, p.source.LogStart, own.LogEnd),
 	}, p.policy.ContinueOverGaps || p.rec.Mirror.GapAccepted
 }
 
@@ -275,7 +275,7 @@ func (p *Partition) diverged(own *Own, d replica.EpochEnd, out *Effects) {
 	lastBefore, _ := p.look.LastEpoch()
 	p.look = p.look.CutTo(replica.CutPoint(&p.look, d))
 	if lastAfter, _ := p.look.LastEpoch(); p.look.LogEnd == before && lastAfter == lastBefore {
-		p.failWith(trouble{reason: CorruptSource, detail: fmt.Sprintf("the source answers (%d, %d), which asks for nothing", d.Epoch, d.End)}, out)
+		p.failWith(trouble{reason: CorruptSource, detail: fmt.Sprintf("the source reports a divergence (epoch %d, end offset %d) that leaves nothing to truncate", d.Epoch, d.End)}, out)
 		return
 	}
 	p.compare(out)
@@ -290,9 +290,9 @@ func (p *Partition) outOfRange(own *Own, out *Effects) {
 	case at < p.source.LogStart:
 		p.restartOverGap(own, out)
 	case ok && e > p.source.LeaderEpoch && p.source.LeaderEpoch >= 0:
-		p.failWith(trouble{reason: SourceEpochRegressed, detail: fmt.Sprintf("our last epoch is %d, the source's leader epoch %d", e, p.source.LeaderEpoch)}, out)
+		p.failWith(trouble{reason: SourceEpochRegressed, detail: fmt.Sprintf("the last local epoch is %d, but the source's leader epoch is %d", e, p.source.LeaderEpoch)}, out)
 	case at <= p.source.LogEnd || ok && at <= p.facts.End:
-		p.insist(SourceLeaderMoved, fmt.Sprintf("offset %d is out of the source's range, %d-%d was seen", at, p.facts.Start, p.facts.End), out)
+		p.insist(SourceLeaderMoved, fmt.Sprintf("offset %d is out of range at the source, whose last known range is %d-%d", at, p.facts.Start, p.facts.End), out)
 	default:
 		// Beyond the source's end with nothing to compare: the only case in which a
 		// log start falls.

@@ -62,9 +62,9 @@ func NeedsFence(rec *meta.PartitionRecord) bool { return rec.Writable }
 func MayAdopt(rec *meta.PartitionRecord, open int) Refusal {
 	switch {
 	case rec.Writable:
-		return Refusal{StaleRequest, "clients may write to it again since the first look; the same command closes it"}
+		return Refusal{StaleRequest, "it became writable again after the first check; run the command again"}
 	case rec.Fence != nil && open > 0:
-		return Refusal{AlreadyFenced, fmt.Sprintf("it is closed for a switchover to cluster %s, and has %d transactions open that end first; then the same command goes on", rec.Fence.ClusterID, open)}
+		return Refusal{AlreadyFenced, fmt.Sprintf("it is fenced for a switchover to cluster %s and has %d open transactions; run the command again when they have ended", rec.Fence.ClusterID, open)}
 	}
 	return Refusal{}
 }
@@ -116,7 +116,7 @@ func AdoptStart(rec *meta.PartitionRecord, r StartRequest, pol Policy, s Source,
 // took it back before the adoption: writable again, in a new epoch, nothing cut (R25).
 func GoBack(rec *meta.PartitionRecord, r Refusal) (meta.PartitionRecord, error) {
 	if rec.Mirror == nil || rec.Writable || rec.Mirror.State != meta.MirrorStarting {
-		return meta.PartitionRecord{}, &Refusal{NothingToAbandon, "no start is under way"}
+		return meta.PartitionRecord{}, &Refusal{NothingToAbandon, "no failback is in progress"}
 	}
 	return goBack(rec, r), nil
 }
@@ -133,9 +133,9 @@ type AbandonRequest struct {
 func Abandonable(rec *meta.PartitionRecord) error {
 	switch {
 	case !rec.IsMirror() || len(rec.Mirror.Before) == 0 && !rec.Mirror.Copied:
-		return &Refusal{NothingToAbandon, "no start of an existing partition is under way"}
+		return &Refusal{NothingToAbandon, "no failback of this partition is in progress"}
 	case len(rec.Mirror.Before) == 0 || rec.Mirror.Copied:
-		return &Refusal{TooLate, "records of the new source have been accepted since the adoption: fail over instead"}
+		return &Refusal{TooLate, "the failback has already fetched from the new source: fail over instead"}
 	}
 	return nil
 }
@@ -207,7 +207,7 @@ func AcceptGap(rec *meta.PartitionRecord) (meta.PartitionRecord, error) {
 		return meta.PartitionRecord{}, err
 	}
 	if reason, _ := ReasonOf(rec.Mirror.Reason); rec.Mirror.State != meta.MirrorFailed || reason != SourceGap {
-		return meta.PartitionRecord{}, &Refusal{NoGap, "it does not stand at a gap"}
+		return meta.PartitionRecord{}, &Refusal{NoGap, "it is not blocked by a gap"}
 	}
 	out := rec.Clone()
 	out.Mirror.GapAccepted = true

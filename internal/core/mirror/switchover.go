@@ -32,7 +32,7 @@ func holderOf(s *meta.Switchover) Holder { return Holder{s.Broker, s.BrokerEpoch
 // take the place of its. restore is the one that the metadata came from, now the wall clock's.
 func BeginSwitchover(rec *meta.MirrorRecord, by Holder, restore string, now types.Millis) (meta.MirrorRecord, error) {
 	if rec.Want != meta.WantRunning {
-		return meta.MirrorRecord{}, &Refusal{NotMirror, fmt.Sprintf("the mirror is to be %s", rec.Want)}
+		return meta.MirrorRecord{}, &Refusal{NotMirror, fmt.Sprintf("the mirror is set to %s", rec.Want)}
 	}
 	a := meta.Attempt{Restore: restore, Number: 1}
 	if s := rec.Switch; s != nil && s.Attempt.Restore == restore {
@@ -50,13 +50,13 @@ func OrderSwitchover(rec *meta.MirrorRecord, a meta.Attempt, by Holder) (meta.Mi
 	s := rec.Switch
 	switch {
 	case s == nil || s.Attempt != a || s.StartID != rec.StartID:
-		return meta.MirrorRecord{}, &Refusal{StaleRequest, "another switchover of the mirror has begun, or it was started anew, since this one began"}
+		return meta.MirrorRecord{}, &Refusal{StaleRequest, "another switchover or a new mirror generation has started since this switchover began"}
 	case s.State == meta.SwitchReturning || s.State == meta.SwitchOver:
-		return meta.MirrorRecord{}, &Refusal{StaleRequest, fmt.Sprintf("broker %d has given this switchover up", s.Broker)}
+		return meta.MirrorRecord{}, &Refusal{StaleRequest, fmt.Sprintf("broker %d canceled this switchover", s.Broker)}
 	case rec.Want == meta.WantStopped:
 		return *rec, nil
 	case holderOf(s) != by:
-		return meta.MirrorRecord{}, &Refusal{StaleRequest, fmt.Sprintf("broker %d has lost the registration in which the switchover began", s.Broker)}
+		return meta.MirrorRecord{}, &Refusal{StaleRequest, fmt.Sprintf("broker %d lost its registration during the switchover", s.Broker)}
 	}
 	out := *rec
 	out.Want, out.Cut = meta.WantStopped, nil
@@ -77,13 +77,13 @@ func GiveUpSwitchover(rec *meta.MirrorRecord, by Holder, restore string, alive f
 	s := rec.Switch
 	switch {
 	case s == nil || s.State == meta.SwitchOver:
-		return meta.MirrorRecord{}, &Refusal{NothingToAbandon, "no switchover of the mirror is under way"}
+		return meta.MirrorRecord{}, &Refusal{NothingToAbandon, "no switchover of the mirror is in progress"}
 	case s.State == meta.SwitchOrdered || rec.Want == meta.WantStopped || s.StartID != rec.StartID:
-		return meta.MirrorRecord{}, &Refusal{TooLate, "the mirror was failed over since: what is closed at its source stays closed"}
+		return meta.MirrorRecord{}, &Refusal{TooLate, "the mirror has since been failed over, so the source stays fenced"}
 	case s.Attempt.Restore != restore:
-		return meta.MirrorRecord{}, &Refusal{TooLate, "the metadata came from a backup since, which may lack a promotion: what is closed at the source is an operator's to open (tidemark mirror reopen there)"}
+		return meta.MirrorRecord{}, &Refusal{TooLate, "the metadata has since been restored from a backup that may predate a promotion, so an operator must lift the source's fence (tidemark mirror reopen there)"}
 	case holderOf(s) != by && alive(holderOf(s)):
-		return meta.MirrorRecord{}, &Refusal{TooLate, fmt.Sprintf("broker %d is at work at it", s.Broker)}
+		return meta.MirrorRecord{}, &Refusal{TooLate, fmt.Sprintf("broker %d is running it", s.Broker)}
 	}
 	out := *rec
 	out.Switch = withState(s, meta.SwitchReturning, by)
@@ -110,7 +110,7 @@ func MayTakeBack(rec *meta.MirrorRecord, a meta.Attempt, by Holder) bool {
 // EndReturn makes the record of a switchover whose fences are taken back.
 func EndReturn(rec *meta.MirrorRecord, a meta.Attempt, by Holder) (meta.MirrorRecord, error) {
 	if !MayTakeBack(rec, a, by) {
-		return meta.MirrorRecord{}, &Refusal{StaleRequest, "another broker, or a later switchover, has to do with it by now"}
+		return meta.MirrorRecord{}, &Refusal{StaleRequest, "another broker or a later switchover has taken over"}
 	}
 	out := *rec
 	out.Switch = withState(rec.Switch, meta.SwitchOver, by)
@@ -132,15 +132,15 @@ func CloseForSwitchover(rec *meta.PartitionRecord, f meta.Fence) (meta.Partition
 	old := rec.Fence
 	switch {
 	case old != nil && !old.IsOfStart(f):
-		return meta.PartitionRecord{}, &Refusal{AlreadyFenced, fmt.Sprintf("it is closed for a switchover to cluster %s already", old.ClusterID)}
+		return meta.PartitionRecord{}, &Refusal{AlreadyFenced, fmt.Sprintf("it is already fenced for a switchover to cluster %s", old.ClusterID)}
 	case old != nil && old.Attempt == f.Attempt:
 		return *rec, nil
 	case old != nil && !f.Attempt.After(old.Attempt):
-		return meta.PartitionRecord{}, &Refusal{StaleRequest, "it is closed for another switchover of the same mirror, which began later, or whose metadata came from a backup: tidemark mirror reopen here opens it"}
+		return meta.PartitionRecord{}, &Refusal{StaleRequest, "it is fenced by another switchover of the same mirror, which started later or whose metadata was restored from a backup: run tidemark mirror reopen on the source"}
 	case old == nil && !rec.Writable:
-		return meta.PartitionRecord{}, &Refusal{SourceIsMirror, "it is a mirror itself: switch over from where it is written"}
+		return meta.PartitionRecord{}, &Refusal{SourceIsMirror, "it is itself a mirror: switch over from the primary"}
 	case old == nil && isTakenBack(rec, f):
-		return meta.PartitionRecord{}, &Refusal{StaleRequest, "this switchover was given up, and its fence taken back"}
+		return meta.PartitionRecord{}, &Refusal{StaleRequest, "this switchover was canceled and its fence lifted"}
 	}
 	out := rec.Clone()
 	out.Writable, out.Fence = false, &f
@@ -164,13 +164,13 @@ func TakeBack(rec *meta.PartitionRecord, f meta.Fence) (meta.PartitionRecord, er
 	old := rec.Fence
 	switch {
 	case f.Attempt.IsZero() || old != nil && old.Attempt.IsZero():
-		return meta.PartitionRecord{}, &Refusal{FenceUnnamed, "the cluster's level, or the program that closed it, knows no attempts: tidemark mirror reopen here opens it"}
+		return meta.PartitionRecord{}, &Refusal{FenceUnnamed, "the cluster's feature level, or the version that set the fence, cannot lift it automatically: run tidemark mirror reopen on the source"}
 	case old == nil && (!rec.Writable || isTakenBack(rec, f)):
 		return *rec, nil // a mirror by now, or asked again
 	case old != nil && !old.IsOfStart(f):
-		return meta.PartitionRecord{}, &Refusal{StaleRequest, fmt.Sprintf("it is closed for start %s of cluster %s", old.StartID, old.ClusterID)}
+		return meta.PartitionRecord{}, &Refusal{StaleRequest, fmt.Sprintf("it is fenced for generation %s of cluster %s", old.StartID, old.ClusterID)}
 	case old != nil && old.Attempt != f.Attempt && !f.Attempt.After(old.Attempt):
-		return meta.PartitionRecord{}, &Refusal{StaleRequest, "it is closed for a later switchover of the same mirror"}
+		return meta.PartitionRecord{}, &Refusal{StaleRequest, "it is fenced for a later switchover of the same mirror"}
 	}
 	out := rec.Clone()
 	out.Fence, out.Returned = nil, &f
@@ -192,9 +192,9 @@ func Reopen(rec *meta.PartitionRecord, startID string) (meta.PartitionRecord, er
 	case rec.Fence == nil:
 		return *rec, nil
 	case startID != "" && startID != rec.Fence.StartID:
-		return meta.PartitionRecord{}, &Refusal{StaleRequest, fmt.Sprintf("it is closed for start %s, not %s", rec.Fence.StartID, startID)}
+		return meta.PartitionRecord{}, &Refusal{StaleRequest, fmt.Sprintf("it is fenced for generation %s, not %s", rec.Fence.StartID, startID)}
 	case startID != "" && !rec.Fence.Attempt.IsZero():
-		return meta.PartitionRecord{}, &Refusal{StaleRequest, "it is closed for a later switchover of the same mirror"}
+		return meta.PartitionRecord{}, &Refusal{StaleRequest, "it is fenced for a later switchover of the same mirror"}
 	}
 	out := rec.Clone()
 	out.Writable, out.Fence = true, nil

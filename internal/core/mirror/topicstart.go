@@ -42,5 +42,5 @@ func OfEarlierStart(m *meta.MirrorState, order string) error {
 	if order == "" || m == nil || start == m.StartID && begun >= m.Begun {
 		return nil
 	}
-	return &Refusal{StaleRequest, fmt.Sprintf("the order is for start %s, and it was started anew since: it follows start %s; look at mirror status, and order anew what is still wanted", order, TopicStart(m))}
+	return &Refusal{StaleRequest, fmt.Sprintf("the request is for generation %s, but the topic is now in generation %s; check mirror status, and repeat the command if it still applies", order, TopicStart(m))}
 }

@@ -32,7 +32,7 @@ func TestOfEarlierStart(t *testing.T) {
 		t.Helper()
 		err := OfEarlierStart(&meta.MirrorState{StartID: "s1", Begun: begun}, order)
 		var r *Refusal
-		if errors.As(err, &r) != refused || refused && (r.Reason != StaleRequest || !strings.Contains(r.Detail, "for start "+order) || !strings.Contains(r.Detail, "started anew")) {
+		if errors.As(err, &r) != refused || refused && (r.Reason != StaleRequest || !strings.Contains(r.Detail, "for generation "+order) || !strings.Contains(r.Detail, "is now in generation")) {
 			t.Errorf("begun %d, order %q: %v", begun, order, err)
 		}
 	}

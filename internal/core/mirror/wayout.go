@@ -5,37 +5,37 @@ package mirror
 func (r Reason) WayOut() string {
 	switch r {
 	case SourceTopicGone:
-		return "the topic was deleted at the source: `mirror failover NAME --topic T` keeps this copy, writable; `topic delete T` then removes it"
+		return "the topic was deleted at the source: run `mirror failover NAME --topic T` to make this copy writable, then `topic delete T` if you do not need it"
 	case TopicIDMismatch:
-		return "`mirror failover NAME --topic T` keeps this copy, writable; `topic delete T` then makes room, and the source's new topic is mirrored"
+		return "run `mirror failover NAME --topic T` to make this copy writable; to discard it and mirror the source's new topic, then run `topic delete T`"
 	case OtherCluster:
-		return "`mirror alter NAME --source` points at the cluster that was copied, `mirror failover NAME` ends the mirror; a mirror of the other cluster has another name"
+		return "correct the address with `mirror alter NAME --source`, or end the mirror with `mirror failover NAME`; a different source cluster needs a new mirror"
 	case SourceRewritten, SourceEpochRegressed:
-		return "the source is older than what was copied, or not what it was: put the source right and `mirror resume NAME`; or `mirror failover NAME --topic T` keeps this copy, writable, and `topic delete T` then has the source's copied anew"
+		return "the source's log is older than this copy, or was rewritten: repair the source and run `mirror resume NAME`, or keep this copy with `mirror failover NAME --topic T`; after that, `topic delete T` discards it and copies the source's again"
 	case SourceInconsistent:
-		return "nothing is cut while the source contradicts itself; when its leader has changed, or `mirror resume NAME` says so, it is asked again; `mirror failover NAME --topic T` keeps this copy"
+		return "truncation is suspended while the source is inconsistent: move leadership at the source, retry with `mirror resume NAME`, or keep this copy with `mirror failover NAME --topic T`"
 	case SourceGap:
-		return "the source has dropped records that are missing here: `mirror accept-gap NAME --topic T` goes on behind them"
+		return "the source deleted records before they were copied: run `mirror accept-gap NAME --topic T` to skip them and resume mirroring"
 	case UnrelatedLogs, PlanRequired:
-		return "`mirror preview NAME --topic T` shows what would be cut here and gives a plan, `mirror failback NAME --plan PLAN` does it; the vault keeps what is cut"
+		return "run `mirror preview NAME --topic T` to see what would be truncated here, then `mirror failback NAME --plan PLAN`; truncated records are saved in the vault"
 	case AheadOfSource:
-		return "this cluster was promoted and the source wasn't told: make the source a mirror of this cluster, or `mirror preview NAME --topic T --rollback` shows how to give the promotion up"
+		return "this cluster was promoted and the source was not: preview undoing the failover with `mirror preview NAME --topic T --rollback` or, if the source runs Tidemark, make it a mirror of this cluster"
 	case MirrorLoop:
-		return "`mirror alter NAME --exclude` leaves the topic out here; or fail it over at the source"
+		return "skip the topic here with `mirror alter NAME --exclude`, or fail it over at the source"
 	case VaultFull:
-		return "`vault purge` makes room, or raise vault.max.bytes"
+		return "free space with `vault purge`, or raise vault.max.bytes"
 	case TimelineUnknown:
-		return "the partition's file timeline-checkpoint is missing or can't be read: put it back from a copy of the folder; or stop the node and move the folder away, and the partition is copied anew"
+		return "the partition's timeline-checkpoint file is missing or unreadable: restore it from a backup, or stop the node and move the partition's directory away so that it is copied again"
 	case MetadataWentBack:
-		return "the metadata is older than the log: put the newer back; or stop all nodes and run `cluster restore --in-place`"
+		return "the metadata is older than the log: restore the newer metadata, or stop all nodes and run `cluster restore --in-place`"
 	case SourceTooOld:
-		return "sources are Apache Kafka 2.1 and later"
+		return "upgrade the source to Apache Kafka 2.1 or later"
 	case SourceAuth:
-		return "`mirror alter NAME --source-config FILE` replaces the source's properties"
+		return "grant any missing ACL at the source, or correct the credentials and TLS settings with `mirror alter NAME --source-config FILE`"
 	case SourceThrottled:
 		return "raise the source's consumer_byte_rate quota for the mirror's user or client id; a batch larger than about ten seconds of quota is never sent"
 	case DiskFull:
-		return "make room on the disk: it goes on by itself"
+		return "free disk space; mirroring resumes automatically"
 	}
 	return ""
 }

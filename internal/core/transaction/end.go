@@ -146,10 +146,10 @@ func (t *Table) sweep(now types.Millis, out *Effects) {
 		switch {
 		case x.changing:
 		case x.meta.State == Ongoing && now-x.startedAt >= x.meta.Timeout && !t.Rules.NoTimeouts:
-			out.Notes = append(out.Notes, Note{ID: x.id, What: "transaction was open for too long and is aborted", Metadata: x.meta})
+			out.Notes = append(out.Notes, Note{ID: x.id, What: "aborting a transaction that timed out", Metadata: x.meta})
 			t.decide(x, x.meta.fenced(wall), out, func(errcode.Code, *Effects) {})
 		case t.hasLost(x):
-			out.Notes = append(out.Notes, Note{ID: x.id, What: "transaction is aborted: partitions of it are another cluster's mirrors now", Metadata: x.meta})
+			out.Notes = append(out.Notes, Note{ID: x.id, What: "aborting a transaction: some of its partitions now mirror another cluster", Metadata: x.meta})
 			t.decide(x, x.meta.fenced(wall), out, func(errcode.Code, *Effects) {})
 		case x.meta.State == Empty || x.meta.State == CompleteCommit || x.meta.State == CompleteAbort:
 			if wall-x.meta.UpdatedAt >= t.cfg.IDExpiration {

@@ -42,7 +42,7 @@ func (t *Table) endWithin(now types.Millis, ev EndWithin, out *Effects) {
 			continue // what it becomes shows when the question comes again
 		}
 		r.Aborted = append(r.Aborted, l)
-		out.Notes = append(out.Notes, Note{ID: x.id, What: "transaction is aborted: partitions of it are closed for a switchover", Metadata: *m})
+		out.Notes = append(out.Notes, Note{ID: x.id, What: "aborting a transaction: some of its partitions are fenced for a switchover", Metadata: *m})
 		t.decide(x, m.fenced(t.wall(now)), out, func(errcode.Code, *Effects) {})
 	}
 	out.reply(ev.Request, r)

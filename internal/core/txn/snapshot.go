@@ -67,7 +67,7 @@ func DecodeSnapshot(b []byte, end types.Offset) (*State, error) {
 		return nil, fmt.Errorf("%w: %d bytes are too few", ErrSnapshot, len(b))
 	}
 	if v := int16(binary.BigEndian.Uint16(b)); v != snapshotVersion {
-		return nil, fmt.Errorf("%w: version %d, known is %d", ErrSnapshot, v, snapshotVersion)
+		return nil, fmt.Errorf("%w: version %d, expected %d", ErrSnapshot, v, snapshotVersion)
 	}
 	if want, got := binary.BigEndian.Uint32(b[2:]), crc32.Checksum(b[headSize:], castagnoli); want != got {
 		return nil, fmt.Errorf("%w: checksum is %08x, file says %08x", ErrSnapshot, got, want)

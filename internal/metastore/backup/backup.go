@@ -80,7 +80,7 @@ type trailer struct {
 }
 
 // ErrDamaged is matched by the error of a file that isn't a whole backup.
-var ErrDamaged = errors.New("not a whole backup of tidemark's metadata")
+var ErrDamaged = errors.New("not a complete tidemark metadata backup")
 
 // Take reads a cluster's metadata from a store, all of it at one revision (R9).
 func Take(ctx context.Context, store metastore.Store, clusterID string) (*Backup, error) {
@@ -95,7 +95,7 @@ func Take(ctx context.Context, store metastore.Store, clusterID string) (*Backup
 func Of(clusterID string, kvs []meta.KV, revision meta.Revision) (*Backup, error) {
 	image, _ := meta.Load(clusterID, kvs, revision)
 	if _, ok := image.Cluster(); !ok {
-		return nil, fmt.Errorf("the metadata store knows nothing of cluster %s", clusterID)
+		return nil, fmt.Errorf("the metadata store has no cluster %s", clusterID)
 	}
 	levels, _ := image.FinalizedFeatures()
 	b := &Backup{Header: Header{Format: format, V: version, ClusterID: clusterID, Revision: revision, Levels: levels}}
@@ -186,7 +186,7 @@ func Read(r io.Reader) (*Backup, error) {
 		return nil, fmt.Errorf("%w: its digest is %s but should be %s: it was changed", ErrDamaged, want, end.SHA256)
 	}
 	if lines.in.Scan() {
-		return nil, fmt.Errorf("%w: something follows the last line", ErrDamaged)
+		return nil, fmt.Errorf("%w: trailing data after the last line", ErrDamaged)
 	}
 	return b, nil
 }

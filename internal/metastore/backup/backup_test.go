@@ -92,7 +92,7 @@ func TestRoundTrip(t *testing.T) {
 			t.Errorf("%s ends with its lease", kv.Key)
 		}
 	}
-	if _, err := backup.Take(context.Background(), filled(t), "c2"); err == nil || !strings.Contains(err.Error(), "knows nothing of cluster c2") {
+	if _, err := backup.Take(context.Background(), filled(t), "c2"); err == nil || !strings.Contains(err.Error(), "has no cluster c2") {
 		t.Errorf("a cluster that isn't there: %v", err)
 	}
 }
@@ -112,7 +112,7 @@ func TestDamage(t *testing.T) {
 	f("another program's", []byte(`{"format":"x"}`+"\n"), "doesn't say")
 	f("cut", file[:len(file)-40], "line 12")
 	f("cut at a line", file[:bytes.LastIndexByte(file[:len(file)-1], '\n')+1], "ends before line 12")
-	f("longer", append(bytes.Clone(file), "{}\n"...), "something follows")
+	f("longer", append(bytes.Clone(file), "{}\n"...), "trailing data")
 	f("changed", bytes.Replace(file, []byte(`\"partitions\":2`), []byte(`\"partitions\":3`), 1), "it was changed")
 	for i := range file {
 		damaged := bytes.Clone(file)

@@ -16,13 +16,13 @@ import (
 )
 
 // errLogCut: a member's log ends before what its database has applied.
-var errLogCut = errors.New("its log lost its end")
+var errLogCut = errors.New("its log is truncated")
 
 // errLogGap: the files of the log don't follow each other from its snapshot on.
 var errLogGap = errors.New("a write-ahead log file is missing")
 
 // errLogEmptied: a file of the log lacks what every one begins with.
-var errLogEmptied = errors.New("a file of its log holds nothing")
+var errLogEmptied = errors.New("one of its log files is empty")
 
 // checkFiles looks for files of a log that were emptied, or are all zeros: etcd begins
 // each with records of its own before it gives the file its name, and trips over their absence.

@@ -199,7 +199,7 @@ func (s *Server) launch(cfg *embed.Config) error {
 func (s *Server) own() *etcd.Store {
 	cfg, err := s.o.clientTLS()
 	if err != nil {
-		s.o.Logger.Error("metadata: other members can't be asked for their health", "err", err) // it could be read when the ports were opened
+		s.o.Logger.Error("metadata: cannot check the health of other members", "err", err) // it could be read when the ports were opened
 	}
 	return etcd.New(v3client.New(s.etcd.Server), etcd.Options{MaxTxnOps: MaxTxnOps, AskProgress: true, TLS: cfg})
 }

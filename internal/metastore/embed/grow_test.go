@@ -349,7 +349,7 @@ func TestAMemberThatOthersHaveYetToHearOf(t *testing.T) {
 func firstWrite(c chan struct{}) io.Writer {
 	var once sync.Once
 	return writerFunc(func(b []byte) (int, error) {
-		if bytes.Contains(b, []byte("hasn't heard of this one yet")) {
+		if bytes.Contains(b, []byte("does not know this one yet")) {
 			once.Do(func() { close(c) })
 		}
 		return len(b), nil

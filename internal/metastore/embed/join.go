@@ -120,7 +120,7 @@ func (s *Server) startMember(ctx context.Context, fresh bool) error {
 			return err
 		}
 		if s.o.mayListen() != nil {
-			s.o.Logger.Warn("metadata: this member listens without TLS where other machines reach it; set metadata.ssl.*, or metadata.plaintext=true if that is meant", "at", s.place.Peer)
+			s.o.Logger.Warn("metadata: this member is reachable from other machines without TLS; set metadata.ssl.*, or metadata.plaintext=true if that is intended", "at", s.place.Peer)
 		}
 	}
 	if err := s.launchMember(ctx, fresh); err != nil {
@@ -166,7 +166,7 @@ func (s *Server) launchMember(ctx context.Context, fresh bool) error {
 		if err == nil || !fresh || !isUnheardOf(err) || exists(filepath.Join(folder, "member", "wal")) || time.Since(began) > unheardMost {
 			return err
 		}
-		s.o.Logger.Debug("metadata: a member that was asked hasn't heard of this one yet; trying again", "err", err)
+		s.o.Logger.Debug("metadata: another member does not know this one yet; retrying", "err", err)
 		select {
 		case <-time.After(promotePause):
 		case <-ctx.Done():
@@ -323,7 +323,7 @@ func (s *Server) standIn() bool {
 		return false
 	default:
 		if _, all, err = now.AddLearner(s.ctx, s.peerURL()); err != nil {
-			s.o.Logger.Debug("metadata: a free place among the members isn't taken yet", "err", err)
+			s.o.Logger.Debug("metadata: cannot fill a vacancy in the quorum yet", "err", err)
 			return false
 		}
 	}
@@ -338,16 +338,16 @@ func (s *Server) standIn() bool {
 		err = s.launch(s.config(s.place))
 	}
 	if err != nil {
-		s.o.Logger.Warn("metadata: this node could not take a free place among the members; trying again", "err", err)
+		s.o.Logger.Warn("metadata: this node could not fill a vacancy in the quorum; retrying", "err", err)
 		s.closeEtcd()
 		s.etcd = nil
 		*s.place = before
 		if err := s.place.write(s.o.Dir); err != nil {
-			s.o.Logger.Warn("metadata: this node's place can't be kept", "err", err)
+			s.o.Logger.Warn("metadata: cannot save this node's membership", "err", err)
 		}
 		return false
 	}
-	s.o.Logger.Info("metadata: this node takes a free place among the members", "member", s.place.Name)
+	s.o.Logger.Info("metadata: this node is filling a vacancy in the quorum", "member", s.place.Name)
 	return true
 }
 
@@ -425,7 +425,7 @@ func (s *Server) keepEndpoints(endpoints []string) bool {
 	}
 	s.place.Endpoints = endpoints
 	if err := s.place.write(s.o.Dir); err != nil {
-		s.o.Logger.Warn("metadata: the members' addresses can't be kept", "err", err)
+		s.o.Logger.Warn("metadata: cannot save the members' addresses", "err", err)
 	}
 	return true
 }
@@ -486,7 +486,7 @@ func (s *Server) openPorts(ctx context.Context) error {
 	s.closeEtcd()
 	s.etcd, s.place = nil, p
 	if err := s.startMember(ctx, false); err != nil {
-		err = fmt.Errorf("the metadata member can't be started with ports: %w", err)
+		err = fmt.Errorf("cannot start the metadata member with network listeners: %w", err)
 		s.fail(err)
 		return err
 	}
@@ -517,7 +517,7 @@ func (s *Server) admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if scheme, _, ok := strings.Cut(r.PeerURL, "://"); ok && scheme != s.o.scheme() {
-		return member.JoinAnswer{}, fmt.Errorf("this cluster's metadata members speak %s and the node would speak %s: "+
+		return member.JoinAnswer{}, fmt.Errorf("this cluster's metadata members use %s and the node would use %s: "+
 			"give it the same metadata.ssl.keystore.location and metadata.ssl.truststore.location settings as the others", s.o.scheme(), scheme)
 	}
 	if s.place == nil {
@@ -547,7 +547,7 @@ func (s *Server) admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 	}
 	if !known && r.PeerURL != "" && len(all) < VotersMax {
 		if m := slices.IndexFunc(all, func(m etcd.Member) bool { return m.Learner }); m >= 0 {
-			return member.JoinAnswer{}, fmt.Errorf("%w (member %s at %v) and has not caught up; wait until it is a voter, or take it out: tidemark cluster remove %s",
+			return member.JoinAnswer{}, fmt.Errorf("%w (member %s at %v) and has not caught up; wait until it is a voter, or remove it: tidemark cluster remove %s",
 				errLearning, memberID(all[m].ID), all[m].Peers, memberID(all[m].ID))
 		}
 		if _, all, err = now.AddLearner(ctx, r.PeerURL); err != nil {

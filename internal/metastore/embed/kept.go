@@ -44,5 +44,5 @@ func (s *Server) errNotKept(id string) error {
 		id = "ID"
 	}
 	return fmt.Errorf("metadata directory %s holds nothing, and this node's member had its data there: is the disk mounted? If it is permanently lost, "+
-		"take the member out through another node (tidemark cluster remove %s), move %s away and start with --join", folder, id, s.o.Dir)
+		"remove the member through another node (tidemark cluster remove %s), move %s away and start with --join", folder, id, s.o.Dir)
 }

@@ -61,7 +61,7 @@ func resettable(ctx context.Context, o Options) (*place, error) {
 		return nil, err
 	}
 	if p == nil {
-		return nil, fmt.Errorf("%s holds a lone member: there is nothing to reset", o.Dir)
+		return nil, fmt.Errorf("%s holds the only member: there is nothing to reset", o.Dir)
 	}
 	return p, refuseAlive(ctx, o, p)
 }

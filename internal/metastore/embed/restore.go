@@ -105,7 +105,7 @@ func Edit(ctx context.Context, o Options, edit func(context.Context, metastore.S
 		return err
 	}
 	if p != nil {
-		return fmt.Errorf("%s holds one member of several: tidemark cluster reset makes it the only one, and marks what it holds as gone back", o.Dir)
+		return fmt.Errorf("%s holds one member of several: tidemark cluster reset makes it the only one and marks its metadata as restored", o.Dir)
 	}
 	return with(ctx, o, edit)
 }

@@ -31,7 +31,7 @@ func openFault(dir string, free int64, err error) error {
 }
 
 // waysOut of a damaged folder, the one that keeps the most first. None touches a record in the log dirs.
-const waysOut = "One of several: take it out (tidemark cluster remove), move the directory away and start with --join. " +
-	"A lone one: restore it from a backup (tidemark cluster restore FILE); without one, from its own database (tidemark cluster restore --from-database), " +
-	"which follows the log by a moment; if that can't be read either, from the partitions in the log dirs (tidemark cluster restore --from-folders), " +
+const waysOut = "If it is one of several members: remove it (tidemark cluster remove), move the directory away and start with --join. " +
+	"If it is the only member: restore it from a backup (tidemark cluster restore FILE); without one, from its own database (tidemark cluster restore --from-database), " +
+	"which lags the log slightly; if that is unreadable too, from the partitions in the log dirs (tidemark cluster restore --from-folders), " +
 	"which keeps all records and forgets settings, ACLs and users. Each of them leaves the log dirs' records where they are, and keeps the damaged directory aside"

@@ -30,7 +30,7 @@ type Salvaged struct {
 }
 
 // ErrNoDatabase is matched when a folder's database is absent or can't be read whole.
-var ErrNoDatabase = errors.New("no database that can be read")
+var ErrNoDatabase = errors.New("no readable database")
 
 // Salvage reads the database of a stopped node's member, whose log is cut,
 // damaged or lost. The database follows the log by a moment: what the log held
@@ -76,7 +76,7 @@ func readDatabase(path string) (s Salvaged, err error) {
 	s.At = info.ModTime()
 	err = db.View(func(tx *bbolt.Tx) error {
 		if tx.Size() > info.Size() {
-			return fmt.Errorf("it is cut: %d bytes of %d are there", info.Size(), tx.Size())
+			return fmt.Errorf("it is truncated: %d of %d bytes are present", info.Size(), tx.Size())
 		}
 		keys := tx.Bucket([]byte("key"))
 		if keys == nil {
@@ -94,7 +94,7 @@ func (s *Salvaged) gather(versions *bbolt.Bucket) error {
 		// etcd's form: revision, "_", number within the revision's transaction, and "t" for a deletion.
 		deleted := len(version) == 18 && version[17] == 't'
 		if len(version) != 17 && !deleted || version[8] != '_' {
-			return fmt.Errorf("it is damaged: %x is no revision", version)
+			return fmt.Errorf("it is damaged: %x is not a revision", version)
 		}
 		revision := metastore.Revision(binary.BigEndian.Uint64(version))
 		var kv mvccpb.KeyValue

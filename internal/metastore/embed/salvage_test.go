@@ -106,11 +106,11 @@ func TestDamagedLogs(t *testing.T) {
 		})
 	}
 	f("torn in an earlier file", "", func(d *damaged) { d.cut(d.walFiles()[0], 3<<20) })
-	f("torn tail", "lost its end", func(d *damaged) {
+	f("torn tail", "log is truncated", func(d *damaged) {
 		files := d.walFiles()
 		d.cut(files[len(files)-1], 200)
 	})
-	f("the last file lost", "lost its end", func(d *damaged) { d.remove(d.walFiles()[1:]...) })
+	f("the last file lost", "log is truncated", func(d *damaged) { d.remove(d.walFiles()[1:]...) })
 	f("the first file lost", "log file is missing", func(d *damaged) { d.remove(d.walFiles()[0]) })
 	f("all files lost", "holds none", func(d *damaged) { d.remove(d.walFiles()...) })
 	f("the log's folder lost", "holds none", func(d *damaged) { d.remove(d.member("wal")) })

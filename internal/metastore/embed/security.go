@@ -101,5 +101,5 @@ func (s *Server) probe(ctx context.Context, endpoints []string) error {
 	if len(faults) == 0 {
 		return nil
 	}
-	return fmt.Errorf("this node can't speak to the cluster's metadata members: %s", strings.Join(faults, "; "))
+	return fmt.Errorf("this node cannot connect to the cluster's metadata members: %s", strings.Join(faults, "; "))
 }

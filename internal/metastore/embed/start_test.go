@@ -231,9 +231,9 @@ func TestRefusedFolders(t *testing.T) {
 		}
 		return dir
 	}
-	f("emptied log", nil, "holds nothing", func(t *testing.T, dir string) string { return emptied(t, dir, 0) })
-	f("log of zeros", nil, "holds nothing", func(t *testing.T, dir string) string { return emptied(t, dir, 8<<20) })
-	f("emptied log beside no database", nil, "holds nothing", func(t *testing.T, dir string) string {
+	f("emptied log", nil, "log files is empty", func(t *testing.T, dir string) string { return emptied(t, dir, 0) })
+	f("log of zeros", nil, "log files is empty", func(t *testing.T, dir string) string { return emptied(t, dir, 8<<20) })
+	f("emptied log beside no database", nil, "log files is empty", func(t *testing.T, dir string) string {
 		emptied(t, dir, 0)
 		if err := os.RemoveAll(filepath.Join(dir, "etcd", "member", "snap")); err != nil {
 			t.Fatal(err)

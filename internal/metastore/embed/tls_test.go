@@ -48,7 +48,7 @@ func TestTLSCluster(t *testing.T) {
 		}
 	}
 	with("plain", nil)
-	g.refused("plain", "would speak http")
+	g.refused("plain", "would use http")
 	with("stranger", &etcd.TLSFiles{Cert: other.Certificate("127.0.0.1"), CA: other.File})
 	g.refused("stranger", "isn't signed by an authority in this node's metadata.ssl.truststore.location")
 	with("impostor", &etcd.TLSFiles{Cert: other.Certificate("127.0.0.1"), CA: own.File})
@@ -93,7 +93,7 @@ func TestWrongName(t *testing.T) {
 		}
 	}
 	g.start("a", "")
-	g.refused("b", "isn't made for that name")
+	g.refused("b", "is not valid for that name")
 }
 
 // TestPlaintextStaysAtHome: a member opens no port without TLS where other machines reach it.

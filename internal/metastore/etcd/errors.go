@@ -52,9 +52,9 @@ func authFault(err error) string {
 		etcd error
 		says string
 	}{
-		{rpctypes.ErrUserEmpty, "it asks for a user: set metadata.username and metadata.password"},
-		{rpctypes.ErrAuthFailed, "the user or the password isn't right (metadata.username, metadata.password)"},
-		{rpctypes.ErrAuthNotEnabled, "it knows no users: leave out metadata.username and metadata.password, or enable authentication there"},
+		{rpctypes.ErrUserEmpty, "it requires authentication: set metadata.username and metadata.password"},
+		{rpctypes.ErrAuthFailed, "wrong user name or password (metadata.username, metadata.password)"},
+		{rpctypes.ErrAuthNotEnabled, "it has authentication disabled: remove metadata.username and metadata.password, or enable authentication there"},
 		{rpctypes.ErrPermissionDenied, "the user needs to read and write keys below /tidemark/: etcdctl role grant-permission ROLE --prefix=true readwrite /tidemark/"},
 	} {
 		if errors.Is(err, f.etcd) || strings.Contains(err.Error(), rpctypes.ErrorDesc(f.etcd)) {

@@ -118,9 +118,9 @@ func greet(host string, conn net.Conn) error {
 	first := make([]byte, 1)
 	switch _, err := io.ReadFull(conn, first); {
 	case err != nil:
-		return fmt.Errorf("%s: it ends the connection: does it want TLS? (metadata.ssl.truststore.location and metadata.ssl.keystore.location): %w", host, err)
+		return fmt.Errorf("%s: it closed the connection and may require TLS (metadata.ssl.truststore.location and metadata.ssl.keystore.location): %w", host, err)
 	case first[0] == tlsAlert:
-		return fmt.Errorf("%s: it wants TLS: set metadata.ssl.truststore.location and metadata.ssl.keystore.location", host)
+		return fmt.Errorf("%s: it requires TLS: set metadata.ssl.truststore.location and metadata.ssl.keystore.location", host)
 	}
 	return nil
 }
@@ -139,11 +139,11 @@ func handshakeFault(host string, err error) error {
 	case errors.As(err, &unknown):
 		return fmt.Errorf("%s: its certificate isn't signed by an authority in this node's metadata.ssl.truststore.location: %w", host, err)
 	case errors.As(err, &name):
-		return fmt.Errorf("%s: its certificate isn't made for that name: make one that lists it, or set metadata.host there to a name that it lists: %w", host, err)
+		return fmt.Errorf("%s: its certificate is not valid for that name: issue one that lists it, or set metadata.host there to a name that it lists: %w", host, err)
 	case errors.As(err, &invalid):
 		return fmt.Errorf("%s: its certificate can't be used: %w", host, err)
 	case errors.As(err, &header):
-		return fmt.Errorf("%s: it speaks no TLS; set metadata.ssl.keystore.location and metadata.ssl.truststore.location there too, or leave them out here: %w", host, err)
+		return fmt.Errorf("%s: it does not use TLS; set metadata.ssl.keystore.location and metadata.ssl.truststore.location there too, or remove them here: %w", host, err)
 	case errors.As(err, &alert), strings.Contains(text, "remote error: tls"):
 		return fmt.Errorf("%s: it doesn't accept this node's certificate (metadata.ssl.keystore.location): an authority in its metadata.ssl.truststore.location must have signed it: %w", host, err)
 	}

@@ -55,10 +55,10 @@ func (System) Probes(profile string) []string {
 // line of its log: the branch that writes it was reached.
 var knownClusterProbes = []string{
 	"broker: log dir offline", "broker: slow shard", "broker: starved task",
-	"broker says: ISR change proposed", "broker says: an ISR change may have happened or not; waiting for the record",
+	"broker says: ISR change proposed", "broker says: the outcome of an ISR change is unknown; waiting for the metadata",
 	"broker says: fetch from a leader failed", "broker says: fetching from a leader again", "broker says: leaders could not be moved before the shutdown",
 	"broker says: leaders moved", "broker says: log truncated to match the leader", "broker says: log dir goes offline", "broker says: log recovered",
-	"broker says: partition can't be served", "broker says: partition can't follow its leader; trying again",
+	"broker says: partition can't be served", "broker says: cannot replicate the partition from its leader; retrying",
 	"broker says: the registration can't be renewed", "broker says: the registration has expired; registering again", "broker says: this broker is the controller",
 	"broker says: unclean election: records may be lost", "broker says: directory of a partition no longer assigned to this node was set aside",
 	"consumer: truncated",
@@ -77,7 +77,7 @@ var knownClusterProbes = []string{
 // knownTxnProbes are those of clients' transactions.
 var knownTxnProbes = []string{
 	"broker says: a transaction's marker is older than its producer's batches", "broker says: transaction coordinator loaded its ids",
-	"broker says: transaction was open for too long and is aborted",
+	"broker says: aborting a transaction that timed out",
 	"end: a transaction is aborted", "end: a transaction is committed", "end: a transaction is open",
 	"transaction: a batch of unknown fate", "transaction: coordinator loads", "transaction: request timed out",
 	"transaction: the stable offset stands below the mark", "transaction: waits for the one before",

@@ -50,7 +50,7 @@ func (System) Probes(profile string) []string {
 
 // knownDrillProbes are those of drills.
 var knownDrillProbes = []string{
-	"action: drill", "action: drill-delete", "action: drill-write", "broker says: fork of a drill that came to nothing is removed",
+	"action: drill", "action: drill-delete", "action: drill-write", "broker says: removing the fork of a failed drill",
 	"drill: a fork is there", "verb: drill done", "verb: drill-delete done",
 }
 
@@ -61,7 +61,7 @@ var knownCutProbes = []string{
 
 // knownCrossingProbes are those of transactions that go through switchovers.
 var knownCrossingProbes = []string{
-	"action: txn-dies", "broker says: transaction is aborted: partitions of it are closed for a switchover",
+	"action: txn-dies", "broker says: aborting a transaction: some of its partitions are fenced for a switchover",
 	"end: a transaction is aborted", "end: a transaction is committed", "end: a transaction is open",
 	"switchover: a marker passes the fence", "switchover: judged for its transactions", "switchover: ordered", "switchover: taken back",
 }

@@ -308,7 +308,7 @@ func (o *operatorLog) WithAttrs([]slog.Attr) slog.Handler { return o }
 func (o *operatorLog) WithGroup(string) slog.Handler { return o }
 
 func (o *operatorLog) Handle(_ context.Context, r slog.Record) error {
-	if r.Message == "records that the promotion found are lost" {
+	if r.Message == "records present at the promotion are lost" {
 		at := map[string]types.Offset{}
 		r.Attrs(func(a slog.Attr) bool {
 			if v, ok := a.Value.Any().(types.Offset); ok {

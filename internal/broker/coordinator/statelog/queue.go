@@ -9,7 +9,7 @@ import (
 )
 
 // ErrShut is a queue that takes nothing any more.
-var ErrShut = errors.New("the queue is shut")
+var ErrShut = errors.New("the queue is closed")
 
 // Queue holds what a loop is asked to do, oldest first. Any goroutine puts, the loop takes.
 type Queue[T any] struct {

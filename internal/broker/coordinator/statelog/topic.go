@@ -53,7 +53,7 @@ func (t *Topic) Ensure(ctx context.Context) (*meta.Topic, error) {
 	}
 	_, err := t.o.Topics.Create(ctx, t.AsMade())
 	if err != nil && !errors.Is(err, wire.ErrTopicAlreadyExists) {
-		t.o.Logger.Warn("a coordinator's topic can't be created", "topic", t.o.Name, "err", err)
+		t.o.Logger.Warn("cannot create a coordinator's internal topic", "topic", t.o.Name, "err", err)
 		return nil, wire.Errorf(wire.ErrCoordinatorNotAvailable, "%s can't be created yet.", t.o.Name)
 	}
 	if found, ok := t.o.Image().TopicByName(t.o.Name); ok {

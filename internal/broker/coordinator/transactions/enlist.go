@@ -24,7 +24,7 @@ func (c *Coordinator) Enlist(ctx context.Context, add transaction.Add) errcode.C
 	}
 	code, err := c.o.Peers.AddPartitionsToTxn(ctx, at, add)
 	if err != nil {
-		c.o.Logger.Debug("a transaction's coordinator can't be asked", "broker", at, "transactionalId", add.ID, "err", err)
+		c.o.Logger.Debug("cannot reach a transaction coordinator", "broker", at, "transactionalId", add.ID, "err", err)
 		return errcode.CoordinatorNotAvailable
 	}
 	return code

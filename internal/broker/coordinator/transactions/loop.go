@@ -105,7 +105,7 @@ func (l *loop) load() error {
 			case err == nil:
 				l.table.Replay(r)
 			case !errors.Is(err, errOtherRecord):
-				l.Logger.Warn("unreadable record in the transaction state is passed over", "offset", it.Record.Offset, "err", err)
+				l.Logger.Warn("skipping an unreadable record in the transaction state topic", "offset", it.Record.Offset, "err", err)
 			}
 		}
 		return it.Err()

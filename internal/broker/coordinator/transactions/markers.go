@@ -141,7 +141,7 @@ func (k *couriers) deliver(broker types.BrokerID, errands []errand) []errand {
 			k.written(e)
 		case wire.ErrTransactionCoordinatorFenced:
 			// A later coordinator has written there already, and completes the transaction.
-			k.c.o.Logger.Debug("a marker comes too late", "partition", e.tp, "transactionalId", e.m.ID, "err", codes[i])
+			k.c.o.Logger.Debug("stale transaction marker", "partition", e.tp, "transactionalId", e.m.ID, "err", codes[i])
 		case wire.ErrInvalidProducerEpoch:
 			// The log has the producer's later batches: what this marker ends isn't open there. It is a
 			// later coordinator's doing, which fences the completion; or the coordinators' log has lost
@@ -192,7 +192,7 @@ func (k *couriers) ask(ctx context.Context, broker types.BrokerID, errands []err
 	}
 	answers, err := k.c.o.Peers.WriteTxnMarkers(ctx, broker, markers)
 	if err != nil || len(answers) != len(markers) {
-		k.c.o.Logger.Debug("markers can't be brought to a broker", "broker", broker, "markers", len(markers), "err", err)
+		k.c.o.Logger.Debug("cannot send transaction markers to a broker", "broker", broker, "markers", len(markers), "err", err)
 		return false
 	}
 	for n := range markers {

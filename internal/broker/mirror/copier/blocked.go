@@ -14,7 +14,7 @@ const syncReads = "reads"
 
 // rejected is the event for an error code that the source returned for the partition.
 func (c *Copier) rejected(t core.Ticket, code source.Code) core.SourceFailed {
-	detail := "the source answered " + code.String()
+	detail := "the source returned " + code.String()
 	if code == source.CodeTopicAuthorizationFailed {
 		detail = c.readDenied()
 	}

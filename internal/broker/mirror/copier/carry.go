@@ -138,10 +138,10 @@ func (c *Copier) onLog(o host.Owned, e core.Effect, checkpoint, data []byte) err
 func (c *Copier) note(e core.Cut) string {
 	note := fmt.Sprintf("mirror %s: the source's epoch %d ends at %d", c.link.Name, e.SourceEpoch, e.SourceEnd)
 	if e.Cause == core.CauseTimeline {
-		note = "mirror " + c.link.Name + ": first cut"
+		note = "mirror " + c.link.Name + ": timeline truncation"
 	}
 	if e.Anew {
-		note += "; compaction here had reached above: the whole log is copied anew"
+		note += "; the log was compacted past the truncation point, so it is copied again in full"
 	}
 	return note
 }
@@ -162,7 +162,7 @@ func (c *Copier) tellCut(o host.Owned, before log.View, r log.CutResult, cause l
 	n := int64(r.To - r.From)
 	c.link.Metrics.Mirror.Cuts.WithLabelValues(c.link.Name, string(cause)).Inc()
 	c.link.Metrics.Log.CutRecords.WithLabelValues(string(cause), string(log.OrderedBySource)).Add(float64(n))
-	message := fmt.Sprintf("%s: %d offsets (%d to %d) were cut because of %s, %s; vault entry %s", c.tp, n, r.From, r.To-1, cause, status.OrderText(log.OrderedBySource), status.OrNone(r.KeptID))
+	message := fmt.Sprintf("%s: %d offsets (%d to %d) were truncated because of %s, %s; vault entry %s", c.tp, n, r.From, r.To-1, cause, status.OrderText(log.OrderedBySource), status.OrNone(r.KeptID))
 	if len(r.LostTransactions) > 0 {
 		message += fmt.Sprintf("; %d producers' transactions lost their marker", len(r.LostTransactions))
 	}
@@ -178,7 +178,7 @@ func (c *Copier) tellCut(o host.Owned, before log.View, r log.CutResult, cause l
 }
 
 // errRefusedBatch is what the log says of a batch that the reply's headers didn't show to be bad.
-var errRefusedBatch = errors.New("the source's batch was refused")
+var errRefusedBatch = errors.New("the source's batch was rejected")
 
 // append appends the first batches of the reply as they came.
 func (c *Copier) append(o host.Owned, e core.Append, data []byte) error {
@@ -196,7 +196,7 @@ func (c *Copier) append(o host.Owned, e core.Append, data []byte) error {
 	case a.StoppedBy != nil:
 		return fmt.Errorf("%w at offset %d: %w", errRefusedBatch, a.NextOffset, a.StoppedBy)
 	case a.Batches != e.Batches:
-		return fmt.Errorf("%w: %d of %d went in", errRefusedBatch, a.Batches, e.Batches)
+		return fmt.Errorf("%w: %d of %d batches were appended", errRefusedBatch, a.Batches, e.Batches)
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func prefixOf(b []byte, n int) (int, error) {
 			return 0, fmt.Errorf("%w: %w", errRefusedBatch, err)
 		}
 		if size += h.Size(); size > len(b) {
-			return 0, fmt.Errorf("%w: it is cut short", errRefusedBatch)
+			return 0, fmt.Errorf("%w: it is incomplete", errRefusedBatch)
 		}
 	}
 	return size, nil

@@ -32,10 +32,10 @@ func lineages(ctx context.Context, client host.Source, broker types.BrokerID, li
 func (k *looked) takeLineage(a source.Lineage) core.SourceFailed {
 	switch {
 	case a.Code != 0:
-		return core.SourceFailed{Reason: reasonOfCode(a.Code), Detail: "the source answers " + a.Code.String() + " for its timelines"}
+		return core.SourceFailed{Reason: reasonOfCode(a.Code), Detail: "the source returned " + a.Code.String() + " for its timelines"}
 	case a.LeaderEpoch != k.source.LeaderEpoch:
 		return core.SourceFailed{Reason: core.SourceLeaderMoved,
-			Detail: fmt.Sprintf("the source's timelines are of leader epoch %d, its metadata of %d", a.LeaderEpoch, k.source.LeaderEpoch)}
+			Detail: fmt.Sprintf("the source's timelines are at leader epoch %d but its metadata is at %d", a.LeaderEpoch, k.source.LeaderEpoch)}
 	}
 	k.source.Timelines = make(timeline.List, len(a.Timelines))
 	for i, t := range a.Timelines {

@@ -62,7 +62,7 @@ func (view *SourceView) ends(ctx context.Context, broker types.BrokerID, list []
 			continue
 		case starts[tp].Code != 0 || ends[tp].Code != 0:
 			code := host.FirstCode(starts[tp], ends[tp])
-			view.faults[tp] = &core.Refusal{Reason: reasonOfCode(code), Detail: "the source answers " + code.String() + " for its offsets"}
+			view.faults[tp] = &core.Refusal{Reason: reasonOfCode(code), Detail: "the source returned " + code.String() + " for its offsets"}
 			continue
 		}
 		if told != nil {
@@ -110,7 +110,7 @@ func (view *SourceView) asker(ctx context.Context, k *looked) core.Ask {
 		case code == source.CodeUnknownLeaderEpoch:
 			reply.Kind = replica.AnswerUnknownEpoch
 		case code != 0:
-			return reply, &core.Refusal{Reason: reasonOfCode(code), Detail: "the source answers " + code.String()}
+			return reply, &core.Refusal{Reason: reasonOfCode(code), Detail: "the source returned " + code.String()}
 		case diverging != nil:
 			reply.Kind, reply.Diverging = replica.AnswerDiverging, replica.EpochEnd{Epoch: diverging.Epoch, End: diverging.End}
 		}
@@ -120,7 +120,7 @@ func (view *SourceView) asker(ctx context.Context, k *looked) core.Ask {
 		case err != nil:
 			return reply, err
 		case code != 0:
-			return reply, &core.Refusal{Reason: reasonOfCode(code), Detail: "the source answers " + code.String()}
+			return reply, &core.Refusal{Reason: reasonOfCode(code), Detail: "the source returned " + code.String()}
 		}
 		if reply.Kind == replica.AnswerData && reply.LogStart >= r.Offset {
 			yes, err := view.vouches(ctx, k, r.LastEpoch, r.Offset)
@@ -183,7 +183,7 @@ func (view *SourceView) DryRun(ctx context.Context, l host.LedPartition, pol cor
 	}
 	k := view.at[l.Name]
 	if k == nil {
-		return plan, own, nil, 0, fmt.Errorf("%s was not looked at", l.Name)
+		return plan, own, nil, 0, fmt.Errorf("%s was not checked at the source", l.Name)
 	}
 	if own, rec, rev, err = Snapshot(ctx, l.Partition); err != nil {
 		return plan, own, rec, rev, err

@@ -159,13 +159,13 @@ func leaderOf(c *Copier, md *source.Metadata, t *source.Topic) (*looked, core.So
 	}
 	if t == nil || t.Code == source.CodeUnknownTopicOrPartition || (t.Code == 0 && int(c.tp.Partition) >= len(t.Partitions)) {
 		if c.gone++; c.gone < goneLooks {
-			return fail(core.SourceLeaderMoved, "the source does not show the partition")
+			return fail(core.SourceLeaderMoved, "the source does not list the partition")
 		}
 		return fail(core.SourceTopicGone, "the source no longer has the partition")
 	}
 	c.gone = 0
 	if t.Code != 0 {
-		return fail(reasonOfCode(t.Code), "the source answers %s for the topic", t.Code)
+		return fail(reasonOfCode(t.Code), "the source returned %s for the topic", t.Code)
 	}
 	p := t.Partitions[c.tp.Partition]
 	if p.Leader == types.NoBroker {
@@ -192,7 +192,7 @@ func (l *lookups) ends(ctx context.Context, client host.Source, broker types.Bro
 		}
 		start, end := starts[k.c.tp], ends[k.c.tp]
 		if code := host.FirstCode(start, end); code != 0 {
-			k.c.Send(core.SourceFailed{Ticket: k.ticket, Reason: reasonOfCode(code), Detail: "the source answers " + code.String() + " for its offsets"})
+			k.c.Send(core.SourceFailed{Ticket: k.ticket, Reason: reasonOfCode(code), Detail: "the source returned " + code.String() + " for its offsets"})
 			continue
 		}
 		if told != nil {
@@ -215,9 +215,9 @@ func (l *lookups) ends(ctx context.Context, client host.Source, broker types.Bro
 func leaderless(tp types.TopicPartition, md *source.Metadata, p *source.Partition) core.SourceFailed {
 	if p.Code == source.CodeListenerNotFound { // it has one: no election helps
 		return core.SourceFailed{Reason: core.SourceUnreachable, Detail: fmt.Sprintf(
-			"the leader of %s of the source (cluster %s) can't be reached through the listener that the mirror uses (%s): give that broker the listener, or the mirror bootstrap addresses of one that all brokers have", tp, status.OrNone(md.ClusterID), p.Code)}
+			"the leader of %s at the source (cluster %s) is not reachable on the mirror's listener (%s): add that listener to the broker, or bootstrap the mirror from a listener that all brokers have", tp, status.OrNone(md.ClusterID), p.Code)}
 	}
-	where := fmt.Sprintf("%s of the source (cluster %s) has no leader", tp, status.OrNone(md.ClusterID))
+	where := fmt.Sprintf("%s at the source (cluster %s) has no leader", tp, status.OrNone(md.ClusterID))
 	for _, b := range md.Brokers {
 		if slices.Contains(p.ISR, b.ID) && !slices.Contains(p.Offline, b.ID) {
 			return core.SourceFailed{Reason: core.SourceLeaderMoved, Detail: fmt.Sprintf("%s at the moment (%s): broker %d there is in sync and about to be elected", where, p.Code, b.ID)}
@@ -228,7 +228,7 @@ func leaderless(tp types.TopicPartition, md *source.Metadata, p *source.Partitio
 		at = md.Brokers[0].Address()
 	}
 	return core.SourceFailed{Reason: core.SourceNoLeader, Detail: fmt.Sprintf(
-		"%s, and none of its in-sync replicas %v is up (down: %v): start one of those brokers again, or let another replica lead there that may lack records: kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d (on a Tidemark source: tidemark cluster elect)",
+		"%s, and none of its in-sync replicas %v is up (down: %v): restart one of those brokers, or elect an out-of-sync replica, which may lose records: kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d (on a Tidemark source: tidemark cluster elect)",
 		where, p.ISR, p.Offline, at, tp.Topic, tp.Partition)}
 }
 

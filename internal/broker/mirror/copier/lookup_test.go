@@ -31,7 +31,7 @@ func TestLeaderlessSourceIsSaid(t *testing.T) {
 		if st.State != state {
 			t.Errorf("%+v: %s, want %s", p, st.State, state)
 		}
-		for _, w := range append(words, "t-1 of the source (cluster far)", string(reason)+": ") {
+		for _, w := range append(words, "t-1 at the source (cluster far)", string(reason)+": ") {
 			if !strings.Contains(st.Reason, w) {
 				t.Errorf("%+v: %q lacks %q", p, st.Reason, w)
 			}

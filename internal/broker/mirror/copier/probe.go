@@ -59,7 +59,7 @@ func (set *Set) compareLast(ctx context.Context, c *Copier, e core.Probe) (core.
 		out.Result = core.ProbeMissing // below the source's log start: nothing to compare
 		return out, nil
 	case p.Code != 0:
-		return core.Probed{}, fmt.Errorf("the source answers %s", p.Code)
+		return core.Probed{}, fmt.Errorf("the source returned %s", p.Code)
 	}
 	byRecord := set.isCompacted(c) || p.IsConverted(h.BaseOffset)
 	out.Result, err = compareWith(own, h, p.Records, byRecord)
@@ -85,7 +85,7 @@ func compareWith(own []byte, h batch.Header, theirs []byte, compacted bool) (cor
 	}
 	t, err := batch.ParseHeader(theirs)
 	if err != nil {
-		return 0, &source.Error{Kind: source.ErrProtocol, Sentence: "the batch to compare can't be read", Cause: err}
+		return 0, &source.Error{Kind: source.ErrProtocol, Sentence: "cannot read the batch to compare", Cause: err}
 	}
 	switch {
 	case t.BaseOffset > h.LastOffset():

@@ -27,7 +27,7 @@ func ReadBack(ctx context.Context, v host.VaultLister, l host.LedPartition, from
 	}
 	kept, ok := v.(vaultReader)
 	if !ok {
-		return 0, errors.New("there is no vault to read the cut records back from")
+		return 0, errors.New("there is no vault to restore the truncated records from")
 	}
 	entries, err := v.List()
 	if err != nil {
@@ -37,7 +37,7 @@ func ReadBack(ctx context.Context, v host.VaultLister, l host.LedPartition, from
 		return e.TopicID != l.ID.Topic || e.Partition != l.ID.Number || e.Damaged != "" || e.From > from || e.To < to
 	})
 	if len(entries) == 0 {
-		return 0, fmt.Errorf("the vault no longer has what the first cut took of %s (offsets %d to %d): fail over instead, and replay what there is", l.Name, from, to-1)
+		return 0, fmt.Errorf("the vault no longer has the records truncated from %s (offsets %d to %d): fail over instead, and replay the remaining entries", l.Name, from, to-1)
 	}
 	if err := l.Partition.Do(ctx, func(o host.Owned) error { return o.Log().SetTimelineCheckpoint(before.Format()) }); err != nil {
 		return 0, err
@@ -60,7 +60,7 @@ func ReadBack(ctx context.Context, v host.VaultLister, l host.LedPartition, from
 			return err
 		}
 		if end := o.Log().View().LogEnd; end < to {
-			return fmt.Errorf("the log of %s ends at %d and not at %d after the vault's records", l.Name, end, to)
+			return fmt.Errorf("the log of %s ends at %d instead of %d after the restore from the vault", l.Name, end, to)
 		}
 		return nil
 	})

@@ -55,7 +55,7 @@ type drilled struct {
 }
 
 // errDrillRuns refuses two drills at a time from one node.
-var errDrillRuns = fmt.Errorf("another drill is being made through this node: %w; try again when it is done", status.ErrState)
+var errDrillRuns = fmt.Errorf("this node is creating another drill: %w; try again when it is done", status.ErrState)
 
 // Drill makes a fork of topics and groups of a mirror that clients may write to, and
 // says how long a failover would have taken and what it would have lacked. The mirror
@@ -87,9 +87,9 @@ func (svc *Service) Drill(ctx context.Context, name string, r status.DrillReques
 		made, known := d.giveUp(ctx)
 		switch {
 		case !known:
-			return d.report, fmt.Errorf("drill %s of mirror %s: whether it was made is not known: %w; `mirror drill list` tells once the metadata can be read, and `mirror drill delete %s` takes it back", r.Drill, name, err, r.Drill)
+			return d.report, fmt.Errorf("drill %s of mirror %s may or may not have been created: %w; check with `mirror drill list` once the metadata is available, and remove it with `mirror drill delete %s`", r.Drill, name, err, r.Drill)
 		case !made:
-			return d.report, fmt.Errorf("drill %s of mirror %s: %w; nothing of it was made", r.Drill, name, err)
+			return d.report, fmt.Errorf("drill %s of mirror %s: %w; nothing was created", r.Drill, name, err)
 		}
 	}
 	d.use(ctx)
@@ -105,7 +105,7 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 	case !ok:
 		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	case e.Record.Want != meta.WantRunning:
-		return nil, fmt.Errorf("mirror %s is %s: %w; only of a running mirror there is a drill", name, e.Record.Want, status.ErrState)
+		return nil, fmt.Errorf("mirror %s is %s: %w; a drill needs a running mirror", name, e.Record.Want, status.ErrState)
 	}
 	chosen, err := mirrorconfig.NewFilter(&meta.MirrorRecord{Topics: r.Topics, Groups: r.Groups})
 	if err != nil {
@@ -196,7 +196,7 @@ func (d *drill) make(ctx context.Context) error {
 }
 
 // errDrillDropped ends the making of a drill whose record was taken away.
-var errDrillDropped = fmt.Errorf("it was given up meanwhile (mirror drill delete): %w", status.ErrState)
+var errDrillDropped = fmt.Errorf("it was canceled (mirror drill delete): %w", status.ErrState)
 
 // use has the fork serve, gives it its groups and proves it. What fails here is told
 // in the report: the fork is there.
@@ -291,7 +291,7 @@ func (d *drill) allAnswered(n int, err error) error {
 	if n == len(d.list) {
 		return nil // a broker that leads nothing of it matters to nobody
 	}
-	return errors.Join(fmt.Errorf("the leaders of %d of %d partitions did not do their part", len(d.list)-n, len(d.list)), err)
+	return errors.Join(fmt.Errorf("the leaders of %d of %d partitions did not complete this step", len(d.list)-n, len(d.list)), err)
 }
 
 // roll has every replica begin a segment: what is below can be linked. A replica that
@@ -314,7 +314,7 @@ func (d *drill) findPoints(ctx context.Context) error {
 		p.point = a.ForkPoint
 	})
 	if len(moved) > 0 {
-		return fmt.Errorf("the leader epoch of %s rose meanwhile: %w; try again", strings.Join(moved[:min(len(moved), 5)], ", "), status.ErrState)
+		return fmt.Errorf("the leader epoch of %s changed during the drill: %w; try again", strings.Join(moved[:min(len(moved), 5)], ", "), status.ErrState)
 	}
 	return d.allAnswered(answered, err)
 }
@@ -330,7 +330,7 @@ func (d *drill) fork(ctx context.Context) error {
 	for _, p := range d.list {
 		leader := slices.IndexFunc(p.inSync, func(m meta.ISRMember) bool { return m.ID == p.point.Leader })
 		if leader < 0 || len(p.inSync) < p.point.Need {
-			return errors.Join(fmt.Errorf("%s was forked by %d replicas and its leader %v; %d and the leader are needed", p.tp, len(p.inSync), leader >= 0, p.point.Need), err)
+			return errors.Join(fmt.Errorf("%s was forked by %d replicas (leader included: %v); it needs %d, including the leader", p.tp, len(p.inSync), leader >= 0, p.point.Need), err)
 		}
 		p.inSync[0], p.inSync[leader] = p.inSync[leader], p.inSync[0]
 	}
@@ -358,7 +358,7 @@ func (d *drill) prove(ctx context.Context) error {
 	err := d.ask(ctx, partDrillProve, func(p *drilled, a *peer.DrillAnswer) { p.shown.Proved, p.shown.Fault = a.Fault == "", a.Fault })
 	for _, p := range d.list {
 		if !p.shown.Proved && p.shown.Fault == "" {
-			p.shown.Fault = "nobody leads it at the moment"
+			p.shown.Fault = "it has no leader"
 		}
 	}
 	return err
@@ -394,7 +394,7 @@ func (d *drill) tell() {
 			groups++
 		}
 	}
-	head := fmt.Sprintf("drill %s of mirror %s: %d partitions of %d topics and %d groups are forked under %s; a failover of them would have taken at most %.0f ms. %d of %d partitions took a record with acks=all and gave it back.",
+	head := fmt.Sprintf("drill %s of mirror %s: %d partitions of %d topics and %d groups are forked under %s; a failover would have taken at most %.0f ms. %d of %d partitions passed a produce (acks=all) and fetch test.",
 		d.req.Drill, d.mirror, len(d.list), len(d.topics), groups, d.report.Prefix, d.report.FailoverMs, proved, len(d.list))
 	lines := []string{head}
 	if d.report.Loss != nil {

@@ -78,7 +78,7 @@ func (d *drill) writeOffsets(ctx context.Context, offsets map[string][]peer.Dril
 	for name := range offsets {
 		fault, ok := written[name]
 		if !ok {
-			fault = "no broker coordinates it at the moment"
+			fault = "it has no coordinator"
 		}
 		if fault != "" {
 			groups[name].Fault = fault

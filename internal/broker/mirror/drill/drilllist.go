@@ -96,7 +96,7 @@ func (svc *Service) addOffline(ctx context.Context, image *meta.Image, list []st
 				status.DescribeLeaderless(image, p, svc.env.Node.Me(), &st)
 				say(tp.Topic, fmt.Sprintf("%s: %s", tp, st.Reason))
 			case !ok && unasked != nil:
-				of[tp.Topic].Faults = append(of[tp.Topic].Faults, fmt.Sprintf("%s: its leader, broker %d, can't be asked", tp, p.Record.Leader))
+				of[tp.Topic].Faults = append(of[tp.Topic].Faults, fmt.Sprintf("%s: its leader, broker %d, did not respond", tp, p.Record.Leader))
 			}
 		}
 	}
@@ -144,7 +144,7 @@ func (svc *Service) DeleteDrill(ctx context.Context, drill string, dryRun bool) 
 	run := e.Record.Mark()
 	var words []string
 	if e.Record.State == meta.DrillMaking {
-		words = append(words, fmt.Sprintf("drill %s is being made through broker %d: %s", drill, e.Record.Broker, would(dryRun, "given up")))
+		words = append(words, fmt.Sprintf("drill %s is being created by broker %d: %s", drill, e.Record.Broker, would(dryRun, "canceled")))
 	}
 	if e.Record.State == meta.DrillReady {
 		for t := range image.DrillTopics(run) {
@@ -156,10 +156,10 @@ func (svc *Service) DeleteDrill(ctx context.Context, drill string, dryRun bool) 
 		return words, nil
 	}
 	if _, err := svc.dropUnless(ctx, run, ""); err != nil {
-		return nil, fmt.Errorf("drill %s: %w; it may have been dropped or not: the same command again settles it", drill, err)
+		return nil, fmt.Errorf("drill %s: %w; it may or may not have been deleted: run the command again", drill, err)
 	}
 	if !svc.awaitDrillGone(ctx, run) {
-		return append(words, fmt.Sprintf("nobody sees drill %s any more; the controller is still deleting its records, and until then the name is in use", drill)), nil
+		return append(words, fmt.Sprintf("drill %s is no longer visible to clients; its name stays in use until the controller has deleted its metadata", drill)), nil
 	}
 	return append(words, fmt.Sprintf("drill %s is gone", drill)), nil
 }
@@ -196,7 +196,7 @@ func (svc *Service) deleteOldDrill(ctx context.Context, drill string, dryRun boo
 	}
 	switch {
 	case len(faults) > 0:
-		return words, fmt.Errorf("drill %s: %w; the same command again deletes the rest", drill, errors.Join(faults...))
+		return words, fmt.Errorf("drill %s: %w; run the command again to delete the rest", drill, errors.Join(faults...))
 	case len(words) == 0:
 		return nil, fmt.Errorf("drill %s: %w", drill, status.ErrUnknownDrill)
 	}

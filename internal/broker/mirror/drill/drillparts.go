@@ -75,7 +75,7 @@ func (svc *Service) drillHere(ctx context.Context, what string, p peer.Request) 
 	case partDrillLook:
 		return svc.drillsHere(), nil
 	}
-	return nil, fmt.Errorf("this broker knows no part %q: it runs another version", what)
+	return nil, fmt.Errorf("this broker does not support operation %q: it runs another version", what)
 }
 
 // eachDrilled does one part for the partitions that it concerns here.
@@ -143,7 +143,7 @@ func (svc *Service) rehearseOne(ctx context.Context, part host.Partition, a peer
 	}
 	r := svc.copiersOf(rec.Mirror.Name)
 	if r == nil {
-		return answer, fmt.Errorf("mirror %s is not at work on this node yet: %w; try again", rec.Mirror.Name, status.ErrState)
+		return answer, fmt.Errorf("mirror %s is not running on this node yet: %w; try again", rec.Mirror.Name, status.ErrState)
 	}
 	c := r.Copier(a.ID())
 	err := part.Do(ctx, func(o host.Owned) error {

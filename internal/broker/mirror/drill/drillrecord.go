@@ -38,10 +38,10 @@ func (svc *Service) freeDrillName(ctx context.Context, name string, dryRun bool)
 	}
 	switch r := e.Record; {
 	case r.State == meta.DrillReady:
-		return fmt.Errorf("drill %s of mirror %s exists, begun at %s: %w; delete it first (mirror drill delete %s), or choose another name",
+		return fmt.Errorf("drill %s of mirror %s exists, created at %s: %w; delete it first (mirror drill delete %s), or choose another name",
 			name, r.Mirror, time.UnixMilli(int64(r.At)).UTC().Format(time.RFC3339), status.ErrState, name)
 	case r.State == meta.DrillMaking && !control.IsAbandoned(image, r) && r.Broker != me.ID:
-		return fmt.Errorf("drill %s of mirror %s is being made through broker %d: %w; wait for it, give it up (mirror drill delete %s), or choose another name",
+		return fmt.Errorf("drill %s of mirror %s is being created by broker %d: %w; wait for it, cancel it (mirror drill delete %s), or choose another name",
 			name, r.Mirror, r.Broker, status.ErrState, name)
 	}
 	// Nobody makes it: this node makes one drill at a time, and this is the one.
@@ -49,7 +49,7 @@ func (svc *Service) freeDrillName(ctx context.Context, name string, dryRun bool)
 		return nil
 	}
 	if _, err := svc.dropUnless(ctx, e.Record.Mark(), ""); err != nil {
-		return fmt.Errorf("drill %s: what is left of an earlier one can't be dropped: %w", name, err)
+		return fmt.Errorf("drill %s: cannot clean up an earlier drill of that name: %w", name, err)
 	}
 	if !svc.awaitDrillGone(ctx, e.Record.Mark()) {
 		return fmt.Errorf("drill %s: an earlier one is still being deleted: %w; try again", name, status.ErrState)
@@ -75,7 +75,7 @@ func (d *drill) begin(ctx context.Context) error {
 		return drillRefusal(err)
 	}
 	if _, err := n.Commit(ctx, plan); err != nil {
-		return fmt.Errorf("%w; another drill of the name was begun, or this node was registered anew: try again", err)
+		return fmt.Errorf("%w; another drill of that name was started, or this node registered again: try again", err)
 	}
 	e, ok := n.Image().Drill(d.run.Name)
 	if !ok || !e.Record.Is(d.run) {
@@ -136,7 +136,7 @@ func (d *drill) carryOut(ctx context.Context, plan meta.Plan) error {
 	case d.svc.env.Node.Image().DrillState(&d.run) != meta.DrillMaking:
 		return errDrillDropped
 	}
-	return fmt.Errorf("%w; a topic of such a name was made meanwhile, or a broker was registered anew: try again", err)
+	return fmt.Errorf("%w; a topic with a conflicting name was created, or a broker registered again: try again", err)
 }
 
 // giveUp drops a drill that failed, unless its last transaction has shown it after
@@ -151,11 +151,11 @@ func (d *drill) giveUp(ctx context.Context) (made, known bool) {
 	ctx = context.WithoutCancel(ctx)
 	made, err := d.svc.dropUnless(ctx, d.run, keep)
 	if err != nil {
-		d.svc.env.Logger.Warn("drill that came to nothing can't be dropped", "mirror", d.mirror, "drill", d.run.Name, "err", err)
+		d.svc.env.Logger.Warn("cannot delete a failed drill", "mirror", d.mirror, "drill", d.run.Name, "err", err)
 		return false, false
 	}
 	if !made && !d.svc.awaitDrillGone(ctx, d.run) {
-		d.svc.env.Logger.Info("drill that came to nothing is still being deleted", "mirror", d.mirror, "drill", d.run.Name)
+		d.svc.env.Logger.Info("a failed drill is still being deleted", "mirror", d.mirror, "drill", d.run.Name)
 	}
 	return made, true
 }

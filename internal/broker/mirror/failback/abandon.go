@@ -31,7 +31,7 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 	present := svc.env.StartOf(name)
 	list, err := svc.peers.Everywhere(ctx, peer.OpAbandon, peer.OrderRequest(status.FailoverOrder{Topics: topics, StartID: start}, name, present), peer.OperationTimeout)
 	if err != nil {
-		return nil, fmt.Errorf("mirror %s: %w; the same command again goes on", name, err)
+		return nil, fmt.Errorf("mirror %s: %w; run the command again to continue", name, err)
 	}
 	var words, refused []string
 	for _, o := range list {
@@ -43,11 +43,11 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 	}
 	switch {
 	case len(list) == 0 && svc.isAbandoned(name, start, topics):
-		return []string{fmt.Sprintf("start %s was abandoned already; nothing was changed", start)}, nil
+		return []string{fmt.Sprintf("generation %s was already abandoned; nothing was changed", start)}, nil
 	case len(list) == 0:
-		return nil, fmt.Errorf("mirror %s: no start is under way: %w", name, status.ErrState)
+		return nil, fmt.Errorf("mirror %s: no failback is in progress: %w", name, status.ErrState)
 	case len(refused) > 0:
-		return words, fmt.Errorf("mirror %s: %d partitions were refused: %s: %w", name, len(refused), refused[0], status.ErrRefusedParts)
+		return words, fmt.Errorf("mirror %s: %d partitions were rejected: %s: %w", name, len(refused), refused[0], status.ErrRefusedParts)
 	case len(topics) == 0:
 		// Nothing is to be started again behind the operator's back.
 		err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
@@ -91,7 +91,7 @@ func (svc *Service) abandonHere(ctx context.Context, p peer.Request) ([]peer.Out
 // copies beside it until its outcome is certain, as beside a promotion (I-251).
 func (svc *Service) abandonOne(ctx context.Context, r *copier.Set, l host.LedPartition, p peer.Request) (out peer.Outcome, change *host.Awaited) {
 	if svc.promotions.IsUnsettled(l.ID) {
-		return peer.RefusedOutcome(l.Name, &core.Refusal{Reason: core.StaleRequest, Detail: "it isn't known yet whether its promotion has happened; try again"}), nil
+		return peer.RefusedOutcome(l.Name, &core.Refusal{Reason: core.StaleRequest, Detail: "the outcome of its promotion is not known yet; try again"}), nil
 	}
 	svc.promotions.Begin(l.ID)
 	defer func() {
@@ -118,17 +118,17 @@ func (svc *Service) abandonHalted(ctx context.Context, r *copier.Set, l host.Led
 		return fail(err)
 	}
 	if p.StartID != "" && rec.Mirror != nil && rec.Mirror.StartID != p.StartID {
-		return fail(&core.Refusal{Reason: core.StaleRequest, Detail: fmt.Sprintf("the order takes start %s back, the partition follows %s", p.StartID, rec.Mirror.StartID)})
+		return fail(&core.Refusal{Reason: core.StaleRequest, Detail: fmt.Sprintf("the request abandons generation %s, but the partition is in generation %s", p.StartID, rec.Mirror.StartID)})
 	}
 	if err := core.OfEarlierStart(rec.Mirror, p.TopicStart); err != nil {
 		return fail(err)
 	}
 	if rec.Mirror != nil && rec.Mirror.State == meta.MirrorStarting {
-		next, err := core.GoBack(rec, core.Refusal{Reason: core.StaleRequest, Detail: "the operator took the start back"})
+		next, err := core.GoBack(rec, core.Refusal{Reason: core.StaleRequest, Detail: "the operator abandoned the failback"})
 		if err != nil {
 			return fail(err)
 		}
-		return peer.Outcome{TopicPartition: l.Name, Detail: "writable again, nothing was cut"}, host.NewAwaited(l.ID, rev, next)
+		return peer.Outcome{TopicPartition: l.Name, Detail: "writable again, nothing was truncated"}, host.NewAwaited(l.ID, rev, next)
 	}
 	if err := core.Abandonable(rec); err != nil {
 		return fail(err)
@@ -142,7 +142,7 @@ func (svc *Service) abandonHalted(ctx context.Context, r *copier.Set, l host.Led
 		return fail(err)
 	}
 	if rec.Mirror == nil || core.TopicStart(rec.Mirror) != follows {
-		return fail(&core.Refusal{Reason: core.StaleRequest, Detail: "the partition was started anew meanwhile"})
+		return fail(&core.Refusal{Reason: core.StaleRequest, Detail: "the partition has since entered a new mirror generation"})
 	}
 	next, err := core.Abandon(rec, core.AbandonRequest{TimelineID: svc.env.IDs.Fresh(), Step: int32(step), Own: &own})
 	if err != nil {
@@ -150,7 +150,7 @@ func (svc *Service) abandonHalted(ctx context.Context, r *copier.Set, l host.Led
 	}
 	words := fmt.Sprintf("abandoned at offset %d in leader epoch %d", own.LogEnd, next.LeaderEpoch)
 	if back > 0 {
-		words += fmt.Sprintf(", %d batches read back from the vault", back)
+		words += fmt.Sprintf(", %d batches restored from the vault", back)
 	}
 	return peer.Outcome{TopicPartition: l.Name, Detail: words}, host.NewAwaited(l.ID, rev, next)
 }

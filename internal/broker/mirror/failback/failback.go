@@ -41,7 +41,7 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	list, err := svc.peers.Everywhere(ctx, peer.OpStart, peer.Request{Mirror: name, Topics: r.Topics, StartID: start, Plans: plans, Rollback: r.Rollback}, peer.OperationTimeout)
 	p.Message = startMessage(list)
 	if err != nil {
-		return p, fmt.Errorf("mirror %s: %w; what was begun goes on, and the same command again begins the rest", name, err)
+		return p, fmt.Errorf("mirror %s: %w; partitions that have started continue; run the command again to start the rest", name, err)
 	}
 	var refused []string
 	for _, o := range list {
@@ -51,10 +51,10 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	}
 	left := svc.unstarted(name, list)
 	for _, tp := range left {
-		refused = append(refused, fmt.Sprintf("%s: %s: no leader of it has answered, and it has not begun; the same command again begins it once it is led", tp, status.NoLeader))
+		refused = append(refused, fmt.Sprintf("%s: %s: not started because no leader responded; run the command again once it has a leader", tp, status.NoLeader))
 	}
 	if len(refused) > 0 {
-		return p, fmt.Errorf("mirror %s: %d of %d partitions were refused; nothing of them is cut, and one that was closed meanwhile goes on, or is opened again, by itself: %s: %w", name, len(refused), len(list)+len(left),
+		return p, fmt.Errorf("mirror %s: %d of %d partitions were rejected and not truncated; any that became read-only will continue or become writable again automatically: %s: %w", name, len(refused), len(list)+len(left),
 			strings.Join(refused[:min(len(refused), 5)], "; "), status.ErrRefusedParts)
 	}
 	return p, nil
@@ -91,9 +91,9 @@ func mayFailBack(p *status.Preview, r status.FailbackRequest) error {
 	}
 	switch {
 	case p.PlanNeeded && r.Plan == "":
-		return fmt.Errorf("%s: it would cut %d records; look at the preview and quote its plan: %w", core.PlanRequired, p.Records, status.ErrPlan)
+		return fmt.Errorf("%s: failback would truncate %d records; run `tidemark mirror preview`, then pass its plan with --plan: %w", core.PlanRequired, p.Records, status.ErrPlan)
 	case r.Plan != "" && r.Plan != p.Plan:
-		return fmt.Errorf("%s: plan %s no longer holds; look at the preview again: %w", core.PlanStale, r.Plan, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date; run `tidemark mirror preview` again: %w", core.PlanStale, r.Plan, status.ErrPlan)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func startMessage(list []peer.Outcome) []string {
 			begun++
 		}
 	}
-	return []string{fmt.Sprintf("%d of %d partitions mirror now; `mirror status` shows how far they are.", begun, len(list))}
+	return []string{fmt.Sprintf("%d of %d partitions are now mirroring; `mirror status` shows their progress.", begun, len(list))}
 }
 
 // startHere starts the partitions that this node leads, in the order of R25:
@@ -200,7 +200,7 @@ func (svc *Service) settle(ctx context.Context, list []host.LedPartition, out []
 		for _, i := range late {
 			due[i] = try < host.CommitTries
 			if !due[i] {
-				out[i].Reason, out[i].Detail = core.StaleRequest, fmt.Sprintf("others wrote its record each of the %d times that this was tried; the same command again goes on from there", host.CommitTries)
+				out[i].Reason, out[i].Detail = core.StaleRequest, fmt.Sprintf("its metadata changed concurrently in all %d attempts; run the command again to continue", host.CommitTries)
 			}
 		}
 		if try == host.CommitTries {
@@ -338,17 +338,17 @@ func (svc *Service) standing(p peer.Request, l host.LedPartition, rec *meta.Part
 	e, ok := image.Mirror(p.Mirror)
 	switch {
 	case !ok && p.Heard:
-		return end("the mirror was deleted before this start had adopted anything")
+		return end("the mirror was deleted before this failback took effect")
 	case !ok:
 		return []meta.Compare{meta.Absent(key)}, nil
 	case p.Heard && e.Record.StartID != p.StartID:
-		return end("the mirror was started anew, in start %s, before this start had adopted anything", e.Record.StartID)
+		return end("the mirror entered generation %s before this failback took effect", e.Record.StartID)
 	case p.StartID != "" && e.Record.StartID == p.StartID && e.Record.Want == meta.WantStopped:
-		return end("the mirror was failed over before this start had adopted anything")
+		return end("the mirror was failed over before this failback took effect")
 	case switchoverRunning(image, e.Record) && !svc.env.Rules.SwitchesNothing:
 		return end("a switchover of the mirror is in progress; run the command again when it has finished")
 	case rec != nil && rec.Mirror != nil && rec.Writable && host.InCut(e.Record, l.ID, rec.Mirror.StartID):
-		return end("it was promoted at the consistent cut %s since this was ordered: order it anew", e.Record.Cut.ID)
+		return end("it was promoted at consistent point %s after this request was sent: run the command again", e.Record.Cut.ID)
 	}
 	return []meta.Compare{meta.ModRevisionIs(key, e.ModRevision)}, nil
 }
@@ -369,7 +369,7 @@ func (svc *Service) goBackAll(ctx context.Context, list []host.LedPartition, out
 		}
 	}
 	if _, err := svc.env.WriteAll(ctx, back); err != nil {
-		svc.env.Logger.Error("partitions stay closed for a start that can't go on; the next look opens them", "err", err)
+		svc.env.Logger.Error("partitions are still read-only after a failed failback; the next poll makes them writable", "err", err)
 	}
 }
 
@@ -389,7 +389,7 @@ func (svc *Service) goBackOf(ctx context.Context, l host.LedPartition, why core.
 func (svc *Service) tellStart(mirror string, l host.LedPartition, a core.Adoption, plan *core.Plan, epoch types.LeaderEpoch) {
 	svc.env.Emit(status.Event{
 		At: svc.env.Node.Now(), Mirror: mirror, Kind: string(core.Adopted), Topic: l.Name.Topic, Partition: l.Name.Partition, From: plan.CutAt, To: plan.LogEnd,
-		Message: fmt.Sprintf("%s: starts as a mirror in leader epoch %d: our timelines are %s to the source's, plan %s cuts at %d of %d", l.Name, epoch, a.Relation, plan.ID, plan.CutAt, plan.LogEnd),
+		Message: fmt.Sprintf("%s: mirroring starts in leader epoch %d: timelines compared with the source's: %s; plan %s truncates at offset %d of %d", l.Name, epoch, a.Relation, plan.ID, plan.CutAt, plan.LogEnd),
 	})
 }
 

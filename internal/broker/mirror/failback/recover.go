@@ -35,7 +35,7 @@ func (svc *Service) FinishStarts(ctx context.Context, link *host.Link) {
 			rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
 			p := peer.Request{Mirror: link.Name, Topics: []string{l.Name.Topic}, StartID: rec.Mirror.StartID, Heard: true, Rollback: rec.Mirror.Rollback, Plans: map[string]string{l.Name.String(): rec.Mirror.PlanID}}
 			if err := svc.finishOne(ctx, l, p, n >= finishLooks); err != nil {
-				svc.env.Logger.Warn("a start that was begun can't be ended yet", "mirror", link.Name, "partition", l.Name.String(), "err", err)
+				svc.env.Logger.Warn("cannot complete an interrupted failback yet", "mirror", link.Name, "partition", l.Name.String(), "err", err)
 			}
 		}
 		if !host.Sleep(ctx, link.Backoff(n)) {
@@ -66,14 +66,14 @@ func (svc *Service) finishOne(ctx context.Context, l host.LedPartition, p peer.R
 	case err != nil && !last:
 		return err
 	case err != nil:
-		svc.env.Logger.Warn("a start that was begun goes back: its source can't be looked at", "mirror", p.Mirror, "partition", l.Name.String(), "err", err)
+		svc.env.Logger.Warn("rolling back an interrupted failback: the source is unavailable", "mirror", p.Mirror, "partition", l.Name.String(), "err", err)
 		change = svc.goBackOf(ctx, l, core.Refusal{Reason: host.ReasonOf(err), Detail: err.Error()})
 	default:
 		defer s.Done()
 		change = svc.finishLooked(ctx, s, l, p)
 	}
 	if change == nil {
-		return errors.New("its record can't be read")
+		return errors.New("cannot read its metadata")
 	}
 	_, err = svc.env.WriteAll(ctx, []*host.Awaited{change})
 	return err
@@ -82,7 +82,7 @@ func (svc *Service) finishOne(ctx context.Context, l host.LedPartition, p peer.R
 func (svc *Service) finishLooked(ctx context.Context, s *preview.Candidates, l host.LedPartition, p peer.Request) (change *host.Awaited) {
 	defer peer.Guard(svc.env.Logger, l.Name, nil)
 	if !slices.ContainsFunc(s.List, func(o host.LedPartition) bool { return o.ID == l.ID }) {
-		s.Seen.Reject(l.Name, &core.Refusal{Reason: core.SourceTopicGone, Detail: "the source doesn't show the topic"})
+		s.Seen.Reject(l.Name, &core.Refusal{Reason: core.SourceTopicGone, Detail: "the source does not list the topic"})
 	}
 	_, change = svc.adoptOne(ctx, s, l, p)
 	return change

@@ -72,7 +72,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	left := svc.env.UnpromotedOf(name, topics)
 	if e, ok := svc.env.Node.Image().Mirror(name); ok && len(left) == 0 && len(topics) == 0 && e.Record.Want == meta.WantRunning {
 		// What it makes while it is being ordered to end would be promoted at its log ends.
-		return status.Status{}, fmt.Errorf("mirror %s has no partition yet that a cut could be found for: wait until its topics are there, or fail over without --consistent: %w", name, status.ErrState)
+		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: wait until its topics are created, or fail over without --consistent: %w", name, status.ErrState)
 	}
 	var groups meta.CutGroups
 	if len(left) > 0 {
@@ -116,11 +116,11 @@ func (svc *Service) orderCut(ctx context.Context, name string, topics []string, 
 // mayBegin judges a cut by the plan that was quoted; one below compaction needs it.
 func (c *consistent) mayBegin(plan string) error {
 	if plan != "" && plan != c.id {
-		return fmt.Errorf("%s: plan %s no longer holds, now it is %s; look at the preview again: %w", core.PlanStale, plan, c.id, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror preview --failover` again: %w", core.PlanStale, plan, c.id, status.ErrPlan)
 	}
 	for i := range c.facts {
 		if below := c.below(i); below != nil && plan == "" {
-			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or look at the preview and quote its plan: %w",
+			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or pass the plan from `tidemark mirror preview --failover` with --plan: %w",
 				core.PlanRequired, c.facts[i].TopicPartition, below, status.ErrPlan)
 		}
 	}
@@ -162,7 +162,7 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 	case !pending && !whole:
 		return nil, nil // it has ended
 	case len(late) > 0:
-		return nil, fmt.Errorf("mirror %s: the consistent failover at cut %s has begun, and %s isn't in it: end that one first, with the same order once more, and fail this over without --consistent, or both: %w",
+		return nil, fmt.Errorf("mirror %s: the consistent failover at point %s is in progress and does not include %s: repeat that command to finish it and then fail this partition over without --consistent, or fail over both without --consistent: %w",
 			name, e.Record.Cut.ID, late[0], status.ErrState)
 	}
 	return c, nil
@@ -185,7 +185,7 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 	}
 	c := &consistent{facts: shifted(looks, ahead)}
 	if len(c.facts) > cutsMax {
-		return nil, fmt.Errorf("mirror %s: a consistent failover takes %d partitions at a time, these are %d: name topics: %w", name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
+		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: select fewer with --topic: %w", name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
 	}
 	r := host.AwaitRun(ctx, svc.promoterOf, name)
 	if r == nil {
@@ -202,7 +202,7 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 func (svc *Service) askTxns(ctx context.Context, p peer.Request) ([]peer.TxnLook, error) {
 	list, err := svc.peers.Everywhere(ctx, peer.OpTxns, p, peer.OperationTimeout)
 	if err != nil {
-		return nil, fmt.Errorf("mirror %s: %w; a consistent failover needs every leader: try again, name topics, or fail over without --consistent", p.Mirror, err)
+		return nil, fmt.Errorf("mirror %s: %w; a consistent failover needs every leader: try again, select topics with --topic, or fail over without --consistent", p.Mirror, err)
 	}
 	told := map[types.TopicPartition]bool{}
 	var looks []peer.TxnLook
@@ -217,7 +217,7 @@ func (svc *Service) askTxns(ctx context.Context, p peer.Request) ([]peer.TxnLook
 	}
 	for _, tp := range svc.env.UnpromotedOf(p.Mirror, p.Topics) {
 		if !told[tp] {
-			return nil, fmt.Errorf("mirror %s: no broker leads %s at the moment: try again, leave its topic out, or fail over without --consistent: %w", p.Mirror, tp, status.ErrState)
+			return nil, fmt.Errorf("mirror %s: %s has no leader: try again, leave its topic out, or fail over without --consistent: %w", p.Mirror, tp, status.ErrState)
 		}
 	}
 	return looks, nil
@@ -302,12 +302,12 @@ func (svc *Service) writeCut(ctx context.Context, name string, topics []string, 
 		}
 		for _, tp := range svc.env.UnpromotedOf(name, topics) {
 			if !slices.ContainsFunc(c.facts, func(f core.TxnFacts) bool { return f.TopicPartition == tp }) {
-				return fmt.Errorf("mirror %s has %s since the cut was found: try again: %w", name, tp, status.ErrState)
+				return fmt.Errorf("mirror %s added %s after the consistent point was chosen: try again: %w", name, tp, status.ErrState)
 			}
 		}
 		if rec.Cut != nil && rec.Cut.StartID == rec.StartID {
 			if other, err := svc.underWay(name, topics); other != nil || err != nil {
-				return fmt.Errorf("mirror %s: another consistent failover has begun meanwhile, at cut %s: try again: %w", name, rec.Cut.ID, status.ErrState)
+				return fmt.Errorf("mirror %s: another consistent failover has started, at point %s: try again: %w", name, rec.Cut.ID, status.ErrState)
 			}
 		}
 		cut.StartID, rec.Cut = rec.StartID, cut
@@ -354,15 +354,15 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	if err := preview.AddPast(ctx, svc.peers, &out); err != nil {
 		return out, err
 	}
-	head := fmt.Sprintf("%d partitions would be promoted as they are: no transaction is half mirrored.", len(list))
+	head := fmt.Sprintf("%d partitions would be promoted without truncation: no transaction is partly mirrored.", len(list))
 	if cut > 0 {
-		head = fmt.Sprintf("%d partitions would be promoted; %d of them would be cut so that no transaction is half mirrored: %s would go to the vaults of their brokers.",
+		head = fmt.Sprintf("%d partitions would be promoted; %d of them would be truncated so that no transaction is partly mirrored: %s would move to their brokers' vaults.",
 			len(list), cut, out.Amount())
 	}
-	out.Message = append(out.Message, head, "Transactions that are open then are aborted.")
+	out.Message = append(out.Message, head, "Transactions still open at that point are aborted.")
 	out.Message = append(out.Message, groupsMessage(c.groups)...)
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
-		out.Message = append(out.Message, fmt.Sprintf("A plan is needed, for %d partitions, %s-%d first: %s. Without the plan: leave the topic out, or fail over without --consistent.",
+		out.Message = append(out.Message, fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. Confirm with --plan, leave the topic out, or fail over without --consistent.",
 			len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))
 	}
 	return out, nil
@@ -406,7 +406,7 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 		return nil
 	}
 	if cut := e.Record.Cut; e.Record.Want == meta.WantStopped && cut != nil && cut.StartID == e.Record.StartID {
-		return &core.Refusal{Reason: core.NotInCut, Detail: fmt.Sprintf("it was made after the consistent cut %s was found: fail it over without --consistent", cut.ID)}
+		return &core.Refusal{Reason: core.NotInCut, Detail: fmt.Sprintf("it was created after consistent point %s was chosen: fail it over without --consistent", cut.ID)}
 	}
 	return nil
 }
@@ -438,7 +438,7 @@ func (pr *Promoter) followCut(ctx context.Context) error {
 	lowered, err := pr.link.Groups.ClampAll(ctx, cuts)
 	pr.groups.TellLowered(lowered)
 	if err != nil {
-		return fmt.Errorf("committed offsets beyond the consistent cut can't be lowered yet: %w", err)
+		return fmt.Errorf("cannot yet lower committed offsets to the consistent point: %w", err)
 	}
 	return nil
 }

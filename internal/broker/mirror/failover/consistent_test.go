@@ -18,7 +18,7 @@ import (
 func TestAConsistentFailoverNeedsPartitions(t *testing.T) {
 	m := newTestFailover(t, mirrortest.WithCut(t, 0, meta.WantRunning, nil))
 	_, err := m.FailoverConsistent(t.Context(), "m", nil, "")
-	if !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "no partition yet") {
+	if !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "no partitions to find") {
 		t.Error(err)
 	}
 }

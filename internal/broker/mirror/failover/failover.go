@@ -108,7 +108,7 @@ func (svc *Service) promoteEverywhere(ctx context.Context, p peer.Request) (map[
 // unpromotedWhy says of a partition that no leader spoke for why it isn't promoted yet, and
 // who goes on. err names the brokers that could not be asked.
 func (svc *Service) unpromotedWhy(tp types.TopicPartition, p peer.Request, err error) string {
-	why := "no broker leads it at the moment"
+	why := "it has no leader"
 	if leader := host.LedBy(svc.env.Node.Image(), &status.PartitionStatus{Topic: tp.Topic, Partition: tp.Partition}); leader >= 0 {
 		why = fmt.Sprintf("its leader, broker %d, has not promoted it", leader)
 	}
@@ -116,16 +116,16 @@ func (svc *Service) unpromotedWhy(tp types.TopicPartition, p peer.Request, err e
 		why += fmt.Sprintf(" (%v)", err)
 	}
 	if len(p.Topics) > 0 {
-		return why + "; the same order once more goes on from there"
+		return why + "; run the command again to continue"
 	}
-	return why + "; the failover goes on by itself, whoever comes to lead it"
+	return why + "; the failover continues automatically on whichever broker leads it"
 }
 
 // promoteHere promotes what this node leads.
 func (svc *Service) promoteHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
 	r := host.AwaitRun(ctx, svc.promoterOf, p.Mirror)
 	if r == nil {
-		return nil, fmt.Errorf("mirror %s is not at work on this node yet: %w; try again", p.Mirror, status.ErrState)
+		return nil, fmt.Errorf("mirror %s is not running on this node yet: %w; try again", p.Mirror, status.ErrState)
 	}
 	if p.CutID != "" {
 		if err := svc.env.AwaitCut(ctx, p.Mirror, p.CutID); err != nil {
@@ -187,5 +187,5 @@ func (svc *Service) returningWords(name, start string) []string {
 	if !ok || e.Record.Switch == nil || e.Record.Switch.StartID != start || e.Record.Switch.State != meta.SwitchReturning {
 		return nil
 	}
-	return []string{"A switchover was given up before, and its source may have been opened to writes since: look there."}
+	return []string{"An earlier switchover was canceled, so the source may have accepted writes since then: check it."}
 }

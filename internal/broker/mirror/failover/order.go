@@ -21,7 +21,7 @@ import (
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
 	switch {
 	case !o.Consistent && o.Plan != "":
-		return status.Status{}, fmt.Errorf("a plan belongs to a consistent failover: %w", mirrorconfig.ErrSpec)
+		return status.Status{}, fmt.Errorf("a plan applies only to a consistent failover: %w", mirrorconfig.ErrSpec)
 	case o.Consistent:
 		return svc.failoverConsistent(ctx, name, o)
 	}

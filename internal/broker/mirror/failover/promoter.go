@@ -54,7 +54,7 @@ func (pr *Promoter) FinishFailover(ctx context.Context) {
 			return
 		}
 		if why := unfinished(faults, err); pr.link.Health.Failed(host.SyncFailover, why) || pr.link.Health.IsToldAgain(host.SyncFailover) {
-			pr.link.Logger.Error("a failover that was begun can't be finished yet, and is tried again and again", "mirror", pr.link.Name, "partitions", len(faults), "err", why)
+			pr.link.Logger.Error("cannot complete a failover yet; retrying", "mirror", pr.link.Name, "partitions", len(faults), "err", why)
 		}
 		if !host.Sleep(ctx, max(time.Second, pr.link.Backoff(n))) {
 			return
@@ -110,7 +110,7 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 		if try == promotionTries || (len(todo) > 0 && !host.Sleep(ctx, promotionPause)) {
 			for _, p := range todo {
 				if faults[p.tp] == "" {
-					faults[p.tp] = "its record was written by others again and again; try once more"
+					faults[p.tp] = "its metadata kept changing concurrently; try again"
 				}
 			}
 			break
@@ -233,7 +233,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting) (*host.A
 		if rec != nil && rec.IsMirror() && rec.Mirror.State == meta.MirrorStarting && o.Leading() {
 			// A crash left the start before its adoption. Nobody ends it for a mirror that
 			// doesn't run, and there is nothing to promote: clients write again (R25).
-			next, err := core.GoBack(rec, core.Refusal{Reason: core.StaleRequest, Detail: "the mirror was failed over before this start had adopted anything"})
+			next, err := core.GoBack(rec, core.Refusal{Reason: core.StaleRequest, Detail: "the mirror was failed over before this failback took effect"})
 			if err == nil {
 				out = host.NewAwaited(p.id, rev, next)
 			}
@@ -273,7 +273,7 @@ func (pr *Promoter) mayEnd(start string) error {
 	if start == "" || pr.link.Rules.PromoteAnyStart || ok && e.Record.StartID == start {
 		return nil
 	}
-	return &core.Refusal{Reason: core.StaleRequest, Detail: "the mirror was started anew since the failover was asked for"}
+	return &core.Refusal{Reason: core.StaleRequest, Detail: "the mirror entered a new generation after the failover was requested"}
 }
 
 // afterPromotion waits until the promoted partitions answer clients, and brings
@@ -296,7 +296,7 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, faults 
 			continue
 		}
 		if err := host.AwaitServing(ctx, part, p.Record.LeaderEpoch); err != nil {
-			faults[part.Name()] = "it is promoted, and doesn't serve yet: " + err.Error()
+			faults[part.Name()] = "promoted, but not serving yet: " + err.Error()
 			continue
 		}
 		if n := len(p.Record.Promotions); n > 0 {

@@ -73,7 +73,7 @@ func TestAFailoverAsksAgainWhoDidNotAnswer(t *testing.T) {
 		t.Errorf("asked %d times: %v, %v", n.Asked, faults, err)
 	}
 	tp := types.TopicPartition{Topic: "t"}
-	for topics, want := range map[string]string{"": "goes on by itself", "t": "the same order once more"} {
+	for topics, want := range map[string]string{"": "continues automatically", "t": "run the command again"} {
 		p := peer.Request{Mirror: "m"}
 		if topics != "" {
 			p.Topics = []string{topics}

@@ -116,7 +116,7 @@ func (w *Watcher) look(ctx context.Context, list []*target) error {
 		return err
 	}
 	if rec := w.link.Record(); rec.SourceClusterID != "" && md.ClusterID != rec.SourceClusterID {
-		return fmt.Errorf("another cluster (%s) answers at the source's address", md.ClusterID)
+		return fmt.Errorf("the source's address belongs to another cluster (%s)", md.ClusterID)
 	}
 	topics := map[string]*source.Topic{}
 	for i := range md.Topics {
@@ -233,7 +233,7 @@ func (w *Watcher) judge(t *target) bool {
 	if first && from == to && t.end > t.made.LogEnd {
 		w.link.Emit(status.Event{
 			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: int64(t.end - t.made.LogEnd),
-			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that the failover did not take (epoch %d); a failback shows them first and keeps them in its vault", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); if it runs Tidemark, a failback previews them and saves them in its vault", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
 		})
 	}
 	return isAlarm
@@ -258,7 +258,7 @@ func (w *Watcher) alarm(ctx context.Context, leader types.BrokerID, moved []*tar
 	}
 	producers, err := w.link.Client.Producers(ctx, leader, tps)
 	if err != nil {
-		w.link.Logger.Warn("the old source doesn't say who writes to it", "mirror", w.link.Name, "err", err)
+		w.link.Logger.Warn("cannot list the old source's producers", "mirror", w.link.Name, "err", err)
 	}
 	for _, t := range moved {
 		w.tell(t, producers[t.tp])

@@ -194,7 +194,7 @@ func (g *Syncer) note(name string, f func(*syncedGroup)) {
 func (g *Syncer) clampEvent(name string, tp types.TopicPartition, from, to types.Offset) status.Event {
 	return status.Event{
 		At: g.link.Node.Now(), Mirror: g.link.Name, Kind: eventlog.GroupClamped, Group: name, Topic: tp.Topic, Partition: tp.Partition, From: to, To: from,
-		Message: fmt.Sprintf("group %s was at offset %d of %s at the source; the failover took the log up to %d: its committed offset is %d", name, from, tp, to, to),
+		Message: fmt.Sprintf("group %s was at offset %d of %s at the source; the log was promoted at %d, so its committed offset is %d", name, from, tp, to, to),
 	}
 }
 
@@ -203,7 +203,7 @@ func tellLowered(env *host.Env, name string, list []coordinator.Lowered) {
 	for _, l := range list {
 		env.Emit(status.Event{
 			At: env.Node.Now(), Mirror: name, Kind: "GROUP_CUT", Group: l.Group, Topic: l.TopicPartition.Topic, Partition: l.TopicPartition.Partition, From: l.To, To: l.From,
-			Message: fmt.Sprintf("group %s was at offset %d of %s, which was cut at %d: its committed offset is now %d", l.Group, l.From, l.TopicPartition, l.Cut, l.To),
+			Message: fmt.Sprintf("group %s was at offset %d of %s, which was truncated at %d: its committed offset is now %d", l.Group, l.From, l.TopicPartition, l.Cut, l.To),
 		})
 	}
 }

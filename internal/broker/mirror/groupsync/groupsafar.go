@@ -89,7 +89,7 @@ func (g *Syncer) endsTold(ctx context.Context, list []coordinator.OffsetAndMeta)
 func (g *Syncer) AskEnds(ctx context.Context) map[types.TopicPartition]types.Offset {
 	list, err := g.peers.Everywhere(ctx, peer.OpEnds, peer.Request{Mirror: g.link.Name}, peer.QueryTimeout)
 	if err != nil {
-		g.link.Logger.Debug("not every leader says where its logs end", "mirror", g.link.Name, "err", err)
+		g.link.Logger.Debug("some leaders did not report their log end offsets", "mirror", g.link.Name, "err", err)
 	}
 	ends := map[types.TopicPartition]types.Offset{}
 	for _, o := range list {
@@ -131,7 +131,7 @@ func (g *Syncer) settleDoubts(ctx context.Context) error {
 		lowered, err := g.link.Groups.ClampAll(ctx, cuts)
 		g.TellLowered(lowered)
 		if err != nil {
-			return fmt.Errorf("committed offsets can't follow a cut yet: %w", err)
+			return fmt.Errorf("cannot yet lower committed offsets to the truncated log end: %w", err)
 		}
 	}
 	g.mu.Lock()
@@ -147,7 +147,7 @@ func (g *Syncer) settleDoubts(ctx context.Context) error {
 // groupsTakenHere brings the groups coordinated here in line with logs that a failover took.
 func (h *handlers) groupsTakenHere(ctx context.Context, p peer.Request) error {
 	if err := h.groupsCutHere(ctx, p); err != nil {
-		return fmt.Errorf("committed offsets beyond the promoted logs can't be lowered yet: %w", err)
+		return fmt.Errorf("cannot yet lower committed offsets to the promoted log ends: %w", err)
 	}
 	r := h.syncerOf(p.Mirror)
 	if r == nil {

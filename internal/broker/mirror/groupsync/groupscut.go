@@ -109,7 +109,7 @@ func (g *Syncer) followCuts() {
 		}
 		fails++
 		g.owed.putBack(taken)
-		g.link.NoteFault(host.SyncGroups, fmt.Errorf("committed offsets can't follow the cut of %s and %d others yet: %w", list[0].Name(), len(list)-1, err))
+		g.link.NoteFault(host.SyncGroups, fmt.Errorf("cannot yet lower committed offsets after truncating %s and %d other partitions: %w", list[0].Name(), len(list)-1, err))
 		if !host.Sleep(ctx, min(g.link.Backoff(fails), lowerAgainMax)) {
 			return
 		}

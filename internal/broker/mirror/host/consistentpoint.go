@@ -68,7 +68,7 @@ func (env *Env) AwaitCut(ctx context.Context, name, id string) error {
 			return nil
 		}
 		if n == awaitCutTries || !Sleep(ctx, awaitCutPause) {
-			return fmt.Errorf("mirror %s: this broker does not know of the cut %s yet; try again", name, id)
+			return fmt.Errorf("mirror %s: this broker has not received consistent point %s yet; try again", name, id)
 		}
 	}
 }

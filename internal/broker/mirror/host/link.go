@@ -58,7 +58,7 @@ func NewLink(env *Env, rec *meta.MirrorRecord) *Link {
 		return link
 	}
 	if len(cfg.Unused) > 0 {
-		env.Logger.Warn("client properties that mean nothing to a mirror", "mirror", link.Name, "keys", cfg.Unused)
+		env.Logger.Warn("ignoring client properties that do not apply to a mirror", "mirror", link.Name, "keys", cfg.Unused)
 	}
 	link.Client = env.Dial(cfg, rec.SourceClusterID)
 	return link
@@ -85,12 +85,12 @@ func (link *Link) Filter() *mirrorconfig.Filter { return link.filter.Load() }
 func (link *Link) SetRecord(rec *meta.MirrorRecord) {
 	s, err := mirrorconfig.SettingsOf(link.Config.Mirror, rec.Settings)
 	if err != nil {
-		link.Logger.Error("settings of a mirror can't be used", "mirror", link.Name, "err", err)
+		link.Logger.Error("invalid mirror settings", "mirror", link.Name, "err", err)
 	}
 	link.settings.Store(s)
 	f, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
-		link.Logger.Error("filters of a mirror can't be used", "mirror", link.Name, "err", err)
+		link.Logger.Error("invalid mirror filters", "mirror", link.Name, "err", err)
 		f = &mirrorconfig.Filter{}
 	}
 	link.filter.Store(f)
@@ -133,7 +133,7 @@ func (link *Link) WantedFrom(topic string, state *meta.MirrorState, logStart typ
 // NoteFault records a sync's error in its health, and logs it if it is new.
 func (link *Link) NoteFault(sync string, err error) {
 	if link.Ctx.Err() == nil && link.Health.Failed(sync, err) {
-		link.Logger.Warn("a mirror's sync has trouble", "mirror", link.Name, "sync", sync, "err", err)
+		link.Logger.Warn("mirror sync failed", "mirror", link.Name, "sync", sync, "err", err)
 	}
 }
 

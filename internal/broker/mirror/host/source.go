@@ -82,7 +82,7 @@ func OtherCluster(known, answers string) error {
 		return nil
 	}
 	return &source.Error{Kind: source.ErrOtherCluster, ClusterID: answers,
-		Sentence: fmt.Sprintf("cluster %q answers at this address; the mirror's source is cluster %q", answers, known)}
+		Sentence: fmt.Sprintf("this address belongs to cluster %q; the mirror's source is cluster %q", answers, known)}
 }
 
 // ReasonOf says which of the machine's reasons an error of the source client is.

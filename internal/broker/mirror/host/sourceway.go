@@ -22,7 +22,7 @@ func SourceWayOut(rec *meta.MirrorRecord, err error) string {
 	case errors.Is(err, source.ErrTooOld):
 		way = core.SourceTooOld.WayOut()
 	case errors.Is(err, source.ErrUnreachable), errors.Is(err, source.ErrTimeout):
-		way = fmt.Sprintf("is it running, and are %s its addresses? `mirror alter NAME --source HOST:PORT` points at others", strings.Join(rec.Bootstrap, ","))
+		way = fmt.Sprintf("check that it is running at %s, or change the address with `mirror alter NAME --source HOST:PORT`", strings.Join(rec.Bootstrap, ","))
 	}
 	return strings.ReplaceAll(way, "NAME", rec.Name)
 }
@@ -38,5 +38,5 @@ func (env *Env) NeedsSource(name, verb string, err error) error {
 	if way == "" {
 		return err
 	}
-	return fmt.Errorf("mirror %s: %s needs the source, and can't use it: %w; %s. Nothing was changed: once that is put right, the same command again does it", name, verb, err, way)
+	return fmt.Errorf("mirror %s: %s needs the source, which is unavailable: %w; %s. Nothing was changed: fix the cause and run the command again", name, verb, err, way)
 }

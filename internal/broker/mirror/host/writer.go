@@ -117,7 +117,7 @@ func (w *writer) planOf(image *meta.Image, c *Change, me control.Me) (meta.Plan,
 		return meta.Plan{}, false
 	}
 	if err := meta.ValidateRecord(old, &c.Record); err != nil {
-		w.env.Logger.Error("invariant broken: a partition record that may not be written is left out", "topicId", c.ID.Topic.String(), "partition", c.ID.Number, "err", err)
+		w.env.Logger.Error("invariant broken: skipping an invalid partition metadata update", "topicId", c.ID.Topic.String(), "partition", c.ID.Number, "err", err)
 		return meta.Plan{}, false
 	}
 	plan, err := control.UpdatePartition(image, c.ID.Topic, c.ID.Number, c.Record, me)
@@ -182,7 +182,7 @@ func (w *writer) settle(ctx context.Context, plan meta.Plan, c *Change, err erro
 			return
 		}
 		maybe = maybe || !errors.Is(err, metastore.ErrRefused)
-		w.env.Logger.Warn("a partition record can't be written yet", "plan", plan.Why, "err", err)
+		w.env.Logger.Warn("cannot write partition metadata yet", "plan", plan.Why, "err", err)
 		if _, err = w.env.Node.Commit(ctx, plan); err == nil {
 			c.Done(true)
 			return

@@ -110,12 +110,12 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 		}
 		syncer.link.Logger.Info("ACLs copied from the source", "mirror", syncer.link.Name, "added", len(d.add), "removed", len(d.remove))
 		if d.unenforced {
-			syncer.link.Logger.Warn("the source's ACLs are kept and not enforced here, nor after a failover: set authorizer=acl", "mirror", syncer.link.Name, "node", syncer.link.Node.NodeID())
+			syncer.link.Logger.Warn("the source's ACLs are copied but not enforced here, even after a failover: set authorizer=acl", "mirror", syncer.link.Name, "node", syncer.link.Node.NodeID())
 		}
 	}
 	syncer.link.Health.Note(host.SyncACLs, d.notes())
 	if d.unknown > 0 {
-		return d.text(), fmt.Errorf("%d ACLs of the source are of kinds that this version doesn't know, and aren't copied", d.unknown)
+		return d.text(), fmt.Errorf("%d source ACLs were not copied because this version does not support their type", d.unknown)
 	}
 	return d.text(), nil
 }
@@ -168,7 +168,7 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 func (d aclDifference) text() string {
 	parts := []string{fmt.Sprintf("%d copied", d.copied)}
 	if d.foreign > 0 {
-		parts = append(parts, fmt.Sprintf("%d written here by others", d.foreign))
+		parts = append(parts, fmt.Sprintf("%d not managed by this mirror", d.foreign))
 	}
 	if d.leftOut > 0 {
 		parts = append(parts, fmt.Sprintf("%d left out by the filters", d.leftOut))

@@ -36,11 +36,11 @@ func TestCompareACLs(t *testing.T) {
 	if !slices.Equal(d.add, []acl.Binding{fresh}) || !slices.Equal(d.remove, []acl.Binding{old}) || d.copied != 2 || d.foreign != 1 || d.leftOut != 1 || d.unknown != 1 {
 		t.Errorf("%+v", d)
 	}
-	if text := d.text(); text != "2 copied, 1 written here by others, 1 left out by the filters" {
+	if text := d.text(); text != "2 copied, 1 not managed by this mirror, 1 left out by the filters" {
 		t.Error(text)
 	}
 	d.unenforced = true
-	if text := d.text(); text != "2 copied, 1 written here by others, 1 left out by the filters, not enforced by this node (authorizer=off)" {
+	if text := d.text(); text != "2 copied, 1 not managed by this mirror, 1 left out by the filters, not enforced by this node (authorizer=off)" {
 		t.Error(text)
 	}
 }

@@ -69,9 +69,9 @@ func (syncer *Syncer) refresh(ctx context.Context) (*source.Metadata, error) {
 	known := syncer.link.Record().SourceClusterID
 	switch {
 	case m.ClusterID == syncer.link.Node.ClusterID():
-		return nil, &source.Error{Kind: source.ErrOtherCluster, Sentence: "the source is this cluster itself; a mirror needs another one"}
+		return nil, &source.Error{Kind: source.ErrOtherCluster, Sentence: "the source is this cluster itself; point the mirror at another cluster"}
 	case m.ClusterID == "":
-		return nil, &source.Error{Kind: source.ErrProtocol, Sentence: "the source says no cluster id"}
+		return nil, &source.Error{Kind: source.ErrProtocol, Sentence: "the source reports no cluster id"}
 	case known == "":
 		if known, err = syncer.keepClusterID(ctx, m.ClusterID); err != nil {
 			return nil, err
@@ -101,10 +101,10 @@ func (syncer *Syncer) sourceFailed(err error) {
 		return
 	}
 	if syncer.link.Health.Failed(host.SyncMetadata, err) {
-		syncer.link.Logger.Warn("the source can't be looked at", "mirror", syncer.link.Name, "err", err)
+		syncer.link.Logger.Warn("cannot connect to the source; retrying", "mirror", syncer.link.Name, "err", err)
 	} else if syncer.link.Health.IsToldAgain(host.SyncMetadata) {
 		lasting, _ := syncer.link.Health.Lasting(host.SyncMetadata)
-		syncer.link.Logger.Warn("the source still can't be looked at, and is tried again and again", "mirror", syncer.link.Name, "for", lasting.Round(time.Second).String(), "err", err, "wayOut", host.SourceWayOut(syncer.link.Record(), err))
+		syncer.link.Logger.Warn("still cannot connect to the source; retrying", "mirror", syncer.link.Name, "for", lasting.Round(time.Second).String(), "err", err, "wayOut", host.SourceWayOut(syncer.link.Record(), err))
 	}
 	if errors.Is(err, source.ErrOtherCluster) {
 		var se *source.Error
@@ -128,7 +128,7 @@ func (syncer *Syncer) refreshed(m *source.Metadata) {
 	lasted, _ := syncer.link.Health.Lasting(host.SyncMetadata)
 	back := syncer.link.Health.OK(host.SyncMetadata)
 	if back {
-		syncer.link.Logger.Info("the source can be looked at again", "mirror", syncer.link.Name, "after", lasted.Round(time.Millisecond).String())
+		syncer.link.Logger.Info("reconnected to the source", "mirror", syncer.link.Name, "after", lasted.Round(time.Millisecond).String())
 	}
 	for _, c := range syncer.copiers.All() {
 		if back {
@@ -216,7 +216,7 @@ func leftOut(topics []string) string {
 	if len(topics) > leftOutShown {
 		names += ", …"
 	}
-	return fmt.Sprintf("left out: %d topics of drills at the source (%s); an expression of topics that says drill. itself takes them in", len(topics), names)
+	return fmt.Sprintf("skipped %d drill topics at the source (%s); to mirror them, include the prefix drill. in --topics", len(topics), names)
 }
 
 // takeTopic makes one topic, or its new partitions, and reports whether it is this mirror's.
@@ -225,10 +225,10 @@ func (syncer *Syncer) takeTopic(ctx context.Context, t *source.Topic, configs to
 	here, ok := image.TopicByName(t.Name)
 	if !ok {
 		if image.IsDropped(t.Name) {
-			return false, errors.New("a drill here that is being made or deleted has the name; --exclude leaves the topic out")
+			return false, errors.New("the name is in use by a drill that is being created or deleted here; skip the topic with --exclude")
 		}
 		if named, taken := image.NameEntry(t.Name); taken {
-			return false, fmt.Errorf("the topic's metadata here can't be read: %w", named.Fault)
+			return false, fmt.Errorf("cannot read the topic's local metadata: %w", named.Fault)
 		}
 		if err := syncer.createTopic(ctx, t, configs); err != nil {
 			return false, err
@@ -272,7 +272,7 @@ func (syncer *Syncer) isEarlier(image *meta.Image, id types.TopicID) bool {
 
 // errNotRunning says that a mirror was paused, failed over or started anew while
 // something was to be made for it.
-var errNotRunning = errors.New("the mirror doesn't run any more")
+var errNotRunning = errors.New("the mirror is no longer running")
 
 // whileRunning makes plans for n new partitions, whose mirror parts plan is given.
 // They hold only while the mirror runs in this start.
@@ -298,7 +298,7 @@ func (syncer *Syncer) whileRunning(image *meta.Image, n int, plan func([]meta.Mi
 
 func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs topicConfigs) error {
 	if configs.set == nil {
-		return fmt.Errorf("its configs aren't known yet: %w", configs.err)
+		return fmt.Errorf("cannot read its configs from the source: %w", configs.err)
 	}
 	id := t.ID
 	if id.IsZero() {
@@ -330,7 +330,7 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 		return nil // another node of this cluster has just made it
 	}
 	if err != nil {
-		return fmt.Errorf("can't be created: %w", err)
+		return fmt.Errorf("cannot create it: %w", err)
 	}
 	syncer.link.Logger.Info("topic found at the source", "mirror", syncer.link.Name, "topic", t.Name, "partitions", len(t.Partitions), "replicas", req.ReplicationFactor)
 	return nil
@@ -375,7 +375,7 @@ func (syncer *Syncer) addPartitions(ctx context.Context, here *meta.Topic, t *so
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("new partitions can't be created: %w", err)
+		return fmt.Errorf("cannot create new partitions: %w", err)
 	}
 	syncer.link.Logger.Info("partitions found at the source", "mirror", syncer.link.Name, "topic", t.Name, "partitions", count)
 	return nil

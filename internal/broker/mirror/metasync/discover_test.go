@@ -69,7 +69,7 @@ func TestASourceThatStaysAway(t *testing.T) {
 		}
 		text.Reset()
 		r.refreshed(&source.Metadata{})
-		if !strings.Contains(text.String(), "can be looked at again") || !strings.Contains(text.String(), "after=24h0m0s") {
+		if !strings.Contains(text.String(), "reconnected to the source") || !strings.Contains(text.String(), "after=24h0m0s") {
 			t.Errorf("it comes back: %s", text.String())
 		}
 		if lasting, err := r.link.Health.Lasting(host.SyncMetadata); lasting != 0 || err != nil {
@@ -77,7 +77,7 @@ func TestASourceThatStaysAway(t *testing.T) {
 		}
 		text.Reset()
 		r.sourceFailed(mirrortest.ErrGone)
-		if !strings.Contains(text.String(), "the source can't be looked at") || strings.Contains(text.String(), "for=") {
+		if !strings.Contains(text.String(), "cannot connect to the source") || strings.Contains(text.String(), "for=") {
 			t.Errorf("the next trouble: %s", text.String())
 		}
 	})

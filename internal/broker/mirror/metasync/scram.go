@@ -68,7 +68,7 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 			len(missing), strings.Join(missing[:min(len(missing), namesTold)], ", "), more)
 	}
 	if refused != nil {
-		return detail, fmt.Errorf("the source doesn't give its users' keys: %w", refused)
+		return detail, fmt.Errorf("the source does not export its SCRAM credentials: %w", refused)
 	}
 	return detail, nil
 }

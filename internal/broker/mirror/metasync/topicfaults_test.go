@@ -32,7 +32,7 @@ func TestARefusalEndsWithItsReason(t *testing.T) {
 		t.Errorf("a topic in the way: %q", got)
 	}
 	health := r.Syncs(n.Image())
-	if len(health) != 2 || !strings.Contains(health[1].Detail, "4 topics of drills at the source (drill.friday.a, drill.friday.b, drill.friday.c, …)") || health[1].Error != status() {
+	if len(health) != 2 || !strings.Contains(health[1].Detail, "4 drill topics at the source (drill.friday.a, drill.friday.b, drill.friday.c, …)") || health[1].Error != status() {
 		t.Errorf("describe says %+v", health)
 	}
 	key := meta.KeysOf(mirrortest.ClusterID).Partition(mirrortest.TopicID, 0)

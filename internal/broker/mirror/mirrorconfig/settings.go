@@ -50,7 +50,7 @@ func SettingsOf(node config.Mirror, own map[string]string) (*config.Mirror, erro
 	settings := make([]config.Setting, 0, len(own))
 	for _, key := range slices.Sorted(maps.Keys(own)) {
 		if settingFields[key] == nil {
-			return &node, fmt.Errorf("%w: %s is not a setting of a mirror; those are %s", ErrSpec, key, strings.Join(slices.Sorted(maps.Keys(settingFields)), ", "))
+			return &node, fmt.Errorf("%w: %s is not a mirror setting; valid settings are %s", ErrSpec, key, strings.Join(slices.Sorted(maps.Keys(settingFields)), ", "))
 		}
 		settings = append(settings, config.Setting{Key: key, Value: own[key], Source: config.SourceFlag})
 	}

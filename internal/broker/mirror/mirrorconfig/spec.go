@@ -12,7 +12,7 @@ import (
 )
 
 // ErrSpec marks an invalid mirror specification or request.
-var ErrSpec = errors.New("bad mirror")
+var ErrSpec = errors.New("invalid mirror request")
 
 // Spec is what `mirror create` asks for.
 type Spec struct {

@@ -12,7 +12,7 @@ import (
 )
 
 // errCoordinatorsMove says that a partition of the groups' topic has no leader, or changed hands meanwhile.
-var errCoordinatorsMove = errors.New("group coordinators move at the moment")
+var errCoordinatorsMove = errors.New("group coordinators are moving")
 
 // AtCoordinators has every coordinator do a part. During a rolling upgrade, until the
 // cluster's level says that all brokers know these parts, only this broker does it, as

@@ -34,8 +34,8 @@ func Guard(logger *slog.Logger, tp types.TopicPartition, out *Outcome) {
 	if p == nil {
 		return
 	}
-	logger.Error("work on a partition ended with a panic", "partition", tp.String(), "err", p, "stack", string(debug.Stack()))
+	logger.Error("a partition operation panicked", "partition", tp.String(), "err", p, "stack", string(debug.Stack()))
 	if out != nil {
-		*out = Outcome{TopicPartition: tp, Reason: InvariantBroken, Detail: fmt.Sprintf("%v; the broker's log has the rest", p)}
+		*out = Outcome{TopicPartition: tp, Reason: InvariantBroken, Detail: fmt.Sprintf("%v; see the broker's log for details", p)}
 	}
 }

@@ -91,10 +91,10 @@ func (router *Router) askPart(ctx context.Context, id types.BrokerID, what strin
 func (router *Router) Serve(ctx context.Context, what string, body []byte) ([]byte, error) {
 	var p Request
 	if err := json.Unmarshal(body, &p); err != nil {
-		return nil, wire.Errorf(wire.ErrInvalidRequest, "the body of %s can't be read: %v", what, err)
+		return nil, wire.Errorf(wire.ErrInvalidRequest, "cannot decode the body of %s: %v", what, err)
 	}
 	if e, ok := router.env.Node.Image().BrokerEpoch(p.Broker); !ok || e != p.Epoch {
-		return nil, wire.Errorf(wire.ErrClusterAuthorizationFailed, "only registered brokers of this cluster may ask for %s", what)
+		return nil, wire.Errorf(wire.ErrClusterAuthorizationFailed, "only registered brokers of this cluster may request %s", what)
 	}
 	list, err := router.doPart(ctx, what, p)
 	if err != nil {
@@ -107,5 +107,5 @@ func (router *Router) doPart(ctx context.Context, what string, p Request) ([]Out
 	if h := router.handlers[what]; h != nil {
 		return h(ctx, p)
 	}
-	return nil, fmt.Errorf("this broker knows no part %q: it runs another version", what)
+	return nil, fmt.Errorf("this broker does not support operation %q: it runs another version", what)
 }

@@ -39,7 +39,7 @@ func (planner *Planner) Preview(ctx context.Context, name string, r status.Previ
 		if host.SourceWayOut(e.Record, err) == "" {
 			return out, fmt.Errorf("mirror %s: %w", name, err)
 		}
-		return out, planner.env.NeedsSource(name, "a preview, and so a failback,", err)
+		return out, planner.env.NeedsSource(name, "a preview or failback", err)
 	}
 	var plans []string
 	for _, o := range list {
@@ -62,7 +62,7 @@ func (planner *Planner) Preview(ctx context.Context, name string, r status.Previ
 	}
 	out.NewTopics, err = planner.newTopics(ctx, e.Record, r.Topics)
 	out.Message = previewMessage(&out)
-	return out, planner.env.NeedsSource(name, "a preview, and so a failback,", err)
+	return out, planner.env.NeedsSource(name, "a preview or failback", err)
 }
 
 // newTopics lists the source's topics that the mirror fits and that aren't here.
@@ -150,21 +150,21 @@ func previewMessage(p *status.Preview) []string {
 	case len(p.Partitions) == 0:
 		lines = append(lines, "No partition here would become a mirror.")
 	case cut == 0:
-		lines = append(lines, fmt.Sprintf("%d partitions would become mirrors; nothing would be cut from their leaders' logs.", len(p.Partitions)))
+		lines = append(lines, fmt.Sprintf("%d partitions would become mirrors; nothing would be truncated from their leaders' logs.", len(p.Partitions)))
 	default:
-		lines = append(lines, fmt.Sprintf("%d partitions would become mirrors; %s of %d of them would be cut, into the vaults of their brokers.", len(p.Partitions), p.Amount(), cut))
+		lines = append(lines, fmt.Sprintf("%d partitions would become mirrors; %s in %d of them would be truncated and saved in their brokers' vaults.", len(p.Partitions), p.Amount(), cut))
 	}
 	if len(groups) > 0 {
-		lines = append(lines, fmt.Sprintf("%d groups had read past the cuts: their offsets would be taken back.", len(groups)))
+		lines = append(lines, fmt.Sprintf("%d groups have read past the truncation points: their offsets would be lowered.", len(groups)))
 	}
 	if refused > 0 {
-		lines = append(lines, fmt.Sprintf("%d partitions would be refused; their rows say why.", refused))
+		lines = append(lines, fmt.Sprintf("%d partitions would be rejected; see the REFUSED column.", refused))
 	}
 	if i := slices.IndexFunc(p.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" && pp.Refused == "" }); i >= 0 {
-		lines = append(lines, fmt.Sprintf("A plan is needed, for %s-%d first: %s", p.Partitions[i].Topic, p.Partitions[i].Partition, p.Partitions[i].PlanWhy))
+		lines = append(lines, fmt.Sprintf("A plan is needed, starting with %s-%d: %s", p.Partitions[i].Topic, p.Partitions[i].Partition, p.Partitions[i].PlanWhy))
 	}
 	if len(p.NewTopics) > 0 {
-		lines = append(lines, fmt.Sprintf("%d topics of the source aren't here: they would be made and copied whole.", len(p.NewTopics)))
+		lines = append(lines, fmt.Sprintf("%d source topics do not exist here: they would be created and copied in full.", len(p.NewTopics)))
 	}
-	return append(lines, "Replicas that are down make the same cuts when they return.")
+	return append(lines, "Replicas that are down truncate when they return.")
 }

@@ -61,7 +61,7 @@ type SplitBrainAlarm struct {
 
 // Words says an alarm and what to do.
 func (a *SplitBrainAlarm) Words() string {
-	what := fmt.Sprintf("the old source took offsets %d to %d after the failover", a.From, a.To-1)
+	what := fmt.Sprintf("the old source accepted offsets %d to %d after the failover", a.From, a.To-1)
 	if a.From == a.To {
 		what = fmt.Sprintf("the old source elected a leader (epoch %d) after the failover", a.Epoch)
 	}
@@ -73,9 +73,9 @@ func (a *SplitBrainAlarm) Words() string {
 		}
 		what += fmt.Sprintf(", from %d producers: %s", n, strings.Join(ids, ", "))
 	case a.From < a.To:
-		what += "; it doesn't say from whom"
+		what += "; the producers are unknown"
 	}
-	return what + ". Stop its writers: what they write there is on another history than what is written here"
+	return what + ". Stop its producers: the two clusters' logs are diverging"
 }
 
 // AlarmProducer is a producer that the old source remembers.

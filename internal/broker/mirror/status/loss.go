@@ -157,13 +157,13 @@ func LossLine(name types.TopicPartition, end types.Offset, l *Loss) string {
 	case l == nil:
 		return ""
 	case l.MadeAgain:
-		return fmt.Sprintf("%s: the source has deleted the topic and made it again; what was written to the new one is not here", name)
+		return fmt.Sprintf("%s: the source recreated the topic; writes to the new topic are not here", name)
 	case !l.Known:
-		return fmt.Sprintf("%s: never fetched since the adoption; what the source had is not known", name)
+		return fmt.Sprintf("%s: nothing was fetched since mirroring started; the loss is not known", name)
 	case l.BelowStart > 0:
 		return fmt.Sprintf("%s: at most %d records are missing, %d of them below the log start", name, l.Records, l.BelowStart)
 	case l.Records > 0:
-		return fmt.Sprintf("%s: taken up to offset %d; the source had records up to %d (epoch %d) at %s: at most %d records are missing, the oldest written %s before the failover",
+		return fmt.Sprintf("%s: mirrored up to offset %d; the source had records up to %d (epoch %d) at %s: at most %d records are missing, the oldest written %s before the failover",
 			name, end-1, l.SrcEnd-1, l.SrcEpoch, UTC(l.SeenAt), l.Records, SpanText(l.Ms))
 	}
 	return ""

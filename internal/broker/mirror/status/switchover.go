@@ -44,24 +44,24 @@ type SwitchoverStatus struct {
 
 // Words says how a switchover stands, at a time. stays says why nobody gives it up, where that is so.
 func (s *SwitchoverStatus) Words(stays string, now types.Millis) string {
-	name := fmt.Sprintf("switchover %d, begun at %s (%s ago)", s.Attempt, UTC(s.Since), SpanText(max(int64(now-s.Since), 0)))
+	name := fmt.Sprintf("switchover %d, started at %s (%s ago)", s.Attempt, UTC(s.Since), SpanText(max(int64(now-s.Since), 0)))
 	switch {
 	case s.State == meta.SwitchOrdered:
 		return ""
 	case s.State == meta.SwitchOver && now-s.Since >= overShown:
 		return ""
 	case s.State == meta.SwitchOver:
-		return name + ", was given up; as far as the source could be asked, it is open to writes again (the events tell more)"
+		return name + ", was canceled; the source's fences were lifted where possible (see tidemark events)"
 	case stays != "":
-		return fmt.Sprintf("%s, is not taken back: %s. There, `tidemark mirror reopen` opens it, and a failback takes its place", name, stays)
+		return fmt.Sprintf("%s, was not rolled back: %s. On the source, run `tidemark mirror reopen` to allow writes, or a failback to make it a mirror", name, stays)
 	case s.State == meta.SwitchReturning && s.Error != "":
-		return fmt.Sprintf("%s, was given up. Broker %d is to open the source again, and can't yet: %s. It goes on by itself once the source answers; `tidemark mirror reopen` at the source opens it at once", name, s.Broker, s.Error)
+		return fmt.Sprintf("%s, was canceled. Broker %d cannot lift the source's fence yet: %s. It retries until the source responds; to lift it now, run `tidemark mirror reopen` at the source", name, s.Broker, s.Error)
 	case s.State == meta.SwitchReturning:
-		return fmt.Sprintf("%s, was given up; broker %d opens the source again", name, s.Broker)
+		return fmt.Sprintf("%s, was canceled; broker %d is lifting the source's fence", name, s.Broker)
 	case s.AtWork:
-		return fmt.Sprintf("%s: broker %d is at work at it; the source is closed to writes meanwhile, and opened again if it fails", name, s.Broker)
+		return fmt.Sprintf("%s: in progress on broker %d; the source is fenced, and the fence is lifted if the switchover fails", name, s.Broker)
 	}
-	return fmt.Sprintf("%s: broker %d was at work at it and is lost; another one gives it up and opens the source again", name, s.Broker)
+	return fmt.Sprintf("%s: broker %d was running it and is gone; another broker will cancel it and lift the source's fence", name, s.Broker)
 }
 
 // overShown is for how long a switchover that went back is told of.

@@ -41,13 +41,13 @@ func OrNone(s string) string {
 func OrderText(o log.Order) string {
 	switch o {
 	case log.OrderedBySource:
-		return "ordered by the source: it has another history"
+		return "required by the source, whose log differs"
 	case log.OrderedByLeader:
-		return "ordered by the leader in this cluster, not by a source: what the leader has, or gets from the source, comes again"
+		return "required by the leader in this cluster, not by a source: records that the leader has, or gets from the source, are replicated again"
 	case log.OrderedByMetadata:
-		return "ordered by the partition's timelines in this cluster's metadata"
+		return "required by the partition's timelines in this cluster's metadata"
 	case "":
-		return "ordered by whom was not noted"
+		return "origin not recorded"
 	}
-	return "ordered by " + string(o)
+	return "required by " + string(o)
 }

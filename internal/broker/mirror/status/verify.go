@@ -78,8 +78,8 @@ func (r *VerifyReport) Text() string {
 		fmt.Fprintf(tw, "%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\n", p.Topic, p.Partition, p.From, p.VerifiedTo, p.Batches, p.Bytes, cmp.Or(p.SHA256, "-"), finding)
 	}
 	_ = tw.Flush() // into memory
-	b.WriteString("\nEach partition is proved from FROM to PROVED-TO (exclusive): base offset, leader epoch, size, checksum and every byte of each batch;\n" +
-		"on a compacted topic record by record, where a record that one side lacks says nothing.\n")
+	b.WriteString("\nEach partition is verified from FROM to PROVED-TO (exclusive): base offset, leader epoch, size, checksum and every byte of each batch;\n" +
+		"compacted topics are compared record by record, ignoring records that only one side has.\n")
 	return b.String()
 }
 

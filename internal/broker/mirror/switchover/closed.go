@@ -66,11 +66,11 @@ func ClosedForSwitchover(image *meta.Image, now types.Millis) []Closed {
 
 func (c *Closed) words(now types.Millis) string {
 	age := max(now-c.Since, 0)
-	head := fmt.Sprintf("%d partitions are closed to clients' writes since %s (for %s), for a switchover to cluster %s: %s", len(c.Partitions), status.UTC(c.Since), status.SpanText(int64(age)), c.ClusterID, someOf(c.Partitions))
+	head := fmt.Sprintf("%d partitions have been fenced since %s (for %s) by a switchover to cluster %s: %s", len(c.Partitions), status.UTC(c.Since), status.SpanText(int64(age)), c.ClusterID, someOf(c.Partitions))
 	if age < closedBriefly {
 		return head
 	}
-	return fmt.Sprintf("%s. Where that cluster has taken over, a mirror of it here takes these copies' place: `tidemark mirror failback NAME%s`. Where it has not, `%s` lets clients write here again", head, topicFlags(c.topics), reopenCommand(c.topics))
+	return fmt.Sprintf("%s. If that cluster has taken over, mirror it here with `tidemark mirror failback NAME%s`. If it has not, run `%s` to allow writes here again", head, topicFlags(c.topics), reopenCommand(c.topics))
 }
 
 // reopenCommand is what an operator types at a source to open topics again.
@@ -91,7 +91,7 @@ func topicFlags(topics []string) string {
 // ClosedWords is the reason of a mirror's partition that a switchover to another
 // cluster has closed since its promotion here.
 func ClosedWords(topic string, f *meta.Fence) string {
-	return fmt.Sprintf("CLOSED_FOR_SWITCHOVER: clients' writes are kept out since %s, for a switchover to cluster %s; `%s` lets them write here again, where that came to nothing", status.UTC(f.At), f.ClusterID, reopenCommand([]string{topic}))
+	return fmt.Sprintf("CLOSED_FOR_SWITCHOVER: fenced since %s by a switchover to cluster %s; if the switchover failed, run `%s` to allow writes here again", status.UTC(f.At), f.ClusterID, reopenCommand([]string{topic}))
 }
 
 // promotedSince lists what of a mirror's start was failed over here after a time: what
@@ -122,7 +122,7 @@ func (svc *Service) stayClosedWords(name, start string, at types.Millis) string 
 	if len(partitions) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; %d partitions that were failed over here meanwhile stay closed there as far as they were (%s): at the source a failback takes their place, or `%s` opens them beside the copies here", len(partitions), someOf(partitions), reopenCommand(topics))
+	return fmt.Sprintf("; %d partitions that were failed over in the meantime keep any fence at the source (%s): run a failback there, or `%s` to make both copies writable", len(partitions), someOf(partitions), reopenCommand(topics))
 }
 
 // tellFences tells which partitions led here were closed to clients' writes, or opened
@@ -139,6 +139,6 @@ func (svc *Service) tellFences(list []fenced, by string) {
 			svc.env.Emit(status.Event{At: svc.env.Node.Now(), Kind: kind, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: fmt.Sprintf("%d partitions %s (%s): %s", len(names), words, by, someOf(names))})
 		}
 	}
-	tell(eventlog.ClosedToWrites, "were closed to clients' writes for a switchover", func(f fenced) bool { return f.closed })
-	tell(eventlog.OpenedToWrites, "take clients' writes again", func(f fenced) bool { return f.Opened })
+	tell(eventlog.ClosedToWrites, "were fenced for a switchover", func(f fenced) bool { return f.closed })
+	tell(eventlog.OpenedToWrites, "accept writes again", func(f fenced) bool { return f.Opened })
 }

@@ -34,7 +34,7 @@ func TestWhatASwitchoverLeftClosed(t *testing.T) {
 	if len(got) != 2 || got[0].ClusterID != "third" || strings.Join(got[1].Partitions, " ") != "t-0 t-1" || got[1].Since != 1000 {
 		t.Fatalf("%+v", got)
 	}
-	if m := got[1].Message; !strings.Contains(m, "2 partitions are closed") || !strings.Contains(m, "(for 4000 ms)") || strings.Contains(m, "reopen") {
+	if m := got[1].Message; !strings.Contains(m, "2 partitions have been fenced") || !strings.Contains(m, "(for 4000 ms)") || strings.Contains(m, "reopen") {
 		t.Errorf("of a switchover that may be under way: %q", m)
 	}
 	m := ClosedForSwitchover(n.Image(), 1000+10*60_000)[1].Message
@@ -54,10 +54,10 @@ func TestFencesAreTold(t *testing.T) {
 	tp := types.TopicPartition{Topic: "t"}
 	m.tellFences([]fenced{{TopicPartition: tp, closed: true}, {TopicPartition: types.TopicPartition{Topic: "u"}}}, "start s of cluster c")
 	m.tellFences([]fenced{{TopicPartition: tp}}, "asked again")
-	m.tellFences([]fenced{{TopicPartition: tp, Opened: true}}, "an operator's order to reopen")
+	m.tellFences([]fenced{{TopicPartition: tp, Opened: true}}, "reopened by an operator")
 	list := m.env.Journal.List()
-	if len(list) != 2 || list[0].Kind != eventlog.ClosedToWrites || list[0].Message != "1 partitions were closed to clients' writes for a switchover (start s of cluster c): t-0" ||
-		list[1].Kind != eventlog.OpenedToWrites || list[1].Message != "1 partitions take clients' writes again (an operator's order to reopen): t-0" {
+	if len(list) != 2 || list[0].Kind != eventlog.ClosedToWrites || list[0].Message != "1 partitions were fenced for a switchover (start s of cluster c): t-0" ||
+		list[1].Kind != eventlog.OpenedToWrites || list[1].Message != "1 partitions accept writes again (reopened by an operator): t-0" {
 		t.Errorf("it tells %+v", list)
 	}
 }

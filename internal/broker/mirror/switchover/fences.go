@@ -43,7 +43,7 @@ func (q *asked) holdsFence(rec *meta.PartitionRecord) bool {
 func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) ([]byte, error) {
 	var q asked
 	if err := json.Unmarshal(body, &q); err != nil || q.ClusterID == "" || q.StartID == "" || len(q.Topics) == 0 {
-		return nil, wire.Errorf(wire.ErrInvalidRequest, "the body of %s can't be read", what)
+		return nil, wire.Errorf(wire.ErrInvalidRequest, "cannot decode the body of %s", what)
 	}
 	switch what {
 	case askReverse:
@@ -70,7 +70,7 @@ func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) (
 			out = append(out, f)
 		}
 	}
-	svc.tellFences(out, fmt.Sprintf("start %s of cluster %s, switchover %d", q.StartID, q.ClusterID, q.Attempt.Number))
+	svc.tellFences(out, fmt.Sprintf("generation %s of cluster %s, switchover %d", q.StartID, q.ClusterID, q.Attempt.Number))
 	return json.Marshal(out)
 }
 
@@ -112,7 +112,7 @@ func (svc *Service) changeFence(ctx context.Context, id meta.PartitionID, f *fen
 			case refused > 0 && try < host.CommitTries:
 				continue
 			case refused > 0:
-				return fmt.Errorf("others wrote its record each of the %d times that its fence was to change; try again", try)
+				return fmt.Errorf("its metadata changed concurrently in all %d attempts to update its fence; try again", try)
 			}
 			f.Opened, f.closed = rec.Fence != nil && next.Fence == nil, f.closed || rec.Fence == nil && next.Fence != nil
 		}
@@ -124,7 +124,7 @@ func (svc *Service) changeFence(ctx context.Context, id meta.PartitionID, f *fen
 				return errors.New("this broker doesn't lead the partition")
 			}
 			if next.Fence != nil && (rec.Fence == nil || *rec.Fence != *next.Fence) {
-				return errors.New("its fence was taken back meanwhile")
+				return errors.New("its fence has since been lifted")
 			}
 			// Together: where nothing is open, the end is final.
 			f.LeaderEpoch, f.LogEnd, f.Open = rec.LeaderEpoch, o.Log().View().LogEnd, peer.OpenOf(o.Log())
@@ -151,10 +151,10 @@ func (svc *Service) Reopen(ctx context.Context, topics []string) ([]string, erro
 	}
 	left := svc.closedOf(topics, list)
 	for _, tp := range left {
-		err = errors.Join(err, fmt.Errorf("%s is still closed for a switchover: no leader of it has answered; try again once it has one: %w", tp, status.ErrState))
+		err = errors.Join(err, fmt.Errorf("%s is still fenced for a switchover: no leader responded; try again once it has one: %w", tp, status.ErrState))
 	}
 	if len(list)+len(left) == 0 && err == nil {
-		err = fmt.Errorf("no partition is closed for a switchover: %w", status.ErrState)
+		err = fmt.Errorf("no partition is fenced for a switchover: %w", status.ErrState)
 	}
 	return words, err
 }
@@ -185,6 +185,6 @@ func (svc *Service) reopenHere(ctx context.Context, p peer.Request) ([]peer.Outc
 			out[i] = peer.RefusedOutcome(l.Name, err)
 		}
 	}
-	svc.tellFences(fences, "an operator's order to reopen")
+	svc.tellFences(fences, "reopened by an operator")
 	return out, nil
 }

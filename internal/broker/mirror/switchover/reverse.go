@@ -56,7 +56,7 @@ func (s *sides) mayReverse(ctx context.Context) error {
 	_, err = client.Verb(ctx, s.list[0].leader, askReverseLook, body, reverseLook)
 	var refused *source.Error
 	if errors.As(err, &refused) && refused.Code == source.Code(wire.ErrPolicyViolation) {
-		return fmt.Errorf("mirror %s: the old side could not become a mirror of this cluster, so nothing was changed: %w: %w", s.name, status.ErrState, err)
+		return fmt.Errorf("mirror %s: the source could not become a mirror of this cluster, so nothing was changed: %w: %w", s.name, status.ErrState, err)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (s *sides) mayReverse(ctx context.Context) error {
 // reverse has the old side become a mirror of this cluster.
 func (s *sides) reverse(ctx context.Context) string {
 	if !s.tidemark {
-		return "The source is no Tidemark: it can't become a mirror of this cluster."
+		return "The source is not a Tidemark cluster, so it cannot become a mirror of this one."
 	}
 	client, err := s.link.Source()
 	if err != nil {
@@ -75,9 +75,9 @@ func (s *sides) reverse(ctx context.Context) string {
 		err = s.askAny(ctx, client, askReverse, body)
 	}
 	if err != nil {
-		return fmt.Sprintf("The old side is not a mirror yet: %v. There: `mirror create %s-back --no-start`, or `mirror alter` if it is there, with what this cluster's listener wants by --source-config; then `mirror failback %s-back`.", err, s.name, s.name)
+		return fmt.Sprintf("The old primary is not a mirror yet: %v. On that cluster, run `mirror create %s-back --no-start` (or `mirror alter` if it exists) with this cluster's credentials in --source-config, then `mirror failback %s-back`.", err, s.name, s.name)
 	}
-	return fmt.Sprintf("The old side mirrors this cluster now (mirror %s-back there).", s.name)
+	return fmt.Sprintf("The old primary now mirrors this cluster (mirror %s-back there).", s.name)
 }
 
 // askAny asks one broker of the old side, another one where that can't be reached: each has
@@ -99,20 +99,20 @@ func (s *sides) askAny(ctx context.Context, client host.Source, what string, bod
 // lookReverse tries, at the old side, whether the new one can be reached as a mirror would.
 func (svc *Service) lookReverse(ctx context.Context, q *asked) error {
 	if q.Reverse == nil {
-		return wire.Errorf(wire.ErrInvalidRequest, "no mirror is described")
+		return wire.Errorf(wire.ErrInvalidRequest, "the request specifies no mirror")
 	}
-	wayOut := fmt.Sprintf("at the old side, before the switchover: tidemark mirror create %s --no-start --source %s --source-config FILE",
+	wayOut := fmt.Sprintf("before the switchover, run on the source: tidemark mirror create %s --no-start --source %s --source-config FILE",
 		q.Reverse.Name, strings.Join(q.Reverse.Bootstrap, ","))
 	rec, err := q.Reverse.Record(svc.env.Config.Mirror)
 	if e, exists := svc.env.Node.Image().Mirror(q.Reverse.Name); exists {
 		rec, err = *e.Record, nil
-		wayOut = fmt.Sprintf("at the old side: tidemark mirror alter %s --source-config FILE", q.Reverse.Name)
+		wayOut = fmt.Sprintf("run on the source: tidemark mirror alter %s --source-config FILE", q.Reverse.Name)
 	}
 	if err == nil {
 		err = svc.tryReach(ctx, &rec, q.ClusterID)
 	}
 	if err != nil {
-		return wire.Errorf(wire.ErrPolicyViolation, "mirror %s there can't reach it: %v; %s", q.Reverse.Name, err, wayOut)
+		return wire.Errorf(wire.ErrPolicyViolation, "reverse mirror %s cannot connect: %v; %s", q.Reverse.Name, err, wayOut)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (svc *Service) tryReach(ctx context.Context, rec *meta.MirrorRecord, cluste
 // fenced them. Only who holds the fence may ask.
 func (svc *Service) takeReverse(ctx context.Context, q *asked) error {
 	if q.Reverse == nil {
-		return wire.Errorf(wire.ErrInvalidRequest, "no mirror is described")
+		return wire.Errorf(wire.ErrInvalidRequest, "the request specifies no mirror")
 	}
 	image := svc.env.Node.Image()
 	var topics []string
@@ -146,7 +146,7 @@ func (svc *Service) takeReverse(ctx context.Context, q *asked) error {
 			rec, _ := image.Partition(t.ID, n)
 			isDone := rec != nil && host.IsRunningMirror(image, rec, q.Reverse.Name) && rec.Mirror.SourceClusterID == q.ClusterID // asked once more
 			if !isDone && !q.holdsFence(rec) {
-				return wire.Errorf(wire.ErrPolicyViolation, "%s-%d is not closed for start %s of cluster %s", t.Name, n, q.StartID, q.ClusterID)
+				return wire.Errorf(wire.ErrPolicyViolation, "%s-%d is not fenced for generation %s of cluster %s", t.Name, n, q.StartID, q.ClusterID)
 			}
 		}
 		topics = append(topics, t.Name)
@@ -156,7 +156,7 @@ func (svc *Service) takeReverse(ctx context.Context, q *asked) error {
 		// It may be of another cluster, of which this one has a copy, too.
 		if e, ok := svc.env.Node.Image().Mirror(q.Reverse.Name); ok {
 			if err := svc.tryReach(ctx, e.Record, q.ClusterID); err != nil {
-				return wire.Errorf(wire.ErrPolicyViolation, "mirror %s is there already, and does not lead to cluster %s: %v", q.Reverse.Name, q.ClusterID, err)
+				return wire.Errorf(wire.ErrPolicyViolation, "mirror %s already exists and does not connect to cluster %s: %v", q.Reverse.Name, q.ClusterID, err)
 			}
 		}
 	case err != nil:

@@ -108,7 +108,7 @@ func (s *sides) ordered(rec *meta.MirrorRecord) (meta.MirrorRecord, error) {
 		out.Want, out.Cut = meta.WantStopped, nil
 		return out, nil
 	case s.attempt.IsZero():
-		return meta.MirrorRecord{}, &core.Refusal{Reason: core.StaleRequest, Detail: "this node's registration, or the cluster's level, is another one than when the switchover began"}
+		return meta.MirrorRecord{}, &core.Refusal{Reason: core.StaleRequest, Detail: "this node's registration or the cluster's feature level changed during the switchover"}
 	}
 	return core.OrderSwitchover(rec, s.attempt, s.svc.holder())
 }
@@ -120,7 +120,7 @@ func (svc *Service) giveUp(ctx context.Context, name string, own meta.Attempt, a
 	var by core.Holder
 	err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) (err error) {
 		if !own.IsZero() && (rec.Switch == nil || rec.Switch.Attempt != own) {
-			return &core.Refusal{Reason: core.StaleRequest, Detail: "another switchover of the mirror has begun since"}
+			return &core.Refusal{Reason: core.StaleRequest, Detail: "another switchover of the mirror has since started"}
 		}
 		by = svc.holder()
 		given, err = core.GiveUpSwitchover(rec, by, host.RestoreOf(svc.env.Node.Image()), alive)
@@ -183,7 +183,7 @@ func (svc *Service) FinishRollback(ctx context.Context, link *host.Link) {
 			continue // it is another's by now, which the record says
 		}
 		if link.Health.Failed(host.SyncSwitch, err) || link.Health.IsToldAgain(host.SyncSwitch) {
-			svc.env.Logger.Warn("a switchover that nobody works at any more can't be taken back yet, and is tried again and again", "mirror", link.Name, "broker", began, "err", firstLines(err.Error()))
+			svc.env.Logger.Warn("cannot roll back an interrupted switchover yet; retrying", "mirror", link.Name, "broker", began, "err", firstLines(err.Error()))
 		}
 		if !host.Sleep(ctx, max(time.Second, link.Backoff(n))) {
 			return
@@ -222,12 +222,12 @@ func (svc *Service) takeBack(ctx context.Context, link *host.Link, given *meta.S
 		return err
 	}
 	e := status.Event{At: svc.env.Node.Now(), Mirror: link.Name, Kind: eventlog.SwitchoverReturned, Message: fmt.Sprintf(
-		"mirror %s: the switchover that broker %d was at work at ended before its order to promote: %d partitions of the source are opened again, and the mirror runs on%s", link.Name, began, opened, svc.stayClosedWords(link.Name, given.StartID, given.At))}
+		"mirror %s: the switchover on broker %d was interrupted before the promotion: %d source partitions accept writes again, and mirroring continues%s", link.Name, began, opened, svc.stayClosedWords(link.Name, given.StartID, given.At))}
 	if unnamed {
-		e.Kind, e.Message = eventlog.SourceLeftClosed, fmt.Sprintf("mirror %s: the switchover that broker %d was at work at ended before its order to promote, and its source is of a version, "+
-			"or at a level, that can't be asked to open again: `tidemark mirror reopen` there does", link.Name, began)
+		e.Kind, e.Message = eventlog.SourceLeftClosed, fmt.Sprintf("mirror %s: the switchover on broker %d was interrupted before the promotion, and the source's version "+
+			"or feature level cannot lift the fence automatically: run `tidemark mirror reopen` there", link.Name, began)
 	}
-	svc.env.Logger.Info("a switchover that nobody worked at any more is over", "mirror", link.Name, "attempt", given.Attempt.Number, "opened", opened)
+	svc.env.Logger.Info("finished cleaning up an interrupted switchover", "mirror", link.Name, "attempt", given.Attempt.Number, "opened", opened)
 	svc.env.Emit(e)
 	return nil
 }
@@ -279,7 +279,7 @@ func (s *sides) findClosed(ctx context.Context) (left error, err error) {
 				s.list = append(s.list, switched{id: p.ID, tp: tp, leader: leader})
 				continue
 			}
-			left = errors.Join(left, fmt.Errorf("nobody leads %s at the source at the moment", tp))
+			left = errors.Join(left, fmt.Errorf("%s has no leader at the source", tp))
 		}
 	}
 	return left, nil

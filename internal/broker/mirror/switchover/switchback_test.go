@@ -58,7 +58,7 @@ func TestAnOrderWhoseAnswerIsLost(t *testing.T) {
 	if err := s.order(t.Context()); err == nil {
 		t.Fatal("the answer came")
 	}
-	if words := s.reopen(); !strings.Contains(words, "not taken back") || !strings.Contains(words, "failed over") {
+	if words := s.reopen(); !strings.Contains(words, "did not lift its fences") || !strings.Contains(words, "failed over") {
 		t.Errorf("it says %q", words)
 	}
 	if s.state(t) != meta.SwitchOrdered || !s.isOrdered() || len(src.asked) > 0 || s.svc.IsRollbackDue(s.presentRecord()) {
@@ -80,20 +80,20 @@ func (s *sides) presentRecord() *meta.MirrorRecord {
 func TestASwitchoverThatWasGivenUpOrdersNothing(t *testing.T) {
 	src, _, s := newAttempt(t, meta.LevelAttempts)
 	src.answers[askReopen] = []any{[]fenced{{TopicPartition: s.list[0].tp, Opened: true}}}
-	if words := s.reopen(); words != "the source is written as before, and the mirror runs on" {
+	if words := s.reopen(); words != "the source accepts writes as before, and mirroring continues" {
 		t.Errorf("it says %q", words)
 	}
 	if s.state(t) != meta.SwitchOver || s.isOrdered() || !slices.Equal(src.asked, []string{askReopen}) {
 		t.Errorf("the switchover is %q, and the source was asked to %v", s.state(t), src.asked)
 	}
-	if err := s.order(t.Context()); !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "given this switchover up") {
+	if err := s.order(t.Context()); !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "canceled this switchover") {
 		t.Errorf("an order of what was given up: %v", err)
 	}
 	second := &sides{svc: s.svc, link: s.link, name: "m", start: "s", timeout: s.timeout, tidemark: true}
 	if err := second.begin(t.Context()); err != nil || second.attempt.Number != 2 {
 		t.Fatalf("attempt %+v, %v", second.attempt, err)
 	}
-	if words := s.reopen(); !strings.Contains(words, "another switchover of the mirror has begun") || s.state(t) != meta.SwitchWorking {
+	if words := s.reopen(); !strings.Contains(words, "another switchover of the mirror has since started") || s.state(t) != meta.SwitchWorking {
 		t.Errorf("the first one says %q, and the second is %q", words, s.state(t))
 	}
 }

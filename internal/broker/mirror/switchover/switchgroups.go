@@ -52,7 +52,7 @@ func (s *sides) stillDrained(ctx context.Context, drained map[types.TopicPartiti
 	}
 	for _, tp := range host.InOrder(ends, host.Itself) {
 		if ends[tp] != drained[tp] {
-			return fmt.Errorf("%s was written at the source while group offsets were copied: stop its writers first", tp)
+			return fmt.Errorf("%s was written at the source while group offsets were copied: stop its producers first", tp)
 		}
 	}
 	return nil

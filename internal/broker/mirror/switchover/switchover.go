@@ -111,9 +111,9 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if err != nil {
 		if words := s.reopen(); !s.isOrdered() {
-			return status.Status{}, fmt.Errorf("mirror %s: the switchover went back: %w; %s", name, err, words)
+			return status.Status{}, fmt.Errorf("mirror %s: the switchover was canceled: %w; %s", name, err, words)
 		}
-		s.svc.env.Logger.Warn("a switchover's order was committed, and its answer lost: it goes on", "mirror", name, "err", err)
+		s.svc.env.Logger.Warn("a switchover's promotion was committed but the response was lost; continuing", "mirror", name, "err", err)
 	}
 	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: s.start})
 	if err != nil {
@@ -169,7 +169,7 @@ func (svc *Service) newSwitch(ctx context.Context, name string, r status.Switcho
 	}
 	s := &sides{svc: svc, name: name, timeout: mirrorconfig.Duration(r.TimeoutMs), settle: mirrorconfig.Duration(r.SettleMs)}
 	if s.link, s.groups = svc.deps.Running(name); s.link == nil {
-		return nil, fmt.Errorf("mirror %s is not at work on this node yet: %w; try again", name, status.ErrState)
+		return nil, fmt.Errorf("mirror %s is not running on this node yet: %w; try again", name, status.ErrState)
 	}
 	if s.timeout <= 0 {
 		s.timeout = switchTimeout
@@ -185,7 +185,7 @@ func (svc *Service) newSwitch(ctx context.Context, name string, r status.Switcho
 }
 
 // errNothingLeft says that another verb has promoted everything meanwhile.
-var errNothingLeft = errors.New("nothing of the mirror is left to be switched over: it was failed over meanwhile")
+var errNothingLeft = errors.New("nothing is left to switch over: the mirror has since been failed over")
 
 // find learns who leads the source's partitions, and whether the source can be fenced.
 // Where it fails, what was known stays: whatever is closed then is opened by it.
@@ -212,7 +212,7 @@ func (s *sides) find(ctx context.Context) error {
 			}
 			tp := types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}
 			if at := topics[tp.Topic]; at != nil && len(at.Partitions) > int(t.Record.Partitions) {
-				return fmt.Errorf("topic %s has %d partitions at the source and %d here: %w; they are made here with the next look (mirror.metadata.refresh.ms), try again",
+				return fmt.Errorf("topic %s has %d partitions at the source and %d here: %w; try again after the next metadata refresh (mirror.metadata.refresh.ms) creates them",
 					tp.Topic, len(at.Partitions), t.Record.Partitions, status.ErrState)
 			}
 			leader, isTidemark, err := copier.FindLeader(ctx, client, tp, md, topics[tp.Topic])
@@ -233,9 +233,9 @@ func (s *sides) find(ctx context.Context) error {
 
 func (s *sides) plan() []string {
 	if s.tidemark {
-		return []string{fmt.Sprintf("%d partitions of the source would be closed to writes, drained within %s, and promoted here.", len(s.list), s.timeout)}
+		return []string{fmt.Sprintf("%d partitions would be fenced at the source, drained within %s, and promoted here.", len(s.list), s.timeout)}
 	}
-	return []string{fmt.Sprintf("The source is no Tidemark: stop its writers first. %d partitions would be promoted here once their ends have stood still for %s, within %s.", len(s.list), s.settle, s.timeout)}
+	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first. %d partitions would be promoted here once their end offsets are unchanged for %s, within %s.", len(s.list), s.settle, s.timeout)}
 }
 
 // fenceAndDrain closes the source to writes and waits until all of it is here; it gives the ends that were reached.
@@ -249,7 +249,7 @@ func (s *sides) fenceAndDrain(ctx context.Context) (map[types.TopicPartition]typ
 	if err != nil {
 		return nil, err
 	}
-	s.svc.env.Logger.Info("the source is closed to writes", "mirror", s.name, "partitions", len(c.ends))
+	s.svc.env.Logger.Info("the source is fenced", "mirror", s.name, "partitions", len(c.ends))
 	if c.transactions {
 		if err := s.endTransactions(ctx); err != nil {
 			return nil, err
@@ -257,7 +257,7 @@ func (s *sides) fenceAndDrain(ctx context.Context) (map[types.TopicPartition]typ
 	}
 	for c.open != "" {
 		if !host.Sleep(ctx, switchLook) {
-			return nil, fmt.Errorf("transactions aren't ended within %s: at the source %s; one that no coordinator knows is ended there by kafka-transactions abort", s.timeout, c.open)
+			return nil, fmt.Errorf("transactions did not end within %s: at the source %s; abort a hanging transaction there with kafka-transactions abort", s.timeout, c.open)
 		}
 		if next, err := s.close(ctx); err == nil { // else its leader may move: what stood stands
 			c = next
@@ -288,7 +288,7 @@ func (s *sides) close(ctx context.Context) (closed, error) {
 	answers, err := s.ask(ctx, askFence, true)
 	for _, f := range answers {
 		if f.Fault != "" {
-			err = errors.Join(err, fmt.Errorf("%s can't be closed: %s", f.TopicPartition, f.Fault))
+			err = errors.Join(err, fmt.Errorf("cannot fence %s: %s", f.TopicPartition, f.Fault))
 		}
 		c.ends[f.TopicPartition] = f.LogEnd
 		c.transactions = c.transactions || f.Transactions
@@ -309,7 +309,7 @@ func (s *sides) close(ctx context.Context) (closed, error) {
 func (s *sides) complete(ends map[types.TopicPartition]types.Offset) error {
 	for _, p := range s.list {
 		if _, ok := ends[p.tp]; !ok {
-			return fmt.Errorf("%s: the source doesn't say where it ends", p.tp)
+			return fmt.Errorf("%s: the source did not report its end offset", p.tp)
 		}
 	}
 	return nil
@@ -375,11 +375,11 @@ func (s *sides) awaitStill(ctx context.Context) (map[types.TopicPartition]types.
 // unstill says why a source that can't be fenced was given up.
 func (s *sides) unstill(ends map[types.TopicPartition]types.Offset) error {
 	behind := s.behind(ends)
-	why := "stop its writers first"
+	why := "stop its producers first"
 	if _, open := s.ends(); slices.ContainsFunc(s.list, func(p switched) bool { return len(open[p.tp]) > 0 }) {
-		why += ", also those of transactions: what they leave open ends by its time-out (transaction.timeout.ms) or by kafka-transactions abort there"
+		why += ", including transactional ones: an open transaction ends after transaction.timeout.ms, or with kafka-transactions abort there"
 	}
-	return fmt.Errorf("the source's ends still move, or are not reached here, after %s: %s (%s)", s.timeout, why, behind)
+	return fmt.Errorf("the source's end offsets are still advancing, or the mirror has not reached them, after %s: %s (%s)", s.timeout, why, behind)
 }
 
 // sourceEnds asks the source where its partitions end, as a consumer sees them.
@@ -404,7 +404,7 @@ func (s *sides) sourceEnds(ctx context.Context) (map[types.TopicPartition]types.
 		}
 		for tp, a := range answers {
 			if a.Code != 0 {
-				return nil, fmt.Errorf("%s: the source answers %s", tp, a.Code)
+				return nil, fmt.Errorf("%s: the source returned %s", tp, a.Code)
 			}
 			out[tp] = a.Offset
 		}
@@ -466,7 +466,7 @@ func (q *asked) add(p switched) {
 // closed is asked again by whoever has the time (FinishRollback), or, without an attempt,
 // is the operator's to open (mirror reopen). It says in words what has become of both sides.
 func (s *sides) reopen() string {
-	const runsOn = "the mirror runs on"
+	const runsOn = "mirroring continues"
 	if !s.tidemark {
 		return runsOn
 	}
@@ -474,7 +474,7 @@ func (s *sides) reopen() string {
 	defer cancel()
 	if !s.attempt.IsZero() {
 		if _, err := s.svc.giveUp(ctx, s.name, s.attempt, func(core.Holder) bool { return true }); err != nil {
-			return fmt.Sprintf("its fences are not taken back by this order: %v", err)
+			return fmt.Sprintf("this request did not lift its fences: %v", err)
 		}
 	}
 	for n := 1; ; n++ {
@@ -493,16 +493,16 @@ func (s *sides) reopen() string {
 		}
 		if err == nil {
 			s.link.Health.OK(host.SyncSwitch)
-			return "the source is written as before, and " + runsOn + s.svc.stayClosedWords(s.name, s.start, s.beganAt)
+			return "the source accepts writes as before, and " + runsOn + s.svc.stayClosedWords(s.name, s.start, s.beganAt)
 		}
 		s.link.Health.Failed(host.SyncSwitch, err)
-		s.svc.env.Logger.Error("the source can't be opened again yet", "mirror", s.name, "err", err)
+		s.svc.env.Logger.Error("cannot lift the source's fence yet", "mirror", s.name, "err", err)
 		if !host.Sleep(ctx, s.link.Backoff(n)) || s.find(ctx) != nil && ctx.Err() != nil {
 			if !s.attempt.IsZero() {
-				return fmt.Sprintf("%s; its source is opened again once it answers (%v)", runsOn, err)
+				return fmt.Sprintf("%s; the source's fence will be lifted once it responds (%v)", runsOn, err)
 			}
-			s.svc.env.Logger.Error("the source stays closed to writes; `tidemark mirror reopen` there opens it", "mirror", s.name)
-			return fmt.Sprintf("%s, but its source stays closed to writes (%v): `tidemark mirror reopen` there opens it", runsOn, err)
+			s.svc.env.Logger.Error("the source is still fenced; run `tidemark mirror reopen` there", "mirror", s.name)
+			return fmt.Sprintf("%s, but the source is still fenced (%v): run `tidemark mirror reopen` there", runsOn, err)
 		}
 	}
 }
@@ -524,12 +524,12 @@ func (s *sides) lookAgain(ctx context.Context, ends map[types.TopicPartition]typ
 		queries := byLeader[broker]
 		answers, err := client.ListOffsets(ctx, broker, queries)
 		if err != nil {
-			words = append(words, fmt.Sprintf("The source could not be looked at once more: %v.", err))
+			words = append(words, fmt.Sprintf("The final check of the source failed: %v.", err))
 			continue
 		}
 		for tp, a := range answers {
 			if a.Code == 0 && a.Offset > ends[tp] {
-				words = append(words, fmt.Sprintf("SOURCE_MOVED: %s took offsets %d to %d at the source after it was drained: a writer was not stopped.", tp, ends[tp], a.Offset-1))
+				words = append(words, fmt.Sprintf("SOURCE_MOVED: %s accepted offsets %d to %d at the source after it was drained: a producer was not stopped.", tp, ends[tp], a.Offset-1))
 				s.svc.env.Emit(status.Event{At: s.svc.env.Node.Now(), Mirror: s.name, Kind: "SOURCE_MOVED", Topic: tp.Topic, Partition: tp.Partition,
 					From: ends[tp], To: a.Offset, Records: int64(a.Offset - ends[tp]), Message: words[len(words)-1]})
 			}
@@ -550,9 +550,9 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 	if err != nil {
 		return st, true, err
 	}
-	st.Message = append(st.Message, fmt.Sprintf("Start %s of the mirror had ended before this order came: nothing was closed or drained for it.", r.StartID))
+	st.Message = append(st.Message, fmt.Sprintf("This mirror has already failed over (generation %s). No switchover was performed by this request.", r.StartID))
 	if r.Reverse {
-		st.Message = append(st.Message, fmt.Sprintf("Whether the old side mirrors this cluster is told there: mirror status %s-back.", name))
+		st.Message = append(st.Message, fmt.Sprintf("To see whether the old primary mirrors this cluster, run there: mirror status %s-back.", name))
 	}
 	return st, true, nil
 }

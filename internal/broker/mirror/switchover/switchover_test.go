@@ -65,11 +65,11 @@ func TestASwitchoverForgetsNoPartition(t *testing.T) {
 		t.Error(err)
 	}
 	s.name = "another mirror, as if these were promoted"
-	if err := f("nothing of the mirror is left", led, led); !errors.Is(err, errNothingLeft) {
+	if err := f("nothing is left to switch over", led, led); !errors.Is(err, errNothingLeft) {
 		t.Error(err)
 	}
 	one := types.TopicPartition{Topic: "t", Partition: 0}
-	if err := s.complete(map[types.TopicPartition]types.Offset{one: 4}); err == nil || !strings.Contains(err.Error(), "t-1: the source doesn't say") {
+	if err := s.complete(map[types.TopicPartition]types.Offset{one: 4}); err == nil || !strings.Contains(err.Error(), "t-1: the source did not report") {
 		t.Error(err)
 	}
 }
@@ -119,11 +119,11 @@ func TestAReversalAskedTwice(t *testing.T) {
 	m := newTestSwitchover(t, host.Options{Node: n, Config: config.Default(), Connect: func(*source.Config, string) host.Source { return mirrortest.AwaySource{} }})
 	m.deps.Create = func(context.Context, mirrorconfig.Spec) error { return status.ErrExists }
 	q := &asked{ClusterID: "new", StartID: "x", Topics: []askedTopic{{ID: mirrortest.TopicID, Name: "t", Partitions: []int32{0}}}, Reverse: &mirrorconfig.Spec{Name: "m", Bootstrap: []string{"h:1"}}}
-	if err := m.takeReverse(t.Context(), q); err == nil || strings.Contains(err.Error(), "is not closed for") || !strings.Contains(err.Error(), "does not lead to cluster new") {
+	if err := m.takeReverse(t.Context(), q); err == nil || strings.Contains(err.Error(), "is not fenced for") || !strings.Contains(err.Error(), "does not connect to cluster new") {
 		t.Errorf("of the mirror that was made for it: %v", err)
 	}
 	q.ClusterID = "another"
-	if err := m.takeReverse(t.Context(), q); err == nil || !strings.Contains(err.Error(), "is not closed for") {
+	if err := m.takeReverse(t.Context(), q); err == nil || !strings.Contains(err.Error(), "is not fenced for") {
 		t.Errorf("of another cluster: %v", err)
 	}
 }

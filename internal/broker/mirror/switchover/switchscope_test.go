@@ -30,7 +30,7 @@ func TestRollbackKeepsFailedOverTopicFenced(t *testing.T) {
 	if _, err := n.Apply(meta.Plan{Why: "promote", If: []meta.Compare{meta.ModRevisionIs(key, rev)}, Then: []meta.Op{meta.Put(key, next.Encode())}}); err != nil {
 		t.Fatal(err)
 	}
-	if report := s.reopen(); len(src.asked) > 0 || !strings.Contains(report, "stay closed") {
+	if report := s.reopen(); len(src.asked) > 0 || !strings.Contains(report, "keep any fence") {
 		t.Errorf("requests to the source: %v; report: %s", src.asked, report)
 	}
 }

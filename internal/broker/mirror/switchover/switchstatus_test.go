@@ -34,7 +34,7 @@ func TestStatusShowsASwitchover(t *testing.T) {
 			t.Errorf("it says %+v, not %q", st, words)
 		}
 	}
-	says(s.switchStatusOf(t), meta.SwitchWorking, "broker 1 is at work at it; the source is closed to writes", true)
+	says(s.switchStatusOf(t), meta.SwitchWorking, "in progress on broker 1; the source is fenced", true)
 
 	// The source isn't there: it stays closed, and goes on by itself.
 	s.end()
@@ -50,12 +50,12 @@ func TestStatusShowsASwitchover(t *testing.T) {
 		t.Errorf("of many partitions: %q", got)
 	}
 	st := s.switchStatusOf(t)
-	says(st, meta.SwitchReturning, "can't yet: a:1: can't be reached", true)
+	says(st, meta.SwitchReturning, "fence yet: a:1: can't be reached", true)
 	if !strings.Contains(st.Message, "`tidemark mirror reopen` at the source") || st.Error == "" {
 		t.Errorf("no way out in %+v", st)
 	}
 	s.svc.FinishRollback(t.Context(), s.link)
-	says(s.switchStatusOf(t), meta.SwitchOver, "was given up", true)
+	says(s.switchStatusOf(t), meta.SwitchOver, "was canceled", true)
 	if text, err := json.Marshal(status.Status{}); err != nil || strings.Contains(string(text), "switchover") {
 		t.Errorf("a mirror without any: %s", text)
 	}
@@ -75,15 +75,15 @@ func TestStatusOfASwitchoverThatNobodyTakesBack(t *testing.T) {
 		}
 		return s.switchStatusOf(t)
 	}
-	if st := put(); st.AtWork || !strings.Contains(st.Message, "broker 9 was at work at it and is lost; another one gives it up") {
+	if st := put(); st.AtWork || !strings.Contains(st.Message, "broker 9 was running it and is gone; another broker will cancel it") {
 		t.Errorf("of a lost broker: %+v", st)
 	}
 	rec.Want = meta.WantStopped
-	if st := put(); !strings.Contains(st.Message, "failed over since") || !strings.Contains(st.Message, "`tidemark mirror reopen` opens it") {
+	if st := put(); !strings.Contains(st.Message, "since been failed over") || !strings.Contains(st.Message, "`tidemark mirror reopen` to allow writes") {
 		t.Errorf("of a mirror that was failed over: %+v", st)
 	}
 	rec.Want, lost.Attempt.Restore = meta.WantRunning, "another"
-	if st := put(); !strings.Contains(st.Message, "came from a backup") {
+	if st := put(); !strings.Contains(st.Message, "restored from a backup") {
 		t.Errorf("of metadata from a backup: %+v", st)
 	}
 	rec.StartID = "later"

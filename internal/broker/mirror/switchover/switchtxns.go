@@ -22,14 +22,14 @@ import (
 // each is committed in all of them or in none.
 
 func openWords(tp types.TopicPartition, list []peer.OpenTxn) string {
-	return fmt.Sprintf("%s has a transaction of producer %d open, from offset %d on", tp, list[0].Producer, list[0].First)
+	return fmt.Sprintf("%s has an open transaction of producer %d, starting at offset %d", tp, list[0].Producer, list[0].First)
 }
 
 // pendingTransactions says what has to be waited for, "" if nothing.
 func pendingTransactions(s *peer.Settled) string {
 	switch {
 	case len(s.Silent) > 0:
-		return fmt.Sprintf("no coordinator speaks for the transactions of %s", s.Silent[0])
+		return fmt.Sprintf("no coordinator reported on the transactions of %s", s.Silent[0])
 	case len(s.Left) > 0:
 		return fmt.Sprintf("%d transactions aren't complete at the source: %s", len(s.Left), someOf(s.Left))
 	}
@@ -68,14 +68,14 @@ func (s *sides) endTransactions(ctx context.Context) error {
 		}
 		waits := pendingTransactions(&a)
 		if err != nil {
-			waits = fmt.Sprintf("the source's coordinators can't be asked: %v", err)
+			waits = fmt.Sprintf("cannot query the source's transaction coordinators: %v", err)
 		}
 		s.aborted = append(s.aborted, a.Aborted...)
 		if waits == "" {
 			return nil
 		}
 		if !host.Sleep(ctx, switchLook) {
-			return fmt.Errorf("transactions aren't ended within %s: %s", s.timeout, waits)
+			return fmt.Errorf("transactions did not end within %s: %s", s.timeout, waits)
 		}
 		if err != nil {
 			_ = s.find(ctx) // its leader may be another one by now; the next attempt tells
@@ -96,9 +96,9 @@ func (s *sides) openAsKnown() []string {
 	case len(producers) == 0:
 		return nil
 	case s.tidemark:
-		return []string{fmt.Sprintf("%d producers have a transaction open there, as far as it is mirrored: what they don't end before it is closed is aborted, whole.", len(producers))}
+		return []string{fmt.Sprintf("%d producers have an open transaction in the records mirrored so far: any still open when the source is fenced are aborted.", len(producers))}
 	}
-	return []string{fmt.Sprintf("%d producers have a transaction open there, as far as it is mirrored: it is waited for until they, or its time-out, end it.", len(producers))}
+	return []string{fmt.Sprintf("%d producers have an open transaction in the records mirrored so far: the switchover waits until these end or time out.", len(producers))}
 }
 
 // abortedWords says which transactions were taken from their producers.
@@ -107,7 +107,7 @@ func (s *sides) abortedWords() []string {
 	if s.aborted = slices.Compact(s.aborted); len(s.aborted) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%d transactions that were open when the source was closed were aborted there, whole: %s.", len(s.aborted), someOf(s.aborted))}
+	return []string{fmt.Sprintf("%d transactions that were open when the source was fenced were aborted there: %s.", len(s.aborted), someOf(s.aborted))}
 }
 
 // settleSource has the coordinators of this cluster, the source, end what touches
@@ -120,7 +120,7 @@ func (svc *Service) settleSource(ctx context.Context, q *asked) ([]byte, error) 
 		for _, n := range t.Partitions {
 			rec, _ := image.Partition(t.ID, n)
 			if !ok || !q.holdsFence(rec) {
-				return nil, wire.Errorf(wire.ErrPolicyViolation, "%s-%d is not closed for start %s of cluster %s", t.Name, n, q.StartID, q.ClusterID)
+				return nil, wire.Errorf(wire.ErrPolicyViolation, "%s-%d is not fenced for generation %s of cluster %s", t.Name, n, q.StartID, q.ClusterID)
 			}
 			tps = append(tps, types.TopicPartition{Topic: topic.Record.Name, Partition: n})
 		}

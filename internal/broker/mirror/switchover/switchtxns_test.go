@@ -63,7 +63,7 @@ func TestASwitchoverWaitsForTransactions(t *testing.T) {
 	if err := s.endTransactions(t.Context()); err != nil || len(src.asked) != 4 {
 		t.Fatalf("%v after %v", err, src.asked)
 	}
-	if words := s.abortedWords(); len(words) != 1 || !strings.Contains(words[0], "2 transactions that were open") || !strings.Contains(words[0], "whole: a, b.") {
+	if words := s.abortedWords(); len(words) != 1 || !strings.Contains(words[0], "2 transactions that were open") || !strings.Contains(words[0], "aborted there: a, b.") {
 		t.Errorf("it says %q", words)
 	}
 	end := fenced{TopicPartition: types.TopicPartition{Topic: "t"}, LogEnd: 5, Transactions: true}
@@ -71,7 +71,7 @@ func TestASwitchoverWaitsForTransactions(t *testing.T) {
 	open.Open = []peer.OpenTxn{{Producer: 12, First: 3}}
 	src.answers[askFence] = []any{[]fenced{open}, []fenced{end}}
 	c, err := s.close(t.Context())
-	if err != nil || c.open != "t-0 has a transaction of producer 12 open, from offset 3 on" || !c.transactions {
+	if err != nil || c.open != "t-0 has an open transaction of producer 12, starting at offset 3" || !c.transactions {
 		t.Errorf("closed %+v, %v", c, err)
 	}
 	if c, err = s.close(t.Context()); err != nil || c.open != "" || c.ends[end.TopicPartition] != 5 {
@@ -90,8 +90,8 @@ func TestASwitchoverWaitsForTransactions(t *testing.T) {
 			t.Error("the fence was taken back before its time")
 		}
 	}
-	f("no coordinator speaks for the transactions of __transaction_state-4", []fenced{end}, peer.Settled{Silent: []types.TopicPartition{silent}})
+	f("no coordinator reported on the transactions of __transaction_state-4", []fenced{end}, peer.Settled{Silent: []types.TopicPartition{silent}})
 	f("1 transactions aren't complete at the source: c (PrepareCommit)", []fenced{end}, peer.Settled{Left: []string{"c (PrepareCommit)"}})
-	f("can't be asked: no such verb", []fenced{end}, errors.New("no such verb"))
-	f("at the source t-0 has a transaction of producer 12 open, from offset 3 on; one that no coordinator knows is ended there by kafka-transactions abort", []fenced{open}, peer.Settled{})
+	f("transaction coordinators: no such verb", []fenced{end}, errors.New("no such verb"))
+	f("at the source t-0 has an open transaction of producer 12, starting at offset 3; abort a hanging transaction there with kafka-transactions abort", []fenced{open}, peer.Settled{})
 }

@@ -75,7 +75,7 @@ func (r *sourceReader) next(ctx context.Context, to types.Offset) ([]byte, error
 			return raw, nil
 		}
 		if r.empty++; r.empty > emptyFetchesMax {
-			return nil, fmt.Errorf("the source shows no whole batch at offset %d, below its end %d", r.at, to)
+			return nil, fmt.Errorf("the source returned no complete batch at offset %d, below its end offset %d", r.at, to)
 		}
 		if err := r.fetch(ctx); err != nil {
 			return nil, err
@@ -106,7 +106,7 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 			return err
 		}
 		if start <= r.at {
-			return fmt.Errorf("offset %d is out of the source's range, which begins at %d", r.at, start)
+			return fmt.Errorf("offset %d is out of range at the source, whose log starts at %d", r.at, start)
 		}
 		r.at = start // retention went on meanwhile
 		return nil
@@ -186,7 +186,7 @@ func describeDifference(ours, theirs []byte) string {
 	case ours == nil:
 		return fmt.Sprintf("the source has a batch at offset %d that is not here", mustHeader(theirs).BaseOffset)
 	case theirs == nil:
-		return fmt.Sprintf("here is a batch at offset %d that the source doesn't have", mustHeader(ours).BaseOffset)
+		return fmt.Sprintf("the batch at offset %d exists here but not at the source", mustHeader(ours).BaseOffset)
 	case bytes.Equal(ours, theirs):
 		return ""
 	}

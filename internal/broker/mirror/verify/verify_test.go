@@ -92,7 +92,7 @@ func TestDescribeDifference(t *testing.T) {
 		want   string
 	}{
 		{a, ""},
-		{nil, "here is a batch at offset 5 that the source doesn't have"},
+		{nil, "the batch at offset 5 exists here but not at the source"},
 		{mirrortest.Batch(t, 1, batch.None, 6, 6, mirrortest.Record{Offset: 6, Value: "x"}), "batch at offset 5: base offset is 5 here and 6 at the source"},
 		{mirrortest.Batch(t, 2, batch.None, 5, 5, mirrortest.Record{Offset: 5, Value: "x"}), "batch at offset 5: leader epoch is 1 here and 2 at the source"},
 		{mirrortest.Batch(t, 1, batch.None, 5, 5, mirrortest.Record{Offset: 5, Value: "xy"}), "batch at offset 5: size is 70 here and 71 at the source"},

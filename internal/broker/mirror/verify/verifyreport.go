@@ -44,7 +44,7 @@ func (b *reportBook) folder(mirror string) string { return path.Join(b.dir, url.
 func (b *reportBook) keep(r *status.VerifyReport) {
 	if b.fs != nil {
 		if err := b.write(r); err != nil {
-			b.log.Warn("the report of a verification can't be kept", "mirror", r.Result.Mirror, "err", err)
+			b.log.Warn("cannot save the verification report", "mirror", r.Result.Mirror, "err", err)
 		}
 	}
 	b.mu.Lock()
@@ -100,7 +100,7 @@ func (b *reportBook) latest(mirror string) *status.VerifyReport {
 	}
 	r, err := b.read(mirror)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		b.log.Warn("the last report of a verification can't be read", "mirror", mirror, "err", err)
+		b.log.Warn("cannot read the last verification report", "mirror", mirror, "err", err)
 	}
 	b.last[mirror] = r
 	return r
@@ -139,7 +139,7 @@ func (verifier *Verifier) LastVerify(name string) (status.VerifyReport, error) {
 	}
 	r := verifier.reports.latest(name)
 	if r == nil {
-		return status.VerifyReport{}, fmt.Errorf("mirror %s was not compared with its source by this node yet: %w; run mirror verify, or set mirror.verify.interval.ms", name, status.ErrNone)
+		return status.VerifyReport{}, fmt.Errorf("mirror %s has not been verified on this node: %w; run mirror verify, or set mirror.verify.interval.ms", name, status.ErrNone)
 	}
 	return *r, nil
 }

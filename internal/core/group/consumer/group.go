@@ -240,7 +240,7 @@ func (g *Group) Expire(env Env) []Expired {
 		delete(g.sessions, id)
 		if m := g.members[id]; m != nil {
 			g.remove(m, env)
-			out = append(out, Expired{id, "its session is over"})
+			out = append(out, Expired{id, "its session expired"})
 		}
 	}
 	for _, id := range sortedKeys(g.revokes) {
@@ -251,7 +251,7 @@ func (g *Group) Expire(env Env) []Expired {
 		delete(g.revokes, id)
 		if m := g.members[id]; m != nil && m.Epoch == r.epoch && m.State == UnrevokedPartitions {
 			g.remove(m, env)
-			out = append(out, Expired{id, "it hasn't let go of its partitions in its rebalance timeout"})
+			out = append(out, Expired{id, "it did not revoke its partitions within its rebalance timeout"})
 		}
 	}
 	return out
