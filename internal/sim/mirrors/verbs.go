@@ -271,6 +271,10 @@ func (w *world) alter(d kernel.Dice) string {
 		return ""
 	}
 	a := mirror.Alteration{Settings: map[string]string{"mirror.epoch.headroom": kernel.Pick(d, "0", "3", "8")}}
+	if a.Settings["mirror.epoch.headroom"] == "3" { // no draw of its own, so that recorded seeds keep their schedules
+		a.Settings["mirror.retention.ms"] = "-1"
+		w.k.Probe("operator: a mirror keeps what its source deletes")
+	}
 	if d.Chance(0.15) {
 		a = mirror.Alteration{Bootstrap: w.spec(w.anyFar(d, c)).Bootstrap} // another cluster answers there (R26)
 		w.k.Probe("operator: a mirror is pointed at another cluster")
