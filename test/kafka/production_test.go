@@ -60,6 +60,10 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		}
 		p.await("the lag behind the quota is seen", func(s mirror.PartitionStatus) bool { return s.Topic == "bulk" && s.SrcEnd == 40 })
 		p.run("mirror wait standby --timeout 2s", 3)
+		srcStarts, err := kadm.NewClient(p.cl).ListStartOffsets(p.ctx) // a killed Kafka can forget a recent DeleteRecords
+		if err := errors.Join(err, srcStarts.Error()); err != nil {
+			t.Fatal(err)
+		}
 		p.kafka.KillAll()
 		stopApp()
 		stopFeed()
@@ -69,7 +73,7 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.kafka.Restart(1)
-		p.compareLogs(report)
+		p.compareLogs(report, srcStarts)
 		p.compareSettings(report)
 		p.compareOffsets()
 		p.write(client(t, p.standby.kafka, kgo.ProducerBatchMaxBytes(4<<20)), "archive", 2<<20, time.Now())
@@ -152,15 +156,14 @@ func (p *production) grantStepByStep() {
 }
 
 // compareLogs checks the report of each partition against both clusters.
-func (p *production) compareLogs(report mirror.Status) {
+func (p *production) compareLogs(report mirror.Status, srcStarts kadm.ListedOffsets) {
 	here := client(p.t, p.standby.kafka)
-	var srcStarts, srcEnds, starts kadm.ListedOffsets
+	var srcEnds, starts kadm.ListedOffsets
 	eventually(p.t, time.Minute, "both clusters list their offsets", func() error {
-		var errs [3]error
-		srcStarts, errs[0] = kadm.NewClient(p.cl).ListStartOffsets(p.ctx)
-		srcEnds, errs[1] = kadm.NewClient(p.cl).ListEndOffsets(p.ctx)
-		starts, errs[2] = kadm.NewClient(here).ListStartOffsets(p.ctx)
-		return errors.Join(append(errs[:], srcStarts.Error(), srcEnds.Error(), starts.Error())...)
+		var errs [2]error
+		srcEnds, errs[0] = kadm.NewClient(p.cl).ListEndOffsets(p.ctx)
+		starts, errs[1] = kadm.NewClient(here).ListStartOffsets(p.ctx)
+		return errors.Join(append(errs[:], srcEnds.Error(), starts.Error())...)
 	})
 	if len(srcEnds) != len(report.Partitions) {
 		p.t.Errorf("the source has %v; %d partitions are reported", srcEnds, len(report.Partitions))
