@@ -26,6 +26,8 @@ type appendOp struct {
 	pending bool         // acks=all: the append is done, the high watermark isn't there yet
 	next    types.Offset // acks=all is met when the high watermark reaches it
 	reply   chan struct{}
+
+	registration types.BrokerEpoch // in which the batch was appended
 }
 
 // Append implements api.Partition.
@@ -42,7 +44,7 @@ func (p *Partition) Append(ctx context.Context, raw []byte, req api.AppendReques
 		return api.AppendResult{}, outcomeOf(err)
 	}
 	if !op.pending {
-		return op.res, op.err
+		return p.appendResult(op)
 	}
 	settled, err := p.shard.wait(ctx, req.Timeout, op.reply)
 	switch {
@@ -50,6 +52,15 @@ func (p *Partition) Append(ctx context.Context, raw []byte, req api.AppendReques
 		return api.AppendResult{}, outcomeOf(err)
 	case !settled:
 		return api.AppendResult{}, wire.Errorf(wire.ErrRequestTimedOut, "the in-sync replicas of %s did not acknowledge in time; the batch stays in the log", p.tp)
+	}
+	return p.appendResult(op)
+}
+
+// appendResult checks the lease once more for acks=all, because the request's goroutine
+// may resume long after the shard committed the write (R10). The batch stays in the log.
+func (p *Partition) appendResult(op *appendOp) (api.AppendResult, error) {
+	if op.err == nil && op.req.Acks == -1 && p.env.ended != nil && p.env.ended(op.registration) {
+		return api.AppendResult{}, errLapsed
 	}
 	return op.res, op.err
 }
@@ -145,7 +156,7 @@ func (p *Partition) runAppend(op *appendOp) {
 	}
 	p.joined(op)
 	op.res = api.AppendResult{BaseOffset: done.First, LogStart: done.LogStart, LogAppendTime: done.AppendTime}
-	op.next = done.Last + 1
+	op.next, op.registration = done.Last+1, s.registration
 	p.appended(op)
 }
 
