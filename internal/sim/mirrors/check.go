@@ -115,6 +115,8 @@ type siteJudge struct {
 	kept     map[string]map[string]bool // what a machine's vault was seen to hold
 	wants    map[string]string          // what operators want of each mirror, by its name
 	consent  map[consentTo]string       // plans that starts quoted
+	// givenUp is the leader epoch in which an adoption last gave up a promised batch.
+	givenUp map[*grain]types.LeaderEpoch
 	// uncleanly are the partitions that had an unclean election here.
 	uncleanly map[meta.PartitionID]bool
 	// timelines are those on which clients wrote, by the leader epoch.
@@ -164,6 +166,7 @@ func newSiteJudge(a *arbiter, c *site) *siteJudge {
 		a: a, c: c, revs: map[string]meta.Revision{}, records: map[meta.PartitionID]*meta.PartitionRecord{}, clean: map[types.BrokerEpoch]types.BrokerEpoch{},
 		logs: map[*cluster.Held]*siteLog{}, before: map[string]*siteLog{}, promised: map[meta.PartitionID]map[*grain]bool{}, kept: map[string]map[string]bool{},
 		closed: map[meta.PartitionID]meta.Fence{}, uncleanly: map[meta.PartitionID]bool{}, timelines: map[writtenIn]string{}, adoptedAt: map[meta.PartitionID]time.Duration{}, copies: map[meta.PartitionID]time.Duration{}, wants: map[string]string{}, consent: map[consentTo]string{}, shrunk: -1,
+		givenUp: map[*grain]types.LeaderEpoch{},
 	}
 }
 
@@ -239,6 +242,11 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 					break
 				}
 				g.committed |= 1 << s.c.Number
+				if e < s.givenUp[g] {
+					// A former leader that has not seen the adoption cannot renew the promise.
+					s.a.w.k.Probe("former leader serves records that an adoption gave up")
+					continue
+				}
 				s.promise(h.ID, g)
 			}
 		}

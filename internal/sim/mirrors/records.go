@@ -225,6 +225,7 @@ func (s *siteJudge) adopted(id meta.PartitionID, rec *meta.PartitionRecord) {
 			}
 		}
 		delete(s.promised[id], g)
+		s.givenUp[g] = rec.LeaderEpoch
 	}
 	if lost == 0 || rec.Mirror == nil {
 		return
