@@ -140,9 +140,23 @@ func (j *Judge) beatAnswered(m *Machine, b beat, id string, r *kmsg.ConsumerGrou
 		return
 	}
 	j.judgeEpoch(m, b, id, r.MemberEpoch)
+	j.noteRejoin(b, id, r.MemberEpoch)
 	l.told, l.epochs[id] = max(l.told, r.MemberEpoch), max(l.epochs[id], r.MemberEpoch)
 	if b.g.lives == b.lives {
 		b.g.stands(b, r)
+	}
+}
+
+// noteRejoin handles a fenced member that joins again after the offsets partition lost
+// records. The group's epoch went back, so the member may validly be given an epoch
+// at or below the one in which it was fenced.
+func (j *Judge) noteRejoin(b beat, id string, epoch int32) {
+	l := j.consumersOf(b.g.group)
+	gone, fenced := l.gone[id]
+	lostRecords := j.ledger(j.c.offsetsPartition(b.g.group)).unclean >= 0
+	if fenced && lostRecords && b.epoch == consumer.JoinEpoch && gone.said <= b.came && epoch <= gone.epoch {
+		j.c.Kernel.Probe("consumer member: rejoins in a reused epoch")
+		l.gone[id] = goneMember{epoch - 1, gone.said}
 	}
 }
 
