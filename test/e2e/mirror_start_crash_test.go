@@ -299,7 +299,7 @@ func TestDryRunsOfPlainVerbs(t *testing.T) {
 	op.run("mirror", "start", "m")
 	awaitEnd(t, standby, "t", 0, 0)
 	says("would stop copying", "pause", "m")
-	says("is running already", "resume", "m")
+	says("is already running", "resume", "m")
 	refuses("fail it over first", "delete", "m")
 	if st := status(t, standby); st.State != "RUNNING" {
 		t.Fatalf("dry runs changed it: %+v", st)

@@ -20,8 +20,8 @@ type Table struct {
 	Rows     [][]string
 }
 
-// Write prints the table. With wide, each row is one line of all its columns. Otherwise a
-// cell that does not fit is shortened, and repeated in full below its row.
+// Write prints the table. With wide, each row is one line of all its columns. Otherwise the
+// columns that do not fit go below their row, with their heading. No value is shortened.
 func (t Table) Write(w io.Writer, wide bool) error {
 	shown := len(t.Columns)
 	if t.WideFrom > 0 && !wide {
@@ -35,46 +35,27 @@ func (t Table) Write(w io.Writer, wide bool) error {
 			widths[i] = max(widths[i], utf8.RuneCountInString(rows[r][i]))
 		}
 	}
-	if !wide {
-		t.narrow(widths)
+	inline := 1
+	for used := widths[0]; inline < shown; inline++ {
+		if used += 2 + widths[inline]; used > Width && !wide {
+			break
+		}
 	}
 	var out strings.Builder
-	for _, row := range rows {
-		below := ""
+	for r, row := range rows {
 		for i, cell := range row {
-			if runes := []rune(cell); len(runes) > widths[i] {
-				below += Wrap("    "+t.Columns[i]+": ", cell)
-				cell = string(runes[:widths[i]-1]) + "…"
+			switch {
+			case i < inline-1:
+				fmt.Fprintf(&out, "%-*s", widths[i]+2, cell)
+			case i == inline-1:
+				out.WriteString(cell + "\n")
+			case r > 0 && cell != "" && cell != "-":
+				out.WriteString(Wrap("    "+t.Columns[i]+": ", cell))
 			}
-			if i < shown-1 {
-				cell = fmt.Sprintf("%-*s", widths[i]+2, cell)
-			}
-			out.WriteString(cell)
 		}
-		out.WriteString("\n" + below)
 	}
 	_, err := io.WriteString(w, out.String())
 	return err
-}
-
-// narrow takes from the widest columns until the table fits, or only the headings are left.
-func (t Table) narrow(widths []int) {
-	total := 2 * (len(widths) - 1)
-	for _, w := range widths {
-		total += w
-	}
-	for ; total > Width; total-- {
-		widest := -1
-		for i, w := range widths {
-			if w > max(len(Escape(t.Columns[i])), 1) && (widest < 0 || w > widths[widest]) {
-				widest = i
-			}
-		}
-		if widest < 0 {
-			return
-		}
-		widths[widest]--
-	}
 }
 
 // Wrap breaks text at spaces into lines of at most Width, aligned after a prefix. Words stay whole.
