@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
+	"tidemark/internal/sim/workload"
 )
 
 // allReturned reports whether every in-sync and eligible replica has registered again,
@@ -33,7 +34,7 @@ func (j *Judge) recovered(l *ledger, old, rec *meta.PartitionRecord) {
 	lost := false
 	for _, offset := range slices.Sorted(maps.Keys(l.committed)) {
 		w := l.committed[offset]
-		if w.Next <= leader.Start || w.Next <= leader.End && j.keeps(l, leader, w) {
+		if w.Next <= leader.Start || w.Next <= leader.End && j.keeps(l, leader, w) && !leader.divergesAt(w) {
 			continue
 		}
 		lost = true
@@ -47,6 +48,14 @@ func (j *Judge) recovered(l *ledger, old, rec *meta.PartitionRecord) {
 	if lost {
 		j.promiseEnds(l, rec)
 	}
+}
+
+// divergesAt reports whether the log has a batch of another leader epoch at one of w's offsets.
+// Compaction can explain a missing batch, but not a different one.
+func (s *shadowLog) divergesAt(w *writtenBatch) bool {
+	return slices.ContainsFunc(s.Batches, func(b workload.Batch) bool {
+		return b.Base < w.Next && w.Base < b.Next && b.Epoch != w.Epoch
+	})
 }
 
 // logOf returns a running replica's log, or nil.
