@@ -56,6 +56,8 @@ type Machine struct {
 	since meta.Revision
 	// pastGone: the store held nothing any more of what the folder had followed.
 	pastGone bool
+	// checkpointed is the metadata that the log dir had checkpointed before the store was rolled back.
+	checkpointed metadataState
 	// joinedBack: a process has read metadata that was put back, and its folder knew nothing newer.
 	// What the folder says since is of that metadata.
 	joinedBack, toldBack bool

@@ -134,6 +134,7 @@ func (c *Cluster) putBack(b *metadataBackup, d kernel.Dice) {
 		c.start()
 		return
 	}
+	c.saveCheckpointed()
 	c.Store.Restore(b.snapshot)
 	c.Check.backInSilence(b)
 	c.restores.wentBack, c.restores.to, c.restores.pastFrom = true, b.file.Revision, 0
@@ -303,7 +304,7 @@ func (m *Machine) noteFollowed() {
 func (m *Machine) noteRead(kvs []metastore.KV, rev meta.Revision) {
 	r := &m.Cluster.restores
 	m.bootedOn, m.since, m.pastGone = rev, 0, r.pastFrom > m.followedTo
-	m.joinedBack = m.joinedBack || r.wentBack && m.followedTo <= r.to
+	m.joinedBack = m.joinedBack || r.wentBack && (m.followedTo <= r.to || m.checkpointRepeated(rev))
 	keys := meta.KeysOf("cluster")
 	for _, kv := range kvs {
 		office := kv.Key == keys.Controller() || strings.HasPrefix(kv.Key, keys.Root()+"brokers/")
