@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"tidemark/internal/cli/cmdenv"
@@ -34,6 +37,7 @@ type SimCmd struct {
 
 // Run makes the run or the search. A failure is exit code 1.
 func (c *SimCmd) Run(s cmdenv.Streams) error {
+	signal.Reset(os.Interrupt, syscall.SIGTERM) // a run takes no context and has nothing to clean up
 	if c.Exhaustive {
 		return c.run(s, c)
 	}
