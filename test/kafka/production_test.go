@@ -72,7 +72,6 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		if err := json.Unmarshal([]byte(p.run(failover, 0, "Verdict: incomplete", "has no SASL_PLAINTEXT listener")), &report); err != nil {
 			t.Fatal(err)
 		}
-		p.kafka.Restart(1)
 		p.compareLogs(report, srcStarts)
 		p.compareSettings(report)
 		p.compareOffsets()
@@ -160,14 +159,17 @@ func (p *production) compareLogs(report mirror.Status, srcStarts kadm.ListedOffs
 	here := client(p.t, p.standby.kafka)
 	var srcEnds, starts kadm.ListedOffsets
 	eventually(p.t, time.Minute, "both clusters list their offsets", func() error {
+		if err := p.kafka.Revive(1); err != nil {
+			return err
+		}
 		var errs [2]error
 		srcEnds, errs[0] = kadm.NewClient(p.cl).ListEndOffsets(p.ctx)
 		starts, errs[1] = kadm.NewClient(here).ListStartOffsets(p.ctx)
+		if len(srcEnds) != len(report.Partitions) { // a restarted broker lists none at first
+			return fmt.Errorf("the source has %v (%v); %d partitions are reported", srcEnds, errs[0], len(report.Partitions))
+		}
 		return errors.Join(append(errs[:], srcEnds.Error(), starts.Error())...)
 	})
-	if len(srcEnds) != len(report.Partitions) {
-		p.t.Errorf("the source has %v; %d partitions are reported", srcEnds, len(report.Partitions))
-	}
 	for _, s := range report.Partitions {
 		taken, srcStart, start := s.Promotion.LastMirroredOffset, srcStarts[s.Topic][0].Offset, starts[s.Topic][0].Offset
 		lost, idle := srcEnds[s.Topic][0].Offset-int64(taken), slices.Contains([]string{"archive", "bulk", "__app"}, s.Topic)

@@ -75,3 +75,21 @@ func (c *Cluster) MigrateToKRaft(afterPhase func()) {
 	c.reconfigure(controller, map[string]string{enable: "", "zookeeper.connect": ""})
 	afterPhase()
 }
+
+// Revive starts a broker unless it is running. A killed broker exits during startup while
+// ZooKeeper still holds its previous session, so call this until the broker responds.
+func (c *Cluster) Revive(id int) error {
+	n := c.Node(id)
+	n.mu.Lock()
+	select {
+	case <-n.done:
+		n.cmd = nil
+	default:
+	}
+	running := n.cmd != nil
+	n.mu.Unlock()
+	if running {
+		return nil
+	}
+	return c.start(n)
+}
