@@ -27,7 +27,7 @@ type appendOp struct {
 	next    types.Offset // acks=all is met when the high watermark reaches it
 	reply   chan struct{}
 
-	registration types.BrokerEpoch // in which the batch was appended
+	registration types.BrokerEpoch // in which the shard handled it
 }
 
 // Append implements api.Partition.
@@ -124,6 +124,7 @@ func (p *Partition) runAppend(op *appendOp) {
 		op.reply <- struct{}{}
 	}()
 	s := p.serving.Load()
+	op.registration = s.registration
 	if op.err = s.mayAppend(p.tp, op.req); op.err != nil {
 		return
 	}
@@ -156,7 +157,7 @@ func (p *Partition) runAppend(op *appendOp) {
 	}
 	p.joined(op)
 	op.res = api.AppendResult{BaseOffset: done.First, LogStart: done.LogStart, LogAppendTime: done.AppendTime}
-	op.next, op.registration = done.Last+1, s.registration
+	op.next = done.Last + 1
 	p.appended(op)
 }
 
