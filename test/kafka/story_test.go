@@ -383,6 +383,11 @@ func (c *contender) sameEnds(s *story) error {
 		if err != nil {
 			return err
 		}
+		for p := range sizes {
+			if s.logs[p].start > 0 {
+				sizes[p] = 0 // replicas remove deleted records from disk at different times; files compares the rest
+			}
+		}
 		if id == c.anyUp() {
 			first = sizes
 		}
