@@ -27,6 +27,14 @@ type Client struct {
 	http *http.Client
 }
 
+// ResponseError is a failure that the node reported.
+type ResponseError struct {
+	Status  int
+	Message string
+}
+
+func (e *ResponseError) Error() string { return e.Message }
+
 // NewClient prepares calls to a node's API at base, http://HOST:PORT or https://HOST:PORT.
 func NewClient(base string, creds Credentials) (*Client, error) {
 	u, err := url.Parse(base)
@@ -75,7 +83,7 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (io
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	var p Problem
 	if json.Unmarshal(b, &p) == nil && p.Error != "" {
-		return nil, errors.New(p.Error)
+		return nil, &ResponseError{Status: resp.StatusCode, Message: p.Error}
 	}
 	return nil, fmt.Errorf("%s %s%s: %s", method, c.base, path, resp.Status)
 }

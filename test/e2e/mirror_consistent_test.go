@@ -142,6 +142,7 @@ func TestConsistentFailover(t *testing.T) {
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
 	src.halfMirrored(t)
+	written := standby.Now()
 	commit(t, src.Admin(t), "readers", "tx", 7, 6, 3)
 	for p, end := range []int64{7, 6, 5} {
 		awaitEnd(t, standby, "tx", int32(p), end)
@@ -169,6 +170,9 @@ func TestConsistentFailover(t *testing.T) {
 		if pp.Promotion == nil || pp.Promotion.LastMirroredOffset != 5 {
 			t.Errorf("%s-%d: promotion %+v: %s", pp.Topic, pp.Partition, pp.Promotion, pp.Reason)
 		}
+	}
+	if pp := st.Partitions[0]; pp.Loss.Ms < int64(pp.Promotion.At-written) {
+		t.Errorf("the loss is %d ms, but the truncated records were %d ms old", pp.Loss.Ms, pp.Promotion.At-written)
 	}
 	if got := committed(t, adm, "readers", "tx", 0); got != 5 {
 		t.Errorf("the group is at %d, the log was cut at 5", got)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 
@@ -35,6 +37,9 @@ func (c *mirrorVerifyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	p := cmdenv.NewProgress(s, "verify")
 	v, err := cl.Verify(ctx, c.Name, func(v mirror.Verify) { p.At(v.Bytes, v.TotalBytes) })
 	p.End()
+	if failed, ok := errors.AsType[*console.ResponseError](err); ok && failed.Status == http.StatusInternalServerError {
+		return fmt.Errorf("%w: nothing was compared: %w", cmdenv.ErrUnmet, err)
+	}
 	if err != nil {
 		return err
 	}

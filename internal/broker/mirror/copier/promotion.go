@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/logread"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -103,6 +104,9 @@ func (c *Copier) Promote(o host.Owned, req core.PromoteRequest) (core.Promotion,
 	c.holding = false
 	own := c.own(o)
 	c.addFacts(&req, own.LogEnd)
+	if req.At != nil && *req.At < own.LogEnd {
+		req.MissingMs = max(req.MissingMs, c.ageOf(o, *req.At))
+	}
 	o.Hold(false)
 	req.Own = &own
 	done, err := core.Promote(rec, req)
@@ -125,4 +129,17 @@ func (c *Copier) addFacts(req *core.PromoteRequest, end types.Offset) {
 		facts.SeenAt = max(facts.SeenAt, c.sightedAt())
 		req.Facts, req.MissingMs = &facts, c.missingMs(end)
 	}
+}
+
+// ageOf bounds how long ago the source accepted a mirrored offset. If this copier never saw
+// the source without it, the batch's own timestamp is all there is.
+func (c *Copier) ageOf(o host.Owned, offset types.Offset) types.Millis {
+	seen := c.sights.clone()
+	if absent := seen.AbsentAt(offset); absent >= 0 {
+		return c.now() - absent
+	}
+	if _, h, ok, err := logread.LastBatchBelow(o.Log(), offset+1); ok && err == nil && h.MaxTimestamp >= 0 {
+		return c.now() - h.MaxTimestamp
+	}
+	return 0
 }

@@ -22,9 +22,17 @@ const (
 	maxThrottle = time.Minute
 )
 
+// leaderSession fetches from one broker.
+type leaderSession struct {
+	*source.Session
+	// maxBytes falls while a quota withholds responses. The copiers share that quota and
+	// shrink their fetches too, so a larger one would never fit into what they leave.
+	maxBytes int32
+}
+
 // fetchLoop reads the offsets topic up to each sample.
 func (r *Reader) fetchLoop(ctx context.Context) {
-	sessions := map[types.BrokerID]*source.Session{}
+	sessions := map[types.BrokerID]*leaderSession{}
 	for progress := false; ctx.Err() == nil; {
 		if !progress || r.o.Mirror.Interval() <= 0 {
 			if _, err := clock.Wait(ctx, clock.Forever, r.sampled); err != nil {
@@ -35,7 +43,7 @@ func (r *Reader) fetchLoop(ctx context.Context) {
 		brokers := slices.Sorted(maps.Keys(unread))
 		for _, id := range brokers {
 			if sessions[id] == nil {
-				sessions[id] = r.o.Client.NewSession(id, source.SessionOptions{})
+				sessions[id] = &leaderSession{r.o.Client.NewSession(id, source.SessionOptions{}), fetchBytes}
 			}
 		}
 		read, errs := make([]bool, len(brokers)), make([]error, len(brokers))
@@ -69,14 +77,19 @@ func (r *Reader) unread() map[types.BrokerID][]source.FetchPartition {
 }
 
 // fetch sends one request and reports whether another should follow at once.
-func (r *Reader) fetch(ctx context.Context, session *source.Session, list []source.FetchPartition) (more bool, err error) {
+func (r *Reader) fetch(ctx context.Context, session *leaderSession, list []source.FetchPartition) (more bool, err error) {
 	for _, p := range list {
 		session.Set(p)
 		defer session.Remove(p.TopicPartition)
 	}
-	a, err := session.Fetch(ctx, source.FetchLimits{MaxBytes: fetchBytes})
+	a, err := session.Fetch(ctx, source.FetchLimits{MaxBytes: session.maxBytes})
 	if err != nil {
 		return false, err
+	}
+	if more = a.Withheld; more {
+		session.maxBytes = source.ShrinkFetch(session.maxBytes)
+	} else {
+		session.maxBytes = min(2*session.maxBytes, fetchBytes)
 	}
 	for i := range a.Partitions {
 		behind, failure := r.apply(ctx, session.Broker(), &a.Partitions[i])

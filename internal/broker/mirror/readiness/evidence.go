@@ -69,8 +69,15 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 	e.Syncs = append(e.Syncs, c.syncEvidence(host.SyncMetadata, verdict.Topics, s.MetadataRefreshMs),
 		c.syncEvidence(host.SyncConfigs, verdict.Settings, max(s.ConfigSyncMs, s.MetadataRefreshMs)))
 	e.Notes = append(e.Notes, c.metadata.MissingTopics(image)...)
+	sourceDown, _ := c.link.Health.Last(host.SyncMetadata)
 	for _, h := range c.link.Health.List() {
-		e.Notes = append(e.Notes, h.Notes...)
+		outdated := h.LastSuccess > 0 && (sourceDown != "" || h.Error != "" || !c.link.IsRunning())
+		for _, n := range h.Notes {
+			if outdated && n.Level == verdict.Pass {
+				n.Detail += " (last checked " + status.UTC(h.LastSuccess) + ")"
+			}
+			e.Notes = append(e.Notes, n)
+		}
 	}
 	if c.syncEvidence(metasync.SyncInspect, "", 0).LastSuccess == 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden, Detail: "whether the source hides topics or groups has not been checked"})

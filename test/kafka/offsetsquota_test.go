@@ -1,0 +1,47 @@
+//go:build kafka
+
+package kafka_test
+
+import (
+	"crypto/rand"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/test/kafka/cluster"
+)
+
+// The copiers use up a fetch quota for minutes; the offsets topic must be read meanwhile.
+func TestOffsetsTopicGetsItsShareOfAQuota(t *testing.T) {
+	ctx := testContext(t, 3*time.Minute)
+	kafka := cluster.Start(t, cluster.Options{Props: map[string]string{"quota.window.num": "3"}})
+	cl := client(t, kafka.Bootstrap(), kgo.ProducerBatchMaxBytes(8<<10))
+	createTopic(ctx, t, cl, "backlog", 1, 1)
+	records := make([]*kgo.Record, 3000)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: "backlog", Value: make([]byte, 7000)}
+		rand.Read(records[i].Value)
+	}
+	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	for at := range int64(150) {
+		var offsets kadm.Offsets
+		offsets.Add(kadm.Offset{Topic: "backlog", At: at, LeaderEpoch: -1, Metadata: strings.Repeat("m", 4000)})
+		if err := kadm.NewClient(cl).CommitAllOffsets(ctx, "app", offsets); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kafka.SetFetchQuota("client-id", "tidemark-standby", 200_000)
+	n := startNode(t, "standby", "--source", kafka.Bootstrap())
+	eventually(t, time.Minute, "the offsets topic is read", func() error {
+		if _, out, said := n.tidemark("mirror", "check", "standby"); !strings.Contains(out, "failover covers consumer offsets") {
+			return errors.New(out + said)
+		}
+		return nil
+	})
+}
