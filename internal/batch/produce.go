@@ -11,6 +11,7 @@ import (
 // ProduceRules are a topic's rules for what clients append. MaxBytes 0 is off.
 type ProduceRules struct {
 	MaxBytes      int  // max.message.bytes, over the whole batch as received
+	MaxUnpacked   int  // max.decompressed.message.bytes, over each record of a compressed batch; 0 is off
 	Compacted     bool // cleanup.policy has compact: every record needs a key
 	LogAppendTime bool // message.timestamp.type: client times aren't judged
 	RefuseZstd    bool // the request's version predates zstd (Produce below v7)
@@ -112,6 +113,9 @@ func ValidateForProduce(raw []byte, rules ProduceRules, scratch *Scratch) (Produ
 	if h.Compression() != None && rules.Shallow && !rules.Compacted {
 		return p, nil
 	}
+	if h.Compression() == None {
+		rules.MaxUnpacked = 0
+	}
 	p.MaxTimestamp, err = checkProducedRecords(raw, rules, scratch)
 	return p, err
 }
@@ -149,12 +153,14 @@ func checkProducedRecords(raw []byte, rules ProduceRules, scratch *Scratch) (typ
 	shared := borrowScratch(scratch)
 	defer shared.giveBack()
 	it := Records(raw, shared)
-	for it.Next() {
+	for left := len(it.rest); it.Next(); left = len(it.rest) {
 		r := &it.Record
 		maxTimestamp = max(maxTimestamp, r.Timestamp)
 		switch {
 		case r.OffsetDelta != index:
 			return 0, fmt.Errorf("%w: record %d has offset delta %d", ErrInvalidRecord, index, r.OffsetDelta)
+		case rules.MaxUnpacked > 0 && left-len(it.rest) > rules.MaxUnpacked:
+			refused = refused.add(index, ErrInvalidRecord, fmt.Sprintf("larger than max.decompressed.message.bytes (%d)", rules.MaxUnpacked))
 		case rules.Compacted && r.Key == nil:
 			refused = refused.add(index, ErrInvalidRecord, "no key, on a compacted topic")
 		case !rules.timeFits(r.Timestamp):

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -12,6 +13,9 @@ import (
 
 // imageComing prepares the node for an image that has not been published yet.
 func (b *Broker) imageComing(_, image *meta.Image, d meta.Delta) {
+	if len(d.BrokerConfigs) > 0 {
+		b.applyBrokerConfigs(image)
+	}
 	b.partitions.Apply(image, d)
 	for _, c := range d.Topics {
 		if c.New == nil {
@@ -20,13 +24,19 @@ func (b *Broker) imageComing(_, image *meta.Image, d meta.Delta) {
 	}
 }
 
+// applyBrokerConfigs puts the image's dynamic broker configs in force.
+func (b *Broker) applyBrokerConfigs(image *meta.Image) {
+	b.cfg.SetDynamic(metadata.BrokerConfigs(image, b.cfg.NodeID), metadata.BrokerConfigs(image, types.NoBroker))
+	b.partitions.ApplyBrokerConfigs(image)
+	if c := b.cfg.Current(); b.server != nil {
+		b.server.LimitConnections(int(c.MaxConnections), int(c.MaxConnectionsPerIP))
+	}
+}
+
 // imageChanged tells the services of an image that everybody can see now.
 func (b *Broker) imageChanged(_, image *meta.Image, d meta.Delta) {
 	b.metrics.Meta.Revision.Set(float64(image.Revision()))
 	b.controller.ImageChanged(d)
-	if len(d.BrokerConfigs) > 0 {
-		b.partitions.ApplyBrokerConfigs(image)
-	}
 	if len(d.Drills) > 0 {
 		b.dirs.DropEndedForks(image)
 	}

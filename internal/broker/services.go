@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/config"
+	"tidemark/internal/telemetry"
 )
 
 // openPartitions starts the shards and opens the logs of everything in the image, many at a time.
@@ -23,7 +24,7 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 	}
 	b.chores = newChores(b.ctx)
 	b.topics = admin.NewTopics(b.session, admin.TopicOptions{
-		Config: b.cfg, IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
+		Config: b.cfg, LogLevel: telemetry.LevelOf(b.logger), IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
 	})
 	b.ids = admin.NewProducerIDs(b.session, b.fresh, b.logger)
 	b.partitions.Start(b.session, b.vault, b.fetchers)
@@ -85,7 +86,7 @@ func (b *Broker) apiDeps() api.Deps {
 	return api.Deps{
 		SessionRules: b.rules.Sessions,
 		Image:        b.Image, Settings: b.apiSettings, ClusterID: b.ClusterID(), NodeID: b.cfg.NodeID, Logger: b.logger, Now: b.opts.Now,
-		Partitions: (*served)(b), Topics: b.topics, Groups: b.Groups(), ProducerIDs: b.ids, Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session), Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
+		Partitions: (*served)(b), Topics: b.topics, Quotas: b.topics, Groups: b.Groups(), ProducerIDs: b.ids, Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session), Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
 		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session), ClusterMirrors: b.cfg.Mirror.KIP1279,
 	}
 }

@@ -131,7 +131,7 @@ func (b *Broker) readImage(ctx context.Context) error {
 		return err
 	}
 	b.session = session
-	b.partitions.ApplyBrokerConfigs(session.Image())
+	b.applyBrokerConfigs(session.Image())
 	b.controller = b.newController()
 	return nil
 }

@@ -122,6 +122,7 @@ type Broker struct {
 	LogFormat string // text, json
 
 	settings map[string]Setting // what was set explicitly, by key
+	live     *liveConfigs       // what was set at run time
 }
 
 // Replica holds the settings of fetches between the brokers of a cluster.
@@ -158,6 +159,7 @@ type Group struct {
 	ConsumerSessionTimeoutMs    types.Millis
 	ConsumerHeartbeatIntervalMs types.Millis
 	ConsumerMaxSize             int32
+	ConsumerMigrationPolicy     string
 	ConsumerAssignors           []string
 }
 

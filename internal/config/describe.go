@@ -12,6 +12,8 @@ const (
 	EntryDynamicDefault EntrySource = 3
 	EntryStaticBroker   EntrySource = 4
 	EntryDefault        EntrySource = 5
+	EntryLogger         EntrySource = 6
+	EntryGroup          EntrySource = 8
 )
 
 // Entry is one config as DescribeConfigs shows it.
@@ -54,7 +56,7 @@ func (b *Broker) DescribeTopic(configs map[string]string) []Entry {
 	return out
 }
 
-// DescribeBroker lists the node's keys, by name. None can be changed at run time, so all are read-only.
+// DescribeBroker lists the node's keys, by name.
 func (b *Broker) DescribeBroker() []Entry {
 	var out []Entry
 	for _, k := range tables() {
@@ -63,7 +65,7 @@ func (b *Broker) DescribeBroker() []Entry {
 				continue
 			}
 		}
-		e := Entry{Name: k.name, Kind: k.rule.kind, Doc: k.doc, ReadOnly: true, Sensitive: k.sensitive, Synonyms: b.synonyms(k)}
+		e := Entry{Name: k.name, Kind: k.rule.kind, Doc: k.doc, ReadOnly: !isLive(k.name), Sensitive: k.sensitive, Synonyms: b.synonyms(k)}
 		e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
 		if k.sensitive {
 			e.Value, e.Synonyms = "", nil
@@ -84,9 +86,9 @@ func byName(a, b Entry) int {
 	return 0
 }
 
-// synonyms lists what gives a broker key its value: the setting or its alias, then the default.
+// synonyms lists what gives a broker key its value: dynamic configs, the setting or its alias, then the default.
 func (b *Broker) synonyms(k key) []Synonym {
-	var out []Synonym
+	out := b.overrides(k.name)
 	if s := b.text(k); s.Source != SourceDefault {
 		out = append(out, Synonym{Name: s.Key, Value: s.Value, Source: EntryStaticBroker})
 	}

@@ -34,7 +34,7 @@ func ValidateDynamic(configs map[string]string) error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		if _, ok := dynamicDocs[name]; !ok {
-			faults = append(faults, fmt.Errorf("%w: %s can't be changed at run time: set it in server.properties and restart the node; only %s and %s can", ErrDynamicConfig, name, LeaderThrottleRate, FollowerThrottleRate))
+			faults = append(faults, checkLive(name, configs[name]))
 			continue
 		}
 		if n, err := strconv.ParseInt(strings.TrimSpace(configs[name]), 10, 64); err != nil || n < 0 {

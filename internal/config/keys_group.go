@@ -29,6 +29,8 @@ func keysGroups() []key {
 		{name: "group.consumer.session.timeout.ms", def: "45000", rule: longs(1), bind: func(b *Broker) any { return &b.Group.ConsumerSessionTimeoutMs }, doc: "Session timeout in KIP-848 groups."},
 		{name: "group.consumer.heartbeat.interval.ms", def: "5000", rule: longs(1), bind: func(b *Broker) any { return &b.Group.ConsumerHeartbeatIntervalMs }, doc: "Heartbeat interval in KIP-848 groups."},
 		{name: "group.consumer.max.size", def: "2147483647", rule: int32s(1), bind: func(b *Broker) any { return &b.Group.ConsumerMaxSize }, doc: "Maximum members of a KIP-848 group."},
+		{name: "group.consumer.migration.policy", def: "bidirectional", rule: words("bidirectional", "upgrade", "downgrade", "disabled", "BIDIRECTIONAL", "UPGRADE", "DOWNGRADE", "DISABLED"), bind: func(b *Broker) any { return &b.Group.ConsumerMigrationPolicy },
+			doc: "Whether a group with members may change from the classic to the consumer protocol (upgrade) and back (downgrade)."},
 		{name: "group.consumer.assignors", def: "uniform,range", rule: someOf("uniform", "range"), bind: func(b *Broker) any { return &b.Group.ConsumerAssignors },
 			doc: "Available server-side assignors; the first is the default."},
 	}

@@ -63,7 +63,7 @@ func Resolve(settings []Setting) (*Broker, []Warning, error) {
 			chosen[s.Key] = s
 		}
 	}
-	b := &Broker{settings: chosen}
+	b := &Broker{live: new(liveConfigs), settings: chosen}
 	for _, k := range tables() {
 		if err := b.fill(k); err != nil {
 			faults = append(faults, err)

@@ -25,6 +25,7 @@ type Topic struct {
 	FlushMs                   types.Millis
 	IndexIntervalBytes        int32
 	MaxCompactionLagMs        types.Millis
+	MaxDecompressedBytes      int32
 	MaxMessageBytes           int32
 	TimestampAfterMaxMs       types.Millis
 	TimestampBeforeMaxMs      types.Millis
@@ -97,6 +98,10 @@ var topicKeys = sync.OnceValue(func() []topicKey {
 		{name: "segment.jitter.ms", broker: "log.roll.jitter.ms", rule: longs(0), bind: func(t *topicText) any { return &t.SegmentJitterMs }, doc: "Maximum random jitter subtracted from segment.ms."},
 		{name: "segment.ms", broker: "log.roll.ms", rule: longs(1), bind: func(t *topicText) any { return &t.SegmentMs }, doc: "Age at which a segment is rolled."},
 		{name: "unclean.leader.election.enable", broker: "unclean.leader.election.enable", rule: boolean(), bind: func(t *topicText) any { return &t.UncleanLeaderElection }, doc: "Whether a replica outside the ISR may lead when no other is left."},
+		{name: "max.decompressed.message.bytes", def: "2147483639", rule: ints(1, 2147483639), bind: func(t *topicText) any { return &t.MaxDecompressedBytes }, doc: "Largest record in a compressed batch that a producer may send, in bytes after decompression."},
+		{name: "errors.deadletterqueue.group.enable", def: "false", rule: boolean(), bind: unusedBool, doc: "Accepted but ignored: share groups are not supported."},
+		{name: "remote.copy.lag.bytes", def: "-1", rule: longs(-1), bind: unused, doc: "Accepted but ignored: tiered storage is not supported."},
+		{name: "remote.copy.lag.ms", def: "0", rule: longs(-1), bind: unused, doc: "Accepted but ignored: tiered storage is not supported."},
 		{name: "compression.gzip.level", def: "-1", rule: ints(-1, 9), bind: unused, doc: "Accepted but ignored: the default level is used."},
 		{name: "compression.lz4.level", def: "9", rule: ints(1, 17), bind: unused, doc: "Accepted but ignored: the default level is used."},
 		{name: "compression.zstd.level", def: "3", rule: ints(-131072, 22), bind: unused, doc: "Accepted but ignored: the default level is used."},
@@ -155,7 +160,7 @@ func (b *Broker) Topic(configs map[string]string) Topic {
 	for _, k := range topicKeys() {
 		text := k.def
 		if k.broker != "" {
-			text = b.text(index[k.broker]).Value
+			text = b.effective(index[k.broker])
 		}
 		if v, ok := configs[k.name]; ok && k.rule.check(v) {
 			text = v
@@ -165,6 +170,6 @@ func (b *Broker) Topic(configs map[string]string) Topic {
 	t.Compact = slices.Contains(t.cleanupPolicy, "compact")
 	t.Delete = slices.Contains(t.cleanupPolicy, "delete")
 	t.LogAppendTime = t.timestampType == "LogAppendTime"
-	t.ProducerIDExpirationMs = b.ProducerIDExpirationMs
+	t.ProducerIDExpirationMs = b.Current().ProducerIDExpirationMs
 	return t.Topic
 }

@@ -43,7 +43,7 @@ func (b *Broker) TopicText(configs map[string]string, name string) string {
 	case !ok:
 		return ""
 	case k.broker != "":
-		return b.text(keyIndex()[k.broker]).Value
+		return b.effective(keyIndex()[k.broker])
 	default:
 		return k.def
 	}

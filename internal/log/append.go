@@ -71,7 +71,7 @@ func (l *Log) validate(raw []byte, a LeaderAppend, now types.Millis) ([]byte, ba
 	}
 	rules := batch.ProduceRules{
 		MaxBytes: l.cfg.MaxMessageBytes, Compacted: l.cfg.Compact, LogAppendTime: l.cfg.LogAppendTime, RefuseZstd: a.RefuseZstd,
-		Now: now, BeforeMax: orOff(l.cfg.TimestampBeforeMaxMs), AfterMax: orOff(l.cfg.TimestampAfterMaxMs),
+		MaxUnpacked: l.cfg.MaxUnpackedBytes, Now: now, BeforeMax: orOff(l.cfg.TimestampBeforeMaxMs), AfterMax: orOff(l.cfg.TimestampAfterMaxMs),
 	}
 	if a.MaxBytes > 0 {
 		rules.MaxBytes = a.MaxBytes

@@ -63,6 +63,7 @@ type Config struct {
 	RetentionMs        types.Millis // retention.ms; -1: no limit
 	Compact, Delete    bool         // cleanup.policy
 	MaxMessageBytes    int          // max.message.bytes: largest batch
+	MaxUnpackedBytes   int          // max.decompressed.message.bytes; 0: no limit
 
 	MinCompactionLagMs      types.Millis // min.compaction.lag.ms
 	MaxCompactionLagMs      types.Millis // max.compaction.lag.ms

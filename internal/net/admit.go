@@ -1,6 +1,7 @@
 package net
 
 import (
+	"cmp"
 	"net"
 	"sync/atomic"
 
@@ -32,7 +33,7 @@ func (s *Server) admit(c *conn) bool {
 	if s.closed {
 		return false
 	}
-	if len(s.conns) >= s.opts.MaxConns || s.perIP[c.ip] >= s.opts.MaxConnsPerIP {
+	if len(s.conns) >= cmp.Or(s.maxConns, s.opts.MaxConns) || s.perIP[c.ip] >= cmp.Or(s.maxConnsPerIP, s.opts.MaxConnsPerIP) {
 		s.stats.Refused.Add(1)
 		s.opts.Logger.Debug("connection rejected: too many connections", "remote", c.nc.RemoteAddr(),
 			"open", len(s.conns), "from_address", s.perIP[c.ip])
@@ -43,6 +44,13 @@ func (s *Server) admit(c *conn) bool {
 	s.stats.Accepted.Add(1)
 	s.stats.Open.Add(1)
 	return true
+}
+
+// LimitConnections replaces the limits of Options for new connections; 0 restores one.
+func (s *Server) LimitConnections(total, perIP int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.maxConns, s.maxConnsPerIP = total, perIP
 }
 
 func (s *Server) leave(c *conn) {

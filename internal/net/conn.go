@@ -44,6 +44,7 @@ type conn struct {
 	busy atomic.Int32
 	// active is when the last request came or was answered, in ns since the server's clock began.
 	active atomic.Int64
+	mute   mute
 }
 
 // received is a request with what it holds of the server.
@@ -78,6 +79,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.in = bufio.NewReaderSize(c.nc, 8<<10)
 	c.out = newWriter(c.nc, s.opts.StallTimeout)
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
+	c.mute.init(c.ctx)
 	c.active.Store(now())
 	return c
 }
@@ -87,7 +89,10 @@ var began = time.Now()
 func now() int64 { return int64(time.Since(began)) }
 
 // drain ends the reading of new requests.
-func (c *conn) drain() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
+func (c *conn) drain() {
+	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
+	c.mute.end()
+}
 
 // abort cuts the connection off.
 func (c *conn) abort() {
@@ -169,6 +174,7 @@ func (c *conn) note(err error) {
 // read receives requests until the connection ends or the server drains.
 func (c *conn) read() error {
 	for !c.server.draining.Load() {
+		c.awaitUnmuted()
 		r, err := c.receive()
 		if err != nil {
 			return err
@@ -314,7 +320,7 @@ func (c *conn) fill(b []byte) error {
 func (c *conn) work() error {
 	for r := range c.queue {
 		err := c.answer(r)
-		c.release(r)
+		c.releaseAndMute(r, err)
 		if err == nil {
 			err = c.login.stepDone(r.isStep)
 		}

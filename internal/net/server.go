@@ -106,6 +106,8 @@ type Server struct {
 	perIP     map[string]int
 	listeners []net.Listener
 	closed    bool
+
+	maxConns, maxConnsPerIP int // see LimitConnections
 }
 
 // NewServer makes a server without listeners.

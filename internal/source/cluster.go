@@ -9,8 +9,11 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// Quotas counts the users and clients that have a quota at the source.
-func (c *Client) Quotas(ctx context.Context) (n int, err error) {
+// Quota is the quotas of one entity at the source.
+type Quota = kmsg.DescribeClientQuotasResponseEntry
+
+// Quotas lists the source's client quotas.
+func (c *Client) Quotas(ctx context.Context) (quotas []Quota, err error) {
 	err = c.anyBroker(ctx, func(cn *conn) error {
 		kr, err := cn.ask(ctx, kmsg.NewPtrDescribeClientQuotasRequest())
 		if err != nil {
@@ -20,10 +23,10 @@ func (c *Client) Quotas(ctx context.Context) (n int, err error) {
 		if resp.ErrorCode != 0 {
 			return answerError(cn.address, "DescribeClientQuotas", Code(resp.ErrorCode), text(resp.ErrorMessage))
 		}
-		n = len(resp.Entries)
+		quotas = resp.Entries
 		return nil
 	})
-	return n, err
+	return quotas, err
 }
 
 // BrokerSettings returns the configs that are set on a source broker. Secrets have empty values.

@@ -51,7 +51,7 @@ func NewFetchEncoder(req *Request, code ErrCode, session int32, topics int) *Fet
 	clear(e.resp.pieces)
 	e.resp = Response{pieces: e.resp.pieces[:0], done: e.resp.done[:0]}
 	e.buf = appendHeader(append(e.buf[:0], 0, 0, 0, 0), req, e.flexible)
-	e.int32(0) // throttle time
+	e.int32(int32(req.Throttle.Milliseconds()))
 	if e.version >= 7 {
 		e.int16(int16(code))
 		e.int32(session)

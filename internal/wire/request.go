@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -33,6 +34,9 @@ type Request struct {
 	Secure bool
 	// Login is the connection's log-in; nil on listeners without SASL.
 	Login Login
+	// Throttle is set by the handler when the client exceeds a quota. The response reports
+	// it, and the connection then handles nothing for that long (KIP-219).
+	Throttle time.Duration
 }
 
 // Errors of ParseRequest and Decode: what is left is to close the connection.

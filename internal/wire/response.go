@@ -75,6 +75,11 @@ func (r *Response) add(p Piece) {
 // Encode frames msg as the answer to req.
 func Encode(req *Request, msg kmsg.Response) *Response {
 	msg.SetVersion(req.Version)
+	if req.Throttle > 0 {
+		if m, ok := msg.(kmsg.SetThrottleResponse); ok {
+			m.SetThrottle(int32(req.Throttle.Milliseconds()))
+		}
+	}
 	b := appendHeader(make([]byte, 4, 256), req, msg.IsFlexible())
 	b = msg.AppendTo(b)
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))

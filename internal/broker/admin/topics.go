@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"strings"
 
@@ -25,8 +26,10 @@ type Topics struct {
 
 // TopicOptions are the dependencies of Topics.
 type TopicOptions struct {
-	Config     *config.Broker
-	IDs        ids.Source
+	Config *config.Broker
+	IDs    ids.Source
+	// LogLevel is the level of the node's log; nil if it cannot change.
+	LogLevel   *slog.LevelVar
 	NewTopicID func() types.TopicID
 	// AwaitServed waits until this node's partitions of a topic have applied the current image.
 	AwaitServed func(context.Context, types.TopicID)
@@ -56,6 +59,9 @@ func (t *Topics) Create(ctx context.Context, r api.CreateTopic) (api.CreatedTopi
 	}
 	if err := config.ValidateTopic(configs); err != nil {
 		return api.CreatedTopic{}, wire.Errorf(wire.ErrInvalidConfig, "%s", plainText(err))
+	}
+	if err := checkTopicLevel(t.session.Image(), configs); err != nil {
+		return api.CreatedTopic{}, err
 	}
 	req, err := t.createRequest(r, configs)
 	if err != nil {
@@ -203,6 +209,10 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 	case api.ConfigTopic:
 	case api.ConfigBroker:
 		return t.alterBroker(ctx, r.Name, changes, replace, validateOnly)
+	case api.ConfigGroup:
+		return t.alterEntity(ctx, meta.Entity{Group: r.Name}, changes, replace, validateOnly)
+	case api.ConfigLogger:
+		return t.alterLogger(changes, replace, validateOnly)
 	default:
 		return wire.Errorf(wire.ErrInvalidRequest, "Configs of resource type %d are not served.", r.Kind)
 	}
@@ -219,40 +229,6 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 			return nil, err
 		}
 		return control.AlterTopicConfigs(i, topic.ID, next, int(t.o.Config.Topic(next).MinInsyncReplicas), t.session.Me(), t.session.Limits())
-	}
-	if validateOnly {
-		_, err := build(t.session.Image())
-		return KafkaError(err)
-	}
-	return KafkaError(t.session.Plan(ctx, build))
-}
-
-// alterBroker changes the dynamic configs of this broker, or with no name those of all.
-func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.ConfigChange, replace, validateOnly bool) error {
-	id := types.NoBroker
-	if name != "" {
-		id = t.o.Config.NodeID
-	}
-	build := func(i *meta.Image) ([]meta.Plan, error) {
-		next := maps.Clone(metadata.BrokerConfigs(i, id))
-		if next == nil || replace {
-			next = make(map[string]string)
-		}
-		for _, c := range changes {
-			switch {
-			case c.Op == api.ConfigDelete || c.Value == nil:
-				delete(next, c.Name)
-			case c.Op == api.ConfigSet:
-				next[c.Name] = *c.Value
-			default:
-				return nil, wire.Errorf(wire.ErrInvalidConfig, "Config %s is not a list: nothing can be appended or subtracted.", c.Name)
-			}
-		}
-		if err := config.ValidateDynamic(next); err != nil {
-			return nil, wire.Errorf(wire.ErrInvalidConfig, "%s", strings.ReplaceAll(err.Error(), config.ErrDynamicConfig.Error()+": ", ""))
-		}
-		p, err := control.AlterBrokerConfigs(i, id, next, t.session.Me())
-		return []meta.Plan{p}, err
 	}
 	if validateOnly {
 		_, err := build(t.session.Image())
@@ -294,7 +270,7 @@ func (t *Topics) applyChanges(now map[string]string, changes []api.ConfigChange,
 	if err := config.ValidateTopic(next); err != nil {
 		return nil, wire.Errorf(wire.ErrInvalidConfig, "%s", plainText(err))
 	}
-	return next, nil
+	return next, checkTopicLevel(t.session.Image(), next)
 }
 
 // DescribeConfigs implements api.Topics.
@@ -306,10 +282,14 @@ func (t *Topics) DescribeConfigs(_ context.Context, r api.ConfigResource, names 
 			return nil, wire.Errorf(wire.ErrUnknownTopicOrPartition, "Topic %s doesn't exist.", r.Name)
 		}
 		return t.entries(topic.Record.Configs, names), nil
+	case api.ConfigGroup:
+		return apiEntries(t.o.Config.DescribeGroup(t.session.Image().ConfigsOf(meta.Entity{Group: r.Name})), names), nil
+	case api.ConfigLogger:
+		return apiEntries(t.describeLogger(), names), nil
 	case api.ConfigBroker:
 		all := metadata.BrokerConfigs(t.session.Image(), types.NoBroker)
 		if r.Name == "" {
-			return apiEntries(config.DescribeDynamic(nil, all), names), nil
+			return apiEntries(config.DescribeClusterDefaults(all), names), nil
 		}
 		if r.Name != fmt.Sprint(t.o.Config.NodeID) {
 			return nil, wire.Errorf(wire.ErrInvalidRequest, "Unexpected broker id, expected %d, but received %s.", t.o.Config.NodeID, r.Name)

@@ -51,6 +51,9 @@ func fetch(c *Call, m kmsg.Request) (*wire.Response, error) {
 	}
 	defer f.close()
 	f.poll()
+	if c.fetchLimit != nil {
+		c.charge(*c.fetchLimit, int64(f.bytes))
+	}
 	return f.answer(), nil
 }
 

@@ -19,7 +19,7 @@ import (
 //   - validate_only checks everything and changes nothing.
 //
 // Versions
-//   - 2: throttle time. 4: -1 for the broker's defaults (KIP-464). 5: flexible,
+//   - 2: throttle time. -1 means the broker's default in every version. 5: flexible,
 //     count, factor and configs in the answer (KIP-525). 7: topic id.
 func (c *Call) createTopics(in *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
 	ctx, cancel := c.within(in.TimeoutMillis)
@@ -96,10 +96,6 @@ func createAsked(in *kmsg.CreateTopicsRequest, t *kmsg.CreateTopicsRequestTopic)
 		return ask, wire.Errorf(wire.ErrInvalidTopic, "Topic name %q is invalid: it must have 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-', and not be '.' or '..'.", t.Topic)
 	case len(t.ReplicaAssignment) > 0 && (t.NumPartitions != -1 || t.ReplicationFactor != -1):
 		return ask, wire.Errorf(wire.ErrInvalidRequest, "Topic %s: with an assignment, partition count and replication factor must be -1.", t.Topic)
-	case len(t.ReplicaAssignment) == 0 && in.Version < 4 && t.NumPartitions == -1:
-		return ask, wire.Errorf(wire.ErrInvalidPartitions, "Topic %s: a default partition count needs version 4 of CreateTopics.", t.Topic)
-	case len(t.ReplicaAssignment) == 0 && in.Version < 4 && t.ReplicationFactor == -1:
-		return ask, wire.Errorf(wire.ErrInvalidReplicationFactor, "Topic %s: a default replication factor needs version 4 of CreateTopics.", t.Topic)
 	}
 	for _, cfg := range t.Configs {
 		if _, twice := ask.Configs[cfg.Name]; twice {

@@ -12,8 +12,8 @@ import (
 //
 // Behaviour
 //   - Topics by name; brokers by this broker's id, or "" for the dynamic
-//     defaults of all. Other kinds of resource are INVALID_REQUEST.
-//   - Null names are all; names that don't exist are left out (Kafka parity).
+//     defaults of all. Loggers by broker id, groups by name. Other kinds are INVALID_REQUEST.
+//   - No names are all; names that don't exist are left out (Kafka parity).
 //   - Sensitive values are null.
 //
 // Versions
@@ -24,6 +24,9 @@ func (c *Call) describeConfigs(in *kmsg.DescribeConfigsRequest) (kmsg.Response, 
 		to := kmsg.NewDescribeConfigsResponseResource()
 		to.ResourceType, to.ResourceName = r.ResourceType, r.ResourceName
 		res, err := c.configResource(int8(r.ResourceType), r.ResourceName)
+		if len(r.ConfigNames) == 0 {
+			r.ConfigNames = nil
+		}
 		var entries []ConfigEntry
 		if err == nil {
 			entries, err = c.Topics.DescribeConfigs(c.Ctx, res, r.ConfigNames)
@@ -50,8 +53,12 @@ func (c *Call) configResource(kind int8, name string) (ConfigResource, error) {
 			}
 			return r, wire.ErrUnknownTopicOrPartition
 		}
-	case ConfigBroker:
+	case ConfigGroup:
 		if name == "" {
+			return r, wire.Errorf(wire.ErrInvalidRequest, "A group name is required.")
+		}
+	case ConfigBroker, ConfigLogger:
+		if name == "" && r.Kind == ConfigBroker {
 			return r, nil
 		}
 		if id, err := strconv.ParseInt(name, 10, 32); err != nil || int32(id) != int32(c.NodeID) {

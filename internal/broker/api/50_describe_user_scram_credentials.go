@@ -10,14 +10,14 @@ import (
 // DescribeUserScramCredentials (key 50): who has a SCRAM credential (KIP-554).
 //
 // Behaviour
-//   - Null users are all. Mechanism and iterations are told, salts and keys never.
+//   - A null or empty list means all users. Mechanism and iterations are told, salts and keys never.
 //   - A user without a credential is RESOURCE_NOT_FOUND; one that is named twice DUPLICATE_RESOURCE.
 //
 // Versions
 //   - 0.
 func (c *Call) describeUserScramCredentials(in *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {
 	out := kmsg.NewPtrDescribeUserSCRAMCredentialsResponse()
-	if in.Users == nil {
+	if len(in.Users) == 0 {
 		for e := range c.Image.Scrams() {
 			last := len(out.Results) - 1
 			if last < 0 || out.Results[last].User != e.Record.User {

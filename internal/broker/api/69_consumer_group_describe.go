@@ -14,8 +14,8 @@ import (
 	"tidemark/internal/wire"
 )
 
-// memberTypeConsumer is Kafka's number of a member that speaks the new protocol.
-const memberTypeConsumer int8 = 1
+// Kafka's numbers for a member's protocol.
+const memberTypeClassic, memberTypeConsumer int8 = 0, 1
 
 // ConsumerGroupDescribe (key 69), versions 0 and 1: groups of the new protocol (KIP-848).
 //
@@ -66,6 +66,9 @@ func (c *Call) describeConsumerGroup(id string) kmsg.ConsumerGroupDescribeRespon
 		member := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		member.MemberID, member.InstanceID, member.RackID, member.MemberEpoch = m.ID, nullable(m.InstanceID), nullable(m.RackID), m.Epoch
 		member.ClientID, member.ClientHost, member.MemberType = m.ClientID, m.ClientHost, memberTypeConsumer
+		if m.Classic != nil {
+			member.MemberType = memberTypeClassic
+		}
 		member.SubscribedTopics, member.SubscribedTopicRegex = m.Topics, &m.Regex
 		member.Assignment.TopicPartitions = namedPartitions(m.Owned, d.Topics)
 		member.TargetAssignment.TopicPartitions = namedPartitions(m.Target, d.Topics)

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/mirror"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/wire"
 )
@@ -32,7 +33,8 @@ type question struct {
 	op              acl.Operation
 	resource        acl.ResourceType
 	name            string
-	any             bool // on at least one resource of the type
+	any             bool   // on at least one resource of the type
+	original        string // what a drill's resource is a copy of
 }
 
 const (
@@ -52,6 +54,7 @@ func NewAccess(rules acl.Rules) *Access {
 func (a *Access) allows(image *meta.Image, q question) bool {
 	acls := image.ACLs()
 	at := acls.Revision()
+	q.original = drillOriginal(image, q.name)
 	keeps := len(q.principal)+len(q.host)+len(q.name) <= questionBytesMax
 	if keeps {
 		a.mu.RLock()
@@ -78,7 +81,23 @@ func (a *Access) decide(acls meta.ACLs, q question) bool {
 	if q.any {
 		return a.rules.MayOnAny(acls, who, q.op, q.resource)
 	}
+	if q.original != "" {
+		return a.rules.MayOnCopy(acls, who, q.op, q.resource, q.name, q.original, mirror.DrillPrefix)
+	}
 	return a.rules.May(acls, who, q.op, q.resource, q.name)
+}
+
+// drillOriginal returns a name without the prefix of an existing drill; empty for any other name.
+func drillOriginal(image *meta.Image, name string) string {
+	rest, ok := strings.CutPrefix(name, mirror.DrillPrefix)
+	if !ok {
+		return ""
+	}
+	drill, original, _ := strings.Cut(rest, ".")
+	if _, exists := image.Drill(drill); !exists {
+		return ""
+	}
+	return original
 }
 
 // keep remembers an answer, unless newer ACLs were asked meanwhile.

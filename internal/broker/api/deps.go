@@ -35,6 +35,7 @@ type Deps struct {
 	Partitions  Partitions
 	Topics      Topics
 	Groups      Groups
+	Quotas      Quotas
 	ProducerIDs ProducerIDs
 	// Transactions coordinates transactions; Markers writes their ends.
 	Transactions Transactions
@@ -434,6 +435,8 @@ type ConfigResourceKind int8
 const (
 	ConfigTopic  ConfigResourceKind = 2
 	ConfigBroker ConfigResourceKind = 4
+	ConfigLogger ConfigResourceKind = 8
+	ConfigGroup  ConfigResourceKind = 32
 )
 
 // ConfigOp is Kafka's AlterConfigOp.OpType.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/broker/quota"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/wire"
 )
@@ -21,6 +22,9 @@ type Server struct {
 	own   []entry // what it says beside them to our own clients
 	// rules say who may ask what, where there is an authorizer.
 	rules map[wire.Key]rule
+
+	usage  quota.Usage
+	meters map[wire.Key]*quota.Meter
 
 	sessions *sessionCache
 	// draining is closed when the server shuts down: requests that only wait end.
@@ -54,6 +58,10 @@ func NewServer(d Deps) *Server {
 			s.keys = append(s.keys, e)
 		}
 	}
+	s.meters = make(map[wire.Key]*quota.Meter, len(s.byKey))
+	for key := range s.byKey {
+		s.meters[key] = new(quota.Meter)
+	}
 	return s
 }
 
@@ -81,6 +89,8 @@ type Call struct {
 	quiet bool
 	// last: nothing is to follow the answer on this connection.
 	last bool
+	// fetchLimit is the quota that a fetch is charged to, if any.
+	fetchLimit *quota.Limit
 }
 
 // entry is one row of the table of handlers.
@@ -132,6 +142,14 @@ func (s *Server) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return nil, err
 	}
 	call := &Call{Server: s, Ctx: ctx, Req: req, Image: s.Image()}
+	if call.Image.HasEntityConfigs() {
+		return s.throttled(call, e, msg)
+	}
+	return s.serve(call, e, msg)
+}
+
+// serve authorizes and handles a decoded request.
+func (s *Server) serve(call *Call, e entry, msg kmsg.Request) (*wire.Response, error) {
 	if s.Access != nil {
 		return s.guarded(call, e, msg)
 	}

@@ -41,6 +41,9 @@ func (c *Controller) chores(ctx context.Context) error {
 		}
 		c.aligned = 0
 	}
+	if defaults, _ := image.BrokerConfig(types.NoBroker); defaults != c.defaults {
+		c.defaults, c.aligned = defaults, 0
+	}
 	if c.aligned != c.office {
 		if err := c.alignMinISR(ctx); err != nil {
 			return err

@@ -100,7 +100,8 @@ type Controller struct {
 	waiting     map[meta.PartitionID]time.Time
 	orphans     map[types.TopicID]orphan
 	swept       time.Time
-	aligned     meta.Revision // the office that has brought min ISRs in step, 0: none
+	aligned     meta.Revision      // the office that has brought min ISRs in step, 0: none
+	defaults    *meta.BrokerConfig // the cluster defaults that it did so for
 	rebalanced  time.Time
 }
 
@@ -115,10 +116,10 @@ func New(o Options) *Controller {
 // ImageChanged is told of every image, in order, once it can be seen. It never blocks.
 func (c *Controller) ImageChanged(d meta.Delta) {
 	c.mu.Lock()
-	if len(d.Brokers) > 0 || d.Controller || len(d.Reports) > 0 {
+	if len(d.Brokers) > 0 || d.Controller || len(d.Reports) > 0 || len(d.BrokerConfigs) > 0 {
 		c.all = true
 	}
-	c.logsAsked = c.logsAsked || len(d.Brokers) > 0 || len(d.Topics) > 0
+	c.logsAsked = c.logsAsked || len(d.Brokers) > 0 || len(d.Topics) > 0 || len(d.BrokerConfigs) > 0
 	for _, p := range d.Partitions {
 		if !p.Deleted() {
 			c.dirty[p.New.ID] = struct{}{}

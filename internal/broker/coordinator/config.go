@@ -1,11 +1,13 @@
 package coordinator
 
 import (
+	"strings"
 	"time"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/consumer"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -29,6 +31,10 @@ type Config struct {
 
 // ConfigOf takes the coordinator's configuration out of the broker's.
 func ConfigOf(b *config.Broker) Config {
+	allows := func(direction string) bool {
+		policy := strings.ToLower(b.Group.ConsumerMigrationPolicy)
+		return policy == direction || policy == "bidirectional"
+	}
 	return Config{
 		Group: group.Config{
 			InitialRebalanceDelay:  b.Group.InitialRebalanceDelayMs,
@@ -37,6 +43,7 @@ func ConfigOf(b *config.Broker) Config {
 			MaxSize:                int(b.Group.MaxSize),
 			OffsetMetadataMaxBytes: int(b.Offsets.MetadataMaxBytes),
 			OffsetsRetention:       types.Millis(b.Offsets.RetentionMinutes) * 60_000,
+			Migration:              group.Migration{Upgrade: allows("upgrade"), Downgrade: allows("downgrade")},
 			Consumer: consumer.Config{
 				SessionTimeout: b.Group.ConsumerSessionTimeoutMs, HeartbeatInterval: b.Group.ConsumerHeartbeatIntervalMs,
 				MaxSize: int(b.Group.ConsumerMaxSize), Assignors: b.Group.ConsumerAssignors,
@@ -50,4 +57,17 @@ func ConfigOf(b *config.Broker) Config {
 		RetentionCheck:    time.Duration(b.Offsets.RetentionCheckMs) * time.Millisecond,
 		LoadBufferBytes:   int(b.Offsets.LoadBufferBytes),
 	}
+}
+
+// tableConfig adds the settings that the cluster's metadata can change.
+func (c *Coordinator) tableConfig() group.Config {
+	cfg := c.o.Config.Group
+	cfg.Migration.Available = func() bool { return c.o.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState }
+	cfg.Consumer.Overrides = func(id string) (session, heartbeat types.Millis) {
+		if configs := c.o.Image().ConfigsOf(meta.Entity{Group: id}); configs != nil {
+			return config.GroupTimes(configs)
+		}
+		return 0, 0
+	}
+	return cfg
 }

@@ -90,7 +90,16 @@ func encodeProfile(p *consumer.Profile) []byte {
 	b = kbin.AppendCompactNullableString(b, nullable(p.Regex))
 	b = kbin.AppendInt32(b, int32(p.RebalanceTimeout))
 	b = kbin.AppendCompactNullableString(b, nullable(p.Assignor))
-	return noTags(b)
+	if p.Classic == nil {
+		return noTags(b)
+	}
+	classic := kbin.AppendInt32([]byte{1}, int32(p.Classic.SessionTimeout)) // 1: the structure is not null
+	classic = kbin.AppendCompactArrayLen(classic, len(p.Classic.Protocols))
+	for _, protocol := range p.Classic.Protocols {
+		classic = noTags(kbin.AppendCompactBytes(kbin.AppendCompactString(classic, protocol.Name), protocol.Metadata))
+	}
+	classic = noTags(classic)
+	return append(tag(b, len(classic)), classic...)
 }
 
 func appendStrings(b []byte, all []string) []byte {
@@ -236,8 +245,23 @@ func (v *valueReader) profile(gone bool) *consumer.Profile {
 	p.Regex = text(v.CompactNullableString())
 	p.RebalanceTimeout = types.Millis(v.Int32())
 	p.Assignor = text(v.CompactNullableString())
-	v.tags(nil)
+	v.tags(func(field *valueReader) { p.Classic = field.classic() })
 	return p
+}
+
+func (v *valueReader) classic() *consumer.Classic {
+	if v.Int8() <= 0 {
+		return nil
+	}
+	c := &consumer.Classic{SessionTimeout: types.Millis(v.Int32())}
+	for n := v.CompactArrayLen(); n > 0 && v.Ok(); n-- {
+		c.Protocols = append(c.Protocols, consumer.Protocol{Name: v.CompactString(), Metadata: v.CompactBytes()})
+		v.tags(nil)
+	}
+	if len(c.Protocols) == 0 {
+		return nil
+	}
+	return c
 }
 
 // strings reads an array of strings, sorted.

@@ -47,7 +47,7 @@ func (l *loop) Run() {
 func (l *loop) live() error {
 	l.queue, l.writing, l.looking = nil, false, false
 	l.effects.Reset()
-	l.table = group.NewTable(l.c.o.Config.Group)
+	l.table = group.NewTable(l.c.tableConfig())
 	l.clock = statelog.NewSteady(l.Context, l.c.o.Now)
 	ctx, cancel := context.WithCancel(l.Context)
 	err := statelog.Guarded(func() error { return l.loadAndServe(ctx) })

@@ -13,13 +13,15 @@ import (
 // compactor chooses which partition to compact next: the one with the largest
 // dirty part among those that are due. Its workers share it.
 type compactor struct {
-	set    *Set
-	limits log.CompactionLimits
+	set   *Set
+	spawn func()
 
 	mu sync.Mutex // guards the following
 	// busy are being compacted; resting failed and are left alone until then.
 	busy    map[*Partition]bool
 	resting map[*Partition]time.Time
+	workers int32
+	changed chan struct{} // closed when the configuration changes
 }
 
 // compactionRest is how long a partition whose compaction failed is left alone.
@@ -30,28 +32,52 @@ const keyBytes = 50
 
 // StartCompaction starts log.cleaner.threads workers, which stop when ctx ends.
 func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup) {
-	threads := int(set.cfg.LogCleanerThreads)
-	if threads == 0 {
-		return
+	c := &compactor{set: set, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time), changed: make(chan struct{})}
+	c.spawn = func() {
+		if ctx.Err() == nil {
+			clock.Go(ctx, work, func() { c.run(ctx) })
+		}
 	}
-	keys := set.cfg.LogCleanerDedupeBufferSize / int64(threads) / keyBytes
-	c := &compactor{
-		set: set, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time),
-		limits: log.CompactionLimits{MaxKeys: int(max(keys, 1000))},
-	}
-	for range threads {
-		clock.Go(ctx, work, func() { c.run(ctx) })
+	set.compactor.Store(c)
+	c.reconfigure()
+}
+
+// reconfigure starts missing workers and has idle ones read the configuration again.
+func (c *compactor) reconfigure() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.changed)
+	c.changed = make(chan struct{})
+	for ; c.workers < c.set.cfg.Current().LogCleanerThreads; c.workers++ {
+		c.spawn()
 	}
 }
 
+// checkIn returns what wakes an idle worker, or nil if the worker is surplus and must stop.
+func (c *compactor) checkIn() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.workers > c.set.cfg.Current().LogCleanerThreads {
+		c.workers--
+		return nil
+	}
+	return c.changed
+}
+
+func (c *compactor) limits() log.CompactionLimits {
+	cfg := c.set.cfg.Current()
+	keys := cfg.LogCleanerDedupeBufferSize / int64(max(cfg.LogCleanerThreads, 1)) / keyBytes
+	return log.CompactionLimits{MaxKeys: int(max(keys, 1000))}
+}
+
 func (c *compactor) run(ctx context.Context) {
-	pause := time.Duration(max(c.set.cfg.LogCleanerBackoffMs, 1)) * time.Millisecond
-	for ctx.Err() == nil {
+	for changed := c.checkIn(); changed != nil && ctx.Err() == nil; changed = c.checkIn() {
 		if p := c.choose(ctx); p != nil {
 			c.compact(ctx, p)
 			continue
 		}
-		_ = clock.Sleep(ctx, pause) // the loop looks at ctx
+		pause := time.Duration(min(max(c.set.cfg.Current().LogCleanerBackoffMs, 1), 1<<40)) * time.Millisecond
+		_, _ = clock.Wait(ctx, pause, changed) // the loop looks at ctx
 	}
 }
 
@@ -114,7 +140,7 @@ func (c *compactor) compact(ctx context.Context, p *Partition) {
 func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
 	var job *log.Compaction
 	err := p.Do(ctx, func(o *Owned) (err error) {
-		job, err = o.Log().StartCompaction(p.env.now(), c.limits)
+		job, err = o.Log().StartCompaction(p.env.now(), c.limits())
 		return err
 	})
 	if err != nil || job == nil {

@@ -13,6 +13,10 @@ import (
 // Apply brings the partitions in line with an image that nobody sees yet.
 // It runs on the viewer's goroutine; what a partition has to do runs on its shard.
 func (set *Set) Apply(image *meta.Image, d meta.Delta) {
+	newDefaults := len(d.BrokerConfigs) > 0 && set.defaults != set.cfg.Topic(nil)
+	if newDefaults {
+		set.defaults, set.lastTopic = set.cfg.Topic(nil), nil
+	}
 	for _, c := range d.Partitions {
 		if c.Old != nil && (c.New == nil || c.New.CreateRevision != c.Old.CreateRevision) {
 			set.dropPartition(c.Old.ID)
@@ -30,7 +34,7 @@ func (set *Set) Apply(image *meta.Image, d meta.Delta) {
 		}
 	}
 	set.showTopics(image, d, told)
-	if set.session.Self().RegistrationChanged(d) {
+	if newDefaults || set.session.Self().RegistrationChanged(d) {
 		// A new registration leads nothing that an older one led (R10).
 		for p := range image.Partitions() {
 			if !told[p.ID] {

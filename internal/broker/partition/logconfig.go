@@ -28,6 +28,9 @@ func logConfig(t config.Topic, tp types.TopicPartition) log.Config {
 	c.RetentionBytes, c.RetentionMs = t.RetentionBytes, t.RetentionMs
 	c.Compact, c.Delete = t.Compact, t.Delete
 	c.MaxMessageBytes = int(t.MaxMessageBytes)
+	if int(t.MaxDecompressedBytes) < c.MaxDecompressedBatchLen {
+		c.MaxUnpackedBytes = int(t.MaxDecompressedBytes)
+	}
 	c.MinCompactionLagMs, c.MaxCompactionLagMs = t.MinCompactionLagMs, t.MaxCompactionLagMs
 	c.DeleteRetentionMs = t.DeleteRetentionMs
 	c.MinCleanableDirtyRatio = t.MinCleanableDirtyRatio

@@ -53,6 +53,9 @@ type Set struct {
 	// lastConfig caches the configuration of lastTopic: a topic's partitions are applied consecutively.
 	lastTopic  *meta.Topic
 	lastConfig config.Topic
+	// defaults is the configuration of a topic without overrides, as last applied.
+	defaults  config.Topic
+	compactor atomic.Pointer[compactor]
 }
 
 // NewSet returns an empty set, which may be listed and closed without being started.
@@ -80,7 +83,7 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, fetching Fetc
 		set.shards = append(set.shards, set.newShard())
 	}
 	image := session.Image()
-	set.loading = true
+	set.loading, set.defaults = true, set.cfg.Topic(nil)
 	for p := range image.Partitions() {
 		set.showPartition(image, p)
 	}

@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"iter"
+	"path/filepath"
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/logdir"
@@ -18,6 +19,9 @@ func (set *Set) LogDirs() []api.LogDir {
 	index := make(map[*logdir.Dir]int, len(dirs))
 	for i, d := range dirs {
 		out[i] = api.LogDir{Path: d.Path, TotalBytes: -1, UsableBytes: -1}
+		if path, err := filepath.Abs(d.Path); err == nil {
+			out[i].Path = path
+		}
 		index[d] = i
 		if d.Failure() != nil {
 			out[i].Err = wire.ErrKafkaStorageError

@@ -105,6 +105,9 @@ func (set *Set) ApplyBrokerConfigs(image *meta.Image) {
 	own, all := metadata.BrokerConfigs(image, set.cfg.NodeID), metadata.BrokerConfigs(image, types.NoBroker)
 	set.env.leaderThrottle.set(config.DynamicRate(config.LeaderThrottleRate, own, all))
 	set.env.followerThrottle.set(config.DynamicRate(config.FollowerThrottleRate, own, all))
+	if c := set.compactor.Load(); c != nil {
+		c.reconfigure()
+	}
 }
 
 // FollowerThrottle returns the rate limit that the node's fetchers must observe.

@@ -1,6 +1,9 @@
 package acl
 
-import "iter"
+import (
+	"iter"
+	"strings"
+)
 
 // Index holds bindings in the order of Compare.
 type Index interface {
@@ -40,13 +43,34 @@ func (r *Rules) May(index Index, who Who, op Operation, resource ResourceType, n
 		return true
 	}
 	d := decision{index: index, principals: principalsOf(who), hosts: hostsOf(who), op: op}
-	if d.look(resource, Literal, Wildcard) || name != Wildcard && d.look(resource, Literal, name) || d.lookAtPrefixes(resource, name) {
+	if d.denies(resource, name) {
 		return false
 	}
 	if !d.found {
 		return r.AllowIfNone
 	}
 	return d.allowed
+}
+
+// MayOnCopy is May for a resource that is a copy of another. The original's permissions
+// apply, and a denial on either name wins. A permission on the copy's name counts only if its
+// pattern starts with namespace, so that an unrelated prefix cannot expose the original's data.
+func (r *Rules) MayOnCopy(index Index, who Who, op Operation, resource ResourceType, name, original, namespace string) bool {
+	if r.SuperUsers[who.Principal] {
+		return true
+	}
+	inherited := decision{index: index, principals: principalsOf(who), hosts: hostsOf(who), op: op}
+	own := inherited
+	own.namespace = namespace
+	if inherited.denies(resource, original) || own.denies(resource, name) {
+		return false
+	}
+	return inherited.allowed || own.allowed || !inherited.found && r.AllowIfNone
+}
+
+// denies applies every pattern that matches name and reports a denial.
+func (d *decision) denies(resource ResourceType, name string) bool {
+	return d.look(resource, Literal, Wildcard) || name != Wildcard && d.look(resource, Literal, name) || d.lookAtPrefixes(resource, name)
 }
 
 // decision is what the patterns looked at so far come to.
@@ -56,6 +80,8 @@ type decision struct {
 	op                Operation
 	// found: a binding is about the resource, whomever it names.
 	found, allowed bool
+	// namespace is how a pattern must start for its permissions to count.
+	namespace string
 }
 
 func principalsOf(who Who) []string {
@@ -78,7 +104,7 @@ func (d *decision) look(resource ResourceType, pattern PatternType, name string)
 	if d.has(b, Deny, d.op) || d.has(b, Deny, All) {
 		return true
 	}
-	if d.allowed {
+	if d.allowed || !strings.HasPrefix(name, d.namespace) {
 		return false
 	}
 	d.allowed = d.has(b, Allow, d.op) || d.has(b, Allow, All)

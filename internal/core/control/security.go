@@ -164,8 +164,9 @@ func Disown(image *meta.Image, mirror string, me Me, limits Limits) ([]meta.Plan
 			credentials = append(credentials, own)
 		}
 	}
+	quotas := disownQuotas(image, mirror, me, limits)
 	if len(entries.Add)+len(credentials) == 0 {
-		return nil, nil // below their level, too
+		return quotas, nil // below their level, too
 	}
 	plans, err := ChangeACLs(image, entries, me, limits)
 	for some := range slices.Chunk(credentials, credentialsPerPlan) {
@@ -175,5 +176,5 @@ func Disown(image *meta.Image, mirror string, me Me, limits Limits) ([]meta.Plan
 			plans = append(plans, plan)
 		}
 	}
-	return plans, err
+	return append(plans, quotas...), err
 }

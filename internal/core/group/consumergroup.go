@@ -13,6 +13,7 @@ import (
 type consumerGroup struct {
 	*consumer.Group
 	waiting []ConsumerHeartbeat
+	classic []Event // waiting requests of classic members
 	writing bool
 	// wasClassic: the log may hold a classic group's record, which is to be taken out first.
 	wasClassic bool
@@ -67,7 +68,7 @@ func stateOf(s consumer.GroupState) State {
 // isEmpty reports whether the group has no members, of either protocol, and none is about to be one.
 func (g *group) isEmpty() bool {
 	c := g.consumer
-	return g.state == Empty && (c == nil || c.IsEmpty() && !c.writing && len(c.waiting) == 0)
+	return g.state == Empty && (c == nil || c.IsEmpty() && !c.writing && len(c.waiting)+len(c.classic) == 0)
 }
 
 func (t *Table) consumerHeartbeat(now types.Millis, ev ConsumerHeartbeat, out *Effects) {
@@ -90,7 +91,11 @@ func (t *Table) consumerHeartbeat(now types.Millis, ev ConsumerHeartbeat, out *E
 		// brings here from a mirrored cluster must join anew instead.
 		fail(errcode.UnknownMemberID, "Consumer group "+ev.Group+" not found: the member must rejoin.")
 	case !isConsumer && g != nil && (!g.isEmpty() || len(g.pendingJoin) > 0):
-		fail(errcode.GroupIDNotFound, "Cannot upgrade classic group "+ev.Group+" to consumer group because online upgrade is disabled.")
+		if err := t.upgrade(g, now, out); err != nil {
+			fail(errcode.GroupIDNotFound, "Cannot upgrade classic group "+ev.Group+" to consumer group because "+err.Error()+".")
+			return
+		}
+		t.consumerHeartbeat(now, ev, out)
 	case isConsumer && len(g.consumer.waiting) >= mostWaiting:
 		fail(errcode.CoordinatorNotAvailable, "The group has too many pending heartbeats.")
 	default:
@@ -116,6 +121,9 @@ func (t *Table) openConsumer(id string) *group {
 func (t *Table) becomeClassic(g *group, memberID string, out *Effects) bool {
 	if !g.isEmpty() {
 		return false
+	}
+	if _, pending := g.pendingJoin[memberID]; pending {
+		memberID = "" // a new classic member after all
 	}
 	if records := g.consumerTombstones(); len(records) > 0 && memberID == "" {
 		// Should this write fail, a group without members is all that comes back with a load.
@@ -154,12 +162,13 @@ func (t *Table) pump(g *group, now types.Millis, out *Effects) {
 	if c == nil || c.writing || g.deleting {
 		return
 	}
-	waiting := c.waiting
-	c.waiting = nil
+	waiting, classic := c.waiting, c.classic
+	c.waiting, c.classic = nil, nil
 	if t.resigned != errcode.None {
 		for _, ev := range waiting {
 			out.reply(ev.Request, ConsumerHeartbeatResponse{Code: t.resigned})
 		}
+		rejectAll(classic, t.resigned, out)
 		return
 	}
 	env := t.env(now)
@@ -167,10 +176,15 @@ func (t *Table) pump(g *group, now types.Millis, out *Effects) {
 		t.noteConsumer(g, e.MemberID, "member removed: "+e.Why, out)
 	}
 	answers := t.stepConsumer(g, env, waiting, out)
+	replies := t.stepClassic(g, env, classic, out)
 	// What a failed write left in doubt is settled before anybody is answered again, not sooner.
 	records := inGroup(g.id, c.Changes())
-	if len(records) == 0 || len(answers) == 0 && !c.HasChanged() {
+	if len(records) == 0 || len(answers)+len(replies) == 0 && !c.HasChanged() {
 		answerAll(answers, out)
+		replyAll(replies, out)
+		if len(records) == 0 {
+			t.downgrade(g, classic, now, out)
+		}
 		g.wakeAt(c.deadline())
 		return
 	}
@@ -179,6 +193,11 @@ func (t *Table) pump(g *group, now types.Millis, out *Effects) {
 	}
 	c.writing, g.persisted = true, true
 	t.append(records, out, func(now types.Millis, code errcode.Code, out *Effects) {
+		if code == errcode.None {
+			replyAll(replies, out)
+		} else {
+			rejectAll(classic, groupWriteFailed(code), out)
+		}
 		t.consumerWritten(g, answers, now, code, out)
 	})
 }
@@ -252,6 +271,12 @@ func (t *Table) consumerWritten(g *group, answers []heartbeatAnswer, now types.M
 
 // validateMemberCommit decides whether a member of a group of the new protocol may commit.
 func (t *Table) validateMemberCommit(g *group, ev Commit) errcode.Code {
+	if m, _ := g.consumer.ClassicMember(ev.MemberID, ev.InstanceID); m != nil {
+		if g.checkMemberCommit(t.topics, ev) != errcode.None {
+			return errcode.IllegalGeneration
+		}
+		return errcode.None
+	}
 	if code := g.checkMemberCommit(t.topics, ev); code == errcode.UnknownMemberID || ev.UnknownGroupIsNotFound {
 		return code
 	}

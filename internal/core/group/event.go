@@ -21,10 +21,7 @@ type Event interface{ event() }
 
 // Protocol is one way to assign partitions that a member supports, with the
 // member's metadata for it. A member lists its protocols in order of preference.
-type Protocol struct {
-	Name     string
-	Metadata []byte
-}
+type Protocol = consumer.Protocol
 
 // Join is a JoinGroup request. It is answered with a JoinResponse.
 type Join struct {

@@ -33,6 +33,10 @@ func (t *Table) join(now types.Millis, ev Join, out *Effects) {
 		fail(errcode.CoordinatorNotAvailable)
 		return
 	}
+	if t.isMixable(g) {
+		t.queueClassic(g, now, ev, out)
+		return
+	}
 	if g.consumer != nil && !t.becomeClassic(g, ev.MemberID, out) {
 		fail(errcode.InconsistentGroupProtocol)
 		return
@@ -91,11 +95,7 @@ func (t *Table) joinNew(g *group, now types.Millis, ev Join, out *Effects) {
 		}
 		t.addMember(g, ev.FreshMemberID, now, ev, out)
 	case ev.RequireKnownMember:
-		if g.pendingJoin == nil {
-			g.pendingJoin = map[string]types.Millis{}
-		}
-		g.pendingJoin[ev.FreshMemberID] = now + ev.SessionTimeout
-		g.wakeAt(now + ev.SessionTimeout)
+		g.expectJoin(now, ev)
 		out.reply(ev.Request, JoinResponse{Code: errcode.MemberIDRequired, MemberID: ev.FreshMemberID, Generation: noGeneration})
 	default:
 		t.addMember(g, ev.FreshMemberID, now, ev, out)
@@ -259,4 +259,13 @@ func (g *group) sameSubscription(a, b *member) bool {
 	slices.Sort(before)
 	slices.Sort(after)
 	return slices.Equal(before, after)
+}
+
+// expectJoin reserves the id with which a new member must join again (KIP-394).
+func (g *group) expectJoin(now types.Millis, ev Join) {
+	if g.pendingJoin == nil {
+		g.pendingJoin = map[string]types.Millis{}
+	}
+	g.pendingJoin[ev.FreshMemberID] = now + ev.SessionTimeout
+	g.wakeAt(now + ev.SessionTimeout)
 }

@@ -32,6 +32,8 @@ func (t *Table) sync(now types.Millis, ev Sync, out *Effects) {
 		fail(code)
 	case ev.Generation != g.generation:
 		fail(errcode.IllegalGeneration)
+	case g.state == PreparingRebalance && ev.Protocol == m.protocols[0].Name && ev.ProtocolType == g.protocolType:
+		fail(errcode.RebalanceInProgress) // before a downgrade, each member was given its own first protocol
 	case ev.ProtocolType != "" && ev.ProtocolType != g.protocolType,
 		ev.Protocol != "" && ev.Protocol != g.protocol:
 		fail(errcode.InconsistentGroupProtocol)

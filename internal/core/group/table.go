@@ -21,7 +21,8 @@ type Config struct {
 	OffsetMetadataMaxBytes int          // offset.metadata.max.bytes
 	OffsetsRetention       types.Millis // offsets.retention.minutes
 	// Consumer is of groups of the new protocol (KIP-848).
-	Consumer consumer.Config
+	Consumer  consumer.Config
+	Migration Migration
 }
 
 // newMemberJoinTimeout is how long a member in its first join may wait for the
@@ -71,6 +72,9 @@ func (t *Table) wall(now types.Millis) types.Millis { return now + t.wallAhead }
 // reference to out. Time must not go backwards between steps; a step in the
 // past is treated as it stands and only delays timers.
 func (t *Table) Step(now types.Millis, ev Event, out *Effects) {
+	if t.routeClassic(now, ev, out) {
+		return
+	}
 	switch ev := ev.(type) {
 	case Join:
 		t.join(now, ev, out)

@@ -75,6 +75,7 @@ type imageEdit struct {
 	reports       *edit[types.BrokerID, *Report]
 	nodes         *edit[types.BrokerID, *Node]
 	drills        *edit[string, *Drill]
+	entities      *edit[Entity, *EntityConfig]
 	faults        *edit[string, *ValueError]
 	security      *securityEdit
 }
@@ -93,6 +94,7 @@ func newImageEdit(i *Image) *imageEdit {
 		reports:       i.reports.edit(),
 		nodes:         i.nodes.edit(),
 		drills:        i.drills.edit(),
+		entities:      i.entities.edit(),
 		faults:        i.faults.edit(),
 		security:      i.security.edit(),
 	}
@@ -111,6 +113,7 @@ func (e *imageEdit) done(revision Revision) *Image {
 	n.reports = e.reports.done()
 	n.nodes = e.nodes.done()
 	n.drills = e.drills.done()
+	n.entities = e.entities.done()
 	n.faults = e.faults.done()
 	n.security = e.security.done(n.security, revision)
 	return n
@@ -148,6 +151,8 @@ func (e *imageEdit) put(kv KV) {
 	case KeyDrill:
 		e.touched.drills = append(e.touched.drills, key.Name)
 		e.fault(kv.Key, putEntry(e.drills, key.Name, kv, DecodeDrill))
+	case KeyEntityConfig:
+		e.fault(kv.Key, putEntry(e.entities, key.Entity, kv, DecodeEntityConfig))
 	case KeyACL:
 		e.fault(kv.Key, e.security.putACL(key.Name, kv))
 	case KeyScram:
@@ -261,6 +266,8 @@ func (e *imageEdit) delete(name string) {
 	case KeyDrill:
 		e.touched.drills = append(e.touched.drills, key.Name)
 		e.drills.remove(key.Name)
+	case KeyEntityConfig:
+		e.entities.remove(key.Entity)
 	case KeyACL:
 		e.security.deleteACL(key.Name)
 	case KeyScram:

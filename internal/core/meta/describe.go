@@ -75,6 +75,9 @@ func Describe(i *Image, prefix string) Description {
 	for id, e := range i.security.scram.all() {
 		add(d, i.keys.Scram(id), e, summarizeScram)
 	}
+	for id, e := range i.entities.all() {
+		add(d, i.keys.EntityConfig(id), e, id.summarize)
+	}
 	for f := range i.Faults() {
 		d.addFault(f)
 	}

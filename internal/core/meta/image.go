@@ -75,6 +75,7 @@ type Image struct {
 	nodes         tree[types.BrokerID, *Node]
 	features      *FeatureLevel
 	drills        tree[string, *Drill]
+	entities      tree[Entity, *EntityConfig]
 	faults        tree[string, *ValueError]
 	security      security
 }
@@ -94,6 +95,7 @@ func Empty(clusterID string) *Image {
 		reports:       newTree[types.BrokerID, *Report](cmp.Compare[types.BrokerID]),
 		nodes:         newTree[types.BrokerID, *Node](cmp.Compare[types.BrokerID]),
 		drills:        newTree[string, *Drill](strings.Compare),
+		entities:      newTree[Entity, *EntityConfig](compareEntity),
 		faults:        newTree[string, *ValueError](strings.Compare),
 		security:      emptySecurity(),
 	}

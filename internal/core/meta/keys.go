@@ -96,6 +96,7 @@ const (
 	KeyACL
 	KeyScram
 	KeyDrill
+	KeyEntityConfig
 )
 
 // Key is a key taken apart. Only the fields of its kind are set.
@@ -106,6 +107,7 @@ type Key struct {
 	Partition int32          // KeyPartition
 	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding
 	Scram     ScramID        // KeyScram
+	Entity    Entity         // KeyEntityConfig
 }
 
 // ErrKey is returned for a key that looks like one of ours but can't be read.
@@ -186,6 +188,9 @@ func parsePartition(key, arg string) (Key, error) {
 
 func parseConfigKey(key, arg string) (Key, error) {
 	scope, entity, _ := strings.Cut(arg, "/")
+	if scope == "entities" {
+		return parseEntityKey(key, entity)
+	}
 	if scope != "brokers" {
 		return Key{Kind: KeyForeign}, nil
 	}

@@ -14,7 +14,7 @@ import (
 // recordTypes are the records that the store holds.
 var recordTypes = []any{
 	ACLRecord{}, BrokerConfigRecord{}, BrokerRecord{}, ClusterRecord{}, ControllerRecord{}, DrillRecord{}, FeaturesRecord{}, MirrorRecord{},
-	NameRecord{}, NodeRecord{}, PartitionRecord{}, ProducerIDsRecord{}, ReportRecord{}, ScramRecord{}, TopicRecord{},
+	EntityConfigRecord{}, NameRecord{}, NodeRecord{}, PartitionRecord{}, ProducerIDsRecord{}, ReportRecord{}, ScramRecord{}, TopicRecord{},
 }
 
 // field is one field of a record's JSON, with all above it: mirror.state.

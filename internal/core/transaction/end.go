@@ -33,7 +33,7 @@ func (t *Table) end(now types.Millis, ev End, out *Effects) {
 		})
 	case repeated && !decided:
 		out.answer(ev, errcode.ProducerFenced) // a late copy: the producer is in its next transaction
-	case decided && x.meta.State.isPrepared() && agrees:
+	case decided && x.meta.State.isPrepared() && (agrees || ev.Bumps && !ev.Commit && !repeated): // or aborts the next transaction
 		out.answer(ev, errcode.ConcurrentTransactions)
 	case decided && agrees && (repeated || !ev.Bumps):
 		id, epoch := x.meta.told()

@@ -23,7 +23,6 @@ type Client interface {
 	Config() *source.Config
 	Metadata(ctx context.Context, topics []string) (*source.Metadata, error)
 	ACLs(ctx context.Context) ([]source.ACL, error)
-	Quotas(ctx context.Context) (int, error)
 	BrokerSettings(ctx context.Context, broker types.BrokerID) (map[string]string, error)
 }
 
@@ -119,10 +118,7 @@ func features(ctx context.Context, c Client, md *source.Metadata, node *config.B
 	warn := func(detail, fix string) {
 		notes = append(notes, verdict.Note{Area: verdict.Features, Level: verdict.Warn, Detail: detail, Fix: fix})
 	}
-	quotas, err := c.Quotas(ctx)
-	if quotas > 0 {
-		warn("the source has "+verdict.Count(quotas, "client quota")+"; quotas are not enforced here", "")
-	}
+	var err error
 	for _, b := range md.Brokers[:min(len(md.Brokers), 1)] {
 		settings, settingsErr := c.BrokerSettings(ctx, b.ID)
 		for _, what := range unserved(settings, node) {
@@ -132,11 +128,11 @@ func features(ctx context.Context, c Client, md *source.Metadata, node *config.B
 	}
 	switch {
 	case isDenied(err):
-		warn("quotas and authentication mechanisms were not checked: "+c.Config().Principal()+" may not read the cluster's configs", c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
+		warn("delegation tokens and authentication mechanisms were not checked: "+c.Config().Principal()+" may not read the cluster's configs", c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
 	case err != nil:
 		warn("not fully checked: "+verdict.Brief(err.Error()), "")
 	case len(notes) == 0:
-		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no quotas, delegation tokens or other SASL mechanisms at the source"}}
+		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no delegation tokens or other SASL mechanisms at the source"}}
 	}
 	return notes
 }

@@ -30,7 +30,7 @@ func New(link *host.Link, copiers *copier.Set) *Syncer {
 // StartDiscovery starts the sync of topics and their configs.
 func (syncer *Syncer) StartDiscovery() { syncer.link.Spawn(syncer.discover) }
 
-// StartSecurity starts the ACL and SCRAM syncs and the inspection of the mirror user's access.
+// StartSecurity starts the ACL, SCRAM and quota syncs and the inspection of the mirror user's access.
 func (syncer *Syncer) StartSecurity() {
 	syncer.link.Spawn(func() {
 		syncer.syncEvery(host.SyncACLs, func(s *config.Mirror) types.Millis { return s.ACLSyncMs }, syncer.syncACLs)
@@ -38,6 +38,9 @@ func (syncer *Syncer) StartSecurity() {
 	syncer.link.Spawn(func() {
 		syncer.syncEvery(host.SyncScram, func(s *config.Mirror) types.Millis { return s.ScramSyncMs }, syncer.syncScram)
 	})
+	if client, ok := syncer.link.Client.(quotaSource); ok {
+		syncer.startQuotas(client)
+	}
 	if client, ok := syncer.link.Client.(inspect.Client); ok {
 		syncer.link.Spawn(func() { syncer.inspectLoop(client) })
 	}

@@ -17,6 +17,8 @@ type Config struct {
 	HeartbeatInterval types.Millis // group.consumer.heartbeat.interval.ms
 	MaxSize           int          // group.consumer.max.size, in members
 	Assignors         []string     // group.consumer.assignors; the first is the default
+	// Overrides, if set, returns a group's own session timeout and heartbeat interval; 0 for the default.
+	Overrides func(group string) (session, heartbeat types.Millis)
 	// Rules switches rules off; only the simulator sets it.
 	Rules Rules
 }
@@ -53,6 +55,8 @@ type Group struct {
 	wake     types.Millis // at or before the first of these; 0: there are none
 	seen     int64        // version of the topics that hash and expressions were last compared with
 	patterns patterns
+	// rebalances are the deadlines of classic members that must rejoin or sync.
+	rebalances map[string]types.Millis
 	// unacked are members that gained partitions within an epoch and have not reported owning them.
 	unacked map[string]bool
 	// resolvedAt is when the expressions were last matched with topics.
@@ -73,7 +77,7 @@ func NewGroup(id string, cfg *Config) *Group {
 	return &Group{
 		id: id, cfg: cfg, targets: map[string][]Partition{}, regexes: map[string]*Resolved{}, members: map[string]*Member{},
 		static: map[string]string{}, owners: map[Partition]string{}, sessions: map[string]types.Millis{}, revokes: map[string]revoke{}, seen: neverSeen,
-		unacked: map[string]bool{},
+		unacked: map[string]bool{}, rebalances: map[string]types.Millis{},
 	}
 }
 
@@ -188,8 +192,22 @@ func (g *Group) wakeAt(at types.Millis) {
 	}
 }
 
+func (g *Group) times() (session, heartbeat types.Millis) {
+	if g.cfg.Overrides != nil {
+		session, heartbeat = g.cfg.Overrides(g.id)
+	}
+	return cmp.Or(session, g.cfg.SessionTimeout), cmp.Or(heartbeat, g.cfg.HeartbeatInterval)
+}
+
 func (g *Group) keepAlive(id string, now types.Millis) {
-	g.sessions[id] = now + g.cfg.SessionTimeout
+	session, _ := g.times()
+	if m := g.members[id]; m != nil && m.Classic != nil {
+		session = m.Classic.SessionTimeout
+		if by, running := g.rebalances[id]; running {
+			session = min(session, by-now)
+		}
+	}
+	g.sessions[id] = now + session
 	g.wakeAt(g.sessions[id])
 }
 
@@ -266,6 +284,7 @@ func (g *Group) remove(m *Member, env Env) {
 	delete(g.sessions, m.ID)
 	delete(g.revokes, m.ID)
 	delete(g.unacked, m.ID)
+	delete(g.rebalances, m.ID)
 	g.dropRegexes()
 	g.raise(env)
 	if len(g.members) == 0 {

@@ -36,6 +36,8 @@ type Heartbeat struct {
 	// Sees says which topics the sender may know of (DESCRIBE): its expressions stand for
 	// those alone; nil: for all.
 	Sees func(topic string) bool
+	// Classic is set if the heartbeat stands for a JoinGroup request.
+	Classic *Classic
 }
 
 // Answer tells a member its epoch and, when that is news, what it may read.
@@ -108,6 +110,9 @@ func (g *Group) File(env Env, h Heartbeat) (Filed, *Refusal) {
 		f.was = before.Position
 	}
 	g.subscribe(env, h, before)
+	if h.Classic != nil {
+		g.rebalances[h.MemberID] = env.Now + h.RebalanceTimeout
+	}
 	g.keepAlive(h.MemberID, env.Now)
 	return f, nil
 }
@@ -129,7 +134,8 @@ func (g *Group) Answer(env Env, f Filed) (Answer, *Refusal) {
 	if len(g.changes) > 0 {
 		g.Check()
 	}
-	a := Answer{MemberID: m.ID, Epoch: m.Epoch, HeartbeatInterval: g.cfg.HeartbeatInterval}
+	a := Answer{MemberID: m.ID, Epoch: m.Epoch}
+	_, a.HeartbeatInterval = g.times()
 	if g.awaitsAck(f, m) || f.h.isFull() || f.h.Epoch != f.was.Epoch || !samePartitions(f.was.Assigned, m.Assigned) {
 		a.HasAssignment, a.Assignment = true, m.Assigned.Sorted()
 	}
@@ -203,7 +209,7 @@ func (g *Group) admitSize(h Heartbeat, m *Member) *Refusal {
 func (g *Group) admitStatic(h Heartbeat) *Refusal {
 	holder := g.members[g.static[*h.InstanceID]]
 	switch {
-	case h.Epoch == JoinEpoch && holder == nil:
+	case h.Epoch == JoinEpoch && (holder == nil || holder.Classic != nil || h.Classic != nil): // classic members do not leave first
 		return nil
 	// Kafka refuses also a member that comes back under its own id after it was fenced; it owns nothing any more.
 	case h.Epoch == JoinEpoch && holder.ID != h.MemberID && !holder.hasLeft():
@@ -251,6 +257,7 @@ func (g *Group) takeOver(env Env, h Heartbeat, before *Member) *Member {
 	delete(g.sessions, old.ID)
 	delete(g.revokes, old.ID)
 	delete(g.unacked, old.ID)
+	delete(g.rebalances, old.ID)
 	profile, position := old.Profile, old.Position
 	position.Epoch, position.Previous = 0, 0
 	g.write(ProfileRecord{Member: id, Value: &profile})
@@ -270,6 +277,7 @@ func (h *Heartbeat) profile(before *Member) Profile {
 			*to = *said
 		}
 	}
+	p.Classic = h.Classic
 	set(&p.InstanceID, h.InstanceID)
 	set(&p.RackID, h.RackID)
 	set(&p.Regex, h.Regex)
@@ -305,10 +313,14 @@ func (g *Group) subscribe(env Env, h Heartbeat, before *Member) {
 		g.write(ProfileRecord{Member: h.MemberID, Value: &profile})
 	}
 	if moved || !isFresh {
-		g.resolve(env, h.Sees)
+		if h.Classic == nil { // a classic request does not say which topics its sender may describe
+			g.resolve(env, h.Sees)
+		}
 		g.dropRegexes()
 		moved = moved || hashOf(g.subscribed(env.Topics)) != g.hash
-		g.seen = env.Topics.Version()
+		if h.Classic == nil || len(g.regexes) == 0 {
+			g.seen = env.Topics.Version()
+		}
 	}
 	if moved || g.assignor() != preferred {
 		g.raise(env)

@@ -47,10 +47,11 @@ type Profile struct {
 	Regex                string   // subscribed by expression; empty: none
 	Assignor             string   // the server-side assignor it asks for; empty: any
 	RebalanceTimeout     types.Millis
+	Classic              *Classic // nil for a member of the consumer protocol
 }
 
 func (p *Profile) equal(q *Profile) bool {
-	return p.InstanceID == q.InstanceID && p.RackID == q.RackID && p.ClientID == q.ClientID && p.ClientHost == q.ClientHost &&
+	return p.Classic.equal(q.Classic) && p.InstanceID == q.InstanceID && p.RackID == q.RackID && p.ClientID == q.ClientID && p.ClientHost == q.ClientHost &&
 		slices.Equal(p.Topics, q.Topics) && p.Regex == q.Regex && p.Assignor == q.Assignor && p.RebalanceTimeout == q.RebalanceTimeout
 }
 

@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/metadata"
+	"tidemark/internal/config"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/wire"
+)
+
+// requireLevel rejects a setting that nodes of an older version would not apply.
+func requireLevel(image *meta.Image, what string) error {
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
+		return nil
+	}
+	return wire.Errorf(wire.ErrInvalidConfig, "Setting %s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.", what, meta.LevelSourceState, meta.FeatureMetadata)
+}
+
+func checkTopicLevel(image *meta.Image, configs map[string]string) error {
+	for _, name := range []string{"max.decompressed.message.bytes", "errors.deadletterqueue.group.enable", "remote.copy.lag.bytes", "remote.copy.lag.ms"} {
+		if _, set := configs[name]; set {
+			return requireLevel(image, name)
+		}
+	}
+	return nil
+}
+
+// edit returns configs after the changes, unvalidated.
+func (t *Topics) edit(configs map[string]string, changes []api.ConfigChange, replace bool) (map[string]string, error) {
+	next := map[string]string{}
+	if !replace {
+		maps.Copy(next, configs)
+	}
+	for _, c := range changes {
+		switch inherited, isList := t.o.Config.BrokerList(c.Name); {
+		case c.Op == api.ConfigDelete || c.Value == nil:
+			delete(next, c.Name)
+		case c.Op == api.ConfigSet:
+			next[c.Name] = *c.Value
+		case isList:
+			next[c.Name] = config.EditList(cmp.Or(next[c.Name], inherited), *c.Value, c.Op == api.ConfigAppend)
+		default:
+			return nil, wire.Errorf(wire.ErrInvalidConfig, "Config %s is not a list: nothing can be appended or subtracted.", c.Name)
+		}
+	}
+	return next, nil
+}
+
+func (t *Topics) commit(ctx context.Context, validateOnly bool, build func(*meta.Image) ([]meta.Plan, error)) error {
+	if validateOnly {
+		_, err := build(t.session.Image())
+		return KafkaError(err)
+	}
+	return KafkaError(t.session.Plan(ctx, build))
+}
+
+// alterBroker changes the dynamic configs of this broker, or with no name those of all.
+func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.ConfigChange, replace, validateOnly bool) error {
+	id := types.NoBroker
+	if name != "" {
+		id = t.o.Config.NodeID
+	}
+	return t.commit(ctx, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
+		next, err := t.edit(metadata.BrokerConfigs(i, id), changes, replace)
+		if err != nil {
+			return nil, err
+		}
+		if err := checkBroker(i, id, next); err != nil {
+			return nil, err
+		}
+		p, err := control.AlterBrokerConfigs(i, id, next, t.session.Me())
+		return []meta.Plan{p}, err
+	})
+}
+
+func checkBroker(image *meta.Image, id types.BrokerID, next map[string]string) error {
+	if err := config.ValidateDynamic(next); err != nil {
+		return wire.Errorf(wire.ErrInvalidConfig, "%s", strings.ReplaceAll(err.Error(), config.ErrDynamicConfig.Error()+": ", ""))
+	}
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		if id != types.NoBroker && (name == "min.insync.replicas" || name == "unclean.leader.election.enable") {
+			return wire.Errorf(wire.ErrInvalidConfig, "%s applies to the whole cluster: set it with --entity-default.", name)
+		}
+		if err := requireLevel(image, name); err != nil && name != config.LeaderThrottleRate && name != config.FollowerThrottleRate {
+			return err
+		}
+	}
+	// A mirrored topic would inherit the new policy, and be compacted, until its next config sync.
+	const policy = "log.cleanup.policy"
+	if next[policy] != metadata.BrokerConfigs(image, id)[policy] {
+		for p := range image.Partitions() {
+			if p.Record != nil && p.Record.IsMirror() {
+				return wire.Errorf(wire.ErrPolicyViolation, "%s cannot change while mirror %q copies topics: set cleanup.policy on your own topics.", policy, p.Record.Mirror.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// AlterQuotas implements api.Quotas. A mirror no longer maintains an entity that was changed here.
+func (t *Topics) AlterQuotas(ctx context.Context, e meta.Entity, changes []api.ConfigChange, validateOnly bool) error {
+	return t.alterEntity(ctx, e, changes, false, validateOnly)
+}
+
+func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.ConfigChange, replace, validateOnly bool) error {
+	return t.commit(ctx, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
+		if err := requireLevel(i, "quotas and group configs"); err != nil {
+			return nil, err
+		}
+		next, err := t.edit(i.ConfigsOf(e), changes, replace)
+		if err != nil {
+			return nil, err
+		}
+		if e.Group != "" {
+			if err := t.o.Config.ValidateGroup(next); err != nil {
+				return nil, wire.Errorf(wire.ErrInvalidConfig, "%v", err)
+			}
+		}
+		return []meta.Plan{control.SetEntityConfigs(i, e, meta.EntityConfigRecord{Configs: next}, t.session.Me())}, nil
+	})
+}

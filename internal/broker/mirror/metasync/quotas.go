@@ -1,0 +1,109 @@
+package metasync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/quota"
+	"tidemark/internal/config"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// SyncQuotas names the sync of client quotas.
+const SyncQuotas = "quotas"
+
+type quotaSource interface {
+	Quotas(ctx context.Context) ([]source.Quota, error)
+}
+
+// startQuotas starts the sync of client quotas, which runs as often as that of topic configs.
+func (syncer *Syncer) startQuotas(src quotaSource) {
+	round := func(ctx context.Context, _ securitySource) (string, error) {
+		note, err := syncer.syncQuotas(ctx, src)
+		if note.Area = verdict.Features; note.Detail != "" {
+			syncer.link.Health.Note(SyncQuotas, []verdict.Note{note})
+		}
+		return note.Detail, err
+	}
+	syncer.link.Spawn(func() {
+		syncer.syncEvery(SyncQuotas, func(s *config.Mirror) types.Millis { return s.ConfigSyncMs }, round)
+	})
+}
+
+// syncQuotas copies the source's quotas. If they cannot be listed, those copied earlier stay.
+func (syncer *Syncer) syncQuotas(ctx context.Context, src quotaSource) (verdict.Note, error) {
+	warning := func(detail, fix string) verdict.Note {
+		return verdict.Note{Level: verdict.Warn, Detail: detail, Fix: fix}
+	}
+	listed, err := src.Quotas(ctx)
+	link, image := syncer.link, syncer.link.Node.Image()
+	switch cfg := link.Client.Config(); {
+	case errors.Is(err, source.ErrTooOld):
+		return warning("quotas are not copied: the source cannot list them", "set them here with kafka-configs.sh"), nil
+	case hasSourceCode(err, source.CodeClusterAuthFailed):
+		return warning("quotas are not copied: "+cfg.Principal()+" may not read the cluster's configs", cfg.GrantCommand("DescribeConfigs", source.ClusterResource)), nil
+	case err != nil:
+		return verdict.Note{}, err
+	case len(listed) > 0 && image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState:
+		return warning("quotas are not copied at this cluster's feature level", "tidemark cluster upgrade"), nil
+	}
+	wanted, unsupported := supportedQuotas(listed)
+	plan := func(i *meta.Image) ([]meta.Plan, error) {
+		return control.MirrorQuotas(i, link.Name, wanted, link.Node.Me(), link.Node.Limits()), nil
+	}
+	if pending, _ := plan(image); len(pending) > 0 {
+		if err = errElsewhere; syncer.writesSecurity(image) {
+			err = link.CommitAll(ctx, plan)
+		}
+		if err != nil {
+			return warning("changes to the source's quotas have not been copied yet", ""), err
+		}
+	}
+	return quotaNote(link.Node.Image(), wanted, unsupported), nil
+}
+
+// supportedQuotas converts the source's quotas, and returns the keys of those that cannot be enforced here.
+func supportedQuotas(listed []source.Quota) (wanted map[meta.Entity]map[string]string, unsupported []string) {
+	wanted = map[meta.Entity]map[string]string{}
+	for _, q := range listed {
+		var e meta.Entity
+		known := len(q.Entity) > 0
+		for _, part := range q.Entity {
+			known = known && quota.Select(&e, part.Type, part.Name) == nil
+		}
+		configs := map[string]string{}
+		for _, v := range q.Values {
+			if text, err := quota.Format(v.Key, v.Value); known && err == nil {
+				configs[v.Key], wanted[e] = text, configs
+			} else {
+				unsupported = append(unsupported, v.Key)
+			}
+		}
+	}
+	slices.Sort(unsupported)
+	return wanted, slices.Compact(unsupported)
+}
+
+func quotaNote(image *meta.Image, wanted map[meta.Entity]map[string]string, unsupported []string) verdict.Note {
+	differing := 0
+	for e, configs := range wanted {
+		if !maps.Equal(image.ConfigsOf(e), configs) {
+			differing++
+		}
+	}
+	note := verdict.Note{Level: verdict.Pass, Detail: verdict.Count(len(wanted)-differing, "client quota") + " copied"}
+	if differing > 0 {
+		note.Level, note.Detail = verdict.Warn, fmt.Sprintf("%s; %d overridden here", note.Detail, differing)
+	}
+	if len(unsupported) > 0 {
+		note.Level, note.Detail = verdict.Warn, note.Detail+"; not enforced here: "+verdict.Names(unsupported)
+	}
+	return note
+}

@@ -1,0 +1,52 @@
+package control
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+)
+
+// SetEntityConfigs replaces a group's configs or an entity's quotas; a record without
+// configs deletes them. The caller validates them and checks the feature level.
+func SetEntityConfigs(image *meta.Image, e meta.Entity, record meta.EntityConfigRecord, me Me) meta.Plan {
+	key, revision := image.Keys().EntityConfig(e), meta.Revision(0)
+	if old, ok := image.EntityConfigEntry(e); ok {
+		revision = old.ModRevision
+	}
+	op := meta.Delete(key)
+	if len(record.Configs) > 0 {
+		op = meta.Put(key, record.Encode())
+	}
+	return meta.Plan{Why: "alter quotas or group configs", If: []meta.Compare{me.compare(image), meta.ModRevisionIs(key, revision)}, Then: []meta.Op{op}}
+}
+
+// MirrorQuotas makes a mirror's quotas equal to those of its source. Entities
+// that were set here, or by another mirror, are left alone.
+func MirrorQuotas(image *meta.Image, mirror string, source map[meta.Entity]map[string]string, me Me, limits Limits) []meta.Plan {
+	var plans []meta.Plan
+	for e, configs := range source {
+		old, ok := image.EntityConfigEntry(e)
+		if !ok || old.Record != nil && old.Record.Mirror == mirror && !maps.Equal(old.Record.Configs, configs) {
+			plans = append(plans, SetEntityConfigs(image, e, meta.EntityConfigRecord{Configs: configs, Mirror: mirror}, me))
+		}
+	}
+	for old := range image.EntityConfigs() {
+		if old.Record.Mirror == mirror && source[old.ID] == nil {
+			plans = append(plans, SetEntityConfigs(image, old.ID, meta.EntityConfigRecord{}, me))
+		}
+	}
+	slices.SortFunc(plans, func(a, b meta.Plan) int { return cmp.Compare(a.Then[0].Key, b.Then[0].Key) })
+	return Split(plans, limits)
+}
+
+func disownQuotas(image *meta.Image, mirror string, me Me, limits Limits) []meta.Plan {
+	var plans []meta.Plan
+	for e := range image.EntityConfigs() {
+		if e.Record.Mirror == mirror {
+			plans = append(plans, SetEntityConfigs(image, e.ID, meta.EntityConfigRecord{Configs: e.Record.Configs}, me))
+		}
+	}
+	return Split(plans, limits)
+}
