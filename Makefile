@@ -12,7 +12,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 all: fmt-check vet lint test
 
 help: ## this list
@@ -62,6 +62,15 @@ bench-cluster: $(BIN) ## three nodes beside three of Apache Kafka: F=Throughput,
 kafka: $(BIN) ## tests against a real Apache Kafka (needs JDK 17 and Maven; jars are cached in .cache)
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 25m ./test/kafka/...
+
+suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
+	$(if $(filter Kafka,$(ON)),test/kafka/fetch-kafka .cache/kafka)
+	TIDEMARK_SUITES=$(or $(ON),Tidemark) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -v -timeout 60m -run '^TestClientSuites$$' ./test/kafka/
+
+OLD ?= $(RELEASE_BIN)
+bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the last release)
+	TIDEMARK_OLD_BIN=$(abspath $(OLD)) TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench ClientCPU -benchtime 50s ./test/kafka/
 
 V ?= 2.1 2.8 3.9
 exactly-once: $(BIN) ## Kafka Streams and a franz-go copier through KILLS (default 20) kills of Kafka 3.9 and 4.4 (long)

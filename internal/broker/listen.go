@@ -67,6 +67,9 @@ func (g *gate) measured(ctx context.Context, req *wire.Request) (*wire.Response,
 	resp, err := g.inner.Handle(ctx, req)
 	g.count.Count.WithLabelValues(name, strconv.Itoa(int(req.Version))).Inc()
 	g.count.TimeMs.WithLabelValues(name).Observe(float64(time.Since(from).Microseconds()) / 1000)
+	if req.Throttle > 0 {
+		g.count.Throttle.Add(req.Throttle.Seconds())
+	}
 	if err != nil {
 		g.count.Closed.WithLabelValues(name).Inc()
 	}

@@ -101,16 +101,18 @@ func (t *Topics) Forget(topic string) {
 
 // Requests counts requests by API name (RequestMetrics).
 type Requests struct {
-	Count  *prometheus.CounterVec   // request, version
-	Closed *prometheus.CounterVec   // request: answered by closing the connection
-	TimeMs *prometheus.HistogramVec // request
+	Count    *prometheus.CounterVec   // request, version
+	Closed   *prometheus.CounterVec   // request: answered by closing the connection
+	TimeMs   *prometheus.HistogramVec // request
+	Throttle prometheus.Counter
 }
 
 func newRequests(r prometheus.Registerer) *Requests {
 	const p = "kafka_network_requestmetrics_"
 	q := &Requests{
-		Count:  counterVec(r, p+"requests_total", "Requests, by API and version.", "request", "version"),
-		Closed: counterVec(r, p+"closed_total", "Requests that caused the connection to be closed, by API.", "request"),
+		Count:    counterVec(r, p+"requests_total", "Requests, by API and version.", "request", "version"),
+		Throttle: counter(r, "tidemark_client_throttle_seconds_total", "Time that client connections were paused for exceeding a quota."),
+		Closed:   counterVec(r, p+"closed_total", "Requests that caused the connection to be closed, by API.", "request"),
 		TimeMs: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: p + "totaltimems", Help: "Total request time in milliseconds, including waiting, by API.",
 			Buckets: []float64{0.1, 0.5, 1, 5, 10, 50, 100, 500, 1000, 5000, 30000},
