@@ -41,6 +41,7 @@ var edges = map[string][]string{
 	"internal/sim/exhaust":            simulatorDeps(),
 	"internal/sim/scenario":           simulatorDeps(),
 	"internal/sim":                    {"internal/sim/kernel", "internal/sim/standby", "internal/sim/cluster", "internal/sim/mirrors", "internal/probe"},
+	"internal/browse":                 {"internal/broker/...", "internal/config", "internal/core/...", "internal/log", "internal/telemetry"},
 	"internal/console/...":            {"internal/..."},
 	"internal/demo/...":               {"internal/..."},
 	"internal/cli":                    {"internal/cli/..."},

@@ -10,9 +10,11 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
+	"tidemark/internal/console/web"
 	tidenet "tidemark/internal/net"
 	"tidemark/internal/telemetry"
 )
@@ -77,7 +79,7 @@ func (s *Server) guard(mux *http.ServeMux) http.Handler {
 		given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		_, pattern := mux.Handler(r)
 		switch {
-		case s.access.Token == "", open[r.URL.Path], bearer && isSecret(given, s.access.Token):
+		case s.access.Token == "", open[r.URL.Path], slices.Contains(web.Patterns, pattern), bearer && isSecret(given, s.access.Token):
 			mux.ServeHTTP(w, r)
 		case !bearer || s.access.ReadToken == "" || !isSecret(given, s.access.ReadToken):
 			w.Header().Set("WWW-Authenticate", `Bearer realm="tidemark"`)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/browse"
 )
 
 // Kinds of errors that decide the HTTP status.
@@ -31,9 +32,11 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		status = http.StatusForbidden
 	case errors.Is(err, errInput), errors.Is(err, mirror.ErrSpec):
 		status = http.StatusBadRequest
-	case errors.Is(err, errNotFound), errors.Is(err, mirror.ErrUnknownMirror), errors.Is(err, mirror.ErrNone), errors.Is(err, mirror.ErrUnknownDrill):
+	case errors.Is(err, errPeer):
+		status = http.StatusBadGateway
+	case errors.Is(err, errNotFound), errors.Is(err, browse.ErrNotFound), errors.Is(err, mirror.ErrUnknownMirror), errors.Is(err, mirror.ErrNone), errors.Is(err, mirror.ErrUnknownDrill):
 		status = http.StatusNotFound
-	case errors.Is(err, mirror.ErrExists), errors.Is(err, mirror.ErrState), errors.Is(err, mirror.ErrPlan), errors.Is(err, mirror.ErrRefusedParts), errors.Is(err, errRefused):
+	case errors.Is(err, mirror.ErrExists), errors.Is(err, mirror.ErrState), errors.Is(err, mirror.ErrPlan), errors.Is(err, mirror.ErrRefusedParts), errors.Is(err, errRefused), errors.Is(err, browse.ErrUnavailable):
 		status = http.StatusConflict
 	}
 	if status == http.StatusInternalServerError {

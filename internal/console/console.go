@@ -16,14 +16,16 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"tidemark/internal/broker/mirror"
-	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
+	"tidemark/internal/browse"
+	"tidemark/internal/console/web"
 	tidenet "tidemark/internal/net"
 	"tidemark/internal/vault"
 )
@@ -42,8 +44,7 @@ type Node interface {
 	// Healthy is nil unless something is broken that an operator must see to.
 	Healthy() error
 	ClusterID() string
-	NodeID() types.BrokerID
-	Image() *meta.Image
+	browse.Node
 	Gatherer() prometheus.Gatherer
 	Mirrors() Mirrors
 	Vault() Vault
@@ -89,7 +90,10 @@ type Server struct {
 	http   *http.Server
 	ln     net.Listener
 	stop   context.CancelFunc
-	done   chan struct{}
+	work   sync.WaitGroup
+
+	trends    browse.Trends
+	replaying sync.Mutex
 }
 
 // Listen opens the API's address (HOST:PORT), before there is a node to serve.
@@ -109,15 +113,15 @@ func Serve(ln net.Listener, node Node, access Access, log *slog.Logger) (*Server
 		stop()
 		return nil, err
 	}
-	s := &Server{node: node, access: access, log: log, ln: ln, stop: stop, done: make(chan struct{})}
+	s := &Server{node: node, access: access, log: log, ln: ln, stop: stop}
 	s.http = &http.Server{Handler: s.handler(), ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
-	go func() {
-		defer close(s.done)
+	s.work.Go(func() { s.trends.Run(ctx, node, node.Mirrors().List) })
+	s.work.Go(func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			log.Error("HTTP API stopped", "err", err)
 		}
-	}()
+	})
 	return s, nil
 }
 
@@ -126,12 +130,12 @@ func (s *Server) Addr() string { return s.ln.Addr().String() }
 
 // Close stops listening, lets requests end until ctx does, and then cuts them off.
 func (s *Server) Close(ctx context.Context) error {
-	defer s.stop()
 	err := s.http.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(err, s.http.Close())
 	}
-	<-s.done
+	s.stop()
+	s.work.Wait()
 	return err
 }
 
@@ -142,7 +146,7 @@ type route struct {
 }
 
 func (s *Server) routes() []route {
-	return append(append(s.toolRoutes(), s.drillRoutes()...), []route{
+	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.browseRoutes(), []route{
 		{"GET", "/healthz", s.health},
 		{"GET", "/readyz", s.ready},
 		{"GET", "/api/v1/cluster", s.cluster},
@@ -180,18 +184,23 @@ func (s *Server) routes() []route {
 		{"POST", "/api/v1/fences/reopen", s.words("reopen", reopen)},
 		{"POST", "/api/v1/mirrors/{name}/verify", s.mirrorVerify},
 		{"GET", "/api/v1/openapi.json", s.openapi},
-	}...)
+	})
 }
 
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	for _, rt := range s.routes() {
 		mux.HandleFunc(rt.method+" "+rt.path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("X-Content-Type-Options", "nosniff")
+			w.Header().Set("Cache-Control", "no-store")
 			r.Body = http.MaxBytesReader(w, r.Body, requestBytesMax)
-			if err := rt.handle(w, r); err != nil {
+			if err := s.dispatch(rt, w, r); err != nil {
 				s.refuse(w, r, err)
 			}
 		})
+	}
+	for _, pattern := range web.Patterns {
+		mux.HandleFunc(pattern, web.Serve)
 	}
 	gatherers := prometheus.Gatherers{s.node.Gatherer()}
 	mux.Handle("GET /metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}))

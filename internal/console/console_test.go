@@ -6,14 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/broker/partition"
+	"tidemark/internal/browse"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -31,20 +37,25 @@ func TestMain(m *testing.M) { await.NoLeaks(m) }
 
 // fakeNode answers what a test wants to see.
 type fakeNode struct {
+	browse.Node
 	ready, healthy error
 	mirrors        fakeMirrors
 	registry       *prometheus.Registry
 }
 
-func (n *fakeNode) Ready() error                  { return n.ready }
-func (n *fakeNode) Healthy() error                { return n.healthy }
-func (n *fakeNode) ClusterID() string             { return "cluster" }
-func (n *fakeNode) NodeID() types.BrokerID        { return 3 }
-func (n *fakeNode) Image() *meta.Image            { return meta.Empty("cluster") }
-func (n *fakeNode) Gatherer() prometheus.Gatherer { return n.registry }
-func (n *fakeNode) Mirrors() Mirrors              { return &n.mirrors }
-func (n *fakeNode) Vault() Vault                  { return fakeVault{} }
-func (n *fakeNode) Membership() Membership        { return fakeMembership{} }
+func (n *fakeNode) Partitions() iter.Seq[*partition.Partition] {
+	return slices.Values([]*partition.Partition{})
+}
+func (n *fakeNode) Groups() *coordinator.Coordinator { return coordinator.New(coordinator.Options{}) }
+func (n *fakeNode) Ready() error                     { return n.ready }
+func (n *fakeNode) Healthy() error                   { return n.healthy }
+func (n *fakeNode) ClusterID() string                { return "cluster" }
+func (n *fakeNode) NodeID() types.BrokerID           { return 3 }
+func (n *fakeNode) Image() *meta.Image               { return meta.Empty("cluster") }
+func (n *fakeNode) Gatherer() prometheus.Gatherer    { return n.registry }
+func (n *fakeNode) Mirrors() Mirrors                 { return &n.mirrors }
+func (n *fakeNode) Vault() Vault                     { return fakeVault{} }
+func (n *fakeNode) Membership() Membership           { return fakeMembership{} }
 
 // fakeMembership is a quorum of one.
 type fakeMembership struct{}
@@ -140,6 +151,8 @@ type fakeMirrors struct {
 	asked []string
 	err   error
 }
+
+func (f *fakeMirrors) Planner() *preview.Planner { return nil }
 
 func (f *fakeMirrors) LastVerify(name string) (mirror.VerifyReport, error) {
 	return mirror.VerifyReport{Format: 1}, f.note("last verify", name)

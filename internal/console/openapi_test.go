@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/browse"
 	"tidemark/internal/core/control"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/replay"
 	"tidemark/internal/vault"
 )
 
@@ -98,6 +101,22 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 			t.Errorf("%s: required %v, always written %v", name, got, always)
 		}
 	}
+	f("Topic", browse.Topic{})
+	f("TopicDetail", browse.TopicDetail{})
+	f("Assignment", browse.Assignment{})
+	f("TopicSetting", browse.TopicSetting{})
+	f("LogOffsets", browse.LogOffsets{})
+	f("Group", browse.Group{})
+	f("GroupOffset", browse.GroupOffset{})
+	f("Summary", browse.Summary{})
+	f("Sample", browse.Sample{})
+	f("History", preview.History{})
+	f("LogHistory", preview.LogHistory{})
+	f("EpochRange", preview.EpochRange{})
+	f("TimelineStart", preview.TimelineStart{})
+	f("Session", Session{})
+	f("ReplayRequest", ReplayRequest{})
+	f("ReplayResult", replay.Result{})
 	f("Problem", Problem{})
 	f("Health", Health{})
 	f("Cluster", Cluster{})

@@ -5,12 +5,14 @@ import (
 	"net/http"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/refetch"
 	"tidemark/internal/core/verdict"
 )
 
 // MirrorTools are what an operator has around a mirror's life, beside its verbs.
 type MirrorTools interface {
+	Planner() *preview.Planner
 	// LastVerify gives the report of the last comparison that the node made.
 	LastVerify(name string) (mirror.VerifyReport, error)
 	// Alter changes what a mirror copies, where from, and how; or only says what it would change.

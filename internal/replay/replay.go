@@ -47,6 +47,8 @@ type Request struct {
 	Bootstrap []string
 	// Connect says what they want: TLS and a log-in; nil for neither.
 	Connect []kgo.Opt
+	// Local, if set, is the target partition, and no client is used.
+	Local Log
 	// Topic and Partition are the target; an empty topic means the entry's own.
 	Topic     string
 	Partition int32
@@ -102,16 +104,15 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return out, err
 	}
-	t, err := openTarget(ctx, &r)
+	w, release, err := openDestination(ctx, &r, &out)
 	if err != nil {
 		return out, err
 	}
-	defer t.client.Close()
-	present, err := t.present(ctx, r.from())
+	defer release()
+	present, err := w.present(ctx, r.from())
 	if err != nil {
 		return out, fmt.Errorf("find previously replayed records: %w", err)
 	}
-	w := &writer{target: t, out: &out}
 	n := int64(0)
 	err = walk(ctx, &r, func(h *batch.Header, raw []byte) error {
 		fate := fates[h.BaseOffset]

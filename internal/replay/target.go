@@ -108,8 +108,8 @@ const presentPatience = 30 * time.Second
 
 // writer produces in order and keeps the first failure.
 type writer struct {
-	target *target
-	out    *Result
+	*target
+	out *Result
 
 	mu sync.Mutex
 	// guards the following

@@ -44,4 +44,7 @@ func TestOffsetsTopicGetsItsShareOfAQuota(t *testing.T) {
 		}
 		return nil
 	})
+	if copied := totalEnd(ctx, t, n.kafka, "backlog"); copied == int64(len(records)) {
+		t.Error("the offsets topic was read only after the whole backlog")
+	}
 }

@@ -193,3 +193,6 @@ func (m *Mirrors) run(name string) *run {
 	defer m.mu.Unlock()
 	return m.runs[name]
 }
+
+// Planner compares partitions with their source.
+func (m *Mirrors) Planner() *preview.Planner { return m.planner }

@@ -139,7 +139,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	}
 	access.Audit = n.Broker.Audit()
 	if ln != nil {
-		if n.API, err = console.Serve(ln, consoleNode{n.Broker}, access, logger); err != nil {
+		if n.API, err = console.Serve(ln, console.NodeOf(n.Broker), access, logger); err != nil {
 			return nil, errors.Join(err, ln.Close(), n.Close())
 		}
 		logger.Info("HTTP API is up", "addr", n.API.Addr())
@@ -240,18 +240,3 @@ func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
 	}
 	return mirrors.Start(ctx, spec.Name)
 }
-
-// consoleNode shows a broker to the HTTP API.
-type consoleNode struct{ *broker.Broker }
-
-// Healthy is the broker's own view of its health.
-func (n consoleNode) Healthy() error { return n.Health() }
-
-// Mirrors are the broker's mirrors.
-func (n consoleNode) Mirrors() console.Mirrors { return n.Broker.Mirrors() }
-
-// Membership is the broker's cluster.
-func (n consoleNode) Membership() console.Membership { return n.Broker }
-
-// Vault is the broker's vault.
-func (n consoleNode) Vault() console.Vault { return n.Broker.Vault() }

@@ -195,6 +195,9 @@ func (view *SourceView) DryRun(ctx context.Context, l host.LedPartition, pol cor
 // Source returns what was seen of a partition whose dry run succeeded.
 func (view *SourceView) Source(tp types.TopicPartition) core.Source { return view.at[tp].source }
 
+// Fault returns why a partition could not be seen, or nil.
+func (view *SourceView) Fault(tp types.TopicPartition) error { return view.faults[tp] }
+
 // Reject makes a partition's dry run fail with err.
 func (view *SourceView) Reject(tp types.TopicPartition, err error) { view.faults[tp] = err }
 

@@ -1,0 +1,13 @@
+package console
+
+import "tidemark/internal/broker"
+
+// NodeOf presents a running broker to the API.
+func NodeOf(b *broker.Broker) Node { return brokerNode{b} }
+
+type brokerNode struct{ *broker.Broker }
+
+func (n brokerNode) Healthy() error         { return n.Health() }
+func (n brokerNode) Mirrors() Mirrors       { return n.Broker.Mirrors() }
+func (n brokerNode) Membership() Membership { return n.Broker }
+func (n brokerNode) Vault() Vault           { return n.Broker.Vault() }

@@ -1,0 +1,97 @@
+// The operations that change which cluster accepts writes.
+import { get, send, url } from '../api.js';
+import { count, number, visible } from '../format.js';
+import { checkList, historyLink, partitionName, partitionTable } from '../ui/mirrorparts.js';
+import { table } from '../ui/table.js';
+import { el, link, paragraphs } from '../ui/widgets.js';
+import { watching } from './flow.js';
+/** @import { Preview, Status, Summary } from 'api' */
+/** @import { Operation, Report, Result } from './flow.js' */
+
+/** @param {string} mirror @returns {Promise<Summary>} */
+const summaryOf = (mirror) => get(url`mirrors/${mirror}/summary`);
+
+/** @param {Preview} preview */
+const planDetails = (preview) => [paragraphs(preview.message),
+  table('partitions', preview.partitions.filter((p) => p.refused || p.cutAt < p.logEnd), 'No log would be truncated.', [
+    ['Partition', partitionName, historyLink], ['Log end', (p) => p.logEnd], ['Truncated to', (p) => p.cutAt], ['Records to the vault', (p) => p.records],
+    ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''], ['Refused', (p) => p.refused ?? ''],
+  ])];
+
+/** @param {string} mirror @param {Promise<Status>} work @param {Report} report @returns {Promise<Result>} */
+async function promotion(mirror, work, report) {
+  const st = await watching(work, report, async () => {
+    const s = await summaryOf(mirror);
+    return [`${number(s.writable)} of ${count(s.partitions, 'partition')} writable. ${visible(s.status.switchover?.message ?? '')}`, s.writable / s.partitions];
+  });
+  const writable = st.partitions.filter((p) => p.promotion && !p.notWritable).length;
+  const ok = writable > 0 && writable === st.partitions.length;
+  return {
+    ok, headline: `${number(writable)} of ${count(st.partitions.length, 'partition')} writable. ${ok ? 'Point your clients at this cluster.' : 'Fix the causes below and fail over again.'}`,
+    details: [paragraphs(st.message), checkList(st.readiness?.filter((n) => n.level === 'fail') ?? []), partitionTable(st.partitions)],
+  };
+}
+
+/** @param {string} mirror @returns {Operation} */
+export const failover = (mirror) => ({
+  title: 'Failover', action: 'Fail over', about: 'The source is lost. Make the mirrored topics writable here; writes that were not copied stay behind.',
+  fields: [{ name: 'consistent', kind: 'checkbox', label: 'Consistent: keep only whole transactions, with their consumer offsets (for exactly-once applications)' }],
+  async preview({ consistent }) {
+    const { status, partitions, writable } = await summaryOf(mirror);
+    /** @type {Preview | undefined} */
+    const point = consistent ? await send(url`mirrors/${mirror}/preview`, { failover: true }) : undefined;
+    // A live source moves the point, so the plan is quoted only where the node requires it.
+    const order = { startId: status.startId, consistent: Boolean(point), plan: point?.planNeeded ? point.plan : undefined };
+    return {
+      details: [el('strong', status.loss?.statement), checkList(status.readiness?.filter((n) => n.level !== 'pass' || n.area === 'exactly-once') ?? []), point && planDetails(point)],
+      blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
+      confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
+      run: (report) => promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report),
+    };
+  },
+});
+
+/** @param {string} mirror @returns {Operation} */
+export const switchover = (mirror) => ({
+  title: 'Switchover', action: 'Switch over', about: 'The source is healthy. Wait until everything is copied, then make the topics writable here. Nothing is lost.',
+  fields: [
+    { name: 'reverse', kind: 'checkbox', label: 'Make the source a mirror of this cluster afterwards (Tidemark sources only)' },
+    { name: 'seconds', kind: 'number', label: 'Roll back if not caught up within (seconds)', initial: '60' },
+  ],
+  async preview({ reverse, seconds }) {
+    const { status } = await summaryOf(mirror);
+    const order = { startId: status.startId, reverse: Boolean(reverse), timeoutMs: Number(seconds) * 1000 };
+    /** @type {Status} */
+    const planned = await send(url`mirrors/${mirror}/switchover`, { ...order, dryRun: true });
+    return {
+      details: [paragraphs(planned.message), checkList(status.readiness?.filter((n) => n.level === 'fail') ?? [])],
+      blocked: status.state === 'STOPPED' && 'This mirror has already failed over.',
+      confirm: mirror, warning: 'Writes move to this cluster. Closing this page before the promotion cancels the switchover.',
+      run: (report) => promotion(mirror, send(url`mirrors/${mirror}/switchover`, order), report),
+    };
+  },
+});
+
+/** @param {string} mirror @returns {Operation} */
+export const failback = (mirror) => ({
+  title: 'Failback', action: 'Fail back', about: 'Make this cluster a mirror of the source again. Records that only this cluster has move to the vault. Stop its producers first.',
+  fields: [{ name: 'rollback', kind: 'checkbox', label: 'Roll back: undo a failover of this cluster, giving up what was written here since' }],
+  async preview(values) {
+    const rollback = Boolean(values.rollback);
+    /** @type {Preview} */
+    const preview = await send(url`mirrors/${mirror}/preview`, { rollback });
+    return {
+      details: planDetails(preview),
+      blocked: preview.partitions.every((p) => p.refused) && 'No partition can fail back with these options.',
+      confirm: mirror, warning: `Plan ${preview.plan} makes the topics read-only here and moves ${count(preview.records, 'record')} to the vault.`,
+      async run(report) {
+        /** @type {Preview} */
+        const done = await watching(send(url`mirrors/${mirror}/failback`, { rollback, plan: preview.plan }), report, async () => {
+          const s = await summaryOf(mirror);
+          return [`${number(s.partitions - s.promoted)} of ${count(preview.partitions.length, 'partition')} read-only.`, (s.partitions - s.promoted) / preview.partitions.length];
+        });
+        return { ok: true, headline: 'This cluster is a mirror again.', details: [paragraphs(done.message), link('Watch it catch up', 'overview')] };
+      },
+    };
+  },
+});

@@ -1,0 +1,35 @@
+import { h } from '../lib/preact.js';
+import { get } from '../api.js';
+import { time } from '../format.js';
+import { Flow } from '../operations/flow.js';
+import { deleteDrill, drill, verify } from '../operations/rehearsals.js';
+import { failback, failover, switchover } from '../operations/sides.js';
+import { usePoll } from '../poll.js';
+import { href } from '../route.js';
+import { table } from '../ui/table.js';
+import { card, el, link, loaded, notice, page } from '../ui/widgets.js';
+/** @import { ViewProps } from '../route.js' */
+
+const operations = new Map(Object.entries({ drill, verify, failover, switchover, failback }));
+
+/** @param {ViewProps} props */
+function Drills({ mirror, session }) {
+  /** @type {import('../poll.js').Polled<import('api').DrillList>} */
+  const polled = usePoll(() => get('drills'), 2000);
+  return card('Existing drills', loaded(polled, ({ drills }) => table('drills', drills.filter((d) => d.mirror === mirror), 'There are none.', [
+    ['Drill', (d) => d.drill, (d) => link(d.drill, 'topics', { topics: `drill.${d.drill}.` })], ['Started', (d) => time(d.at)], ['State', (d) => d.state],
+    ['Partitions', (d) => d.partitions], ['Offline', (d) => d.offline],
+    ['Action', () => '', (d) => !session.readOnly && link('Delete…', 'operations', { op: 'drill', delete: d.drill })],
+  ])));
+}
+
+/** @param {ViewProps} props */
+export function Operations(props) {
+  const { session, mirror, query } = props;
+  const chosen = operations.get(query.get('op') ?? '') ?? drill;
+  const deleted = query.get('delete');
+  return page('Operations', `Mirror ${mirror} on cluster ${session.clusterId}`,
+    el('.tabs', [...operations].map(([op, make]) => h('a', { href: href('operations', { op }), 'aria-current': make === chosen ? 'page' : undefined }, make(mirror).title))),
+    session.readOnly ? notice('plain', 'Operations need the admin token.') : h(Flow, { operation: deleted ? deleteDrill(deleted) : chosen(mirror) }),
+    chosen === drill && h(Drills, props));
+}

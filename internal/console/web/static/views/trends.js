@@ -1,0 +1,55 @@
+import { h } from '../lib/preact.js';
+import { gather, url } from '../api.js';
+import { bytes, count, duration, number, total } from '../format.js';
+import { usePoll } from '../poll.js';
+import { Chart } from '../ui/chart.js';
+import { card, el, loaded, partial } from '../ui/widgets.js';
+/** @import { Sample, Summary } from 'api' */
+
+const sampleMs = 5000;
+const windowMs = 3_600_000;
+
+/** @param {number | undefined} n */
+const rate = (n) => (n === undefined ? 'unknown' : `${bytes(n)}/s`);
+
+/**
+ * Adds up the nodes' samples. A time that a node has no sample of is a gap, not a lower value.
+ * @param {Sample[]} samples @param {number} nodes
+ */
+function combine(samples, nodes) {
+  /** @type {Map<number, Sample[]>} */
+  const byTime = new Map();
+  for (const s of samples) byTime.set(s.at, [...byTime.get(s.at) ?? [], s]);
+  const newest = Math.max(...byTime.keys());
+  const points = [];
+  for (let at = Math.max(Math.min(...byTime.keys()), newest - windowMs); at <= newest; at += sampleMs) {
+    const all = byTime.get(at) ?? [];
+    const whole = all.length >= nodes;
+    const known = whole && all.some((s) => s.mirroring > 0) && all.every((s) => s.lossMs >= 0);
+    points.push({
+      at: at / 1000,
+      loss: known ? Math.max(...all.map((s) => s.lossMs)) : null,
+      lag: known ? total(all.map((s) => s.lagRecords)) : null,
+      rate: whole ? total(all.map((s) => s.bytesPerSecond)) : null,
+    });
+  }
+  return points;
+}
+
+/** @param {import('../route.js').ViewProps & { summary: Summary }} props */
+export function Trends({ session, mirror, summary: { status } }) {
+  /** @type {import('../poll.js').Polled<import('../api.js').Gathered<Sample>>} */
+  const polled = usePoll(() => gather(session, url`mirrors/${mirror}/trend`), sampleMs);
+  const loss = status.loss?.unknown === 0 ? status.loss : undefined;
+  const when = status.state === 'STOPPED' ? ' at the failover' : '';
+  return loaded(polled, ({ items, missing }) => {
+    const points = combine(items, session.nodes.length - missing.length);
+    /** @param {string} label @param {string} now @param {'loss' | 'lag' | 'rate'} field @param {(n: number) => string} format */
+    const chart = (label, now, field, format) => card(label, el('p.figure', now), points.length === 0 ? el('p.empty', 'The first sample is on its way.')
+      : h(Chart, { label, format, times: points.map((p) => p.at), values: points.map((p) => p[field]) }));
+    return [partial(missing), el('.thirds',
+      chart(`Recovery point (RPO)${when}`, duration(loss?.ms), 'loss', duration),
+      chart(`Lag${when || (status.failingMs ? ' when the source was last seen' : '')}`, loss ? count(loss.records, 'record') : 'unknown', 'lag', number),
+      chart('Throughput', rate(points.at(-1)?.rate ?? points.at(-2)?.rate ?? undefined), 'rate', rate))];
+  });
+}

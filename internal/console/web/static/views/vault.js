@@ -1,0 +1,26 @@
+import { gather } from '../api.js';
+import { bytes, offsets, time } from '../format.js';
+import { usePoll } from '../poll.js';
+import { partitionName } from '../ui/mirrorparts.js';
+import { table } from '../ui/table.js';
+import { badge, card, link, loaded, page, partial } from '../ui/widgets.js';
+/** @import { VaultEntry } from 'api' */
+
+/** @param {VaultEntry} e @returns {[string, string]} */
+const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.length ? ['pass', 'Replayed'] : ['plain', 'Saved']);
+
+/** @param {(VaultEntry & { node: number })[]} entries @param {string} empty */
+export const entryTable = (entries, empty) => table('entries', entries, empty, [
+  ['Saved', (e) => time(e.at), (e) => link(time(e.at), 'entry', { id: e.id, node: e.node })],
+  ['Partition', partitionName], ['Offsets', (e) => e.from, (e) => offsets(e.from, e.to)], ['Records', (e) => e.records], ['Size', (e) => e.bytes, (e) => bytes(e.bytes)],
+  ['Broker', (e) => e.node], ['Cause', (e) => e.cause], ['State', (e) => stateOf(e)[1], (e) => badge(...stateOf(e))],
+]);
+
+/** @param {import('../route.js').ViewProps} props */
+export function Vault({ session }) {
+  /** @type {import('../poll.js').Polled<import('../api.js').Gathered<VaultEntry>>} */
+  const polled = usePoll(() => gather(session, 'vault', 'entries'), 5000);
+  return page('Vault', 'Records saved before a log was truncated. Each replica saves its own copy.', loaded(polled, ({ items, missing }) => [
+    partial(missing), card('', entryTable(items.toSorted((a, b) => b.at - a.at), 'The vault is empty.')),
+  ]));
+}

@@ -1,0 +1,119 @@
+package replay
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/types"
+)
+
+// localBatchBytes is the size at which a batch for a local log is complete.
+const localBatchBytes = 16 << 10
+
+// Log is a partition that this process leads.
+type Log interface {
+	// Bounds returns the log start, the high watermark and the log end.
+	Bounds() (start, committed, end types.Offset)
+	// Read returns some whole batches of the offsets [from, to).
+	Read(from, to types.Offset) ([]byte, error)
+	// Append writes a batch with acks=all and returns its base offset.
+	Append(ctx context.Context, raw []byte) (types.Offset, error)
+}
+
+// destination is where a replay writes: a partition behind a client, or a Log.
+type destination interface {
+	present(ctx context.Context, from types.Offset) (map[origin]bool, error)
+	write(ctx context.Context, r *kgo.Record) error
+	flush(ctx context.Context) error
+}
+
+// openDestination returns the request's destination, which counts what it writes in out.
+func openDestination(ctx context.Context, r *Request, out *Result) (d destination, release func(), err error) {
+	if r.Local != nil {
+		return &localWriter{log: r.Local, out: out, pending: batch.NewBuilder(localBatch)}, func() {}, nil
+	}
+	t, err := openTarget(ctx, r)
+	if err != nil {
+		return nil, nil, err
+	}
+	return &writer{target: t, out: out}, t.client.Close, nil
+}
+
+var localBatch = batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch}
+
+type localWriter struct {
+	log     Log
+	out     *Result
+	pending *batch.Builder
+}
+
+func (w *localWriter) present(ctx context.Context, from types.Offset) (map[origin]bool, error) {
+	found := map[origin]bool{}
+	start, committed, end := w.log.Bounds()
+	note := func(rec *batch.Record) error {
+		var headers []kgo.RecordHeader
+		for _, h := range rec.Headers() {
+			headers = append(headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
+		}
+		id, replayed := originOf(headers)
+		if replayed && rec.Offset >= committed {
+			return errors.New("records of an earlier replay are not replicated yet: try again")
+		}
+		if replayed {
+			found[id] = true
+		}
+		return nil
+	}
+	for at, before := max(from, start), types.NoOffset; before < at && at < end; {
+		raw, err := w.log.Read(at, end)
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		before = at
+		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
+			if err := eachRecord(it.Raw, note); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return found, nil
+}
+
+func (w *localWriter) write(ctx context.Context, r *kgo.Record) error {
+	if w.pending.Size()+len(r.Key)+len(r.Value) > localBatchBytes {
+		if err := w.flush(ctx); err != nil {
+			return err
+		}
+	}
+	headers := make([]batch.RecordHeader, len(r.Headers))
+	for i, h := range r.Headers {
+		headers[i] = batch.RecordHeader{Key: h.Key, Value: h.Value}
+	}
+	w.pending.Append(types.Millis(r.Timestamp.UnixMilli()), r.Key, r.Value, headers...)
+	return nil
+}
+
+func (w *localWriter) flush(ctx context.Context) error {
+	count := w.pending.Count()
+	if count == 0 {
+		return nil
+	}
+	defer w.pending.Reset(localBatch) // a failed batch may be in the log, so it is never sent again
+	raw, err := w.pending.Build()
+	if err != nil {
+		return err
+	}
+	base, err := w.log.Append(ctx, raw)
+	if err != nil {
+		return err
+	}
+	if w.out.FirstOffset < 0 {
+		w.out.FirstOffset = base
+	}
+	w.out.Replayed += int64(count)
+	w.out.LastOffset = base + types.Offset(count) - 1
+	return nil
+}
