@@ -81,6 +81,7 @@ func run(ctx context.Context, args []string, s cmdenv.Streams) (code int) {
 			code = int(c)
 		}
 	}()
+	s.Out, s.Err = cmdenv.Safe(s.Out), cmdenv.Safe(s.Err)
 	var g grammar
 	parser, err := kong.New(&g,
 		kong.Name("tidemark"),

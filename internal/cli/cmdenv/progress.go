@@ -40,7 +40,7 @@ func (p *progress) At(done, total int64) {
 	p.told = now
 	line := progressText(p.what, done, total, now.Sub(p.begin))
 	if p.s.OutTerminal {
-		fmt.Fprintf(p.s.Err, "\r\x1b[K%s", line)
+		fmt.Fprintf(Raw(p.s.Err), "\r\x1b[K%s", Escape(line))
 		p.drawn = true
 		return
 	}

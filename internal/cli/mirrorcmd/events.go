@@ -112,7 +112,7 @@ func (c *EventsCmd) line(s cmdenv.Streams, e mirror.Event) error {
 	if c.Output == "json" || c.Output == "yaml" {
 		return json.NewEncoder(s.Out).Encode(e)
 	}
-	_, err := fmt.Fprintf(s.Out, "%s  node %d  %-16s %s\n", time.UnixMilli(int64(e.At)).UTC().Format(time.RFC3339), e.Node, e.Kind, e.Message)
+	_, err := fmt.Fprintf(s.Out, "%s  node %d  %-16s %s\n", time.UnixMilli(int64(e.At)).UTC().Format(time.RFC3339), e.Node, e.Kind, cmdenv.Escape(e.Message))
 	return err
 }
 

@@ -224,7 +224,8 @@ func (c *mirrorStatusCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return false, err
 		}
 		if s.OutTerminal && c.Output != "json" && c.Output != "yaml" {
-			fmt.Fprint(s.Out, "\x1b[H\x1b[2J", headline(st), "  ", time.Now().Format(time.TimeOnly), "\n")
+			fmt.Fprint(cmdenv.Raw(s.Out), "\x1b[H\x1b[2J")
+			fmt.Fprint(s.Out, headline(st), "  ", time.Now().Format(time.TimeOnly), "\n")
 		}
 		return false, printStatus(c.Target, s, st)
 	})

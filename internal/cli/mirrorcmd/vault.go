@@ -146,7 +146,7 @@ func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		r := vaultReplayCmd{entryArg: c.entryArg, Topic: c.ToTopic, Partition: -1, Create: true, Yes: true}
 		return r.Run(ctx, s)
 	}
-	return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), s.Out)
+	return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), cmdenv.Raw(s.Out))
 }
 
 type vaultPurgeCmd struct {

@@ -34,7 +34,7 @@ func (l *liveLine) Write(p []byte) (int, error) {
 	if l.line == "" {
 		return l.w.Write(p)
 	}
-	if _, err := io.WriteString(l.w, "\r\x1b[K"); err != nil {
+	if _, err := io.WriteString(cmdenv.Raw(l.w), "\r\x1b[K"); err != nil {
 		return 0, err
 	}
 	n, err := l.w.Write(p)
@@ -52,7 +52,7 @@ func (l *liveLine) draw(line string) {
 		return
 	}
 	l.line = line
-	_, _ = io.WriteString(l.w, "\r\x1b[K"+line) // a terminal that is gone needs no line
+	_, _ = io.WriteString(cmdenv.Raw(l.w), "\r\x1b[K"+cmdenv.Escape(line)) // a terminal that is gone needs no line
 }
 
 // copyState is how far a mirror's first copy has come.
