@@ -25,6 +25,7 @@ var edges = map[string][]string{
 	"internal/broker/controller/...":  {"internal/metastore", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/follow/...":      {"internal/clock", "internal/source", "internal/batch", "internal/core/...", "internal/assert", "internal/probe"},
 	"internal/broker/monitor":         {"internal/core/..."},
+	"internal/broker/listeners":       {"internal/auth/...", "internal/config", "internal/net", "internal/properties", "internal/source", "internal/wire"},
 	"internal/broker/ids":             {"internal/core/types"},
 	"internal/broker/mirror/...":      {"internal/broker/mirror/...", "internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log", "internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config", "internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
 	"internal/broker/logdir":          {"internal/broker/api", "internal/broker/ids", "internal/log", "internal/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
@@ -46,7 +47,7 @@ var edges = map[string][]string{
 	"internal/demo/...":               {"internal/..."},
 	"internal/cli":                    {"internal/cli/..."},
 	"internal/cli/cmdenv":             commandDeps(),
-	"internal/cli/admincmd":           commandDeps("internal/cli/cmdenv"),
+	"internal/cli/admincmd":           commandDeps("internal/cli/cmdenv", "internal/auth/userimport"),
 	"internal/cli/mirrorcmd":          commandDeps("internal/cli/cmdenv"),
 	"internal/cli/nodecmd":            commandDeps("internal/cli/cmdenv"),
 	"internal/cli/clustercmd":         commandDeps("internal/cli/cmdenv", "internal/cli/nodecmd"),
@@ -54,11 +55,11 @@ var edges = map[string][]string{
 	"internal/compare/...":            {"internal/batch", "internal/core/types"},
 	"internal/testkit/history/...":    {"internal/log", "internal/batch", "internal/vfs", "internal/core/types"},
 
-	"internal/auth/...":            {"internal/wire"},
+	"internal/auth/...":            {"internal/auth/...", "internal/properties", "internal/batch", "internal/wire"},
 	"internal/net/...":             {"internal/wire", "internal/vfs", "internal/telemetry", "internal/core/types", "internal/assert"},
 	"internal/wire/...":            {"internal/vfs", "internal/core/errcode", "internal/core/types", "internal/assert"},
-	"internal/source/...":          {"internal/properties", "internal/wire", "internal/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/assert", "internal/probe"},
-	"internal/config/...":          {"internal/properties", "internal/log", "internal/core/types"},
+	"internal/source/...":          {"internal/auth/...", "internal/properties", "internal/wire", "internal/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/assert", "internal/probe"},
+	"internal/config/...":          {"internal/auth/jaas", "internal/properties", "internal/log", "internal/core/types"},
 	"internal/telemetry/...":       {"internal/core/types"},
 	"internal/metastore/...":       {"internal/clock", "internal/metastore", "internal/metastore/...", "internal/core/...", "internal/assert"},
 	"internal/vault/...":           {"internal/vfs", "internal/vfs/...", "internal/batch", "internal/log", "internal/core/...", "internal/assert"},
@@ -69,6 +70,7 @@ var edges = map[string][]string{
 	"internal/journal/...":         {"internal/vfs"},
 	"internal/replay/...":          {"internal/vault", "internal/batch", "internal/core/..."},
 	"internal/testkit/mirrortest":  {"internal/broker/mirror/host", "internal/batch", "internal/config", "internal/core/...", "internal/log", "internal/metastore/...", "internal/source", "internal/vfs"},
+	"internal/testkit/authtest":    {"internal/testkit/await"},
 	"internal/testkit/await":       {},
 	"internal/assert":              {},
 	"internal/testkit/asserttest":  {"internal/assert"},
@@ -135,7 +137,7 @@ var reserved = map[string][]string{
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/demo"},
 	"github.com/IBM/sarama":             {},
 	// A simulated node draws from its seed alone (I-161): the system's randomness is given to a node by package ids.
-	"crypto/rand": {"internal/broker/ids", "internal/log", "internal/auth", "internal/metastore/embed", "internal/metastore/storetest"},
+	"crypto/rand": {"internal/broker/ids", "internal/log", "internal/auth", "internal/testkit/authtest", "internal/metastore/embed", "internal/metastore/storetest"},
 }
 
 type goPackage struct {

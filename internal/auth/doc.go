@@ -2,8 +2,8 @@
 // the principal that a TLS certificate stands for.
 //
 // It owns the order of a log-in (handshake, messages, done or failed for ever), the
-// mechanisms SCRAM-SHA-256, SCRAM-SHA-512 (RFC 5802, RFC 7677) and PLAIN (RFC 4616), which is
-// taken over TLS alone, and how long a log-in lasts (KIP-368). It keeps no
+// mechanisms SCRAM-SHA-256, SCRAM-SHA-512 (RFC 5802, RFC 7677) and PLAIN (RFC 4616),
+// and how long a log-in lasts (KIP-368). Subpackages implement the other mechanisms. It keeps no
 // credentials: whoever makes a Verifier says where they are. What somebody may do
 // is internal/core/acl's business, frames and connections internal/net's.
 //

@@ -23,6 +23,10 @@ type Login struct {
 	talk      *scram.ServerConversation // of SCRAM
 	first     bool                      // no message of the conversation was seen yet
 	attempt   struct{ mechanism, user string }
+	exchange  Exchange // of the mechanisms in Options.Exchanges
+	lifetime  time.Duration
+
+	clientFirst, serverFirst string // of SCRAM
 
 	// principal is set once, with the first success, and never changes.
 	principal atomic.Pointer[string]
@@ -61,7 +65,7 @@ func (l *Login) Expired() bool {
 }
 
 // Lifetime implements wire.Login.
-func (l *Login) Lifetime() time.Duration { return l.v.opts.Lifetime }
+func (l *Login) Lifetime() time.Duration { return l.lifetime }
 
 // Begin implements wire.Login.
 func (l *Login) Begin(mechanism string) error {
@@ -74,6 +78,10 @@ func (l *Login) Begin(mechanism string) error {
 	}
 	l.mechanism, l.first = mechanism, true
 	l.attempt.mechanism, l.attempt.user = mechanism, ""
+	if start := l.v.opts.Exchanges[mechanism]; start != nil {
+		l.exchange = start()
+		return nil
+	}
 	if mechanism == Plain {
 		return nil
 	}
@@ -95,7 +103,7 @@ func (l *Login) fail(err error) error {
 var errRefused = wire.Errorf(wire.ErrSaslAuthenticationFailed, "Authentication failed: user or password is wrong.")
 
 // messageBytesMax bounds one message of a log-in.
-const messageBytesMax = 16 << 10
+const messageBytesMax = 64 << 10
 
 // Step implements wire.Login.
 func (l *Login) Step(ctx context.Context, message []byte) ([]byte, error) {
@@ -104,6 +112,9 @@ func (l *Login) Step(ctx context.Context, message []byte) ([]byte, error) {
 	}
 	if len(message) > messageBytesMax {
 		return nil, l.refuse(ctx)
+	}
+	if l.exchange != nil {
+		return l.stepExchange(ctx, message)
 	}
 	if l.mechanism == Plain {
 		return l.plain(ctx, message)
@@ -122,37 +133,44 @@ func (l *Login) plain(ctx context.Context, message []byte) ([]byte, error) {
 	if authorized != "" && authorized != user || !l.v.plainPassword(ctx, user, string(parts[2])) {
 		return nil, l.refuse(ctx)
 	}
-	return nil, l.succeed(ctx, user)
+	return nil, l.succeed(ctx, Identity{User: user})
 }
 
 func (l *Login) scram(ctx context.Context, message []byte) ([]byte, error) {
 	reply, err := l.talk.Step(string(message))
 	user := l.talk.Username()
 	l.attempt.user = user
+	if err != nil && !l.first {
+		if reply, ok := l.finishRepeatedNonce(user, string(message)); ok {
+			return []byte(reply), l.succeed(ctx, Identity{User: user})
+		}
+	}
 	if err != nil || user == "" || l.talk.AuthzID() != "" && l.talk.AuthzID() != user {
 		return nil, l.refuse(ctx)
 	}
 	if l.first {
-		l.first = false
+		l.first, l.clientFirst, l.serverFirst = false, string(message), reply
 		return []byte(reply), nil
 	}
 	if !l.talk.Done() || !l.talk.Valid() {
 		return nil, l.refuse(ctx)
 	}
-	return []byte(reply), l.succeed(ctx, user)
+	return []byte(reply), l.succeed(ctx, Identity{User: user})
 }
 
 // succeed notes who it is. A renewal may not change that (KIP-368).
-func (l *Login) succeed(ctx context.Context, user string) error {
-	principal := "User:" + user
+func (l *Login) succeed(ctx context.Context, id Identity) error {
+	principal := "User:" + id.User
 	if before := l.principal.Load(); before != nil && *before != principal {
 		return l.refuse(ctx)
 	}
 	l.principal.Store(&principal)
-	if life := l.v.opts.Lifetime; life > 0 {
-		l.until.Store(time.Now().Add(life).UnixNano())
+	if l.lifetime = l.v.sessionLifetime(l.mechanism, id); l.lifetime > 0 {
+		l.until.Store(time.Now().Add(l.lifetime).UnixNano())
+	} else {
+		l.until.Store(0)
 	}
-	l.mechanism, l.talk = "", nil
+	l.mechanism, l.talk, l.exchange = "", nil, nil
 	return nil
 }
 

@@ -210,7 +210,7 @@ func TestLoginsOutOfOrder(t *testing.T) {
 
 // TestRenewal: a log-in may be renewed by the same user alone, and ends otherwise (KIP-368).
 func TestRenewal(t *testing.T) {
-	v := newTestVerifier(t, Options{Lifetime: time.Nanosecond})
+	v := newTestVerifier(t, Options{Lifetimes: map[string]time.Duration{ScramSHA256: time.Nanosecond, ScramSHA512: time.Nanosecond, Plain: time.Nanosecond}})
 	l := v.NewLogin(false)
 	if err := logIn(t, l, ScramSHA256, "alice", "secret", ""); err != nil {
 		t.Fatal(err)

@@ -35,12 +35,17 @@ type Credential struct {
 
 // Options say how a Verifier works.
 type Options struct {
-	// Mechanisms are those that clients may choose; PLAIN only over TLS, also if it is listed.
-	Mechanisms []string
+	// Mechanisms are those that clients may choose; PLAIN only over TLS, unless PlainWithoutTLS is set.
+	Mechanisms      []string
+	PlainWithoutTLS bool
+	// PlainUsers, if not empty, has the only users and passwords that PLAIN accepts.
+	PlainUsers map[string]string
+	// Exchanges implement the mechanisms other than PLAIN and SCRAM.
+	Exchanges map[string]func() Exchange
 	// Lookup finds a user's credential for a SCRAM mechanism.
 	Lookup func(user, mechanism string) (Credential, bool)
-	// Lifetime ends a log-in that isn't renewed (connections.max.reauth.ms); 0: it lasts as long as its connection.
-	Lifetime time.Duration
+	// Lifetimes, by mechanism, end a log-in that isn't renewed (connections.max.reauth.ms); 0: it lasts as long as its connection.
+	Lifetimes map[string]time.Duration
 	// FailureDelay holds a refusal back, so that passwords can't be tried quickly
 	// (connection.failed.authentication.delay.ms).
 	FailureDelay time.Duration
@@ -64,7 +69,7 @@ func NewVerifier(o Options) *Verifier {
 
 // offered lists the mechanisms for a connection.
 func (v *Verifier) offered(secure bool) []string {
-	return slices.DeleteFunc(slices.Clone(v.opts.Mechanisms), func(m string) bool { return m == Plain && !secure })
+	return slices.DeleteFunc(slices.Clone(v.opts.Mechanisms), func(m string) bool { return m == Plain && !secure && !v.opts.PlainWithoutTLS })
 }
 
 func algorithmOf(mechanism string) func() hash.Hash {
@@ -100,10 +105,13 @@ func (v *Verifier) madeUp(user, mechanism string) Credential {
 	return Credential{Salt: part("salt")[:20], StoredKey: part("stored"), ServerKey: part("server"), Iterations: 4096}
 }
 
-// plainPassword checks a password against the user's SCRAM credentials; there is no other store of passwords.
+// plainPassword checks a password against PlainUsers, or else the user's SCRAM credentials.
 func (v *Verifier) plainPassword(ctx context.Context, user, password string) bool {
 	if !utf8.ValidString(user) || len(password) > passwordBytesMax {
 		return false
+	}
+	if len(v.opts.PlainUsers) > 0 {
+		return v.isListedUser(user, password)
 	}
 	select {
 	case v.guesses <- struct{}{}:

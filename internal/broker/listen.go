@@ -2,8 +2,6 @@ package broker
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -12,16 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/auth"
+	"tidemark/internal/broker/listeners"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/net"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/wire"
 )
-
-// certificateReload is how often the certificate files are looked at.
-const certificateReload = 10 * time.Second
 
 // gate holds requests back until the node is ready: the listeners are bound
 // early, so that a busy port is found before anything is written.
@@ -90,7 +85,7 @@ func (g *gate) Drain() {
 }
 
 // listen binds every listener and works out what is advertised.
-func (b *Broker) listen(context.Context) error {
+func (b *Broker) listen(ctx context.Context) error {
 	c := b.cfg
 	memory := c.QueuedMaxRequestBytes
 	if memory < 0 {
@@ -102,20 +97,12 @@ func (b *Broker) listen(context.Context) error {
 		IdleTimeout: time.Duration(c.ConnectionsMaxIdleMs) * time.Millisecond,
 	})
 	bound := make(map[string]int32)
-	logins := b.verifier()
-	for _, l := range c.Listeners {
-		nl := net.Listener{Name: l.Name, Address: l.Addr(), PrincipalOf: auth.CertificatePrincipal}
-		if c.HasSASL(l.Name) {
-			nl.Login = func(secure bool) wire.Login { return logins.NewLogin(secure) }
-		}
-		if c.HasTLS(l.Name) {
-			cfg, err := b.tlsConfig()
-			if err != nil {
-				return fmt.Errorf("listener %s: %w", l.Name, err)
-			}
-			nl.TLS = cfg
-		}
-		addr, err := b.server.Listen(nl)
+	all, err := listeners.Build(ctx, c, b.credential, b.logger)
+	if err != nil {
+		return err
+	}
+	for _, l := range all {
+		addr, err := b.server.Listen(l)
 		if err != nil {
 			return err
 		}
@@ -151,31 +138,6 @@ func (b *Broker) advertise(bound map[string]int32) error {
 		b.addrs = append(b.addrs, meta.Endpoint{Listener: l.Name, Host: l.Host, Port: l.Port, Security: b.cfg.Protocol(l.Name)})
 	}
 	return nil
-}
-
-func (b *Broker) tlsConfig() (*tls.Config, error) {
-	base := &tls.Config{MinVersion: tls.VersionTLS12}
-	if file := b.cfg.SSLTruststoreLocation; file != "" {
-		pem, err := os.ReadFile(file)
-		if err != nil {
-			return nil, fmt.Errorf("ssl.truststore.location: %w", err)
-		}
-		base.ClientCAs = x509.NewCertPool()
-		if !base.ClientCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("ssl.truststore.location: %s holds no certificate in PEM", file)
-		}
-	}
-	switch b.cfg.SSLClientAuth {
-	case "required":
-		base.ClientAuth = tls.RequireAndVerifyClientCert
-	case "requested":
-		base.ClientAuth = tls.VerifyClientCertIfGiven
-	}
-	key := b.cfg.SSLKeyLocation
-	if key == "" {
-		key = b.cfg.SSLKeystoreLocation
-	}
-	return net.ReloadTLS(b.ctx, base, b.cfg.SSLKeystoreLocation, key, certificateReload, b.logger)
 }
 
 func (b *Broker) describeListeners() string {

@@ -1,42 +1,30 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"tidemark/internal/auth"
-	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/source"
 )
 
-// listenerBetweenBrokers names the listener by which brokers reach each other. Of its
-// two keys one at most is set; the second has Kafka's meaning: the listener of the protocol's name.
-func listenerBetweenBrokers(c *config.Broker) string {
-	return cmp.Or(c.InterBrokerListener, c.InterBrokerProtocol, c.Listeners[0].Name)
-}
-
-// securePeers completes the client of connections between brokers: it shows the
-// certificate as it is renewed, and says what a refused log-in means for a broker.
-func (b *Broker) securePeers(cfg *source.Config) error {
-	if cfg.TLS != nil {
-		own, err := b.tlsConfig()
-		if err != nil {
-			return err
-		}
-		cfg.TLS.Certificates, cfg.TLS.GetClientCertificate = nil, own.GetClientCertificate
+// noteOwnLogIn words authentication failures for a broker, and remembers a password that the cluster must store.
+func (b *Broker) noteOwnLogIn(own *source.SASLConfig) {
+	if own == nil {
+		return
 	}
-	if cfg.SASL != nil {
-		cfg.SASL.Advice = fmt.Sprintf("this node authenticates to other brokers with sasl.jaas.config: set the cluster's password for %s there, or change it with tidemark user passwd %s",
-			cfg.SASL.Username, cfg.SASL.Username)
-		cfg.SASL.OtherAdvice = "sasl.mechanism.inter.broker.protocol must be one that every broker has in sasl.enabled.mechanisms"
-		b.ownLogIn = cfg.SASL
+	own.OtherAdvice = "sasl.mechanism.inter.broker.protocol must be one that every broker has in sasl.enabled.mechanisms"
+	login, _ := b.cfg.Login(b.interBroker, own.Mechanism)
+	if own.Username == "" || own.Mechanism == auth.Plain && len(login.Prefixed("user_")) > 0 {
+		return
 	}
-	return nil
+	own.Advice = fmt.Sprintf("this node authenticates to other brokers with sasl.jaas.config: set the cluster's password for %s there, or change it with tidemark user passwd %s",
+		own.Username, own.Username)
+	b.ownLogIn = own
 }
 
 // settleOwnLogIn makes the first user of a cluster that has none, and says whether

@@ -1,14 +1,13 @@
 package broker
 
 import (
+	"context"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
+	"net"
 	"time"
 
 	"tidemark/internal/broker/follow"
-	"tidemark/internal/config"
+	"tidemark/internal/broker/listeners"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
@@ -41,44 +40,19 @@ func (n peers) Peer(id types.BrokerID) (source.Broker, bool) {
 	return source.Broker{}, false
 }
 
-// addTLS gives the client's properties for TLS between brokers: the listener's own
-// certificate, and the authorities that clients must come from.
-func addTLS(props map[string]string, c *config.Broker) error {
-	if !strings.HasSuffix(props["security.protocol"], "SSL") {
-		return nil
-	}
-	if c.SSLTruststoreLocation != "" {
-		props["ssl.truststore.location"], props["ssl.truststore.type"] = c.SSLTruststoreLocation, "PEM"
-	}
-	chain, err := os.ReadFile(c.SSLKeystoreLocation)
-	key := chain
-	if err == nil && c.SSLKeyLocation != "" {
-		key, err = os.ReadFile(c.SSLKeyLocation)
-	}
-	props["ssl.keystore.type"], props["ssl.keystore.certificate.chain"], props["ssl.keystore.key"] = "PEM", string(chain), string(key)
-	return err
-}
-
 // startFollowing makes the fetchers; nothing is fetched before this node has registered.
 func (b *Broker) startFollowing() error {
 	c := b.cfg
-	b.interBroker = listenerBetweenBrokers(c)
-	props := map[string]string{"client.id": fmt.Sprintf("broker-%d-follower", c.NodeID), "security.protocol": c.Protocol(b.interBroker)}
-	if err := addTLS(props, c); err != nil {
+	b.interBroker = listeners.InterBroker(c)
+	cfg, err := listeners.PeerClient(c)
+	switch {
+	case errors.Is(err, listeners.ErrNoCredentials):
+		cfg = &source.Config{ConnectTimeout: time.Second, Dial: func(context.Context, string) (net.Conn, error) { return nil, err }}
+	case err != nil:
 		return err
-	}
-	mayDial := b.addLogIn(props)
-	// The client asks no bootstrap address: every broker comes from the metadata.
-	cfg, err := source.NewConfig([]string{"127.0.0.1:1"}, props)
-	if err != nil {
-		return errors.Join(fmt.Errorf("connections between brokers on listener %s", b.interBroker), err)
-	}
-	if err := b.securePeers(cfg); err != nil {
-		return err
-	}
-	cfg.Dial = b.opts.DialPeer
-	if !mayDial {
-		cfg.Dial = b.refuseToDial
+	default:
+		cfg.Dial = b.opts.DialPeer
+		b.noteOwnLogIn(cfg.SASL)
 	}
 	cfg.RequestTimeout = time.Duration(c.Replica.SocketTimeoutMs) * time.Millisecond
 	limits := source.FetchLimits{

@@ -4,6 +4,7 @@ import (
 	"net"
 	"strconv"
 
+	"tidemark/internal/auth/jaas"
 	"tidemark/internal/core/types"
 )
 
@@ -42,11 +43,6 @@ type Broker struct {
 	HTTPReadTokenFile     string // a second one, for reading alone; empty: none
 
 	HTTPSSLKeystoreLocation, HTTPSSLKeyLocation, HTTPSSLTruststoreLocation string // PEM files of the admin API
-
-	SSLKeystoreLocation   string // PEM: certificate chain and private key
-	SSLKeyLocation        string // PEM private key, when not in the keystore file
-	SSLTruststoreLocation string // PEM of the authorities that client certificates must come from
-	SSLClientAuth         string // none, requested, required
 
 	// Topics.
 	NumPartitions              int32
@@ -121,8 +117,9 @@ type Broker struct {
 	LogLevel  string // debug, info, warn, error
 	LogFormat string // text, json
 
-	settings map[string]Setting // what was set explicitly, by key
-	live     *liveConfigs       // what was set at run time
+	jaasSections map[string][]jaas.Entry // of sasl.jaas.file
+	settings     map[string]Setting      // what was set explicitly, by key
+	live         *liveConfigs            // what was set at run time
 }
 
 // Replica holds the settings of fetches between the brokers of a cluster.
@@ -202,6 +199,7 @@ type Mirror struct {
 	RPOMs               types.Millis
 	ConfigExclude       []string
 	ACLSyncMs           types.Millis // -1: ACLs aren't copied
+	CredentialAllowlist []string
 	ACLInclude          []string
 	ACLExclude          []string
 	ScramSyncMs         types.Millis // -1: SCRAM credentials aren't copied

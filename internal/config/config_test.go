@@ -57,7 +57,7 @@ func TestEveryFieldIsFilledByAKey(t *testing.T) {
 		bound[p] = k.name
 	}
 	v := reflect.ValueOf(&b).Elem()
-	special := []string{"Listeners", "AdvertisedListeners", "ProtocolMap", "Group", "Offsets", "Mirror", "Vault", "Replica", "Security", "Transactions", "settings", "live"}
+	special := []string{"Listeners", "AdvertisedListeners", "ProtocolMap", "Group", "Offsets", "Mirror", "Vault", "Replica", "Security", "Transactions", "jaasSections", "settings", "live"}
 	for _, s := range []reflect.Value{v, v.FieldByName("Group"), v.FieldByName("Offsets"), v.FieldByName("Mirror"), v.FieldByName("Vault"), v.FieldByName("Replica"), v.FieldByName("Security"), v.FieldByName("Transactions")} {
 		for i := range s.NumField() {
 			name := s.Type().Field(i).Name
@@ -102,10 +102,7 @@ func TestResolveFailure(t *testing.T) {
 			}
 		}
 	}
-	f("num.partitons", "3", "did you mean num.partitions? tidemark config keys lists them all")
-	f("nothing.like.any.other.key.that.there.is", "3", "; tidemark config keys lists them all")
-	f("log.retention.hour", "3", "did you mean log.retention.hours? tidemark config keys lists them all")
-	f("auto.create.topic.enable", "true", "did you mean auto.create.topics.enable? tidemark config keys lists them all")
+	f("ssl.client.aut", "required", "did you mean ssl.client.auth? tidemark config keys lists them all")
 	f("num.partitions", "0", "an integer from 1 to 100000", `"0"`)
 	f("num.partitions", "many", "an integer")
 	f("socket.request.max.bytes", "3000000000", "2147483647")
@@ -125,14 +122,11 @@ func TestResolveFailure(t *testing.T) {
 	f("authorizer.class.name", "org.x", "ACL")
 	f("authorizer", "some", "off, acl")
 	f("super.users", "admin", "User:admin")
-	f("sasl.enabled.mechanisms", "GSSAPI", "SCRAM-SHA-512")
-	f("sasl.kerberos.service.name", "kafka", "SASL")
-	f("ssl.principal.mapping.rules", "RULE:^CN=(.*?),.*$/$1/", "full subject")
+	f("sasl.enabled.mechanisms", "NTLM", "SCRAM-SHA-512")
 	f("inter.broker.listener.name", "INTERNAL", "one of listeners")
 	f("security.inter.broker.protocol", "SASL_SSL", "one of listeners")
 	f("security.inter.broker.protocol", "TLS", "SASL_SSL")
 	f("http.read.token.file", "/t", "http.token.file")
-	f("listener.name.internal.ssl.keystore.location", "x", "per-listener")
 	f("log.dirs", " , ", "at least one")
 	f("log.dirs", "/a,/b,/a", "twice")
 	f("queued.max.request.bytes", "1000", "socket.request.max.bytes")
@@ -160,7 +154,7 @@ func TestForeignKeysWarn(t *testing.T) {
 	f("controller.quorum.voters", "1@h:9093", "etcd")
 	f("num.io.threads", "8", "goroutines")
 	f("remote.log.storage.system.enable", "false", "already the behavior")
-	f("ssl.protocol", "TLSv1.3", "PEM")
+	f("ssl.provider", "SunJSSE", "Java")
 }
 
 func TestAliases(t *testing.T) {

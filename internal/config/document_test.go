@@ -15,9 +15,9 @@ func document() string {
 	var b strings.Builder
 	b.WriteString("# Configuration\n\n" +
 		"Generated from `internal/config` by `TIDEMARK_UPDATE_DOCS=1 go test ./internal/config`; do not edit.\n\n" +
-		"A node reads `--config server.properties` (Java properties, Kafka's names), then `--set key=value`, then flags; the later source wins.\n" +
-		"`tidemark config keys [WORD]` searches this list. An unknown key stops startup and suggests the closest match. A Kafka key with no effect logs a warning.\n" +
-		"A key that needs an unsupported feature (tiered storage, Kerberos, a custom authorizer) stops startup. Keys marked † are specific to Tidemark.\n")
+		"A node reads `--config server.properties` (Java properties, Kafka's names), then the environment, then `--set key=value`, then flags; the later source wins.\n" +
+		"`tidemark config keys [WORD]` searches this list. [Configuration files](configuration-files.md) covers variables, providers and unknown keys.\n" +
+		"A key that needs an unsupported feature (tiered storage, a custom authorizer) stops startup. Keys marked † are specific to Tidemark.\n")
 	section := func(title string, keys []key) {
 		fmt.Fprintf(&b, "\n## %s\n\n| key | default | allowed | what it does |\n| --- | --- | --- | --- |\n", title)
 		for _, k := range keys {
@@ -37,6 +37,7 @@ func document() string {
 	section("Node", keysNode())
 	section("Network", keysNet())
 	section("Authentication and authorization", keysSecurity())
+	section("TLS and SASL, for all listeners or with the prefix `listener.name.NAME.`", keysListener())
 	section("Topics", keysTopic())
 	section("Log", keysLog())
 	section("Fetch", keysFetch())

@@ -46,7 +46,10 @@ var ignoredReasons = map[string]string{
 	"offsets.commit.required.acks":                     "commits are acks=all",
 	"initial.broker.registration.timeout.ms":           "a registration failure is reported immediately",
 	"broker.heartbeat.interval.ms":                     "follows from broker.session.timeout.ms",
-	"sasl.server.max.receive.size":                     "SASL messages are limited to 16 KiB",
+	"sasl.server.max.receive.size":                     "SASL messages are limited to 64 KiB",
+	"sasl.mechanism.controller.protocol":               "controller listeners are not opened",
+	"sasl.mechanism":                                   "it is a client setting; brokers use sasl.enabled.mechanisms",
+	"security.protocol":                                "it is a client setting; brokers use listeners",
 	"max.connection.creation.rate":                     "new connections are bounded in number, not in rate",
 	"max.connections.per.ip.overrides":                 "max.connections.per.ip applies to every address",
 	"socket.listen.backlog.size":                       "the system's backlog is used",
@@ -54,7 +57,6 @@ var ignoredReasons = map[string]string{
 	"request.timeout.ms":                               "a mirror's requests have mirror.request.timeout.ms",
 	"delegation.token.":                                "delegation tokens are not served",
 	"password.encoder.":                                "no secret is stored encrypted",
-	"config.providers":                                 "values are taken as they are written",
 	"quota.":                                           "client quotas are set with kafka-configs and allow a burst of ten seconds",
 	"replication.quota.":                               "replication throttles allow a burst of one second",
 	"alter.config.policy.class.name":                   "classes can't be loaded",
@@ -70,7 +72,6 @@ var ignoredReasons = map[string]string{
 	"eligible.leader.replicas.":                        "eligible leader replicas are always kept",
 	"early.start.listeners":                            "listeners open when the node is ready",
 	"unstable.":                                        "there are no unstable features to enable",
-	"ssl.":                                             "TLS listeners take PEM files: ssl.keystore.location, ssl.key.location, ssl.truststore.location, ssl.client.auth",
 	"compression.":                                     "compression levels matter only when the broker recompresses, with default levels",
 
 	"socket.send.buffer.bytes":                                   "the system sizes socket buffers",
@@ -98,29 +99,15 @@ func refusal(k, v string) string {
 		return "tiered storage is not supported: leave it out, or set it to false"
 	case k == "authorizer.class.name" && v != "" && !slices.Contains(kafkaAuthorizers, v):
 		return "Java classes cannot be loaded, so this authorizer would not run: set authorizer=acl to enforce ACLs"
-	case k == "ssl.principal.mapping.rules" && !strings.EqualFold(v, "DEFAULT"), k == "sasl.kerberos.principal.to.local.rules" && !strings.EqualFold(v, "DEFAULT"):
-		return "principal mapping rules are not supported: ACLs must use the certificate's full subject or the SASL user name"
-	case isForeignSASL(k):
-		return "this SASL key is not supported; authentication uses sasl.enabled.mechanisms and the cluster's SCRAM credentials"
-	case k == "principal.builder.class" && v != "":
-		return "classes can't be loaded"
-	case k == "ssl.keystore.type" && !strings.EqualFold(v, "PEM"), k == "ssl.truststore.type" && !strings.EqualFold(v, "PEM"):
-		return "only PEM files are read"
+	case (builtInClasses[k] != nil || k == "security.providers") && v != "":
+		return "custom Java classes cannot be loaded"
 	case k == "mirror.source.unsafe" && strings.EqualFold(v, "true"):
 		return "a source older than Kafka 2.1 can't be mirrored: it does not report where its leader epochs end"
 	case k == "mirror.groups.never.overwrite" && strings.EqualFold(v, "false"):
 		return "offsets of groups with members here are never overwritten in this version"
-	case strings.HasPrefix(k, "listener.name."):
-		return "per-listener keys are not supported: set the key for all listeners"
 	default:
 		return ""
 	}
-}
-
-// isForeignSASL reports whether a key of SASL is none that this program has.
-func isForeignSASL(k string) bool {
-	_, known := keyIndex()[k]
-	return !known && k != "sasl.server.max.receive.size" && (strings.HasPrefix(k, "sasl.") || strings.Contains(k, ".sasl."))
 }
 
 // ignoredReason looks a foreign key up, whole or by its prefix.

@@ -83,14 +83,7 @@ func keysNet() []key {
 			doc: "PEM file with the private key of http.ssl.keystore.location."},
 		{name: "http.ssl.truststore.location", def: "", rule: text(), bind: func(b *Broker) any { return &b.HTTPSSLTruststoreLocation }, own: true,
 			doc: "PEM file of CAs trusted when joining through another node's HTTP API. Default: the system's."},
-		{name: "ssl.keystore.location", def: "", rule: text(), bind: func(b *Broker) any { return &b.SSLKeystoreLocation },
-			doc: "PEM file with the certificate chain and, unless ssl.key.location names another file, the private key."},
-		{name: "ssl.key.location", def: "", rule: text(), bind: func(b *Broker) any { return &b.SSLKeyLocation }, own: true,
-			doc: "PEM file with the private key."},
-		{name: "ssl.truststore.location", def: "", rule: text(), bind: func(b *Broker) any { return &b.SSLTruststoreLocation },
-			doc: "PEM file of CAs trusted for client and broker certificates."},
-		{name: "ssl.client.auth", def: "none", rule: words("none", "requested", "required"), bind: func(b *Broker) any { return &b.SSLClientAuth },
-			doc: "Whether SSL and SASL_SSL listeners ask for client certificates. Without SASL, the certificate's subject is the principal."},
+		{name: "controller.listener.names", rule: listOf(), doc: "KRaft controller listeners in a Kafka broker's file. They are not opened."},
 	}
 }
 

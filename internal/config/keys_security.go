@@ -11,19 +11,14 @@ type Security struct {
 	AuthorizerClass string // Kafka's name of an authorizer; empty: as Authorizer says
 	SuperUsersText  string // principals, separated by semicolons
 	AllowIfNoACL    bool
-	// SASL of listeners, and this node's own log-in at other brokers.
-	Mechanisms           []string
-	MaxReauthMs          int64 // 0: log-ins last as long as their connections
-	FailureDelayMs       int64
-	InterBrokerMechanism string
-	JAAS                 string
+	FailureDelayMs  int64
 }
 
 // Authorizes reports whether access control entries decide anything on this node.
 func (s *Security) Authorizes() bool { return s.Authorizer == "acl" || s.AuthorizerClass != "" }
 
 // kafkaAuthorizers are the classes that authorizer=acl stands for.
-var kafkaAuthorizers = []string{"org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer"}
+var kafkaAuthorizers = []string{"org.apache.kafka.metadata.authorizer.StandardAuthorizer", "kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"}
 
 // keysSecurity lists authorization and SASL.
 func keysSecurity() []key {
@@ -31,19 +26,14 @@ func keysSecurity() []key {
 		{name: "authorizer", def: "off", rule: words("off", "acl"), bind: func(b *Broker) any { return &b.Security.Authorizer }, own: true,
 			doc: "off allows every request; acl enforces ACLs like Kafka's StandardAuthorizer."},
 		{name: "authorizer.class.name", def: "", rule: words(append([]string{""}, kafkaAuthorizers...)...), bind: func(b *Broker) any { return &b.Security.AuthorizerClass },
-			doc: "Either of Kafka's built-in classes means authorizer=acl. Custom classes are not supported."},
+			doc: "Any of Kafka's built-in classes means authorizer=acl. Custom classes are not supported."},
 		{name: "super.users", def: "", rule: text(), bind: func(b *Broker) any { return &b.Security.SuperUsersText },
 			doc: "Principals that bypass ACLs, separated by semicolons: User:CN=broker1;User:admin. Brokers must be listed or have CLUSTER_ACTION."},
 		{name: "allow.everyone.if.no.acl.found", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.Security.AllowIfNoACL },
 			doc: "Allow everyone to access resources that have no ACLs."},
-		{name: "sasl.enabled.mechanisms", def: "SCRAM-SHA-512,SCRAM-SHA-256", rule: someOf("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"), bind: func(b *Broker) any { return &b.Security.Mechanisms },
-			doc: "Mechanisms accepted on SASL listeners. PLAIN requires TLS and is checked against the user's SCRAM credential. Kafka's default is GSSAPI."},
-		{name: "sasl.mechanism.inter.broker.protocol", def: "SCRAM-SHA-512", rule: words("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"), bind: func(b *Broker) any { return &b.Security.InterBrokerMechanism },
-			doc: "SASL mechanism for connections to other brokers."},
-		{name: "sasl.jaas.config", def: "", rule: text(), bind: func(b *Broker) any { return &b.Security.JAAS }, sensitive: true,
-			doc: "This node's credentials for other brokers: org.apache.kafka.common.security.scram.ScramLoginModule required username=\"...\" password=\"...\";"},
-		{name: "connections.max.reauth.ms", def: "0", rule: longs(0), bind: func(b *Broker) any { return &b.Security.MaxReauthMs },
-			doc: "Time after which a client must reauthenticate (KIP-368); 0 for never."},
+		{name: jaasFileKey, rule: text(), own: true, doc: "JAAS file with KafkaServer sections, which Kafka gets from -Djava.security.auth.login.config."},
+		{name: "mirror.credential.allowlist", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.CredentialAllowlist }, own: true,
+			doc: "Absolute files and directories with keytabs, tokens and keys that mirrors created through the API may use. The word aws allows the node's AWS credentials."},
 		{name: "connection.failed.authentication.delay.ms", def: "100", rule: longs(0), bind: func(b *Broker) any { return &b.Security.FailureDelayMs },
 			doc: "Delay before responding to a failed authentication."},
 	}
@@ -92,7 +82,7 @@ func (b *Broker) betweenBrokers(fault func(name, allowed string)) {
 	case b.InterBrokerListener != "" && b.InterBrokerProtocol != "":
 		fault("security.inter.broker.protocol", "empty, because inter.broker.listener.name is set")
 	case b.InterBrokerListener != "" && !isListener(b.InterBrokerListener):
-		fault("inter.broker.listener.name", "the name of one of listeners, in its spelling, or empty")
+		fault("inter.broker.listener.name", "the name of one of listeners, or empty")
 	case b.InterBrokerProtocol != "" && !isListener(b.InterBrokerProtocol):
 		fault("security.inter.broker.protocol", "the name of one of listeners; for a custom name, use inter.broker.listener.name")
 	}

@@ -3,8 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 
 	"tidemark/internal/properties"
@@ -50,6 +48,7 @@ func Resolve(settings []Setting) (*Broker, []Warning, error) {
 	var warnings []Warning
 	var faults []error
 	for _, s := range settings {
+		s = normalize(s)
 		w, err := classify(index, s)
 		if err != nil {
 			faults = append(faults, err)
@@ -69,30 +68,14 @@ func Resolve(settings []Setting) (*Broker, []Warning, error) {
 			faults = append(faults, err)
 		}
 	}
-	if len(faults) == 0 {
-		faults = append(faults, b.special()...)
+	if err := b.readJAASFile(); err != nil {
+		faults = append(faults, err)
 	}
+	faults = append(faults, b.special()...)
 	if len(faults) > 0 {
 		return nil, warnings, errors.Join(faults...)
 	}
-	return b, warnings, nil
-}
-
-// classify says whether a setting counts (nil, nil), has no effect, or is a fault.
-func classify(index map[string]key, s Setting) (*Warning, error) {
-	if reason := refusal(s.Key, s.Value); reason != "" {
-		return nil, &RefusedKeyError{Setting: s, Reason: reason}
-	}
-	if k, ok := index[s.Key]; ok {
-		if !k.rule.check(s.Value) {
-			return nil, &ValueError{Setting: s, Allowed: k.rule.allowed()}
-		}
-		return nil, nil
-	}
-	if reason, ok := ignoredReason(s.Key); ok {
-		return &Warning{Setting: s, Message: "has no effect: " + reason}, nil
-	}
-	return nil, &UnknownKeyError{Setting: s, Nearest: Nearest(s.Key, slices.Collect(maps.Keys(index)))}
+	return b, append(warnings, b.listenerWarnings()...), nil
 }
 
 // fill stores a key's value in its field: the setting, else an alias that is set, else the default.

@@ -1,6 +1,10 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+
+	"tidemark/internal/properties"
+)
 
 // Source says where a setting came from, in rising order of precedence.
 type Source int8
@@ -9,6 +13,7 @@ type Source int8
 const (
 	SourceDefault Source = iota
 	SourceFile
+	SourceEnvironment
 	SourceFlag // --set key=value, or a flag of its own
 )
 
@@ -17,6 +22,8 @@ func (s Source) String() string {
 	switch s {
 	case SourceFile:
 		return "file"
+	case SourceEnvironment:
+		return "environment"
 	case SourceFlag:
 		return "flag"
 	default:
@@ -31,6 +38,8 @@ type Setting struct {
 	Source Source
 	File   string // name of the file, or the flag as typed
 	Line   int    // line in File, from 1; 0 when File has no lines
+
+	fromProvider bool
 }
 
 // Where says the origin in words: file:line, the flag, or "default".
@@ -58,7 +67,7 @@ type Warning struct {
 
 // String gives the warning as one line with its place in front.
 func (w Warning) String() string {
-	return fmt.Sprintf("%s: %s: %s", w.Setting.Where(), w.Setting.Key, w.Message)
+	return fmt.Sprintf("%s: %s: %s", w.Setting.Where(), properties.DisplayKey(w.Setting.Key), w.Message)
 }
 
 // A ValueError is a value outside what its key allows.
@@ -69,7 +78,7 @@ type ValueError struct {
 
 // Error names the place, the key, the value and what is allowed.
 func (e *ValueError) Error() string {
-	return fmt.Sprintf("%s: %s=%q: must be %s", e.Setting.Where(), e.Setting.Key, e.Setting.Value, e.Allowed)
+	return fmt.Sprintf("%s: %s: must be %s", e.Setting.Where(), e.Setting.assignment(), e.Allowed)
 }
 
 // An UnknownKeyError is a key that neither this program nor Kafka has.
@@ -92,5 +101,5 @@ type RefusedKeyError struct {
 
 // Error names the key, its value and why it is refused.
 func (e *RefusedKeyError) Error() string {
-	return fmt.Sprintf("%s: %s=%q: %s", e.Setting.Where(), e.Setting.Key, e.Setting.Value, e.Reason)
+	return fmt.Sprintf("%s: %s: %s", e.Setting.Where(), e.Setting.assignment(), e.Reason)
 }

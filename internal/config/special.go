@@ -17,18 +17,18 @@ func (b *Broker) special() []error {
 		s.Key = name
 		faults = append(faults, &ValueError{Setting: s, Allowed: allowed})
 	}
-	b.ProtocolMap = make(map[string]string)
-	for _, pair := range splitList(b.text(index["listener.security.protocol.map"]).Value) {
-		name, protocol, ok := strings.Cut(pair, ":")
-		if !ok || name == "" || protocol == "" {
+	b.ProtocolMap = parseProtocolMap(b.text(index["listener.security.protocol.map"]).Value)
+	for name, protocol := range b.ProtocolMap {
+		if name == "" || protocol == "" {
 			fault("listener.security.protocol.map", "a list of NAME:PROTOCOL")
-			continue
 		}
-		b.ProtocolMap[strings.ToUpper(name)] = strings.ToUpper(protocol)
 	}
 	var err error
 	if b.Listeners, err = parseListeners(b.text(index["listeners"]).Value); err != nil {
 		fault("listeners", "a list of NAME://host:port with different names: "+err.Error())
+	}
+	if b.Listeners = withoutControllers(b.Listeners, b.settings["controller.listener.names"].Value); err == nil && len(b.Listeners) == 0 {
+		fault("listeners", "a list with a listener that is not in controller.listener.names; use a broker's file")
 	}
 	for _, l := range b.Listeners {
 		if p := b.Protocol(l.Name); !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, p) {
@@ -38,8 +38,8 @@ func (b *Broker) special() []error {
 			}
 			fault("listeners", fmt.Sprintf("listeners of protocol PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL; listener %s %s in listener.security.protocol.map", l.Name, problem))
 		}
-		if b.HasTLS(l.Name) && b.SSLKeystoreLocation == "" {
-			fault("ssl.keystore.location", "a PEM file, because the listener "+l.Name+" uses TLS")
+		if own := b.ListenerSettings(l.Name, ""); b.HasTLS(l.Name) && own["ssl.keystore.location"]+own["ssl.keystore.key"] == "" {
+			fault("ssl.keystore.location", "a key store, because the listener "+l.Name+" uses TLS")
 		}
 	}
 	if b.AdvertisedListeners, err = b.advertised(b.text(index["advertised.listeners"]).Value); err != nil {
@@ -114,6 +114,7 @@ func sorted(s []string) []string {
 // advertised gives the advertised listeners: as set, else as the listeners.
 func (b *Broker) advertised(text string) ([]Listener, error) {
 	list, err := parseListeners(text)
+	list = withoutControllers(list, b.settings["controller.listener.names"].Value)
 	if err != nil || len(list) == 0 {
 		return slices.Clone(b.Listeners), err
 	}
@@ -121,7 +122,7 @@ func (b *Broker) advertised(text string) ([]Listener, error) {
 		if !slices.ContainsFunc(b.Listeners, func(o Listener) bool { return o.Name == l.Name }) {
 			return nil, fmt.Errorf("there is no listener %s", l.Name)
 		}
-		if ip := net.ParseIP(l.Host); l.Host == "" || ip != nil && ip.IsUnspecified() {
+		if ip := net.ParseIP(l.Host); ip != nil && ip.IsUnspecified() {
 			return nil, fmt.Errorf("%s names no host that a client could reach", l)
 		}
 	}

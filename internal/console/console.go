@@ -26,8 +26,9 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/browse"
 	"tidemark/internal/console/web"
-	tidenet "tidemark/internal/net"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/vault"
+	tidenet "tidemark/internal/net"
 )
 
 // Limits of the HTTP server.
@@ -49,6 +50,8 @@ type Node interface {
 	Mirrors() Mirrors
 	Vault() Vault
 	Membership() Membership
+	// SetCredentials stores SCRAM credentials in one transaction.
+	SetCredentials(ctx context.Context, set []meta.ScramRecord) error
 }
 
 // Mirrors are the node's mirrors. Every error names the mirror and the way out.
@@ -160,6 +163,7 @@ func (s *Server) routes() []route {
 		{"POST", "/api/v1/cluster/features", s.clusterFeatures},
 		{"POST", "/api/v1/cluster/recover", s.clusterRecover},
 		{"POST", "/api/v1/cluster/elect", s.clusterElect},
+		{"POST", "/api/v1/users/import", s.userImport},
 		{"GET", "/api/v1/meta", s.meta},
 		{"GET", "/api/v1/events", s.events},
 		{"GET", "/api/v1/vault", s.vaultList},

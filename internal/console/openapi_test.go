@@ -72,7 +72,7 @@ func fields(v any) (all, always []string) {
 	typ := reflect.TypeOf(v)
 	for i := range typ.NumField() {
 		name, opts, _ := strings.Cut(typ.Field(i).Tag.Get("json"), ",")
-		if name == "" {
+		if name == "" || name == "-" {
 			continue
 		}
 		all = append(all, name)
@@ -101,6 +101,10 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 			t.Errorf("%s: required %v, always written %v", name, got, always)
 		}
 	}
+	f("UserCredential", UserCredential{})
+	f("UserImport", UserImport{})
+	f("ImportedUser", ImportedUser{})
+	f("ImportedUsers", ImportedUsers{})
 	f("Topic", browse.Topic{})
 	f("TopicDetail", browse.TopicDetail{})
 	f("Assignment", browse.Assignment{})

@@ -179,6 +179,7 @@ func (c *conn) read() error {
 		if err != nil {
 			return err
 		}
+		raw := r.isStep && r.req.Key == wire.KeySaslHandshake && r.req.Version == 0
 		c.busy.Add(1)
 		select {
 		case c.queue <- r:
@@ -188,6 +189,11 @@ func (c *conn) read() error {
 		}
 		if err := c.login.awaitStep(c.ctx, r.isStep); err != nil {
 			return err
+		}
+		if raw {
+			if err := c.rawLogin(); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -15,8 +15,8 @@ const anonymous = "User:ANONYMOUS"
 
 const (
 	// loginFrameBytes bounds a frame before the log-in is done: a message of SCRAM or PLAIN
-	// has some hundred bytes, a kerberos ticket, which Kafka leaves room for, isn't taken.
-	loginFrameBytes = 16 << 10
+	// has some hundred bytes, a Kerberos ticket from Active Directory tens of thousands.
+	loginFrameBytes = 64 << 10
 	// loginStepsMax bounds the requests before the log-in is done: SCRAM takes four.
 	loginStepsMax = 16
 )

@@ -5,12 +5,9 @@ package properties
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"strconv"
 	"strings"
 	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // A Property is one entry of a Java properties text.
@@ -31,44 +28,30 @@ func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Problem)
 }
 
-// propertiesMaxBytes bounds what ReadFile takes: a settings file, not a data file.
-const propertiesMaxBytes = 4 << 20
-
-// ReadFile reads a properties file from disk.
+// ReadFile reads a properties file, or the JSON of a Kafka Connect connector.
 func ReadFile(file string) ([]Property, error) {
-	st, err := os.Stat(file)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%s: no such file", file)
-	case err != nil:
-		return nil, err
-	case st.IsDir():
-		return nil, fmt.Errorf("%s: is a directory, not a properties file", file)
-	case st.Size() > propertiesMaxBytes:
-		return nil, fmt.Errorf("%s: %d bytes, more than a properties file may have (%d)", file, st.Size(), propertiesMaxBytes)
-	}
-	data, err := os.ReadFile(file)
+	text, err := ReadText(file)
 	if err != nil {
 		return nil, err
 	}
-	return Parse(file, string(data))
+	if strings.HasPrefix(strings.TrimSpace(text), "{") {
+		return parseJSON(file, text)
+	}
+	return Parse(file, text)
 }
 
 // Parse reads a text in the form of java.util.Properties.load:
 // comments with # or !, `=`, `:` or white space between key and value, lines
 // continued by a trailing backslash, \t \n \r \f and \uXXXX escapes (surrogate
-// pairs included). Bytes above 127 are taken as UTF-8. Entries come in the
-// order of the text; a key given twice appears twice. Unlike Java, an entry
-// without a key is an error, and so is text that isn't UTF-8.
+// pairs included). The text must already be decoded. Entries come in the
+// order of the text; a key given twice appears twice.
 func Parse(file, text string) ([]Property, error) {
-	if i := firstInvalid(text); i >= 0 {
-		return nil, &SyntaxError{File: file, Line: 1 + strings.Count(text[:i], "\n"), Problem: "not UTF-8 text; is it a key store?"}
-	}
 	var out []Property
+	var errs []error
 	for l := (lineReader{text: text}); ; {
 		line, number, ok := l.next()
 		if !ok {
-			return out, nil
+			return out, errors.Join(errs...)
 		}
 		k, v := splitEntry(line)
 		p := Property{Line: number}
@@ -76,11 +59,9 @@ func Parse(file, text string) ([]Property, error) {
 		if p.Key, err = unescape(k); err == nil {
 			p.Value, err = unescape(v)
 		}
-		if err == nil && p.Key == "" {
-			err = errNoKey
-		}
 		if err != nil {
-			return nil, &SyntaxError{File: file, Line: number, Problem: err.Error()}
+			errs = append(errs, &SyntaxError{File: file, Line: number, Problem: err.Error()})
+			continue
 		}
 		out = append(out, p)
 	}
@@ -161,23 +142,7 @@ func splitEntry(s string) (k, v string) {
 	return k, v
 }
 
-var (
-	errUnicodeEscape = errors.New(`malformed \uXXXX escape`)
-	errNoKey         = errors.New("no key before the separator")
-)
-
-// firstInvalid is the position of the first byte that isn't UTF-8, or -1.
-func firstInvalid(text string) int {
-	if utf8.ValidString(text) {
-		return -1
-	}
-	for i, r := range text {
-		if r == utf8.RuneError && !strings.HasPrefix(text[i:], "\uFFFD") {
-			return i
-		}
-	}
-	return -1
-}
+var errUnicodeEscape = errors.New(`malformed \uXXXX escape`)
 
 func unescape(s string) (string, error) {
 	if !strings.Contains(s, `\`) {

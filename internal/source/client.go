@@ -86,6 +86,9 @@ func Open(cfg *Config, o Options) *Client {
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}
+	if cfg != nil && cfg.TLS != nil {
+		cfg.TLS.SetLogger(c.log)
+	}
 	if c.budget == nil {
 		c.budget = NewBudget(budgetBytes)
 	}

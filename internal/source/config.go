@@ -1,16 +1,17 @@
 package source
 
 import (
+	"cmp"
 	"context"
-	"crypto/tls"
-	"fmt"
+	"errors"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"tidemark/internal/config"
+	"tidemark/internal/auth/tlsconfig"
+	"tidemark/internal/properties"
 )
 
 // Config is what a client properties file says, checked and with defaults.
@@ -19,8 +20,8 @@ type Config struct {
 	Bootstrap []string
 	// ClientID is the request header's client id; the source's quotas and logs see it.
 	ClientID string
-	// TLS is nil for plaintext connections. ServerName is filled in per connection.
-	TLS *tls.Config
+	// TLS is nil for plaintext connections.
+	TLS *tlsconfig.Config
 	// SASL is nil for connections without log-in.
 	SASL *SASLConfig
 	// RequestTimeout bounds one request from write to answer, beyond a long poll's wait.
@@ -38,16 +39,8 @@ type Config struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Unused are the keys that Kafka clients know and that mean nothing to a mirror.
 	Unused []string
-}
 
-// SASLConfig is a log-in by user and password.
-type SASLConfig struct {
-	// Mechanism is PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
-	Mechanism          string
-	Username, Password string
-	// Advice says what to do when the log-in is refused, and OtherAdvice when the broker
-	// doesn't offer Mechanism; both end a sentence.
-	Advice, OtherAdvice string
+	addresses addressMap
 }
 
 // Defaults of the properties that a mirror uses, as in Kafka's clients unless said.
@@ -90,32 +83,11 @@ var unusedKeys = []string{
 	"value.serializer",
 }
 
-// refusedKeys are properties that ask for something that can't be given, and the way out.
-var refusedKeys = map[string]string{
-	"sasl.username":                      `set sasl.jaas.config to: org.apache.kafka.common.security.plain.PlainLoginModule required username="…" password="…";`,
-	"sasl.password":                      `set sasl.jaas.config to: org.apache.kafka.common.security.plain.PlainLoginModule required username="…" password="…";`,
-	"sasl.mechanisms":                    "Kafka's name is sasl.mechanism",
-	"ssl.ca.location":                    "Kafka's names are ssl.truststore.location with ssl.truststore.type=PEM",
-	"ssl.certificate.location":           "put certificate chain and key into one PEM file: ssl.keystore.location with ssl.keystore.type=PEM",
-	"ssl.key.location":                   "put certificate chain and key into one PEM file: ssl.keystore.location with ssl.keystore.type=PEM",
-	"sasl.kerberos.service.name":         "Kerberos is not supported; give the mirror a SCRAM user",
-	"sasl.client.callback.handler.class": "Java classes can't be loaded; give the mirror a SCRAM or PLAIN user",
-	"sasl.login.callback.handler.class":  "Java classes can't be loaded; give the mirror a SCRAM or PLAIN user",
-	"sasl.login.class":                   "Java classes can't be loaded; give the mirror a SCRAM or PLAIN user",
-	"ssl.engine.factory.class":           "Java classes can't be loaded; use PEM files",
-	"security.providers":                 "Java classes can't be loaded",
-}
-
-// IsSecret reports whether a property's value must not be shown.
-func IsSecret(key string) bool {
-	return key == "sasl.jaas.config" || key == "ssl.keystore.key" || strings.Contains(key, "password")
-}
-
 // Redact copies properties with the values of secrets replaced.
 func Redact(props map[string]string) map[string]string {
 	m := make(map[string]string, len(props))
 	for k, v := range props {
-		if IsSecret(k) {
+		if properties.IsSecret(k) {
 			v = "[hidden]"
 		}
 		m[k] = v
@@ -130,59 +102,43 @@ func NewConfig(bootstrap []string, props map[string]string) (*Config, error) {
 		MaxIdle: defaultMaxIdle, FetchMaxBytes: defaultFetchMaxBytes,
 		FetchMaxPartitionBytes: defaultFetchMaxPartitionBytes, FetchMinBytes: 1, FetchMaxWait: defaultFetchMaxWait,
 	}
-	if err := c.checkKeys(props); err != nil {
-		return nil, err
-	}
-	if len(bootstrap) == 0 {
-		bootstrap = splitList(props["bootstrap.servers"])
-	}
-	for _, a := range bootstrap {
-		if err := checkAddress(a); err != nil {
-			return nil, err
-		}
-		c.Bootstrap = append(c.Bootstrap, a)
+	props = trimmed(props)
+	var err error
+	c.addresses, err = parseAddressMap(props[addressMapKey])
+	c.Bootstrap = Addresses(cmp.Or(strings.Join(bootstrap, ","), props["bootstrap.servers"]))
+	for _, a := range c.Bootstrap {
+		err = errors.Join(err, checkAddress(a))
 	}
 	if len(c.Bootstrap) == 0 {
-		return nil, configError("bootstrap.servers", "names no broker; want HOST:PORT[,HOST:PORT…]")
+		err = errors.Join(err, properties.Errorf("bootstrap.servers", "names no broker; want HOST:PORT[,HOST:PORT…]"))
 	}
-	if v := props["client.id"]; v != "" {
-		c.ClientID = v
+	c.ClientID = cmp.Or(props["client.id"], c.ClientID)
+	if err = errors.Join(err, c.checkKeys(props), c.setNumbers(props), c.setSecurity(props)); err != nil {
+		return nil, &Error{Kind: ErrConfig, Sentence: "invalid client properties", Cause: err}
 	}
-	if err := c.setNumbers(props); err != nil {
-		return nil, err
-	}
-	return c, c.setSecurity(props)
+	return c, nil
 }
 
-func (c *Config) checkKeys(props map[string]string) error {
-	keys := make([]string, 0, len(props))
-	for k := range props {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		switch {
-		case slices.Contains(usedKeys, k):
-		case slices.Contains(unusedKeys, k):
-			c.Unused = append(c.Unused, k)
-		case refusedKeys[k] != "":
-			return configError(k, "not supported: %s", refusedKeys[k])
-		default:
-			if near := config.Nearest(k, slices.Concat(usedKeys, unusedKeys)); near != "" {
-				return configError(k, "unknown key: did you mean %s?", near)
-			}
-			return configError(k, "unknown key: not a Kafka client property")
+// Addresses splits a bootstrap.servers value. Like Kafka, it ignores a PROTOCOL:// prefix.
+func Addresses(value string) []string {
+	addresses := properties.List(value)
+	for i, a := range addresses {
+		if _, rest, ok := strings.Cut(a, "://"); ok {
+			addresses[i] = rest
 		}
 	}
-	return nil
+	return addresses
 }
 
-func (c *Config) setNumbers(props map[string]string) error {
-	for _, n := range []struct {
-		key      string
-		min, max int64
-		set      func(int64)
-	}{
+// number is a numeric property. Values above max are lowered to it.
+type number struct {
+	key      string
+	min, max int64
+	set      func(int64)
+}
+
+func (c *Config) numbers() []number {
+	return []number{
 		{"request.timeout.ms", 100, 3_600_000, func(v int64) { c.RequestTimeout = time.Duration(v) * time.Millisecond }},
 		{"socket.connection.setup.timeout.ms", 100, 600_000, func(v int64) { c.ConnectTimeout = time.Duration(v) * time.Millisecond }},
 		{"connections.max.idle.ms", 1000, 86_400_000, func(v int64) { c.MaxIdle = time.Duration(v) * time.Millisecond }},
@@ -190,82 +146,48 @@ func (c *Config) setNumbers(props map[string]string) error {
 		{"max.partition.fetch.bytes", 1024, 1 << 30, func(v int64) { c.FetchMaxPartitionBytes = int32(v) }},
 		{"fetch.min.bytes", 0, 1 << 30, func(v int64) { c.FetchMinBytes = int32(v) }},
 		{"fetch.max.wait.ms", 0, 60_000, func(v int64) { c.FetchMaxWait = time.Duration(v) * time.Millisecond }},
-	} {
-		text := strings.TrimSpace(props[n.key])
-		if text == "" {
-			continue
-		}
-		v, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || v < n.min || v > n.max {
-			return configError(n.key, "%q is not a number between %d and %d", text, n.min, n.max)
-		}
-		n.set(v)
 	}
-	return nil
+}
+
+func (c *Config) setNumbers(props map[string]string) (errs error) {
+	for _, n := range c.numbers() {
+		switch v, err := strconv.ParseInt(props[n.key], 10, 64); {
+		case props[n.key] == "":
+		case err == nil && v <= 0 && n.key == "connections.max.idle.ms": // no limit
+			n.set(n.max)
+		case err != nil || v < n.min:
+			errs = errors.Join(errs, properties.Errorf(n.key, "%q is not a number between %d and %d", props[n.key], n.min, n.max))
+		default:
+			n.set(min(v, n.max))
+		}
+	}
+	return errs
 }
 
 func (c *Config) setSecurity(props map[string]string) error {
-	protocol := strings.ToUpper(strings.TrimSpace(props["security.protocol"]))
-	switch protocol {
-	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
-	default:
-		return configError("security.protocol", "%q must be one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
+	protocol := strings.ToUpper(props["security.protocol"])
+	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
+		return properties.Errorf("security.protocol", "%q must be one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
 	}
+	var tlsErr, saslErr, err error
 	if strings.HasSuffix(protocol, "SSL") {
-		t, err := tlsFromProperties(props)
-		if err != nil {
-			return err
-		}
-		c.TLS = t
-	} else {
-		for _, k := range []string{"ssl.truststore.location", "ssl.keystore.location"} {
-			if props[k] != "" {
-				return configError(k, "is set, but security.protocol is not SSL or SASL_SSL")
-			}
-		}
+		c.TLS, tlsErr = tlsconfig.NewClient(props)
 	}
 	if strings.HasPrefix(protocol, "SASL_") {
-		s, err := saslFromProperties(props)
-		if err != nil {
-			return err
+		c.SASL, saslErr = newSASL(props)
+	}
+	// Credentials without any protocol suggest a forgotten line. An explicit protocol decides, as in Kafka.
+	for _, key := range []string{"ssl.truststore.location", "ssl.keystore.location", jaasKey} {
+		layer, _, _ := strings.Cut(strings.ToUpper(key), ".")
+		switch {
+		case props[key] == "" || strings.Contains(protocol, layer):
+		case protocol == "":
+			err = errors.Join(err, properties.Errorf(key, "is set, but security.protocol is not %s-based", layer))
+		default:
+			c.Unused = append(c.Unused, key)
 		}
-		c.SASL = s
-	} else if props["sasl.jaas.config"] != "" {
-		return configError("sasl.jaas.config", "is set, but security.protocol is not SASL_PLAINTEXT or SASL_SSL")
 	}
-	return nil
-}
-
-func saslFromProperties(props map[string]string) (*SASLConfig, error) {
-	mechanism := strings.ToUpper(strings.TrimSpace(props["sasl.mechanism"]))
-	module := "ScramLoginModule"
-	switch mechanism {
-	case "PLAIN":
-		module = "PlainLoginModule"
-	case "SCRAM-SHA-256", "SCRAM-SHA-512":
-	case "":
-		return nil, configError("sasl.mechanism", "must be set to PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512 (Kafka's default, GSSAPI, is not supported)")
-	default:
-		return nil, configError("sasl.mechanism", "%q is not supported; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512", mechanism)
-	}
-	if props["sasl.jaas.config"] == "" {
-		return nil, configError("sasl.jaas.config", "must be set for security.protocol=%s", props["security.protocol"])
-	}
-	l, err := parseJAAS(props["sasl.jaas.config"])
-	if err != nil {
-		return nil, &Error{Kind: ErrConfig, Op: "sasl.jaas.config", Sentence: "can't be read", Cause: err}
-	}
-	if !strings.HasSuffix(l.module, "."+module) && l.module != module {
-		return nil, configError("sasl.jaas.config", "login module %s does not match sasl.mechanism=%s, which requires %s", l.module, mechanism, module)
-	}
-	if l.options["username"] == "" {
-		return nil, configError("sasl.jaas.config", "has no username=\"…\"")
-	}
-	if strings.EqualFold(l.options["tokenauth"], "true") {
-		return nil, configError("sasl.jaas.config", "delegation tokens (tokenauth) are not supported; give the mirror a SCRAM user")
-	}
-	return &SASLConfig{Mechanism: mechanism, Username: l.options["username"], Password: l.options["password"],
-		Advice: "check user name and password in sasl.jaas.config", OtherAdvice: "set sasl.mechanism to one of them"}, nil
+	return errors.Join(tlsErr, saslErr, err)
 }
 
 func checkAddress(a string) error {
@@ -275,19 +197,5 @@ func checkAddress(a string) error {
 			return nil
 		}
 	}
-	return configError("bootstrap.servers", "%q is not HOST:PORT", a)
-}
-
-func splitList(s string) []string {
-	var out []string
-	for f := range strings.SplitSeq(s, ",") {
-		if f = strings.TrimSpace(f); f != "" {
-			out = append(out, f)
-		}
-	}
-	return out
-}
-
-func configError(key, format string, args ...any) error {
-	return &Error{Kind: ErrConfig, Op: key, Sentence: fmt.Sprintf(format, args...)}
+	return properties.Errorf("bootstrap.servers", "%q is not HOST:PORT", a)
 }

@@ -2,8 +2,8 @@ package source
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"crypto/sha512"
 	"errors"
 	"fmt"
 	"net"
@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/xdg-go/scram"
 
 	"tidemark/internal/wire"
 )
@@ -55,21 +54,13 @@ func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 }
 
 func dial(ctx context.Context, cfg *Config, address string, p purpose) (*conn, error) {
-	open := cfg.Dial
-	if open == nil {
-		open = dialTCP
-	}
-	nc, err := open(ctx, address)
+	nc, err := cfg.DialContext(ctx, "tcp", address)
 	if err != nil {
-		return nil, ioError(address, "connect", err)
-	}
-	if cfg.TLS != nil {
-		tc, err := handshakeTLS(ctx, nc, cfg.TLS, address)
-		if err != nil {
-			_ = nc.Close()
-			return nil, err
+		op := "connect"
+		if to := cfg.addresses.apply(address); to != address {
+			op += " through " + to
 		}
-		nc = tc
+		return nil, ioError(address, op, err)
 	}
 	c := &conn{
 		address: address, nc: nc, in: bufio.NewReaderSize(nc, readBytes), cfg: cfg, slots: make(chan struct{}, pipelineMax), lastUsed: time.Now(),
@@ -142,42 +133,16 @@ func (c *conn) logIn(ctx context.Context) error {
 		sentence := fmt.Sprintf("the broker doesn't offer %s; it offers %s (%s)", s.Mechanism, strings.Join(resp.SupportedMechanisms, ", "), s.OtherAdvice)
 		return &Error{Kind: ErrAuth, Broker: c.address, Op: "SASL handshake", Sentence: sentence, Code: Code(resp.ErrorCode)}
 	}
-	if s.Mechanism == "PLAIN" {
-		_, err := c.saslStep(ctx, []byte("\x00"+s.Username+"\x00"+s.Password))
-		return err
+	session, message, err := s.Client.Authenticate(ctx, c.address)
+	for done := false; err == nil && (!done || len(message) > 0); {
+		reply, stepErr := c.saslStep(ctx, message)
+		if stepErr != nil || done {
+			return stepErr
+		}
+		done, message, err = session.Challenge(reply)
 	}
-	return c.logInSCRAM(ctx)
-}
-
-func (c *conn) logInSCRAM(ctx context.Context) error {
-	s := c.cfg.SASL
-	hash := scram.SHA256
-	if s.Mechanism == "SCRAM-SHA-512" {
-		hash = scram.HashGeneratorFcn(sha512.New)
-	}
-	// Kafka hashes the password as it is, without SASLprep.
-	client, err := hash.NewClientUnprepped(s.Username, s.Password, "")
 	if err != nil {
-		return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "invalid user name or password", Cause: err}
-	}
-	talk := client.NewConversation()
-	challenge := ""
-	for !talk.Done() {
-		answer, err := talk.Step(challenge)
-		if err != nil {
-			return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "the broker couldn't prove that it knows the password", Cause: err}
-		}
-		if talk.Done() {
-			break
-		}
-		reply, err := c.saslStep(ctx, []byte(answer))
-		if err != nil {
-			return err
-		}
-		challenge = string(reply)
-	}
-	if !talk.Valid() {
-		return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "the broker couldn't prove that it knows the password"}
+		return &Error{Kind: ErrAuth, Broker: c.address, Op: s.Mechanism, Sentence: "authentication failed", Cause: err}
 	}
 	return nil
 }
@@ -192,7 +157,7 @@ func (c *conn) saslStep(ctx context.Context, message []byte) ([]byte, error) {
 	}
 	resp := kr.(*kmsg.SASLAuthenticateResponse)
 	if resp.ErrorCode != 0 {
-		sentence := fmt.Sprintf("user %q failed %s authentication", c.cfg.SASL.Username, c.cfg.SASL.Mechanism)
+		sentence := fmt.Sprintf("user %q failed %s authentication", cmp.Or(c.cfg.SASL.User(), "unknown"), c.cfg.SASL.Mechanism)
 		if resp.ErrorMessage != nil && *resp.ErrorMessage != "" {
 			sentence += ": " + *resp.ErrorMessage
 		}
@@ -214,6 +179,6 @@ func (c *conn) saslClosed(err error) error {
 	if !errors.Is(err, ErrUnreachable) {
 		return err
 	}
-	sentence := fmt.Sprintf("the broker closed the connection while authenticating user %q; check the password and that the port uses SASL", c.cfg.SASL.Username)
+	sentence := fmt.Sprintf("the broker closed the connection while authenticating user %q; %s, and that the port uses SASL", cmp.Or(c.cfg.SASL.User(), "unknown"), c.cfg.SASL.Advice)
 	return &Error{Kind: ErrAuth, Broker: c.address, Op: "SASL", Sentence: sentence, Cause: err}
 }

@@ -19,9 +19,9 @@ func TopicResource(name string) Resource { return Resource("--topic " + shellWor
 // derives it from a certificate by rules unknown here, so a placeholder is returned.
 func (c *Config) Principal() string {
 	switch {
-	case c.SASL != nil:
-		return "User:" + c.SASL.Username
-	case c.TLS != nil:
+	case c.SASL != nil && c.SASL.User() != "":
+		return "User:" + c.SASL.User()
+	case c.TLS != nil, c.SASL != nil:
 		return "User:MIRROR_PRINCIPAL"
 	}
 	return "User:ANONYMOUS"

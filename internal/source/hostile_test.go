@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/auth/jaas"
 	"tidemark/internal/core/types"
 	"tidemark/internal/properties"
 )
@@ -278,8 +279,8 @@ func FuzzProperties(f *testing.F) {
 			return
 		}
 		for _, p := range props {
-			_, _ = parseJAAS(p.Value)
+			_, _ = jaas.Parse(p.Value)
 		}
-		_, _ = NewConfig(nil, byKey(props))
+		_, _ = NewConfig(nil, properties.Map(props))
 	})
 }

@@ -78,7 +78,7 @@ func (a Altered) orEmpty() Altered {
 func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecord, error) {
 	s := mirrorconfig.Spec{
 		Name: rec.Name, Bootstrap: rec.Bootstrap, ClientConfig: rec.ClientConfig, Topics: rec.Topics, Exclude: rec.Exclude, Groups: rec.Groups,
-		Settings: maps.Clone(rec.Settings),
+		Settings: maps.Clone(rec.Settings), Local: len(a.Bootstrap) == 0 && a.ClientConfig == nil,
 	}
 	if len(a.Bootstrap) > 0 {
 		s.Bootstrap = a.Bootstrap
@@ -106,6 +106,9 @@ func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecor
 	}
 	want, err := s.Record(m.env.Config.Mirror)
 	if err != nil {
+		return *rec, err
+	}
+	if err := mirrorconfig.CheckClientLevel(a.ClientConfig, m.env.Node.Image()); err != nil {
 		return *rec, err
 	}
 	next := *rec

@@ -25,6 +25,9 @@ func (m *Mirrors) Create(ctx context.Context, spec mirrorconfig.Spec) error {
 	if err != nil {
 		return err
 	}
+	if err := mirrorconfig.CheckClientLevel(rec.ClientConfig, m.env.Node.Image()); err != nil {
+		return err
+	}
 	rec.CreatedAt = m.env.Node.Now()
 	if err := mirrorconfig.PlanStart(&rec, m.env.Config.Mirror, m.env.Node.Image()); err != nil {
 		return fmt.Errorf("mirror %s: %w", spec.Name, err)
@@ -75,6 +78,9 @@ func (m *Mirrors) Reconnect(ctx context.Context, s mirrorconfig.Spec) (words []s
 		}
 		if slices.Equal(rec.Bootstrap, want.Bootstrap) && maps.Equal(rec.ClientConfig, want.ClientConfig) {
 			return nil
+		}
+		if err := mirrorconfig.CheckClientLevel(want.ClientConfig, m.env.Node.Image()); err != nil {
+			return err
 		}
 		words = append(words, "the source's addresses or client properties were updated")
 		rec.Bootstrap, rec.ClientConfig = want.Bootstrap, want.ClientConfig

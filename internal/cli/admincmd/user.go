@@ -18,6 +18,7 @@ import (
 type UserCmd struct {
 	List   userListCmd   `cmd:"" help:"List users and their SCRAM mechanisms."`
 	Add    userAddCmd    `cmd:"" help:"Create a user."`
+	Import userImportCmd `cmd:"" help:"Import users from a Kafka cluster's files, through the HTTP API."`
 	Passwd userPasswdCmd `cmd:"" help:"Change a user's password. Existing connections stay open."`
 	Remove userRemoveCmd `cmd:"" help:"Remove a user, or some of its mechanisms. Existing connections stay open."`
 }

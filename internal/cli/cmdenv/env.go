@@ -35,7 +35,7 @@ type Streams struct {
 type Target struct {
 	API           string `help:"URL of a node's HTTP API." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`
 	Bootstrap     string `help:"Kafka bootstrap address." default:"127.0.0.1:9092" env:"TIDEMARK_BOOTSTRAP" placeholder:"HOST:PORT"`
-	CommandConfig string `help:"Kafka client properties for --bootstrap: security.protocol, sasl.* and ssl.* (PEM only)." env:"TIDEMARK_COMMAND_CONFIG" type:"path" placeholder:"FILE"`
+	CommandConfig string `help:"Kafka client properties for --bootstrap: security.protocol, sasl.* and ssl.*." env:"TIDEMARK_COMMAND_CONFIG" type:"path" placeholder:"FILE"`
 	TokenFile     string `help:"File containing the HTTP API token." env:"TIDEMARK_TOKEN_FILE" type:"path" placeholder:"FILE"`
 	CAFile        string `name:"ca-file" help:"PEM file of trusted CAs for an https:// API. Default: the system's." env:"TIDEMARK_CA_FILE" type:"path" placeholder:"FILE"`
 	Output        string `short:"o" help:"Output format: table, wide, json or yaml." enum:"table,wide,json,yaml" default:"table"`

@@ -6,14 +6,10 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tidemark/internal/source"
 )
@@ -21,38 +17,20 @@ import (
 // ClientOptions say how to reach the target's Kafka address: as anybody may, or with
 // what the properties file of --command-config says of TLS and log-ins.
 func (t Target) ClientOptions() ([]kgo.Opt, error) {
-	seeds := strings.Split(t.Bootstrap, ",")
+	seeds := source.Addresses(t.Bootstrap)
 	opts := []kgo.Opt{kgo.SeedBrokers(seeds...), kgo.ClientID("tidemark-cli"), kgo.DialTimeout(5 * time.Second)}
 	if t.CommandConfig == "" {
 		return opts, nil
 	}
-	props, err := source.LoadProperties(t.CommandConfig)
+	cfg, err := ReadClientFile(t.CommandConfig).Config(seeds)
 	if err != nil {
 		return nil, fmt.Errorf("%w: --command-config: %w", ErrUsage, err)
 	}
-	cfg, err := source.NewConfig(seeds, props)
-	if err != nil {
-		return nil, fmt.Errorf("%w: --command-config %s: %w", ErrUsage, t.CommandConfig, err)
-	}
-	if cfg.TLS != nil {
-		opts = append(opts, kgo.DialTLSConfig(cfg.TLS))
-	}
+	opts = append(opts, kgo.Dialer(cfg.DialContext))
 	if cfg.SASL != nil {
-		opts = append(opts, kgo.SASL(logIn(cfg.SASL)))
+		opts = append(opts, kgo.SASL(cfg.SASL.Client))
 	}
 	return opts, nil
-}
-
-// logIn gives the client's side of a log-in; package source has checked the mechanism.
-func logIn(s *source.SASLConfig) sasl.Mechanism {
-	switch s.Mechanism {
-	case Mechanism512:
-		return scram.Auth{User: s.Username, Pass: s.Password}.AsSha512Mechanism()
-	case Mechanism256:
-		return scram.Auth{User: s.Username, Pass: s.Password}.AsSha256Mechanism()
-	default:
-		return plain.Auth{User: s.Username, Pass: s.Password}.AsMechanism()
-	}
 }
 
 // Reach adds the address to an error of a request, and where a listener hung up

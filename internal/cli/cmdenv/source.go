@@ -3,6 +3,7 @@ package cmdenv
 import (
 	"fmt"
 	"maps"
+	"os"
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/config"
@@ -19,9 +20,18 @@ type Source struct {
 	StartFrom    string   `help:"Where to start in existing topics: earliest (default), earliest-local, latest, or a time such as 2026-03-01T08:00:00Z." placeholder:"POSITION"`
 }
 
+// ReadClientFile reads a client properties file and prints its warnings.
+func ReadClientFile(path string) *source.ClientFile {
+	file := source.ReadClientFile(path)
+	for _, w := range file.Warnings {
+		fmt.Fprintln(os.Stderr, "warning:", w)
+	}
+	return file
+}
+
 // Spec reads the source's properties file and checks it before anything is started.
 func (f *Source) Spec(name string, settings map[string]string) (mirror.Spec, error) {
-	spec := mirror.Spec{Name: name, Bootstrap: f.Source, Topics: f.Topics, Exclude: f.Exclude, Groups: f.Groups, Settings: settings}
+	spec := mirror.Spec{Name: name, Bootstrap: f.Source, Topics: f.Topics, Exclude: f.Exclude, Groups: f.Groups, Settings: settings, Local: true}
 	if f.StartFrom != "" {
 		spec.Settings = map[string]string{config.StartPositionKey: f.StartFrom}
 		if maps.Copy(spec.Settings, settings); spec.Settings[config.StartPositionKey] != f.StartFrom {
@@ -29,11 +39,11 @@ func (f *Source) Spec(name string, settings map[string]string) (mirror.Spec, err
 		}
 	}
 	if f.SourceConfig != "" {
-		props, err := source.LoadProperties(f.SourceConfig)
-		if err != nil {
+		file := ReadClientFile(f.SourceConfig)
+		if _, err := file.Config(f.Source); err != nil {
 			return spec, fmt.Errorf("%w: --source-config: %w", ErrUsage, err)
 		}
-		spec.ClientConfig = props
+		spec.ClientConfig = file.Props
 	}
 	if err := spec.Check(config.Default().Mirror); err != nil {
 		return spec, fmt.Errorf("%w: %w", ErrUsage, err)

@@ -6,7 +6,6 @@ import (
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/cli/cmdenv"
-	"tidemark/internal/source"
 )
 
 type mirrorAlterCmd struct {
@@ -28,11 +27,11 @@ func (c *mirrorAlterCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	a := mirror.Alteration{Bootstrap: c.Source, Topics: c.Topics, Exclude: c.Exclude, Groups: c.Groups, Settings: c.Config, Unset: c.Unset, DryRun: true}
 	if c.SourceConfig != "" {
-		props, err := source.LoadProperties(c.SourceConfig)
-		if err != nil {
+		file := cmdenv.ReadClientFile(c.SourceConfig)
+		if err := file.Err(); err != nil {
 			return fmt.Errorf("%w: --source-config: %w", cmdenv.ErrUsage, err)
 		}
-		a.ClientConfig = props
+		a.ClientConfig = file.Props
 	}
 	cl, err := c.Client()
 	if err != nil {

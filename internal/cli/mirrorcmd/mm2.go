@@ -2,15 +2,16 @@ package mirrorcmd
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/properties"
+	"tidemark/internal/source"
 )
 
 // What becomes of a line of a MirrorMaker 2 configuration.
@@ -28,7 +29,9 @@ type mm2Line struct {
 	Fate string `json:"fate"`
 	Why  string `json:"why"`
 
-	value string
+	raw, value string // before and after provider references are resolved
+	unresolved error
+	clientKey  string // the key without its prefixes, if it is the source client's
 }
 
 // mm2Import is a MirrorMaker 2 flow as a mirror.
@@ -36,82 +39,8 @@ type mm2Import struct {
 	Flow  string      `json:"flow"`
 	Spec  mirror.Spec `json:"spec"`
 	Lines []mm2Line   `json:"lines"`
-}
 
-// parseProperties reads a Java properties file with the number of the line that each property begins on; later ones win.
-func parseProperties(text string) []mm2Line {
-	var out []mm2Line
-	lines := strings.Split(text, "\n")
-	for i := 0; i < len(lines); i++ {
-		number := i + 1
-		line := strings.TrimLeft(strings.TrimSuffix(lines[i], "\r"), " \t\f")
-		if line == "" || line[0] == '#' || line[0] == '!' {
-			continue
-		}
-		for oddBackslashes(line) && i+1 < len(lines) {
-			i++
-			line = line[:len(line)-1] + strings.TrimLeft(strings.TrimSuffix(lines[i], "\r"), " \t\f")
-		}
-		key, value := splitProperty(line)
-		out = append(out, mm2Line{Line: number, Key: key, value: strings.TrimSpace(value)})
-	}
-	return out
-}
-
-func oddBackslashes(s string) bool {
-	return (len(s)-len(strings.TrimRight(s, `\`)))%2 == 1
-}
-
-// splitProperty splits at the first unescaped =, : or blank, and takes escapes away.
-func splitProperty(line string) (key, value string) {
-	end := len(line)
-	for i := 0; i < len(line); i++ {
-		if line[i] == '\\' {
-			i++
-			continue
-		}
-		if strings.IndexByte("=: \t\f", line[i]) >= 0 {
-			end = i
-			break
-		}
-	}
-	rest := strings.TrimLeft(line[end:], " \t\f")
-	if rest != "" && (rest[0] == '=' || rest[0] == ':') {
-		rest = strings.TrimLeft(rest[1:], " \t\f")
-	}
-	return unescape(line[:end]), unescape(rest)
-}
-
-func unescape(s string) string {
-	if !strings.Contains(s, `\`) {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] != '\\' || i+1 == len(s) {
-			b.WriteByte(s[i])
-			continue
-		}
-		i++
-		switch s[i] {
-		case 'n':
-			b.WriteByte('\n')
-		case 't':
-			b.WriteByte('\t')
-		case 'r':
-			b.WriteByte('\r')
-		case 'u':
-			if n, err := strconv.ParseUint(s[i+1:min(i+5, len(s))], 16, 32); err == nil {
-				b.WriteRune(rune(n))
-				i += 4
-				continue
-			}
-			b.WriteByte('u')
-		default:
-			b.WriteByte(s[i])
-		}
-	}
-	return b.String()
+	client *source.ClientFile
 }
 
 // mm2File is a configuration at work.
@@ -121,31 +50,36 @@ type mm2File struct {
 	from, to string // aliases of the flow
 	spec     mirror.Spec
 	err      error
+
+	connector bool
+	providers properties.Providers
 }
 
 // importMM2 makes a mirror of one flow ("a->b") of a configuration; an empty flow means the only one that is enabled.
 func importMM2(file, flow, name string) (*mm2Import, error) {
-	text, err := os.ReadFile(file)
+	f, err := readMM2(file, flow)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
+		return nil, err
 	}
-	f := &mm2File{props: parseProperties(string(text))}
-	f.clusters = list(f.value("clusters"))
-	if err := f.choose(flow); err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	f.spec = mirror.Spec{Name: cmp.Or(name, f.from), ClientConfig: map[string]string{}, Settings: map[string]string{}}
+	f.spec = mirror.Spec{Name: cmp.Or(name, f.from), Local: true, Settings: map[string]string{}}
 	for i := range f.props {
 		f.props[i].Fate, f.props[i].Why = f.fate(&f.props[i])
+	}
+	client, err := f.resolveClient(file)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", cmdenv.ErrUsage, errors.Join(err, f.err))
 	}
 	f.defaults()
 	if f.err != nil {
 		return nil, fmt.Errorf("%s: %w", file, f.err)
 	}
+	if len(f.spec.Bootstrap) == 0 && f.connector {
+		return nil, fmt.Errorf("%s: there is no source.cluster.bootstrap.servers", file)
+	}
 	if len(f.spec.Bootstrap) == 0 {
 		return nil, fmt.Errorf("%s: there is no %s.bootstrap.servers", file, f.from)
 	}
-	return &mm2Import{Flow: f.from + "->" + f.to, Spec: f.spec, Lines: f.props}, nil
+	return &mm2Import{Flow: f.from + "->" + f.to, Spec: f.spec, Lines: f.props, client: client}, nil
 }
 
 // value gives a property, the last one if it is there more than once.
@@ -158,21 +92,17 @@ func (f *mm2File) value(key string) string {
 	return ""
 }
 
-func list(s string) []string {
-	var out []string
-	for part := range strings.SplitSeq(s, ",") {
-		if part = strings.TrimSpace(part); part != "" {
-			out = append(out, part)
-		}
-	}
-	return out
+// isFlow distinguishes "a->b" from a setting of that flow, such as "a->b.emit.heartbeats".
+func (f *mm2File) isFlow(name string) bool {
+	_, to, ok := strings.Cut(name, "->")
+	return ok && (slices.Contains(f.clusters, to) || !strings.Contains(to, "."))
 }
 
 // choose finds the flow.
 func (f *mm2File) choose(flow string) error {
 	var enabled []string
 	for _, p := range f.props {
-		if name, ok := strings.CutSuffix(p.Key, ".enabled"); ok && strings.Contains(name, "->") && strings.EqualFold(f.value(p.Key), "true") && !slices.Contains(enabled, name) {
+		if name, ok := strings.CutSuffix(p.Key, ".enabled"); ok && f.isFlow(name) && strings.EqualFold(f.value(p.Key), "true") && !slices.Contains(enabled, name) {
 			enabled = append(enabled, name)
 		}
 	}
@@ -219,7 +149,7 @@ func (f *mm2File) defaults() {
 
 // expression joins MirrorMaker's list of Java expressions into one in RE2.
 func (f *mm2File) expression(p *mm2Line) (string, error) {
-	parts := list(p.value)
+	parts := properties.List(p.value)
 	for i, part := range parts {
 		if _, err := regexp.Compile(part); err != nil {
 			return "", fmt.Errorf("line %d: %s: the Java expression %q is not valid RE2: %w; override it with --topics, --exclude or --groups", p.Line, p.Key, part, err)

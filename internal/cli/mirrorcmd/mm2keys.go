@@ -9,13 +9,17 @@ import (
 
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
+	"tidemark/internal/properties"
 	"tidemark/internal/source"
 )
 
 // fate decides what becomes of one property, and takes over what it says.
 func (f *mm2File) fate(p *mm2Line) (fate, why string) {
 	key := p.Key
-	if key == "clusters" || strings.HasSuffix(key, ".enabled") && strings.Contains(key, "->") {
+	if properties.IsProviderKey(key) {
+		return mm2Needless, "references are resolved during the import"
+	}
+	if key == "clusters" || strings.HasSuffix(key, ".enabled") && f.isFlow(strings.TrimSuffix(key, ".enabled")) {
 		if key != "clusters" && !strings.HasPrefix(key, f.from+"->"+f.to+".") {
 			return mm2Other, "belongs to another flow, which needs a mirror on its own target cluster"
 		}
@@ -43,10 +47,6 @@ func (f *mm2File) clusterKey(p *mm2Line, alias, key string) (fate, why string) {
 	if alias != f.from {
 		return mm2Needless, "the target is this cluster itself"
 	}
-	if key == "bootstrap.servers" {
-		f.spec.Bootstrap = list(p.value)
-		return mm2Carried, "the source's addresses"
-	}
 	role := ""
 	for _, r := range []string{"producer.", "consumer.", "admin."} {
 		if rest, ok := strings.CutPrefix(key, r); ok {
@@ -57,20 +57,6 @@ func (f *mm2File) clusterKey(p *mm2Line, alias, key string) (fate, why string) {
 		return mm2Needless, "a mirror never writes to its source"
 	}
 	return f.clientKey(p, key)
-}
-
-// clientKey is a property of the source's client.
-func (f *mm2File) clientKey(p *mm2Line, key string) (fate, why string) {
-	cfg, err := source.NewConfig([]string{"placeholder:9092"}, map[string]string{key: p.value})
-	known := strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.") || key == "security.protocol"
-	switch {
-	case err == nil && len(cfg.Unused) > 0:
-		return mm2Lost, "the mirror's client has no such property"
-	case err != nil && !known:
-		return mm2Lost, err.Error()
-	}
-	f.spec.ClientConfig[key] = p.value // what belongs together is checked at the end
-	return mm2Carried, "client property " + key
 }
 
 // mm2Seconds are intervals in seconds that become settings in milliseconds.
@@ -138,7 +124,7 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 		}
 		return f.setting("mirror.replication.factor", p.value)
 	case "config.properties.exclude", "config.properties.blacklist":
-		return f.setting("mirror.config.exclude", strings.Join(append(list(p.value), config.Default().Mirror.ConfigExclude...), ","))
+		return f.setting("mirror.config.exclude", strings.Join(append(properties.List(p.value), config.Default().Mirror.ConfigExclude...), ","))
 	case "replication.policy.class":
 		if strings.HasSuffix(p.value, "IdentityReplicationPolicy") {
 			return mm2Carried, "names stay as they are"
@@ -166,15 +152,15 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 			return known.fate, known.why
 		}
 	}
-	for _, prefix := range []string{"source.consumer.", "source.admin.", "source.", "consumer.", "admin."} {
+	for _, prefix := range []string{"source.cluster.", "source.consumer.", "source.admin.", "source.", "consumer.", "admin."} {
 		if rest, ok := strings.CutPrefix(key, prefix); ok {
-			if rest == "cluster.alias" {
+			if key == "source.cluster.alias" {
 				return mm2Needless, "names stay as they are"
 			}
 			return f.clientKey(p, rest)
 		}
 	}
-	if strings.HasPrefix(key, "security.") || strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.") {
+	if key == "bootstrap.servers" || strings.HasPrefix(key, "security.") || strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.") {
 		return f.clientKey(p, key)
 	}
 	return mm2Lost, "no equivalent in a mirror"
@@ -211,7 +197,7 @@ func (f *mm2File) seconds(p *mm2Line, to string) (fate, why string) {
 
 type mirrorImportMM2Cmd struct {
 	cmdenv.Target
-	File    string  `arg:"" help:"MirrorMaker 2's properties file (connect-mirror-maker.properties)." type:"existingfile"`
+	File    string  `arg:"" help:"MirrorMaker 2's properties file (connect-mirror-maker.properties), or a MirrorSourceConnector's JSON." type:"existingfile"`
 	Flow    string  `help:"Flow that targets this cluster. Default: the only enabled flow." placeholder:"A->B"`
 	Name    string  `help:"The mirror's name; default: the source's alias." placeholder:"NAME"`
 	Topics  *string `help:"Override the file's topics." placeholder:"RE"`
@@ -247,6 +233,9 @@ func (c *mirrorImportMM2Cmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	fmt.Fprintf(s.Err, "flow %s becomes mirror %s: source %s, topics %s, exclude %s, groups %s, %d settings, %d client properties; %d lines can't carry over\n",
 		imp.Flow, imp.Spec.Name, strings.Join(imp.Spec.Bootstrap, ","), cmdenv.OrDash(imp.Spec.Topics), cmdenv.OrDash(imp.Spec.Exclude), cmdenv.OrDash(imp.Spec.Groups),
 		len(imp.Spec.Settings), len(imp.Spec.ClientConfig), imp.lost())
+	if _, err := imp.client.Config(imp.Spec.Bootstrap); err != nil {
+		return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
+	}
 	if err := imp.Spec.Check(config.Default().Mirror); err != nil {
 		return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,16 +29,17 @@ const standbyMirror = "standby"
 // Flags are the flags of a node.
 type Flags struct {
 	DataDir   string   `help:"Directory for logs, metadata and the vault." placeholder:"DIR"`
-	Listen    string   `help:"Plaintext Kafka listener; replaces any configured listeners (default 127.0.0.1:9092)." placeholder:"HOST:PORT"`
+	Listen    string   `help:"Address of the Kafka listener for clients, which keeps its configured protocol (default 127.0.0.1:9092, plaintext)." placeholder:"HOST:PORT"`
 	Advertise string   `help:"Address advertised to clients (default: --listen)." placeholder:"HOST:PORT"`
 	HTTP      string   `help:"HTTP API listener (default 127.0.0.1:9644). Unauthenticated unless http.token.file is set." placeholder:"HOST:PORT"`
 	NodeID    *int32   `help:"The node's id, 0 or more (default 1)." placeholder:"N"`
 	Join      string   `help:"HTTP address of a node in the cluster to join on first start." placeholder:"HOST:PORT"`
 	Config    string   `help:"A server.properties file." type:"existingfile" placeholder:"FILE"`
+	KafkaEnv  bool     `help:"Also read settings from KAFKA_* and KAFKA_CFG_* variables. TIDEMARK_* variables are always read."`
 	Set       []string `help:"A setting, as in server.properties; repeatable." placeholder:"KEY=VALUE" sep:"none"`
 }
 
-// Resolve lays flags over --set over the file over the defaults.
+// Resolve lays flags over --set over the environment over the file over the defaults.
 func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 	var settings []config.Setting
 	if f.Config != "" {
@@ -46,6 +49,7 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 		}
 		settings = append(settings, fromFile...)
 	}
+	settings = append(settings, config.FromEnvironment(os.Environ(), f.KafkaEnv)...)
 	for _, arg := range f.Set {
 		one, err := config.ParseSet(arg)
 		if err != nil {
@@ -61,14 +65,13 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 	if _, _, err := net.SplitHostPort(f.Join); f.Join != "" && err != nil {
 		return nil, nil, fmt.Errorf("%w: --join %q: want HOST:PORT, the HTTP API (default port 9644) of a running node", cmdenv.ErrUsage, f.Join)
 	}
-	for _, addr := range []struct{ flag, key, value string }{{"--listen", "listeners", f.Listen}, {"--advertise", "advertised.listeners", f.Advertise}} {
+	for _, addr := range []struct{ flag, value string }{{"--listen", f.Listen}, {"--advertise", f.Advertise}} {
 		if addr.value == "" {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(addr.value); err != nil {
 			return nil, nil, fmt.Errorf("%w: %s %q: want HOST:PORT", cmdenv.ErrUsage, addr.flag, addr.value)
 		}
-		flags = append(flags, struct{ flag, key, value string }{addr.flag, addr.key, "PLAINTEXT://" + addr.value})
 	}
 	if f.NodeID != nil {
 		flags = append(flags, struct{ flag, key, value string }{"--node-id", "node.id", fmt.Sprint(*f.NodeID)})
@@ -78,8 +81,11 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 			settings = append(settings, config.Flag(fl.flag, fl.key, fl.value))
 		}
 	}
-	cfg, warnings, err := config.Resolve(settings)
-	if err != nil {
+	settings, providerErr := config.Expand(settings)
+	addresses, closed := config.AddressFlags(settings, f.Listen, f.Advertise)
+	cfg, warnings, err := config.Resolve(append(settings, addresses...))
+	warnings = append(warnings, closed...)
+	if err = errors.Join(providerErr, err); err != nil {
 		return nil, warnings, fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 	}
 	return cfg, warnings, nil
@@ -90,6 +96,7 @@ type node struct {
 	Broker *broker.Broker
 	API    *console.Server
 	log    *slog.Logger
+	cfg    *config.Broker
 }
 
 // Start brings a node up; the error names what is in the way.
@@ -130,7 +137,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 		}
 		opts.HTTPAddr = ln.Addr().String()
 	}
-	n := &node{log: logger}
+	n := &node{cfg: cfg, log: logger}
 	if n.Broker, err = broker.Open(ctx, cfg, opts); err != nil {
 		if ln != nil {
 			err = errors.Join(err, ln.Close())
@@ -199,10 +206,21 @@ func (c *StandbyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
+	n.warnOfOpenListeners(spec)
 	if err := n.ensureMirror(ctx, spec); err != nil {
 		return errors.Join(err, n.Close())
 	}
 	return n.runStandby(ctx, live)
+}
+
+// warnOfOpenListeners reports listeners that would republish a secured source's data.
+func (n *node) warnOfOpenListeners(spec mirror.Spec) {
+	protocol := strings.ToUpper(spec.ClientConfig["security.protocol"])
+	for _, l := range n.cfg.Listeners {
+		if protocol != "" && protocol != "PLAINTEXT" && n.cfg.Protocol(l.Name) == "PLAINTEXT" {
+			n.log.Warn("this listener serves a secured source's data without authentication or encryption", "listener", l.String(), "source", protocol)
+		}
+	}
 }
 
 // runStandby serves and tells of the first copy meanwhile.

@@ -1,13 +1,14 @@
 package inspect
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"testing"
 
+	"tidemark/internal/auth/tlsconfig"
 	"tidemark/internal/config"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/source"
 )
 
@@ -27,6 +28,10 @@ func TestLiterals(t *testing.T) {
 }
 
 func TestListeners(t *testing.T) {
+	mutual, err := tlsconfig.NewClient(map[string]string{"ssl.keystore.location": storetest.NewAuthority(t).Certificate("localhost")})
+	if err != nil {
+		t.Fatal(err)
+	}
 	scram := source.Config{SASL: &source.SASLConfig{Mechanism: "SCRAM-SHA-512"}}
 	for name, c := range map[string]struct {
 		src       source.Config
@@ -38,8 +43,9 @@ func TestListeners(t *testing.T) {
 		"other protocol":   {scram, []config.Listener{{Name: "SSL"}}, verdict.Fail},
 		"also open":        {scram, []config.Listener{{Name: "SASL_PLAINTEXT"}, {Name: "PLAINTEXT"}}, verdict.Fail},
 		"open on loopback": {scram, []config.Listener{{Name: "SASL_PLAINTEXT"}, {Name: "PLAINTEXT", Host: "::1"}}, verdict.Warn},
-		"other mechanism":  {source.Config{TLS: &tls.Config{}, SASL: &source.SASLConfig{Mechanism: "PLAIN"}}, []config.Listener{{Name: "SASL_SSL"}}, verdict.Fail},
-		"no client auth":   {source.Config{TLS: &tls.Config{Certificates: make([]tls.Certificate, 1)}}, []config.Listener{{Name: "SSL"}}, verdict.Fail},
+		"other mechanism":  {source.Config{TLS: mutual, SASL: &source.SASLConfig{Mechanism: "PLAIN"}}, []config.Listener{{Name: "SASL_SSL"}}, verdict.Fail},
+		"AWS IAM":          {source.Config{TLS: mutual, SASL: &source.SASLConfig{Mechanism: "AWS_MSK_IAM"}}, []config.Listener{{Name: "SASL_SSL"}}, verdict.Warn},
+		"no client auth":   {source.Config{TLS: mutual}, []config.Listener{{Name: "SSL"}}, verdict.Fail},
 	} {
 		node := *config.Default()
 		node.Listeners = c.listeners

@@ -23,14 +23,17 @@ func Listeners(node *config.Broker, src *source.Config) (notes []verdict.Note) {
 	if src.SASL != nil {
 		protocol = "SASL_" + protocol
 	}
+	serves := func(ok func(listener string) bool) bool {
+		return slices.ContainsFunc(node.Listeners, func(l config.Listener) bool { return node.Protocol(l.Name) == protocol && ok(l.Name) })
+	}
 	switch {
-	case !slices.ContainsFunc(node.Listeners, func(l config.Listener) bool { return node.Protocol(l.Name) == protocol }):
+	case !serves(func(string) bool { return true }):
 		say(verdict.Fail, "restart it with --set listeners="+protocol+"://HOST:PORT", "has no %s listener, which the source's clients use", protocol)
-	case src.SASL != nil && !slices.Contains(node.Security.Mechanisms, src.SASL.Mechanism):
+	case src.SASL != nil && src.SASL.Mechanism == "AWS_MSK_IAM":
+		say(verdict.Warn, "give applications other credentials and ACLs here", "cannot authenticate clients with AWS IAM, and IAM policies are not copied")
+	case src.SASL != nil && !serves(func(l string) bool { return slices.Contains(node.Mechanisms(l), src.SASL.Mechanism) }):
 		say(verdict.Fail, "restart it with --set sasl.enabled.mechanisms="+src.SASL.Mechanism, "does not offer SASL/%s, which the source's clients use", src.SASL.Mechanism)
-	case protocol == "SASL_PLAINTEXT" && src.SASL.Mechanism == "PLAIN":
-		say(verdict.Fail, "move the clients to SASL_SSL or SCRAM", "offers SASL/PLAIN only over TLS; the source's clients use it without")
-	case protocol == "SSL" && (len(src.TLS.Certificates) > 0 || src.TLS.GetClientCertificate != nil) && node.SSLClientAuth == "none":
+	case protocol == "SSL" && src.TLS.HasCertificate() && !serves(func(l string) bool { return node.ClientAuth(l) != "none" }):
 		say(verdict.Fail, "restart it with --set ssl.client.auth=required", "does not ask for the certificates that the source's clients present")
 	}
 	for _, l := range node.Listeners {

@@ -145,7 +145,7 @@ func unserved(settings map[string]string, node *config.Broker) []string {
 		}
 		if strings.HasSuffix(key, "sasl.enabled.mechanisms") {
 			for _, mechanism := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
-				if !slices.Contains(node.Security.Mechanisms, mechanism) {
+				if !slices.ContainsFunc(node.Listeners, func(l config.Listener) bool { return slices.Contains(node.Mechanisms(l.Name), mechanism) }) {
 					found["SASL/"+verdict.Brief(mechanism)] = true
 				}
 			}

@@ -49,7 +49,7 @@ func userNotes(credentials int, missing []string) []verdict.Note {
 	switch {
 	case len(missing) > 0:
 		note.Level, note.Detail = verdict.Fail, "no credential here for "+verdict.Names(missing)
-		note.Fix = "tidemark user add USER, with the password it has at the source"
+		note.Fix = "tidemark user add USER, with the password it has at the source, or tidemark user import"
 	case credentials == 0:
 		note.Detail = "the source has no SCRAM users"
 	}
@@ -60,7 +60,7 @@ func userNotes(credentials int, missing []string) []verdict.Note {
 func noUserListing(cfg *source.Config) verdict.Note {
 	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "the source does not support listing SCRAM users"}
 	if cfg.SASL != nil && strings.HasPrefix(cfg.SASL.Mechanism, "SCRAM") {
-		note.Level, note.Fix = verdict.Warn, "tidemark user add USER, for each application user"
+		note.Level, note.Fix = verdict.Warn, "tidemark user add USER, for each application user, or tidemark user import"
 	}
 	return note
 }

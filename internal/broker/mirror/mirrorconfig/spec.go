@@ -27,6 +27,9 @@ type Spec struct {
 	Groups  string `json:"groups,omitempty"`
 	// Settings are mirror settings, such as gap.policy.
 	Settings map[string]string `json:"settings,omitempty"`
+	// Local exempts the spec from mirror.credential.allowlist: its source and client properties
+	// come from this process's command line, or are already stored. No request can set it.
+	Local bool `json:"-"`
 }
 
 // Check says what is wrong with a spec, as far as that shows before a node
@@ -48,6 +51,9 @@ func (s Spec) Record(node config.Mirror) (meta.MirrorRecord, error) {
 	}
 	if err != nil {
 		return rec, fmt.Errorf("mirror %s: %w", s.Name, err)
+	}
+	if err := source.CheckAllowed(s.ClientConfig, node.CredentialAllowlist); err != nil && !s.Local {
+		return rec, fmt.Errorf("mirror %s: %w: %w", s.Name, ErrSpec, err)
 	}
 	cfg, err := ClientConfig(&rec, settings)
 	if err != nil {

@@ -1,0 +1,130 @@
+// Package listeners builds the TLS and SASL configuration of a node's Kafka listeners, and of
+// its connections to other brokers.
+package listeners
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"tidemark/internal/auth"
+	"tidemark/internal/auth/kerberos"
+	"tidemark/internal/auth/namerules"
+	"tidemark/internal/auth/oauth"
+	"tidemark/internal/auth/tlsconfig"
+	"tidemark/internal/config"
+	"tidemark/internal/net"
+	"tidemark/internal/properties"
+	"tidemark/internal/wire"
+)
+
+// Lookup finds a user's SCRAM credential.
+type Lookup func(user, mechanism string) (auth.Credential, bool)
+
+type builder struct {
+	cfg     *config.Broker
+	lookup  Lookup
+	log     *slog.Logger
+	replays kerberos.ReplayCache
+}
+
+// Build returns the node's listeners, ready to be bound. The error names every problem.
+func Build(ctx context.Context, cfg *config.Broker, lookup Lookup, log *slog.Logger) (all []net.Listener, err error) {
+	b := &builder{cfg: cfg, lookup: lookup, log: log}
+	for _, configured := range cfg.Listeners {
+		l := net.Listener{Name: configured.Name, Address: configured.Addr()}
+		if cfg.HasTLS(l.Name) {
+			err = errors.Join(err, locate(cfg, l.Name, "", b.addTLS(&l)))
+		}
+		if cfg.HasSASL(l.Name) {
+			err = errors.Join(err, b.addSASL(ctx, &l))
+		}
+		all = append(all, l)
+	}
+	return all, errors.Join(err, checkJoin(cfg))
+}
+
+// locate adds the listener, and the file and line of each setting that err names.
+func locate(cfg *config.Broker, listener, mechanism string, err error) (located error) {
+	for _, e := range properties.KeyErrors(err) {
+		key := e.Key
+		if s, ok := cfg.ListenerSetting(listener, mechanism, key); ok {
+			key = s.Where() + ": " + s.Key
+		}
+		located = errors.Join(located, fmt.Errorf("listener %s: %s: %w", listener, key, e.Err))
+	}
+	if located == nil {
+		return err
+	}
+	return located
+}
+
+func (b *builder) addTLS(l *net.Listener) error {
+	const rulesKey = "ssl.principal.mapping.rules"
+	props, log := b.cfg.ListenerSettings(l.Name, ""), b.log.With("listener", l.Name)
+	stores, err := tlsconfig.NewServer(props)
+	rules, rulesErr := namerules.ParseSubject(props[rulesKey])
+	if rulesErr != nil {
+		err = errors.Join(err, properties.Errorf(rulesKey, "%w", rulesErr))
+	}
+	if err != nil {
+		return err
+	}
+	stores.SetLogger(log)
+	for _, w := range stores.Warnings {
+		log.Warn(w)
+	}
+	var admit func(*x509.Certificate) error
+	if !b.cfg.HasSASL(l.Name) {
+		user := func(c *x509.Certificate) (string, error) {
+			return rules.Map(strings.TrimPrefix(auth.CertificatePrincipal(c), "User:"))
+		}
+		admit = func(c *x509.Certificate) error { _, err := user(c); return err }
+		l.PrincipalOf = func(c *x509.Certificate) string { name, _ := user(c); return "User:" + name }
+	}
+	l.TLS = stores.Server(b.cfg.ClientAuth(l.Name), admit)
+	return nil
+}
+
+func (b *builder) addSASL(ctx context.Context, l *net.Listener) (err error) {
+	o := auth.Options{
+		Mechanisms: b.cfg.Mechanisms(l.Name), Lookup: b.lookup, FailureDelay: time.Duration(b.cfg.Security.FailureDelayMs) * time.Millisecond,
+		Lifetimes: map[string]time.Duration{}, Exchanges: map[string]func() auth.Exchange{},
+	}
+	if len(o.Mechanisms) == 0 {
+		return locate(b.cfg, l.Name, "", properties.Errorf("sasl.enabled.mechanisms", "must name a mechanism"))
+	}
+	for _, mechanism := range o.Mechanisms {
+		err = errors.Join(err, locate(b.cfg, l.Name, mechanism, b.addMechanism(ctx, &o, l.Name, mechanism)))
+	}
+	verifier := auth.NewVerifier(o)
+	l.Login = func(secure bool) wire.Login { return verifier.NewLogin(secure) }
+	return err
+}
+
+func (b *builder) addMechanism(ctx context.Context, o *auth.Options, listener, mechanism string) error {
+	props, log := b.cfg.ListenerSettings(listener, mechanism), b.log.With("listener", listener)
+	login, _ := b.cfg.Login(listener, mechanism)
+	ms, _ := strconv.ParseInt(props["connections.max.reauth.ms"], 10, 64) // unset is 0
+	o.Lifetimes[mechanism] = time.Duration(min(ms, 1<<40)) * time.Millisecond
+	switch mechanism {
+	case auth.Plain:
+		if o.PlainUsers, o.PlainWithoutTLS = login.Prefixed("user_"), !b.cfg.HasTLS(listener); o.PlainWithoutTLS {
+			log.Warn("SASL/PLAIN without TLS sends passwords in clear text")
+		}
+	case auth.OAuthBearer:
+		validator, err := oauth.NewValidator(ctx, props, login, log)
+		o.Exchanges[mechanism] = func() auth.Exchange { return validator }
+		return err
+	case auth.GSSAPI:
+		server, err := kerberos.NewServer(props, login, &b.replays, log)
+		o.Exchanges[mechanism] = server.NewExchange
+		return err
+	}
+	return nil
+}

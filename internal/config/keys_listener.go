@@ -1,0 +1,48 @@
+package config
+
+// keysListener lists the keys that listener.name.NAME. can override. ListenerSettings reads them.
+func keysListener() []key {
+	mechanisms := []string{"SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN", "OAUTHBEARER", "GSSAPI"}
+	return []key{
+		{name: "ssl.keystore.location", rule: text(), doc: "JKS, PKCS12 or PEM file with the certificate chain and private key. Reloaded when it changes."},
+		{name: "ssl.keystore.type", rule: words("JKS", "PKCS12", "PEM"), doc: "Optional: the format is recognized by content."},
+		{name: "ssl.keystore.password", rule: text(), sensitive: true, doc: "Password of a JKS or PKCS12 key store."},
+		{name: "ssl.keystore.certificate.chain", rule: text(), sensitive: true, doc: "Inline PEM certificate chain."},
+		{name: "ssl.keystore.key", rule: text(), sensitive: true, doc: "Inline PEM private key."},
+		{name: "ssl.key.location", rule: text(), own: true, doc: "PEM file with the private key, if it is not in the key store."},
+		{name: "ssl.key.password", rule: text(), sensitive: true, doc: "Password of an encrypted PEM key, or of a JKS key if it differs from the store's."},
+		{name: "ssl.truststore.location", rule: text(), doc: "JKS, PKCS12 or PEM file of CAs trusted for client and broker certificates. Reloaded when it changes."},
+		{name: "ssl.truststore.type", rule: words("JKS", "PKCS12", "PEM"), doc: "Optional: the format is recognized by content."},
+		{name: "ssl.truststore.password", rule: text(), sensitive: true, doc: "Password of the trust store."},
+		{name: "ssl.truststore.certificates", rule: text(), sensitive: true, doc: "Inline PEM certificates of trusted CAs."},
+		{name: "ssl.client.auth", def: "none", rule: words("none", "requested", "required"),
+			doc: "Whether to ask for client certificates. A SASL_SSL listener with its own JAAS entry needs the listener prefix, as in Kafka."},
+		{name: "ssl.principal.mapping.rules", def: "DEFAULT", rule: text(), doc: "Rules that map a certificate's subject to a user name. A client that no rule matches is rejected."},
+		{name: "ssl.enabled.protocols", def: "TLSv1.2,TLSv1.3", rule: listOf(), doc: "Allowed TLS versions. Versions before 1.2 are never used."},
+		{name: "ssl.protocol", def: "TLSv1.3", rule: text(), doc: "TLSv1.2 limits connections to other brokers to that version."},
+		{name: "ssl.cipher.suites", rule: listOf(), doc: "Allowed cipher suites, by IANA name. TLS 1.3 needs TLS_AES_128_GCM_SHA256 in the list."},
+		{name: "ssl.endpoint.identification.algorithm", def: "https", rule: text(), doc: "Empty disables the host name check on connections to other brokers."},
+		{name: "sasl.enabled.mechanisms", def: "SCRAM-SHA-512,SCRAM-SHA-256", rule: listOf(mechanisms...),
+			doc: "Mechanisms accepted on SASL listeners. With a Kerberos JAAS entry the default is GSSAPI, as in Kafka."},
+		{name: "sasl.mechanism.inter.broker.protocol", def: "SCRAM-SHA-512", rule: words(mechanisms...),
+			doc: "SASL mechanism for connections to other brokers. The default is GSSAPI if the listener offers it."},
+		{name: jaasKey, rule: text(), sensitive: true,
+			doc: "This node's credentials for other brokers. With the prefix listener.name.NAME.MECHANISM. it also gives PLAIN users or the Kerberos keytab."},
+		{name: "connections.max.reauth.ms", def: "0", rule: longs(0), doc: "Time after which a client must reauthenticate (KIP-368); 0 for never. An OAuth session also ends with its token."},
+		{name: "sasl.kerberos.service.name", rule: text(), doc: "First component of the other brokers' Kerberos principals."},
+		{name: "sasl.kerberos.principal.to.local.rules", def: "DEFAULT", rule: listOf(), doc: "Rules that map a Kerberos principal to a user name."},
+		{name: "sasl.oauthbearer.jwks.endpoint.url", rule: text(), doc: "https, http or file URL of the issuer's signing keys. Required for OAUTHBEARER."},
+		{name: "sasl.oauthbearer.jwks.endpoint.refresh.ms", def: "3600000", rule: longs(0), doc: "Age at which the signing keys are loaded again."},
+		{name: "sasl.oauthbearer.expected.issuer", rule: text(), doc: "Required value of a token's iss claim."},
+		{name: "sasl.oauthbearer.expected.audience", rule: listOf(), doc: "Accepted values of a token's aud claim. If unset, tokens must have none."},
+		{name: "sasl.oauthbearer.allow.unverified.issuer", rule: boolean(), doc: "Without an expected issuer, false stops startup and true silences the warning."},
+		{name: "sasl.oauthbearer.allow.unverified.audience", rule: boolean(), doc: "Without an expected audience, false stops startup and true accepts any audience."},
+		{name: "sasl.oauthbearer.clock.skew.seconds", def: "30", rule: int32s(0), doc: "Tolerance for a token's timestamps."},
+		{name: "sasl.oauthbearer.sub.claim.name", def: "sub", rule: text(), doc: "Claim that contains the user name."},
+		{name: "sasl.oauthbearer.token.endpoint.url", rule: text(), doc: "https, http or file URL from which this node gets its token for other brokers."},
+		{name: "sasl.oauthbearer.client.credentials.client.id", rule: text(), doc: "Overrides the JAAS option clientId."},
+		{name: "sasl.oauthbearer.client.credentials.client.secret", rule: text(), sensitive: true, doc: "Overrides the JAAS option clientSecret."},
+		{name: "sasl.oauthbearer.scope", rule: text(), doc: "Overrides the JAAS option scope."},
+		{name: "sasl.oauthbearer.header.urlencode", def: "false", rule: boolean(), doc: "URL-encode the client id and secret in token requests."},
+	}
+}
