@@ -38,8 +38,9 @@ const copyBufferSize = 256 << 10
 
 var copyBuffers = sync.Pool{New: func() any { return new([copyBufferSize]byte) }}
 
-func (w *copyWriter) write(r *wire.Response) error {
-	pieces := r.Pieces()
+func (w *copyWriter) write(r *wire.Response) error { return w.writePieces(r.Pieces()) }
+
+func (w *copyWriter) writePieces(pieces []wire.Piece) error {
 	if len(pieces) == 1 && pieces[0].File == nil {
 		return w.flush(pieces[0].Mem)
 	}

@@ -59,9 +59,6 @@ func (w *sendfileWriter) write(r *wire.Response) error {
 	var files, bytes int64
 	for _, p := range pieces {
 		if p.File != nil {
-			if _, ok := p.File.Fd(); !ok {
-				return w.slow.write(r)
-			}
 			files++
 			bytes += p.Len
 		}
@@ -98,7 +95,13 @@ func (w *sendfileWriter) writeMem(b []byte, more bool) error {
 }
 
 func (w *sendfileWriter) writeFile(p wire.Piece) error {
-	fd, _ := p.File.Fd()
+	fd, ok := p.File.Fd()
+	if !ok {
+		return w.slow.writePieces([]wire.Piece{p})
+	}
+	if lender, ok := p.File.(interface{ ReleaseFd() }); ok {
+		defer lender.ReleaseFd()
+	}
 	w.in, w.off, w.left = int(fd), p.Off, p.Len
 	for w.left > 0 {
 		if err := w.step(w.splice); err != nil {

@@ -187,3 +187,6 @@ func (f *memFile) SyncData() error { return f.Sync() }
 func (f *memFile) Preallocate(off, n int64) error { return f.check("preallocate", true) }
 
 func (f *memFile) Fd() (uintptr, bool) { return 0, false }
+
+// ReleaseFd has nothing to release.
+func (f *memFile) ReleaseFd() {}

@@ -10,36 +10,41 @@ import (
 )
 
 // OS is the real file system of this machine.
-func OS() FS { return osFS{} }
+func OS() FS { return osFS{descriptors} }
 
-type osFS struct{}
+type osFS struct{ table *descriptorTable }
 
 const (
-	fileMode = 0o644
-	dirMode  = 0o755
+	fileMode = 0o600
+	dirMode  = 0o700
 )
 
-func (osFS) open(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, fileMode)
-	if err != nil {
-		return nil, err
-	}
-	return &osFile{f: f}, nil
-}
+func (o osFS) open(name string, flag int) (File, error) { return o.table.open(name, flag) }
 
 func (o osFS) Create(name string) (File, error) {
 	return o.open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 }
 func (o osFS) Open(name string) (File, error)          { return o.open(name, os.O_RDONLY) }
 func (o osFS) OpenReadWrite(name string) (File, error) { return o.open(name, os.O_RDWR|os.O_CREATE) }
-func (osFS) Remove(name string) error                  { return os.Remove(name) }
-func (osFS) RemoveAll(name string) error               { return os.RemoveAll(name) }
-func (osFS) Rename(from, to string) error              { return os.Rename(from, to) }
 func (osFS) Link(from, to string) error                { return os.Link(from, to) }
 func (osFS) MkdirAll(dir string) error                 { return os.MkdirAll(dir, dirMode) }
 
-func (osFS) List(dir string) ([]string, error) {
-	d, err := os.Open(dir)
+func (o osFS) Remove(name string) error {
+	return o.table.replace(name, "", func() error { return os.Remove(name) })
+}
+
+func (o osFS) RemoveAll(name string) error {
+	return o.table.withDescriptor(func() error {
+		return o.table.replace(name, "", func() error { return os.RemoveAll(name) })
+	})
+}
+
+func (o osFS) Rename(from, to string) error {
+	return o.table.replace(to, from, func() error { return os.Rename(from, to) })
+}
+
+func (o osFS) List(dir string) ([]string, error) {
+	d, err := o.table.openUntracked(dir, os.O_RDONLY)
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +68,8 @@ func (osFS) Stat(name string) (Info, error) {
 	return info, nil
 }
 
-func (osFS) SyncDir(dir string) error {
-	d, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+func (o osFS) SyncDir(dir string) error {
+	d, err := o.table.openUntracked(dir, os.O_RDONLY|syscall.O_DIRECTORY)
 	if err != nil {
 		return err
 	}
@@ -89,26 +94,6 @@ func (osFS) FreeBytes(dir string) (int64, error) { return freeBytes(dir) }
 
 // TotalBytes implements Sized.
 func (osFS) TotalBytes(dir string) (int64, error) { return totalBytes(dir) }
-
-type osFile struct{ f *os.File }
-
-func (o *osFile) ReadAt(b []byte, off int64) (int, error)  { return o.f.ReadAt(b, off) }
-func (o *osFile) WriteAt(b []byte, off int64) (int, error) { return o.f.WriteAt(b, off) }
-func (o *osFile) Close() error                             { return o.f.Close() }
-func (o *osFile) Name() string                             { return o.f.Name() }
-func (o *osFile) Truncate(size int64) error                { return o.f.Truncate(size) }
-func (o *osFile) Sync() error                              { return syncTogether(o.f, o.f.Sync) }
-func (o *osFile) SyncData() error                          { return syncTogether(o.f, func() error { return syncData(o.f) }) }
-func (o *osFile) Preallocate(off, n int64) error           { return preallocate(o.f, off, n) }
-func (o *osFile) Fd() (uintptr, bool)                      { return o.f.Fd(), true }
-
-func (o *osFile) Size() (int64, error) {
-	st, err := o.f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	return st.Size(), nil
-}
 
 // syncTogether makes f durable by own, or with others that wait on the same file system.
 func syncTogether(f *os.File, own func() error) error {

@@ -6,7 +6,8 @@
 // directory entries lost. Package faultfs wraps either and injects failures.
 //
 // Names are slash-separated paths; the package never interprets contents, never
-// retries and never syncs on its own, except in WriteAtomic. Durability is strict
+// retries a failed write, and syncs on its own only in WriteAtomic and before OS
+// closes an idle file to free its descriptor. Durability is strict
 // POSIX: a file's Sync makes its bytes durable, only SyncDir of the folder that
 // holds it makes its name durable. OS and Mem are held to the same behaviour by
 // one conformance suite; the crash model has tests of its own.
@@ -89,8 +90,10 @@ type File interface {
 	// Preallocate reserves blocks for [off, off+n) without changing Size, where
 	// the file system can; where it can't it does nothing.
 	Preallocate(off, n int64) error
-	// Fd is the descriptor for sendfile, valid until Close; ok=false in memory.
+	// Fd is the descriptor for sendfile, valid until ReleaseFd or Close. If ok is false, use ReadAt.
 	Fd() (fd uintptr, ok bool)
+	// ReleaseFd must follow each successful Fd.
+	ReleaseFd()
 }
 
 // Info describes a file or folder.

@@ -234,6 +234,9 @@ func (f *diskFile) Preallocate(off, n int64) error { return f.f.Preallocate(off,
 // Fd implements vfs.File.
 func (f *diskFile) Fd() (uintptr, bool) { return 0, false }
 
+// ReleaseFd has nothing to release.
+func (f *diskFile) ReleaseFd() {}
+
 var _ vfs.FS = (*Disk)(nil)
 
 // UsedBytes is the size of all files under dir.
