@@ -14,21 +14,18 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// decompress gives the records' bytes. None returns src itself; the others write
-// into the scratch's buffer and never beyond its limit.
-func (s *Scratch) decompress(c Codec, src []byte) ([]byte, error) {
+// decompressUpTo writes at most limit bytes into the scratch's buffer.
+func (s *Scratch) decompressUpTo(c Codec, src []byte, limit int) ([]byte, error) {
 	var err error
 	switch c {
-	case None:
-		return src, nil
 	case Gzip:
-		s.decoded, err = gunzip(s.decoded[:0], src, s.limit())
+		s.decoded, err = gunzip(s.decoded[:0], src, limit)
 	case Snappy:
-		s.decoded, err = unsnappy(s.decoded[:0], src, s.limit())
+		s.decoded, err = unsnappy(s.decoded[:0], src, limit)
 	case LZ4:
-		s.decoded, err = unlz4(s.decoded[:0], src, s.limit())
+		s.decoded, err = unlz4(s.decoded[:0], src, limit)
 	case Zstd:
-		s.decoded, err = unzstd(s.decoded[:0], src, s.limit())
+		s.decoded, err = unzstd(s.decoded[:0], src, limit)
 	default:
 		return nil, fmt.Errorf("%w: %s", ErrInvalidRecord, c)
 	}

@@ -44,8 +44,8 @@ func ConvertLegacy(b []byte, lastEpoch types.LeaderEpoch) (out []byte, converted
 	if !hasLegacy(b) {
 		return b, nil, nil
 	}
-	scratch := borrowScratch(nil)
-	defer scratch.giveBack()
+	scratch := BorrowScratch(nil)
+	defer scratch.Release()
 	var builder Builder
 	for inRange := false; ; {
 		entry, err := nextEntry(b)

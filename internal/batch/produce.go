@@ -150,8 +150,8 @@ func checkProducedRecords(raw []byte, rules ProduceRules, scratch *Scratch) (typ
 	maxTimestamp := types.NoTimestamp
 	var refused *RecordsError
 	index := int32(0)
-	shared := borrowScratch(scratch)
-	defer shared.giveBack()
+	shared := BorrowScratch(scratch)
+	defer shared.Release()
 	it := Records(raw, shared)
 	for left := len(it.rest); it.Next(); left = len(it.rest) {
 		r := &it.Record

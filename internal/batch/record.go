@@ -55,7 +55,9 @@ const DefaultMaxDecoded = 128 << 20
 type Scratch struct {
 	MaxDecoded int // bytes; 0 means DefaultMaxDecoded
 
-	decoded []byte
+	decoded  []byte
+	borrowed bool
+	share    int64 // of the decompression budget
 }
 
 func (s *Scratch) limit() int {
@@ -65,13 +67,14 @@ func (s *Scratch) limit() int {
 	return DefaultMaxDecoded
 }
 
-var scratches = sync.Pool{New: func() any { return new(Scratch) }}
+var scratches = sync.Pool{New: func() any { return &Scratch{borrowed: true} }}
 
 // maxPooled is the largest buffer in bytes that stays allocated between batches.
 const maxPooled = 4 << 20
 
-// borrowScratch gives shared memory with the limit of s, which may be nil.
-func borrowScratch(s *Scratch) *Scratch {
+// BorrowScratch gives shared memory with the limit of s, which may be nil. It counts against the
+// decompression budget until Release; meanwhile the caller must not decompress with another.
+func BorrowScratch(s *Scratch) *Scratch {
 	shared := scratches.Get().(*Scratch)
 	shared.MaxDecoded = 0
 	if s != nil {
@@ -80,11 +83,9 @@ func borrowScratch(s *Scratch) *Scratch {
 	return shared
 }
 
-// giveBack ends the use of everything decoded with a borrowed scratch.
-func (s *Scratch) giveBack() {
-	if cap(s.decoded) > maxPooled {
-		s.decoded = nil
-	}
+// Release ends the use of everything decoded with a borrowed scratch.
+func (s *Scratch) Release() {
+	s.releaseShare()
 	scratches.Put(s)
 }
 

@@ -133,7 +133,9 @@ func (l *Log) recompress(raw []byte, h *batch.Header, codec batch.Codec) ([]byte
 		o.Producer = &batch.Producer{ID: h.ProducerID, Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence}
 	}
 	b := batch.NewBuilder(o)
-	it := batch.Records(raw, &l.scratch)
+	scratch := batch.BorrowScratch(&l.scratch)
+	defer scratch.Release()
+	it := batch.Records(raw, scratch)
 	for it.Next() {
 		b.AppendRecord(&it.Record)
 	}

@@ -144,7 +144,8 @@ func (p *pin) eachRecord(start, from, to types.Offset, ts types.Millis, visit fu
 		return err
 	}
 	var raw []byte
-	var scratch batch.Scratch
+	scratch := batch.BorrowScratch(nil)
+	defer scratch.Release()
 	w := walk(f, pos, p.size)
 	defer w.done()
 	for w.next() && w.h.BaseOffset < to {
@@ -154,7 +155,7 @@ func (p *pin) eachRecord(start, from, to types.Offset, ts types.Millis, visit fu
 		if raw, err = w.raw(raw); err != nil {
 			return err
 		}
-		it := batch.Records(raw, &scratch)
+		it := batch.Records(raw, scratch)
 		for it.Next() {
 			if it.Record.Offset >= from && it.Record.Offset < to && visit(&it.Record, &w.h) {
 				return nil

@@ -366,7 +366,7 @@ func (c *conn) handle(req *wire.Request) (resp *wire.Response, err error) {
 	if err := c.login.mayHandle(req.Key); err != nil {
 		return nil, err
 	}
-	return c.server.opts.Handler.Handle(c.ctx, req)
+	return c.handleWithinBudget(req)
 }
 
 func (c *conn) release(r received) {

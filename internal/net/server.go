@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"tidemark/internal/telemetry"
+	"tidemark/internal/vfs"
 	"tidemark/internal/wire"
 )
 
@@ -93,6 +94,7 @@ type Server struct {
 	memory *semaphore.Weighted
 	// awaited is the memory of requests that others wait for while they hold theirs.
 	awaited *semaphore.Weighted
+	entries *entryBudget
 	stats   Stats
 
 	ctx      context.Context // ends when connections must
@@ -119,6 +121,7 @@ func NewServer(o Options) *Server {
 		limits:  wire.Limits{Frame: o.MaxFrameBytes, Control: o.MaxControlBytes},
 		memory:  semaphore.NewWeighted(o.MemoryBytes),
 		awaited: semaphore.NewWeighted(o.MemoryBytes),
+		entries: newEntryBudget(),
 		ctx:     ctx,
 		cancel:  cancel,
 		conns:   make(map[*conn]struct{}),
@@ -166,12 +169,19 @@ func (s *Server) accept(ln net.Listener, l Listener) {
 			continue
 		}
 		pause = 0
+		if !takeDescriptor(vfs.KafkaSockets, nc, s.opts.Logger) {
+			continue
+		}
 		c := newConn(s, nc, l)
 		if !s.admit(c) {
 			_ = nc.Close() // refused: nothing was sent yet
+			vfs.KafkaSockets.Release()
 			continue
 		}
-		s.work.Go(c.serve)
+		s.work.Go(func() {
+			defer vfs.KafkaSockets.Release()
+			c.serve()
+		})
 	}
 }
 

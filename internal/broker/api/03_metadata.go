@@ -44,17 +44,23 @@ func (c *Call) metadata(in *kmsg.MetadataRequest) (kmsg.Response, error) {
 	return c.metadataAnswer(in), nil
 }
 
+// autoCreateMax bounds the topics that one request creates. Clients retry the others.
+const autoCreateMax = 1000
+
 // createMissing makes the topics that in names and that don't exist; true if
 // there are new ones. What can't be made is left to the answer.
 func (c *Call) createMissing(in *kmsg.MetadataRequest) bool {
 	set := c.Settings()
-	made := false
+	made, tried := false, 0
 	for _, t := range in.Topics {
 		if t.Topic == nil || !validTopicName(*t.Topic) || strings.HasPrefix(*t.Topic, ViewPrefix) {
 			continue
 		}
 		if _, exists := c.Image.TopicByName(*t.Topic); exists || !c.mayCreate(*t.Topic) {
 			continue
+		}
+		if tried++; tried > autoCreateMax {
+			break
 		}
 		ask := CreateTopic{Name: *t.Topic, Partitions: set.DefaultPartitions, ReplicationFactor: set.DefaultReplicationFactor}
 		if IsInternalTopic(ask.Name) {

@@ -138,6 +138,9 @@ func (s *Server) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return unknownVersion(s, req)
 	}
 	msg, err := req.Decode()
+	if err == nil {
+		err = limitRepeats(msg)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,9 @@ import "errors"
 // with the subscribed topics; other types ("connect", …) are opaque.
 const consumerProtocolType = "consumer"
 
+// subscribedTopicsMax matches the limit on entries in a request.
+const subscribedTopicsMax = 500_000
+
 var errSubscription = errors.New("not a consumer protocol subscription")
 
 // subscribedTopics reads the topics of a ConsumerProtocolSubscription: a
@@ -22,7 +25,7 @@ func subscribedTopics(metadata []byte) ([]string, error) {
 	b := metadata[2:]
 	n := int(int32(b[0])<<24 | int32(b[1])<<16 | int32(b[2])<<8 | int32(b[3]))
 	b = b[4:]
-	if n < 0 || n > len(b)/2 {
+	if n < 0 || n > min(len(b)/2, subscribedTopicsMax) {
 		return nil, errSubscription
 	}
 	topics := make([]string, 0, n)
