@@ -129,7 +129,10 @@ func (p *Partition) accept(now types.Millis, own *Own, ev Fetched, v replica.Ver
 func (p *Partition) accepted(own *Own, ev Fetched, v replica.Verdict) {
 	p.realignedAt, p.vouch = types.NoLeaderEpoch, vouchFor{}
 	p.copied, p.facts.Copied, p.givenUp = true, true, givenUp{}
-	p.trouble, p.contradictions = trouble{}, 0
+	p.contradictions = 0
+	if p.trouble.reason != DiskFull || v.Append == 0 {
+		p.trouble = trouble{}
+	}
 	end := own.LogEnd
 	if v.Append > 0 {
 		end, p.rounds.copied = ev.Reply.Batches[v.Append-1].Next, true

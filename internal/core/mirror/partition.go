@@ -468,6 +468,9 @@ func (p *Partition) logDone(now types.Millis, own *Own, out *Effects) {
 	case cutting:
 		p.cutDone(own, out)
 	case appending:
+		if p.trouble.reason == DiskFull {
+			p.trouble = trouble{}
+		}
 		p.appended(now, own, out)
 	}
 }

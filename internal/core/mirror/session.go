@@ -437,7 +437,7 @@ func (p *Partition) ready(own *Own, out *Effects) {
 		p.propose(ForMirroring, rec, out)
 		return
 	}
-	if p.trouble.reason != SourceAuth { // only a fetch shows that READ has been granted
+	if p.trouble.reason != SourceAuth && p.trouble.reason != DiskFull { // only a fetch or an append shows that these are over
 		p.trouble = trouble{}
 	}
 	p.fetch(own, out)
