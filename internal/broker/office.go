@@ -2,6 +2,10 @@ package broker
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/broker/controller"
@@ -10,6 +14,7 @@ import (
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 )
 
 // officeNode is this node as the controller sees it.
@@ -67,14 +72,27 @@ func (b *Broker) officeChanged(image *meta.Image, c control.Change) {
 		b.logger.Debug("ISR updated", "partition", name, "isr", c.Record.ISRIDs(), "elr", c.Record.ELRIDs())
 	case control.ElectedRestored:
 		b.logger.Info("leader elected after the restore", "partition", name, "leader", c.Record.Leader, "leaderEpoch", c.Record.LeaderEpoch,
-			"logs", control.ReportsOf(image, c.Partition))
+			"logs", describeLogs(control.ReportsOf(image, c.Partition)))
 	case control.ElectedRecovered:
 		b.logger.Info("best log elected after a crash of all in-sync replicas", "partition", name, "leader", c.Record.Leader,
-			"leaderEpoch", c.Record.LeaderEpoch, "logs", control.ReportsOf(image, c.Partition))
+			"leaderEpoch", c.Record.LeaderEpoch, "logs", describeLogs(control.ReportsOf(image, c.Partition)))
 	case control.ElectedUnclean:
 		b.logger.Error("unclean election: records may be lost", "partition", name, "leader", c.Record.Leader,
-			"leaderEpoch", c.Record.LeaderEpoch, "inSyncBefore", c.Old.ISRIDs(), "logs", control.ReportsOf(image, c.Partition))
+			"leaderEpoch", c.Record.LeaderEpoch, "inSyncBefore", c.Old.ISRIDs(), "logs", describeLogs(control.ReportsOf(image, c.Partition)))
 	default:
 		b.logger.Debug("election", "partition", name, "kind", string(c.Kind), "leader", c.Record.Leader, "leaderEpoch", c.Record.LeaderEpoch)
 	}
+}
+
+// describeLogs summarizes the logs that an election chose from.
+func describeLogs(reports map[types.BrokerID]meta.LogReport) string {
+	var parts []string
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if r := reports[id]; r.Offline {
+			parts = append(parts, fmt.Sprintf("broker %d: offline", id))
+		} else {
+			parts = append(parts, fmt.Sprintf("broker %d: last epoch %d, end offset %d", id, r.LastEpoch, r.LogEnd))
+		}
+	}
+	return strings.Join(parts, "; ")
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/cli/cmdenv"
@@ -61,6 +62,9 @@ func kafkaError(err error, message string) error {
 	if err == nil || message == "" {
 		return err
 	}
+	if errors.Is(err, kerr.InvalidPartitions) { // its stock description says "below 1"
+		return fmt.Errorf("%s: %s", kerr.InvalidPartitions.Message, message)
+	}
 	return fmt.Errorf("%w: %s", err, message)
 }
 
@@ -105,6 +109,8 @@ type topicDescription struct {
 	ID         string                 `json:"id"`
 	Partitions []partitionDescription `json:"partitions"`
 	Configs    map[string]string      `json:"configs"`
+
+	overridden []string // keys set on the topic itself
 }
 
 type partitionDescription struct {
@@ -135,7 +141,7 @@ func (c *topicDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if slices.ContainsFunc(d.Partitions, func(p partitionDescription) bool { return p.Leader < 0 }) {
 		fmt.Fprintf(s.Err, "Partitions with leader -1 are offline and their offsets are unknown; `tidemark cluster elect --topic=%s --dry-run` shows why.\n", d.Name)
 	}
-	return c.Print(s.Out, d, func() cmdenv.Table {
+	err = c.Print(s.Out, d, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"PARTITION", "LEADER", "EPOCH", "START", "END", "REPLICAS", "ISR"}}
 		for _, p := range d.Partitions {
 			out.Rows = append(out.Rows, []string{fmt.Sprint(p.Partition), fmt.Sprint(p.Leader), fmt.Sprint(p.LeaderEpoch),
@@ -143,6 +149,26 @@ func (c *topicDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		}
 		return out
 	})
+	if err != nil || c.Output != "table" && c.Output != "wide" {
+		return err
+	}
+	return d.printSettings(s, c.Output == "wide")
+}
+
+// printSettings lists the topic's own settings, or all of them.
+func (d *topicDescription) printSettings(s cmdenv.Streams, all bool) error {
+	out := cmdenv.Table{Columns: []string{"SETTING", "VALUE"}}
+	for _, key := range slices.Sorted(maps.Keys(d.Configs)) {
+		if all || slices.Contains(d.overridden, key) {
+			out.Rows = append(out.Rows, []string{key, cmdenv.OrDash(d.Configs[key])})
+		}
+	}
+	if len(out.Rows) == 0 {
+		fmt.Fprintln(s.Err, "No settings of its own are visible; -o wide lists the defaults.")
+		return nil
+	}
+	fmt.Fprintln(s.Out)
+	return out.Write(s.Out, all)
 }
 
 func (c *topicDescribeCmd) describeTopic(ctx context.Context, adm *kadm.Client, name string) (*topicDescription, error) {
@@ -175,6 +201,9 @@ func (c *topicDescribeCmd) describeTopic(ctx context.Context, adm *kadm.Client, 
 		for _, kv := range rc.Configs {
 			if kv.Value != nil {
 				d.Configs[kv.Key] = *kv.Value
+			}
+			if kv.Source.String() == "DYNAMIC_TOPIC_CONFIG" {
+				d.overridden = append(d.overridden, kv.Key)
 			}
 		}
 	}

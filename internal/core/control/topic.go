@@ -172,7 +172,7 @@ func CreatePartitions(image *meta.Image, r CreatePartitionsRequest, me Me, limit
 	}
 	have := t.Record.Partitions
 	if r.Count <= have || r.Count > partitionsPerTopicMax {
-		return nil, fmt.Errorf("%w: topic %s has %d partitions, %d are requested", ErrInvalidPartitions, t.Record.Name, have, r.Count)
+		return nil, fmt.Errorf("%w: topic %s has %d partitions, %d are requested; the count must increase, to at most %d", ErrInvalidPartitions, t.Record.Name, have, r.Count, partitionsPerTopicMax)
 	}
 	born := birth{minISR: r.MinISR, timelineID: r.TimelineID, mirrors: r.Mirrors}
 	if err := born.check(r.Count - have); err != nil {
