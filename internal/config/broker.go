@@ -20,7 +20,8 @@ type Broker struct {
 	Metadata      string   // "embedded", or etcd://host:port,...
 	MetadataDir   string   // folder of the embedded store; empty: <first log dir>/metadata
 	MetadataTTLMs types.Millis
-	MetadataJoin  string // HTTP address of a node whose cluster this one joins at its first start
+	MetadataJoin  string   // HTTP address of a node whose cluster this one joins at its first start
+	MetadataSeeds []string // HTTP addresses through which nodes find or found their cluster
 	// Where the other members of the embedded store reach this one, once there are others.
 	MetadataHost                         string // empty: the first advertised listener's
 	MetadataPeerPort, MetadataClientPort int32  // 0: any free one, kept from then on
@@ -39,6 +40,7 @@ type Broker struct {
 	MaxConnectionsPerIP   int32
 	ConnectionsMaxIdleMs  types.Millis
 	HTTPListener          string // host:port of the admin API; empty: none
+	HTTPAllowedHosts      []string
 	HTTPTokenFile         string // the secret that it asks for; empty: none
 	HTTPReadTokenFile     string // a second one, for reading alone; empty: none
 

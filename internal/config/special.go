@@ -62,6 +62,7 @@ func (b *Broker) special() []error {
 	if b.Metadata != "embedded" && !strings.HasPrefix(b.Metadata, "etcd://") {
 		fault("metadata", "embedded, or etcd://host:port[,host:port...]")
 	}
+	b.checkSeeds(fault)
 	b.metadataSecurity(fault)
 	b.security(fault)
 	return append(faults, b.relations(fault)...)

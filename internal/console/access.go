@@ -38,6 +38,8 @@ type Access struct {
 	Token string
 	// ReadToken, beside Token, lets its holder look: what GET tells, but for records and secrets. Empty: there is none.
 	ReadToken string
+	// Hosts are the names, besides localhost and IP addresses, of an API without a token.
+	Hosts []string
 	// Audit is told of refused requests; nil for none.
 	Audit *telemetry.Audit
 	// CertFile and KeyFile are PEM files; empty: no TLS. Renewed ones are taken up without a restart.

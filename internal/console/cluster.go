@@ -64,6 +64,8 @@ type Cluster struct {
 	Closed []mirror.Closed `json:"closed"`
 	// Leaderless are the partitions without a leader.
 	Leaderless []control.Outage `json:"leaderless"`
+	// SingleReplica counts the partitions that depend on one node.
+	SingleReplica int `json:"singleReplica"`
 }
 
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
@@ -82,6 +84,11 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 	c.Supported, c.Recovery = s.node.Membership().Features(), s.node.Membership().Recovery()
 	c.Closed = mirror.ClosedForSwitchover(image, types.Millis(time.Now().UnixMilli()))
 	c.Leaderless = control.Outages(image)
+	for p := range image.Partitions() {
+		if p.Record != nil && len(p.Record.Replicas)-len(p.Record.Adding) == 1 {
+			c.SingleReplica++
+		}
+	}
 	var err error
 	if c.Members, err = s.node.Membership().Members(r.Context()); err != nil {
 		return err

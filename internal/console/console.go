@@ -27,8 +27,8 @@ import (
 	"tidemark/internal/browse"
 	"tidemark/internal/console/web"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/vault"
 	tidenet "tidemark/internal/net"
+	"tidemark/internal/vault"
 )
 
 // Limits of the HTTP server.
@@ -111,13 +111,13 @@ func Listen(addr string) (net.Listener, error) {
 // Serve answers on ln until Close, which closes it. It fails if access names a certificate that can't be used.
 func Serve(ln net.Listener, node Node, access Access, log *slog.Logger) (*Server, error) {
 	ctx, stop := context.WithCancel(context.Background())
-	ln, err := access.secure(ctx, ln, log)
+	ln, err := access.secure(ctx, tidenet.LimitHTTP(ln, log), log)
 	if err != nil {
 		stop()
 		return nil, err
 	}
 	s := &Server{node: node, access: access, log: log, ln: ln, stop: stop}
-	s.http = &http.Server{Handler: s.handler(), ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
+	s.http = &http.Server{Handler: s.guardHosts(s.handler()), ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	s.work.Go(func() { s.trends.Run(ctx, node, node.Mirrors().List) })
 	s.work.Go(func() {

@@ -74,7 +74,7 @@ func fromDatabase(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) 
 
 func fromFolders(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) {
 	alone, err := embed.WasLone(broker.MetadataDir(cfg))
-	if err == nil && (!alone || cfg.MetadataJoin != "") {
+	if err == nil && (!alone || cfg.MetadataJoin != "" || len(cfg.MetadataSeeds) > 1) {
 		err = fmt.Errorf("the metadata in %s was one copy of several, and other nodes may hold partitions that this node does not: "+
 			"make an intact member the only one (tidemark cluster reset), or restore from a database (--from-database)", broker.MetadataDir(cfg))
 	}

@@ -65,6 +65,7 @@ func startLine(id int32, join, metadata string, tls bool) string {
 	} else {
 		line += " --join " + join
 	}
+	line += " --set http.token.file=FILE"
 	if tls {
 		line += " --set metadata.ssl.keystore.location=FILE --set metadata.ssl.truststore.location=FILE"
 	}

@@ -34,6 +34,7 @@ type Flags struct {
 	HTTP      string   `help:"HTTP API listener (default 127.0.0.1:9644). Unauthenticated unless http.token.file is set." placeholder:"HOST:PORT"`
 	NodeID    *int32   `help:"The node's id, 0 or more (default 1)." placeholder:"N"`
 	Join      string   `help:"HTTP address of a node in the cluster to join on first start." placeholder:"HOST:PORT"`
+	Seeds     string   `help:"HTTP addresses of the cluster's nodes, the same on each. They can start in any order." placeholder:"HOST:PORT,..."`
 	Config    string   `help:"A server.properties file." type:"existingfile" placeholder:"FILE"`
 	KafkaEnv  bool     `help:"Also read settings from KAFKA_* and KAFKA_CFG_* variables. TIDEMARK_* variables are always read."`
 	Set       []string `help:"A setting, as in server.properties; repeatable." placeholder:"KEY=VALUE" sep:"none"`
@@ -61,6 +62,7 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 		{"--data-dir", "log.dirs", f.DataDir},
 		{"--http", "http.listener", f.HTTP},
 		{"--join", "metadata.join", f.Join},
+		{"--seeds", "metadata.seeds", f.Seeds},
 	}
 	if _, _, err := net.SplitHostPort(f.Join); f.Join != "" && err != nil {
 		return nil, nil, fmt.Errorf("%w: --join %q: want HOST:PORT, the HTTP API (default port 9644) of a running node", cmdenv.ErrUsage, f.Join)
@@ -130,20 +132,13 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 			return nil, errors.New("http.read.token.file and http.token.file hold the same token, which would give readers full access; generate another with `openssl rand -hex 32`")
 		}
 	}
-	var ln net.Listener
-	if cfg.HTTPListener != "" {
-		if ln, err = console.Listen(cfg.HTTPListener); err != nil {
-			return nil, err
-		}
-		opts.HTTPAddr = ln.Addr().String()
-	}
-	n := &node{cfg: cfg, log: logger}
-	if n.Broker, err = broker.Open(ctx, cfg, opts); err != nil {
-		if ln != nil {
-			err = errors.Join(err, ln.Close())
-		}
+	limitHeap(logger)
+	access.Hosts = allowedHosts(cfg)
+	opened, ln, err := (&bootstrap{cfg: cfg, opts: opts, access: access}).open(ctx)
+	if err != nil {
 		return nil, err
 	}
+	n := &node{Broker: opened, cfg: cfg, log: logger}
 	access.Audit = n.Broker.Audit()
 	if ln != nil {
 		if n.API, err = console.Serve(ln, console.NodeOf(n.Broker), access, logger); err != nil {
@@ -253,7 +248,12 @@ func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
 	case !errors.Is(err, mirror.ErrUnknownMirror):
 		return err
 	}
-	if err := mirrors.Create(ctx, spec); err != nil {
+	if err := n.awaitSeedNodes(ctx); err != nil {
+		return err
+	}
+	if err := mirrors.Create(ctx, spec); errors.Is(err, mirror.ErrExists) {
+		return nil // another node with the same command line created it, and starts it
+	} else if err != nil {
 		return err
 	}
 	return mirrors.Start(ctx, spec.Name)

@@ -95,9 +95,13 @@ func (s *Server) dial(ctx context.Context) (*etcd.Store, error) {
 // startMember starts one member of several. A voter waits for the quorum and
 // answers itself; a learner asks the others until it is promoted.
 func (s *Server) startMember(ctx context.Context, fresh bool) error {
+	if err := s.followHost(); err != nil {
+		return err
+	}
+	s.warnOfIgnoredPorts()
 	if !s.place.Joined {
 		if err := s.askToJoin(ctx); err != nil {
-			return err
+			return JoinError{err}
 		}
 		if !s.place.Voter {
 			return s.startClient(ctx)
@@ -112,13 +116,6 @@ func (s *Server) startMember(ctx context.Context, fresh bool) error {
 		fresh = !ran
 	}
 	if !fresh {
-		moved, err := s.place.moved(s.o)
-		if err == nil && moved {
-			err = s.place.write(s.o.Dir)
-		}
-		if err != nil {
-			return err
-		}
 		if s.o.mayListen() != nil {
 			s.o.Logger.Warn("metadata: this member is reachable from other machines without TLS; set metadata.ssl.*, or metadata.plaintext=true if that is intended", "at", s.place.Peer)
 		}
@@ -306,7 +303,7 @@ func (s *Server) standIn() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, err := s.store.get(s.ctx)
-	if err != nil || s.place == nil || s.place.Peer == "" {
+	if err != nil || s.place == nil || s.place.Peer == "" || s.followHost() != nil {
 		return false
 	}
 	all, err := now.Members(s.ctx)

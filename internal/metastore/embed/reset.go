@@ -28,6 +28,9 @@ func Reset(ctx context.Context, o Options, settle func(context.Context, metastor
 	}
 	s := newServer(o, lock)
 	s.place = p
+	if err := s.followHost(); err != nil {
+		return errors.Join(err, s.Close())
+	}
 	cfg := s.config(p)
 	cfg.ForceNewCluster = true
 	err = s.launch(cfg)

@@ -46,6 +46,9 @@ func Listeners(node *config.Broker, src *source.Config) (notes []verdict.Note) {
 		}
 		say(level, "remove that listener, or make it "+protocol, "serves a %s source's data without security on %s", protocol, l)
 	}
+	if host, _, err := net.SplitHostPort(node.HTTPListener); err == nil && node.HTTPTokenFile == "" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		say(verdict.Fail, "restart it with --set http.token.file=FILE", "serves its admin API on %s without a token", node.HTTPListener)
+	}
 	if len(notes) == 0 {
 		notes = []verdict.Note{{Area: verdict.Listeners, Level: verdict.Pass, Detail: protocol + " is served, as at the source"}}
 	}
