@@ -54,6 +54,7 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 	f("node 9: there is no such node", "cluster", "replace", "9")
 	f("no member abc", "cluster", "remove", "abc")
 	f("nope", "cluster", "elect", "--topic", "nope")
+	f("nope", "cluster", "rebalance", "--topic", "nope")
 	f("no partition waits", "cluster", "recover")
 	f("junk", "cluster", "restore", junk, "--data-dir", dir)
 	f(dir, "cluster", "reset", "--data-dir", dir)

@@ -157,7 +157,8 @@ func (h *host) start() {
 		if !h.node.Running() {
 			h.site.t.Fatalf("the node on %s exited", h.name)
 		}
-		return strings.Contains(h.node.LogEnd(1<<20), "HTTP API is up")
+		log := h.node.LogEnd(1 << 20)
+		return strings.Contains(log, "HTTP API is up") || strings.Contains(log, "waiting to join or found")
 	})
 	if h.node.Args[0] == "standby" { // it creates its mirror after opening the API
 		h.run(&step{command: "tidemark mirror status standby"})

@@ -24,6 +24,7 @@ import (
 type ClusterCmd struct {
 	Status       clusterStatusCmd       `cmd:"" help:"Show the brokers, the controller, the metadata quorum and feature levels."`
 	Add          clusterAddCmd          `cmd:"" help:"Check that a node can join, and print its start command."`
+	Rebalance    clusterRebalanceCmd    `cmd:"" help:"Add replicas, and spread replicas and leaders over all brokers. Uses --bootstrap."`
 	Replace      clusterReplaceCmd      `cmd:"" help:"Release a permanently lost node's id for a new machine."`
 	Remove       clusterRemoveCmd       `cmd:"" help:"Permanently remove a member from the metadata quorum."`
 	Decommission clusterDecommissionCmd `cmd:"" help:"Move every replica off a broker, and wait until it is empty."`
@@ -49,6 +50,9 @@ func (c *clusterStatusCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	fmt.Fprintf(s.Out, "cluster %s, controller %d, %s\n\n", st.ClusterID, st.Controller, levelsText(st))
 	if len(st.Leaderless) > 0 {
 		fmt.Fprintf(s.Out, "OFFLINE: %s.\nList the leaderless partitions with `tidemark cluster elect --dry-run`.\n\n", control.SummarizeOutages(st.Leaderless))
+	}
+	if st.SingleReplica > 0 && len(st.Brokers) > 1 {
+		fmt.Fprintf(s.Out, "WARNING: %d partitions have only one replica; `tidemark cluster rebalance` adds more.\n\n", st.SingleReplica)
 	}
 	if err := brokerTable(st).Write(s.Out, c.Output == "wide"); err != nil {
 		return err

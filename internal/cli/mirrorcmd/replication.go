@@ -14,7 +14,7 @@ func replicationText(r mirror.Replication) string {
 	}
 	text := fmt.Sprintf("replicas of new topics %d: %s", r.New, by)
 	if r.Fewer > 0 {
-		text += fmt.Sprintf("\n%d partitions have fewer: existing topics keep their replicas; add more with kafka-reassign-partitions", r.Fewer)
+		text += fmt.Sprintf("\n%d partitions have fewer: existing topics keep their replicas; add more with tidemark cluster rebalance", r.Fewer)
 	}
 	return text
 }

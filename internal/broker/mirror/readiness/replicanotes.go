@@ -39,8 +39,8 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 		}
 	}
 	say(rejecting, verdict.Fail, "too few in-sync replicas to accept writes with acks=all", "tidemark cluster status")
-	say(few, verdict.Warn, fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible), "add replicas with kafka-reassign-partitions.sh")
-	say(single, verdict.Warn, "only one replica", "add nodes with tidemark serve --join, then replicas with kafka-reassign-partitions.sh")
+	say(few, verdict.Warn, fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible), "tidemark cluster rebalance")
+	say(single, verdict.Warn, "only one replica", "add nodes with tidemark serve --join, then run tidemark cluster rebalance")
 	say(lagging, verdict.Warn, "some replicas are out of sync", "tidemark cluster status")
 	if least > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})
