@@ -66,13 +66,14 @@ var ErrClaim = errors.New("a demo check failed")
 
 // story is one run.
 type story struct {
-	opts    Options
-	out     io.Writer
-	logger  *slog.Logger
-	dir     string
-	report  Report
-	source  *broker.Broker
-	standby *broker.Broker
+	opts       Options
+	out        io.Writer
+	logger     *slog.Logger
+	dir        string
+	report     Report
+	source     *broker.Broker
+	sourceAddr string
+	standby    *broker.Broker
 	// clients of both sides; the source's is made anew after its restart.
 	atSource, atStandby *kgo.Client
 }
@@ -104,8 +105,10 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 	}
 	s.report.TookMillis = time.Since(begin).Milliseconds()
 	s.say("%d checks ran in %s.", len(s.report.Claims), time.Since(begin).Round(time.Millisecond))
-	if o.Stay {
-		s.stay(ctx)
+	if o.Stay && s.verdict() == nil {
+		if err := s.live(ctx); ctx.Err() == nil {
+			return s.report, err
+		}
 	}
 	return s.report, s.verdict()
 }
@@ -168,7 +171,8 @@ func (s *story) startBoth(ctx context.Context) error {
 	if s.standby, err = s.openNode(ctx, "standby", "127.0.0.1:0"); err != nil {
 		return fmt.Errorf("standby: %w", err)
 	}
-	if s.atSource, err = connect(s.source.KafkaAddr()); err != nil {
+	s.sourceAddr = s.source.KafkaAddr()
+	if s.atSource, err = connect(s.sourceAddr); err != nil {
 		return err
 	}
 	if s.atStandby, err = connect(s.standby.KafkaAddr()); err != nil {
@@ -188,12 +192,6 @@ func (s *story) startBoth(ctx context.Context) error {
 // sides are both clusters for the comparison.
 func (s *story) sides() (source, standby compare.Side) {
 	return compare.Side{Name: "source", Client: s.atSource}, compare.Side{Name: "standby", Client: s.atStandby}
-}
-
-// stay keeps both nodes up for the curious.
-func (s *story) stay(ctx context.Context) {
-	s.say("\nThe standby stays up at %s. Press Ctrl-C to stop.", s.standby.KafkaAddr())
-	<-ctx.Done()
 }
 
 func (s *story) close() error {

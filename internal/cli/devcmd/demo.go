@@ -11,7 +11,7 @@ import (
 
 // DemoCmd is `tidemark demo`.
 type DemoCmd struct {
-	Once bool   `help:"Exit after the demo instead of leaving the nodes running."`
+	Once bool   `help:"Exit after the demo instead of serving the web console with live traffic."`
 	JSON bool   `help:"Print results as JSON, and the narration to standard error."`
 	Dir  string `help:"Data directory for both nodes (default: a temporary one)." placeholder:"DIR"`
 }
