@@ -101,13 +101,13 @@ func commandDeps(more ...string) []string {
 // earlier layers. "." is the root.
 var mirrorLayers = [][]string{
 	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
-	{"status"},
+	{"status", "logcopy"},
 	{"eventlog"},
 	{"host"},
-	{"peer", "copier"},
+	{"peer", "copier", "aclfence"},
 	{"metasync", "groupsync", "verify", "preview"},
 	{"exactlyonce", "readiness"},
-	{"failover", "failback", "switchover", "drill"},
+	{"failover", "failback", "switchover", "drill", "kafkareturn"},
 	{"."},
 }
 

@@ -39,6 +39,7 @@ var helpExamples = map[string][]string{
 	"mirror failover":     {"standby --dry-run", "standby --consistent", "standby --topic orders --yes"},
 	"mirror failback":     {"standby-back --plan 3f09ce0f0b0b", "standby --rollback"},
 	"mirror switchover":   {"standby --reverse --timeout 5m"},
+	"mirror return":       {"standby --admin-config admin.properties --dry-run", "standby --rebuild orders --append clicks", "standby --to new-kafka:9092"},
 	"mirror drill":        {"standby friday", "delete friday"},
 	"vault replay":        {"100-105-63989bff3337 --topic recovered --create"},
 	"events":              {"--since 1h --kind CUT", "--watch"},

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/kafkareturn"
 )
 
 // Changes are the verbs that change sides.
@@ -19,6 +20,8 @@ type Changes interface {
 	AcceptGap(ctx context.Context, name string, topics []string) ([]string, error)
 	Reopen(ctx context.Context, topics []string) ([]string, error)
 	Drills
+	// Returns is the service that returns topics to Apache Kafka.
+	Returns() *kafkareturn.Service
 }
 
 // Done is what a verb did, in words.

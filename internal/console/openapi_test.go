@@ -159,6 +159,9 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("GroupPast", mirror.GroupPast{})
 	f("PreviewRequest", mirror.PreviewRequest{})
 	f("SwitchoverRequest", mirror.SwitchoverRequest{})
+	for _, v := range returnSchemas {
+		f(reflect.TypeOf(v).Name(), v)
+	}
 	f("TopicsRequest", TopicsRequest{})
 	f("DrillRequest", mirror.DrillRequest{})
 	f("DrillReport", mirror.DrillReport{})

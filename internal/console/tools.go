@@ -26,13 +26,13 @@ type MirrorTools interface {
 }
 
 func (s *Server) toolRoutes() []route {
-	return []route{
+	return append(s.returnRoutes(), []route{
 		{"GET", "/api/v1/mirrors/{name}/verify", s.mirrorLastVerify},
 		{"GET", "/api/v1/mirrors/{name}/groups", s.mirrorGroups},
 		{"GET", "/api/v1/mirrors/{name}/check", s.mirrorCheck},
 		{"POST", "/api/v1/mirrors/{name}/refetch", s.mirrorRefetch},
 		{"PATCH", "/api/v1/mirrors/{name}", s.mirrorAlter},
-	}
+	}...)
 }
 
 func (s *Server) mirrorLastVerify(w http.ResponseWriter, r *http.Request) error {

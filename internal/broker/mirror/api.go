@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/broker/mirror/switchover"
 )
@@ -47,6 +48,9 @@ func (m *Mirrors) FailoverOf(ctx context.Context, name string, o status.Failover
 
 // Failback turns topics that were written here into mirrors of the source.
 func (m *Mirrors) Failback(ctx context.Context, name string, r status.FailbackRequest) (status.Preview, error) {
+	if err := m.returns.Undisturbed(r.Topics); err != nil {
+		return status.Preview{}, err
+	}
 	return m.failbacks.Failback(ctx, name, r)
 }
 
@@ -67,6 +71,9 @@ func (m *Mirrors) Switchover(ctx context.Context, name string, r status.Switchov
 
 // Reopen lifts the fences that a switchover left on this cluster.
 func (m *Mirrors) Reopen(ctx context.Context, topics []string) ([]string, error) {
+	if err := m.returns.Undisturbed(topics); err != nil {
+		return nil, err
+	}
 	return m.switchovers.Reopen(ctx, topics)
 }
 
@@ -94,3 +101,6 @@ func (m *Mirrors) Verify(ctx context.Context, name string, progress func(status.
 func (m *Mirrors) LastVerify(name string) (status.VerifyReport, error) {
 	return m.verifier.LastVerify(name)
 }
+
+// Returns is the service that returns topics to Apache Kafka.
+func (m *Mirrors) Returns() *kafkareturn.Service { return m.returns }

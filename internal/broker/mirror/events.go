@@ -35,7 +35,7 @@ func (m *Mirrors) Events() []status.Event {
 			m.env.Logger.Warn("cannot list the vault for the event log", "err", err)
 		}
 		for i := range entries {
-			if e := &entries[i]; !inVault[e.ID] && e.Damaged == "" {
+			if e := &entries[i]; !inVault[e.ID] && e.Damaged == "" && !e.IsImported() {
 				list = append(list, m.cutEvent(image, e))
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror/failback"
 	"tidemark/internal/broker/mirror/failover"
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/switchover"
@@ -29,6 +30,7 @@ type Mirrors struct {
 	failbacks   *failback.Service
 	switchovers *switchover.Service
 	drills      *drill.Service
+	returns     *kafkareturn.Service
 
 	mu sync.Mutex
 	// guards the following
@@ -144,7 +146,7 @@ func (m *Mirrors) reconcileRuns(image *meta.Image) {
 		gone[name].close()
 	}
 	for e := range image.Mirrors() {
-		if !wantsRun(e.Record) {
+		if m.returns.Notice(e.Record); !wantsRun(e.Record) {
 			continue
 		}
 		m.mu.Lock()

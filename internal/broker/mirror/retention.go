@@ -20,7 +20,7 @@ func Retention(image *meta.Image, node *config.Broker) func(types.TopicID, *meta
 		}
 	}
 	return func(id types.TopicID, rec *meta.PartitionRecord) log.Limits {
-		if rec == nil {
+		if t, ok := image.Topic(id); rec == nil || ok && image.IsReturning(t.Record.Name) {
 			return log.Limits{}
 		}
 		if !rec.IsMirror() {

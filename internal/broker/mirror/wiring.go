@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/mirror/failover"
 	"tidemark/internal/broker/mirror/groupsync"
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/switchover"
@@ -30,6 +31,7 @@ func assemble(env *host.Env) *Mirrors {
 		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain,
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
+	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback)
 	groupsync.Register(env, peers, m.groupsOf)
 	peers.Handle(peer.OpState, m.stateHere)
 	peers.Handle(peer.OpGap, m.acceptGapHere)

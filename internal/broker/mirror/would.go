@@ -24,7 +24,7 @@ func (m *Mirrors) toStart(rec *meta.MirrorRecord) error {
 	case meta.WantPaused:
 		return fmt.Errorf("mirror %s is paused: %w; resume it", rec.Name, status.ErrState)
 	case meta.WantStopped:
-		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To undo that, use mirror failback --rollback. If the other cluster runs Tidemark, create a mirror there to copy the other way", rec.Name, status.ErrState)
+		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To copy the new records back, use mirror return (Apache Kafka) or a failback at the source (Tidemark). To discard them, use mirror failback --rollback", rec.Name, status.ErrState)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func (c *compactor) choose(ctx context.Context) *Partition {
 	var best *Partition
 	var most float64
 	for p := range c.set.All() {
-		if !p.compacts.Load() || !c.free(p) {
+		if !p.compacts.Load() || !c.free(p) || p.isReturning() {
 			continue
 		}
 		var what log.Cleanable

@@ -47,6 +47,9 @@ func (p *Partition) deleteBefore(o *Owned, before types.Offset, op *deleteOp) er
 	if !s.deletes {
 		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted: cleanup.policy does not include delete.", p.tp)
 	}
+	if p.isReturning() {
+		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted while it is being returned to Kafka.", p.tp)
+	}
 	if before == types.NoOffset {
 		before = o.Log().View().HighWatermark
 	}
@@ -100,4 +103,9 @@ func (p *Partition) settleDeletes() {
 func checkLow(tp types.TopicPartition, low, own types.Offset) {
 	// Invariant I-233: the low watermark is at most the leader's own log start.
 	assert.That(low <= own, "I-233: %s: low watermark %d above the log start %d", tp, low, own)
+}
+
+// isReturning reports whether a return to Kafka needs the log's records to stay.
+func (p *Partition) isReturning() bool {
+	return p.env.image != nil && p.env.image().IsReturning(p.tp.Topic)
 }

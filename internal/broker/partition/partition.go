@@ -43,6 +43,8 @@ type environment struct {
 	// the one that a leadership belongs to (R10); nil: never.
 	lapsed func() bool
 	ended  func(types.BrokerEpoch) bool
+	// image returns the newest metadata.
+	image func() *meta.Image
 	// leaderThrottle and followerThrottle hold replicas back that are being moved (KIP-73).
 	leaderThrottle, followerThrottle *throttle
 	// readFromRack is set by replica.selector.class (KIP-392).

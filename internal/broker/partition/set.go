@@ -75,6 +75,7 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, fetching Fetc
 	set.session = session
 	env := set.env
 	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
+	env.image = session.Image
 	env.keeper, env.fetching = vault, fetching
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
 		env.keeper = wrap(vault)

@@ -23,6 +23,9 @@ type MirrorCmd struct {
 	Preview    mirrorPreviewCmd    `cmd:"" help:"Show what a failback would truncate, and its plan id."`
 	Failback   mirrorFailbackCmd   `cmd:"" help:"Turn local topics into mirrors, moving divergent records to the vault."`
 	Switchover mirrorSwitchoverCmd `cmd:"" help:"Take over without data loss: fence the source, catch up and promote."`
+	Return     mirrorReturnCmd     `cmd:"" help:"Copy new records and group offsets back to Apache Kafka, and become its standby again."`
+	SaveTail   mirrorSaveTailCmd   `cmd:"" name:"save-tail" help:"After a failover, save the records that only Apache Kafka has in the vault."`
+	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence that a switchover left on Apache Kafka."`
 	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
 	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`
 	Drill      mirrorDrillCmd      `cmd:"" help:"Rehearse a failover on a disposable, writable fork."`

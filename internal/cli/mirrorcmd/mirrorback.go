@@ -119,11 +119,13 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 
 type mirrorSwitchoverCmd struct {
 	named
-	Timeout time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
-	Settle  time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
-	Reverse bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
-	DryRun  bool          `help:"Describe the switchover without performing it."`
-	Yes     bool          `short:"y" help:"Do not ask for confirmation."`
+	adminFlag
+	FenceACL bool          `name:"fence-acl" help:"Stop the producers of an Apache Kafka source with a DENY ACL."`
+	Timeout  time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
+	Settle   time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
+	Reverse  bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
+	DryRun   bool          `help:"Describe the switchover without performing it."`
+	Yes      bool          `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -139,7 +141,10 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req.StartID = start
+	req.StartID, req.FenceACL = start, c.FenceACL
+	if req.AdminConfig, err = c.adminProperties(); err != nil {
+		return err
+	}
 	if !c.DryRun {
 		warning := fmt.Sprintf("This fences the source of mirror %s and makes its topics writable here once everything is copied. Ctrl-C before then cancels the switchover.", c.Name)
 		if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {

@@ -50,7 +50,9 @@ func UpdateMirror(image *meta.Image, record meta.MirrorRecord, me Me) (meta.Plan
 	if !ok {
 		return meta.Plan{}, fmt.Errorf("mirror %s: %w", record.Name, ErrUnknownMirror)
 	}
-	if old.Record.SourceClusterID != "" && record.SourceClusterID != old.Record.SourceClusterID {
+	ret := old.Record.Return
+	returned := ret.Active() && ret.Committed() && ret.ClusterID == record.SourceClusterID
+	if old.Record.SourceClusterID != "" && record.SourceClusterID != old.Record.SourceClusterID && !returned {
 		return meta.Plan{}, fmt.Errorf("mirror %s follows cluster %s, not %q: %w", record.Name, old.Record.SourceClusterID, record.SourceClusterID, ErrInvalidRequest)
 	}
 	key := image.Keys().Mirror(record.Name)
@@ -70,6 +72,9 @@ func DeleteMirror(image *meta.Image, name string, me Me) (meta.Plan, error) {
 	old, ok := image.Mirror(name)
 	if !ok {
 		return meta.Plan{}, fmt.Errorf("mirror %s: %w", name, ErrUnknownMirror)
+	}
+	if old.Record.Return.Active() {
+		return meta.Plan{}, fmt.Errorf("mirror %s is returning to Kafka; finish or abort that first: %w", name, ErrInvalidRequest)
 	}
 	following := 0
 	for p := range image.Partitions() {

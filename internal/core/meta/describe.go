@@ -137,6 +137,7 @@ func withoutSecrets(record any) any {
 	case *MirrorRecord:
 		c := *r
 		c.ClientConfig, c.Settings = hideSecrets(r.ClientConfig), hideSecrets(r.Settings)
+		c.hideWriteCredentials()
 		return &c
 	case *ScramRecord:
 		return r.withoutKeys()

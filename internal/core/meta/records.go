@@ -240,6 +240,10 @@ type MirrorRecord struct {
 	Switch *Switchover `json:"switch,omitempty" level:"4"`
 	// PendingStart is nil if new topics are copied whole.
 	PendingStart *PendingStart `json:"pendingStart,omitempty" level:"5"`
+	// Return is the newest return to Apache Kafka, nil if there was none.
+	Return *Return `json:"return,omitempty" level:"5"`
+	// SourceFence is nil unless a switchover has added ACLs to the source.
+	SourceFence *SourceFence `json:"sourceFence,omitempty" level:"5"`
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no

@@ -19,7 +19,7 @@ func (r Reason) WayOut() string {
 	case UnrelatedLogs, PlanRequired:
 		return "run `mirror preview NAME --topic T` to see what would be truncated here, then `mirror failback NAME --plan PLAN`; truncated records are saved in the vault"
 	case AheadOfSource:
-		return "this cluster was promoted and the source was not: preview undoing the failover with `mirror preview NAME --topic T --rollback` or, if the source runs Tidemark, make it a mirror of this cluster"
+		return "this cluster was promoted and the source was not: copy the new records back with `mirror return NAME` (Apache Kafka) or a failback at the source (Tidemark), or preview discarding them with `mirror preview NAME --topic T --rollback`"
 	case MirrorLoop:
 		return "skip the topic here with `mirror alter NAME --exclude`, or fail it over at the source"
 	case VaultFull:

@@ -176,6 +176,10 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 			w.forget(t.id) // a mirror again, ours perhaps, or fenced: nobody writes to it
 			continue
 		}
+		if w.link.Record().Return.Explains(t.tp, ends[t.tp].Offset) {
+			w.forget(t.id)
+			continue
+		}
 		t.end, t.after = ends[t.tp].Offset, after[t.tp].Offset
 		if w.judge(t) {
 			moved = append(moved, t)
@@ -233,7 +237,7 @@ func (w *Watcher) judge(t *target) bool {
 	if first && from == to && t.end > t.made.LogEnd {
 		w.link.Emit(status.Event{
 			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: int64(t.end - t.made.LogEnd),
-			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); if it runs Tidemark, a failback previews them and saves them in its vault", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); save them with `mirror save-tail` (Apache Kafka) or a failback there (Tidemark)", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
 		})
 	}
 	return isAlarm

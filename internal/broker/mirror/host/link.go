@@ -102,6 +102,9 @@ func (link *Link) SetRecord(rec *meta.MirrorRecord) {
 
 // Fits reports whether the link serves the mirror that the record now describes.
 func (link *Link) Fits(rec *meta.MirrorRecord) bool {
+	if now, then := rec.Return, link.made.Return; now != nil && now.OpenedAt != 0 && (then == nil || then.OpenedAt != now.OpenedAt) {
+		return false // a return has changed the source, and may have replaced it
+	}
 	return rec.CreatedAt == link.made.CreatedAt && slices.Equal(rec.Bootstrap, link.made.Bootstrap) && maps.Equal(rec.ClientConfig, link.made.ClientConfig)
 }
 

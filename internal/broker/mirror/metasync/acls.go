@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/config"
@@ -88,7 +89,9 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 	if err != nil {
 		return "", err
 	}
+	fence := syncer.link.Record().SourceFence
 	listed, err := src.ACLs(ctx)
+	listed = aclfence.Without(listed, fence, syncer.link.Record().SourceFence)
 	if hasSourceCode(err, errcode.SecurityDisabled) { // entries copied earlier are kept
 		const detail = "the source has no authorizer"
 		syncer.link.Health.Note(host.SyncACLs, []verdict.Note{{Area: verdict.ACLs, Level: verdict.Pass, Detail: detail}})

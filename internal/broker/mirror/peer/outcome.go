@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -38,6 +39,8 @@ type Outcome struct {
 	Evidence *NodeEvidence `json:"evidence,omitempty"`
 	// Switchover is the mirror's, of no partition, from the broker that is at work at it.
 	Switchover *status.SwitchoverStatus `json:"switchover,omitempty"`
+	// Return is the result of an operation of package kafkareturn.
+	Return json.RawMessage `json:"return,omitempty"`
 }
 
 // Sentence is the refusal in words.

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"encoding/json"
 	"time"
 
 	"tidemark/internal/broker/coordinator"
@@ -58,6 +59,9 @@ type Request struct {
 	CutID string                  `json:"cutId,omitempty"`
 	// Settle are the partitions that transactions are to end in, for a switchover.
 	Settle []types.TopicPartition `json:"settle,omitempty"`
+
+	// Return is the body of an operation of package kafkareturn.
+	Return json.RawMessage `json:"return,omitempty"`
 
 	Heard bool `json:"-"` // this node has heard of the start StartID: where its image shows another, that is a later one
 }

@@ -15,6 +15,10 @@ type SwitchoverRequest struct {
 	SettleMs types.Millis `json:"settleMs,omitempty"`
 	// Reverse has the source, if it is Tidemark, become a mirror of this cluster afterwards.
 	Reverse bool `json:"reverse,omitempty"`
+	// FenceACL stops the writers of an Apache Kafka source with a DENY ACL.
+	FenceACL bool `json:"fenceAcl,omitempty"`
+	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
+	AdminConfig map[string]string `json:"adminConfig,omitempty"`
 	// DryRun says what would be waited for and changes nothing.
 	DryRun bool `json:"dryRun,omitempty"`
 	// StartID names the mirror's start that is ended, as its status tells it; empty: the present one.

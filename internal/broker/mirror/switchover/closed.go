@@ -41,7 +41,7 @@ func ClosedForSwitchover(image *meta.Image, now types.Millis) []Closed {
 	list := []Closed{}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
-			if p.Record == nil || p.Record.Fence == nil {
+			if p.Record == nil || p.Record.Fence == nil || image.IsReturning(t.Record.Name) {
 				continue
 			}
 			f := p.Record.Fence

@@ -64,7 +64,7 @@ func (s *sides) mayReverse(ctx context.Context) error {
 // reverse has the old side become a mirror of this cluster.
 func (s *sides) reverse(ctx context.Context) string {
 	if !s.tidemark {
-		return "The source is not a Tidemark cluster, so it cannot become a mirror of this one."
+		return "The source is not a Tidemark cluster, so it cannot become a mirror of this one. To go back later, use `tidemark mirror return`."
 	}
 	client, err := s.link.Source()
 	if err != nil {

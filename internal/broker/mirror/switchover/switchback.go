@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/assert"
+	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
@@ -82,6 +83,9 @@ func (s *sides) order(ctx context.Context) error {
 		next, err := s.ordered(rec)
 		if err == nil && rec.Want != meta.WantStopped && !s.svc.env.Rules.SwitchesNothing {
 			err = s.checkScope()
+		}
+		if err == nil && s.aclFence != nil {
+			err = aclfence.Keep(&next, s.aclFence.ID)
 		}
 		if err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", s.name, err, status.ErrState)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/groupsync"
 	"tidemark/internal/broker/mirror/host"
@@ -87,6 +88,9 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 			return status.Status{}, err
 		}
 	}
+	if err := s.planACLFence(ctx, r); err != nil {
+		return status.Status{}, err
+	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
 		st.Message = append(s.plan(), s.openAsKnown()...)
@@ -105,7 +109,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if err == nil {
 		err = s.order(ctx)
-		if refused := (*core.Refusal)(nil); err != nil && s.attempt.IsZero() && !errors.As(err, &refused) {
+		if refused := (*core.Refusal)(nil); err != nil && s.attempt.IsZero() && s.aclFence == nil && !errors.As(err, &refused) {
 			return status.Status{}, err // nothing says whether it was committed
 		}
 	}
@@ -120,6 +124,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 		return st, err
 	}
 	st.Message = append(st.Message, s.abortedWords()...)
+	st.Message = append(st.Message, s.aclFenceKept()...)
 	st.Message = append(st.Message, s.groupWarnings()...)
 	st.Message = append(st.Message, s.lookAgain(ctx, ends)...)
 	if r.Reverse {
@@ -145,6 +150,8 @@ type sides struct {
 	list     []switched
 	// aborted are the transactional ids whose open transaction the source has aborted.
 	aborted []string
+	// aclFence is nil unless the source is to be fenced with ACLs.
+	aclFence *meta.SourceFence
 }
 
 // switched is one partition with its source's leader.
@@ -232,16 +239,24 @@ func (s *sides) find(ctx context.Context) error {
 }
 
 func (s *sides) plan() []string {
+	if s.aclFence != nil {
+		return s.aclFencePlan()
+	}
 	if s.tidemark {
 		return []string{fmt.Sprintf("%d partitions would be fenced at the source, drained within %s, and promoted here.", len(s.list), s.timeout)}
 	}
-	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first. %d partitions would be promoted here once their end offsets are unchanged for %s, within %s.", len(s.list), s.settle, s.timeout)}
+	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first, or add --fence-acl. %d partitions would be promoted here once their end offsets are unchanged for %s, within %s.", len(s.list), s.settle, s.timeout)}
 }
 
 // fenceAndDrain closes the source to writes and waits until all of it is here; it gives the ends that were reached.
 func (s *sides) fenceAndDrain(ctx context.Context) (map[types.TopicPartition]types.Offset, error) {
 	ctx, cancel := clock.WithTimeout(ctx, s.timeout)
 	defer cancel()
+	if s.aclFence != nil {
+		if err := aclfence.Set(ctx, s.svc.env, s.link.Record(), s.aclFence); err != nil {
+			return nil, fmt.Errorf("cannot set the ACL fence: %w", err)
+		}
+	}
 	if !s.tidemark {
 		return s.awaitStill(ctx)
 	}
@@ -467,6 +482,9 @@ func (q *asked) add(p switched) {
 // is the operator's to open (mirror reopen). It says in words what has become of both sides.
 func (s *sides) reopen() string {
 	const runsOn = "mirroring continues"
+	if s.aclFence != nil {
+		return s.cancelACLFence()
+	}
 	if !s.tidemark {
 		return runsOn
 	}
@@ -552,7 +570,7 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 	}
 	st.Message = append(st.Message, fmt.Sprintf("This mirror has already failed over (generation %s). No switchover was performed by this request.", r.StartID))
 	if r.Reverse {
-		st.Message = append(st.Message, fmt.Sprintf("To see whether the old primary mirrors this cluster, run there: mirror status %s-back.", name))
+		st.Message = append(st.Message, fmt.Sprintf("To go back to Apache Kafka, use `mirror return %s`. To see whether a Tidemark source mirrors this cluster, run there: mirror status %s-back.", name, name))
 	}
 	return st, true, nil
 }

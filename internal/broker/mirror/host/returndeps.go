@@ -1,0 +1,24 @@
+package host
+
+import (
+	"context"
+	"io"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
+	"tidemark/internal/log"
+	"tidemark/internal/vault"
+)
+
+// Archive is the vault, as far as a return to Kafka writes to it.
+type Archive interface {
+	Import(r log.Removal, fill func(io.Writer) error) (id string, err error)
+	NoteReplay(id string, r vault.Replay) error
+	Usage() vault.Usage
+}
+
+// GroupTable lists the groups that this node coordinates.
+type GroupTable interface {
+	List(ctx context.Context, states, groupTypes []string) ([]group.Listing, errcode.Code)
+	Offsets(ctx context.Context, group string) ([]group.OffsetEntry, errcode.Code)
+}

@@ -1,0 +1,206 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+const (
+	// retryPause also lets a request with an unknown outcome reach Kafka before its log is read.
+	retryPause = 500 * time.Millisecond
+	// shortRound is the duration of a round after which the copy counts as caught up.
+	shortRound = time.Second
+	eventKind  = "RETURN"
+)
+
+// driver carries out one phase of one version of a return.
+type driver struct {
+	*Service
+	rec      *meta.MirrorRecord
+	revision meta.Revision
+	ret      *meta.Return
+	parts    []part
+	kafka    source.Writer
+	shown    *progress
+	aborted  []string // transactional ids
+}
+
+// drive repeats the phase until it succeeds, halts or is replaced.
+func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
+	d := &driver{Service: svc, rec: e.Record, revision: e.ModRevision, ret: e.Record.Return, shown: svc.progressOf(e.Record)}
+	for _, t := range d.ret.Topics {
+		for n := range t.Partitions {
+			d.parts = append(d.parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID})
+		}
+	}
+	d.shown.wait(nil, false)
+	running := d.ret.Halted == "" && d.ret.Phase != meta.ReturnAborting
+	phase := ctx
+	if running && d.ret.Phase == meta.ReturnDraining {
+		var cancel context.CancelFunc
+		phase, cancel = context.WithTimeout(ctx, mirrorconfig.Duration(d.ret.TimeoutMs))
+		defer cancel()
+	}
+	for previous := error(nil); ctx.Err() == nil; host.Sleep(ctx, retryPause) {
+		err := d.attempt(phase)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if phase.Err() != nil {
+			err = permanentf("the cutover did not finish within %s: %w", mirrorconfig.Duration(d.ret.TimeoutMs), cmp.Or(previous, err))
+		}
+		if running && isPermanent(err) && d.update(ctx, func(r *meta.Return) { r.Halted = err.Error() }) == nil {
+			return
+		}
+		if previous = err; d.shown.wait(err, false) {
+			svc.env.Logger.Warn("retrying a step of the return to Kafka", "mirror", e.ID, "phase", d.ret.Phase, "err", err)
+		}
+	}
+}
+
+func (d *driver) attempt(ctx context.Context) (err error) {
+	// No broker may still be writing when a partition is given to its new leader.
+	if _, err := d.run(ctx, taskQuiesce, nil); err != nil {
+		return err
+	}
+	restored := d.ret.Restore != host.RestoreOf(d.env.Node.Image())
+	switch {
+	case d.ret.Phase == meta.ReturnAborting:
+		return d.abort(ctx, restored)
+	case d.ret.Halted != "" && d.ret.Phase == meta.ReturnDraining && !restored:
+		return d.reopen(ctx)
+	case d.ret.Halted != "":
+		return nil
+	case restored:
+		return permanentf("the metadata was restored from a backup, so this return may have finished since; find out which cluster is the primary before you abort it")
+	}
+	if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
+		return err
+	}
+	defer d.kafka.Close()
+	step := map[string]func(context.Context) error{
+		meta.ReturnSaving: d.save, meta.ReturnPreparing: d.prepare, meta.ReturnCopying: d.copy, meta.ReturnVerifying: d.follow,
+		meta.ReturnDraining: d.cutOver, meta.ReturnRestoring: d.restore, meta.ReturnMirroring: d.becomeStandby,
+	}[d.ret.Phase]
+	if step == nil {
+		return permanentf("unknown phase %q", d.ret.Phase)
+	}
+	return step(ctx)
+}
+
+func (d *driver) run(ctx context.Context, kind string, parts []part) (report, error) {
+	r, err := d.dispatch(ctx, d.rec.Name, task{Kind: kind, Revision: d.revision, Parts: parts}, d.shown.observe)
+	return r, cmp.Or(err, r.failure())
+}
+
+// update changes the return unless somebody else has.
+func (d *driver) update(ctx context.Context, change func(*meta.Return)) error {
+	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) { change(rec.Return) })
+}
+
+func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecord)) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	var next meta.Return
+	err := d.env.Update(d.env.Ctx, d.rec.Name, func(rec *meta.MirrorRecord) error { // its own success cancels ctx
+		if !sameReturn(rec.Return, d.ret) {
+			return errors.New("the return has changed")
+		}
+		next, rec.Return = *d.ret, &next
+		next.Topics, next.Notes = slices.Clone(next.Topics), slices.Clone(next.Notes)
+		for i := range next.Topics {
+			next.Topics[i].Partitions = slices.Clone(next.Topics[i].Partitions)
+		}
+		if change(rec); !next.Active() {
+			next.ClientConfig, next.MirrorConfig = nil, nil
+		}
+		return nil
+	})
+	if err == nil && (next.Phase != d.ret.Phase || next.Halted != d.ret.Halted) {
+		message := fmt.Sprintf("return to Kafka cluster %s, plan %s: %s", next.ClusterID, next.Plan, next.Phase)
+		if next.Halted != "" {
+			message += ", halted: " + next.Halted
+		}
+		d.env.Emit(status.Event{At: d.env.Node.Now(), Mirror: d.rec.Name, Kind: eventKind, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: message})
+	}
+	return err
+}
+
+// checkTopics fails if the local topics are no longer those of the plan.
+func (d *driver) checkTopics() error {
+	image := d.env.Node.Image()
+	for _, t := range d.ret.Topics {
+		if now, ok := image.Topic(t.ID); !ok || int(now.Record.Partitions) != len(t.Partitions) {
+			return permanentf("topic %s has been deleted or given more partitions here; abort the return and start a new one, which keeps what was copied", t.Name)
+		}
+	}
+	return nil
+}
+
+func (d *driver) save(ctx context.Context) error {
+	saved, err := d.run(ctx, taskSave, d.parts)
+	if err != nil {
+		return err
+	}
+	var entries []string
+	for _, r := range saved.Results {
+		entries = append(entries, r.Entries...)
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		if r.Phase = meta.ReturnPreparing; len(entries) > 0 {
+			r.Notes = append(r.Notes, "Records that only Kafka had are in the vault: "+verdict.Names(entries)+".")
+		}
+	})
+}
+
+func (d *driver) copy(ctx context.Context) error {
+	if _, err := d.run(ctx, taskCopy, d.parts); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) { r.Phase = meta.ReturnVerifying })
+}
+
+// follow copies and verifies in rounds, until the rounds stop shrinking and the consumers have stopped.
+func (d *driver) follow(ctx context.Context) error {
+	for previous := time.Duration(0); ; {
+		began := time.Now()
+		if _, err := d.run(ctx, taskVerify, d.parts); err != nil {
+			return err
+		}
+		took := time.Since(began)
+		caughtUp := took < shortRound || previous > 0 && took > previous*3/4 && took < mirrorconfig.Duration(d.ret.TimeoutMs)/2
+		if previous = took; !caughtUp {
+			d.shown.wait(nil, false)
+			continue
+		}
+		groups, err := d.findGroups(ctx, d.rec, d.kafka, topicsOf(d.parts))
+		if err = cmp.Or(d.checkTopics(), err); err != nil {
+			return err
+		}
+		if d.shown.wait(groups.idle(), true); groups.idle() == nil && !d.ret.CopyOnly {
+			// A new Kafka creates its offsets topic now, instead of during the pause.
+			for _, g := range d.kafka.GroupOffsets(ctx, groups.names, false) {
+				if g.Err != nil {
+					return g.Err
+				}
+			}
+			return d.update(ctx, func(r *meta.Return) { r.Phase, r.FencedAt = meta.ReturnDraining, d.env.Node.Now() })
+		}
+		if !host.Sleep(ctx, retryPause) {
+			return ctx.Err()
+		}
+	}
+}

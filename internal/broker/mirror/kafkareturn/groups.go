@@ -1,0 +1,121 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// localGroup is a group with offsets on returned topics.
+type localGroup struct {
+	Name string
+	// Active is set if it has members, or offsets in an open transaction.
+	Active  bool
+	Offsets []source.GroupPosition
+}
+
+// groupsHere lists the groups that this broker coordinates. The task's topics are sorted.
+func groupsHere(ctx context.Context, env *host.Env, t *task) (groups []localGroup, err error) {
+	if _, err := env.Groups.ClampAt(ctx, nil, t.Offices); err != nil { // lowers nothing; waits until all groups are loaded
+		return nil, err
+	}
+	listed, code := env.GroupTable.List(ctx, nil, nil)
+	for _, l := range listed {
+		entries, failed := env.GroupTable.Offsets(ctx, l.Group)
+		code = cmp.Or(code, failed)
+		g := localGroup{Name: l.Group, Active: l.State != group.Empty && l.State != group.Dead}
+		for _, e := range entries {
+			if _, ok := slices.BinarySearch(t.Topics, e.Topic); ok {
+				g.Active = g.Active || e.Unstable
+				g.Offsets = append(g.Offsets, source.GroupPosition{TopicPartition: e.TopicPartition, Offset: e.Offset, Metadata: e.Metadata})
+			}
+		}
+		if len(g.Offsets) > 0 {
+			groups = append(groups, g)
+		}
+	}
+	if code != errcode.None {
+		return nil, code
+	}
+	return groups, nil
+}
+
+// groupSet is the cluster's groups with offsets on returned topics.
+type groupSet struct {
+	moving                                     []localGroup
+	names, filtered, activeHere, activeAtKafka []string
+}
+
+func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string) (set groupSet, err error) {
+	filter, err := mirrorconfig.NewFilter(rec)
+	if err != nil {
+		return set, err
+	}
+	var found report
+	err = svc.peers.WithCoordinators(func(offices []coordinator.Office) (err error) {
+		found, err = svc.dispatch(ctx, rec.Name, task{Kind: taskGroups, Topics: topics, Offices: offices}, nil)
+		return err
+	})
+	if err != nil {
+		return set, err
+	}
+	slices.SortFunc(found.Groups, func(a, b localGroup) int { return strings.Compare(a.Name, b.Name) })
+	for _, g := range found.Groups {
+		if !filter.Group(g.Name) {
+			set.filtered = append(set.filtered, g.Name)
+			continue
+		}
+		if set.moving, set.names = append(set.moving, g), append(set.names, g.Name); g.Active {
+			set.activeHere = append(set.activeHere, g.Name)
+		}
+	}
+	if _, err := kafka.Metadata(ctx, []string{}); err != nil {
+		return set, err
+	}
+	listed, err := kafka.Groups(ctx)
+	for _, l := range listed {
+		if _, moves := slices.BinarySearch(set.names, l.ID); moves && !strings.EqualFold(l.State, "Empty") && !strings.EqualFold(l.State, "Dead") {
+			set.activeAtKafka = append(set.activeAtKafka, l.ID)
+		}
+	}
+	return set, err
+}
+
+// idle fails while a group has members on either side.
+func (set groupSet) idle() error {
+	if len(set.activeHere) > 0 {
+		return fmt.Errorf("stop the consumers of these groups on Tidemark: %s", verdict.Names(set.activeHere))
+	}
+	if len(set.activeAtKafka) > 0 {
+		return fmt.Errorf("stop the consumers of these groups on Kafka: %s", verdict.Names(set.activeAtKafka))
+	}
+	return nil
+}
+
+// commit writes the groups' offsets to Kafka, translated by the offset maps.
+func (set groupSet) commit(ctx context.Context, kafka source.Writer, ret *meta.Return) error {
+	errs := make([]error, len(set.moving))
+	err := clock.Each(ctx, len(set.moving), lanes, func(i int) {
+		var offsets []source.GroupPosition
+		for _, o := range set.moving[i].Offsets {
+			if partitions := ret.Topic(o.Topic).Partitions; int(o.Partition) < len(partitions) {
+				o.Offset = partitions[o.Partition].Map.Position(o.Offset)
+				offsets = append(offsets, o)
+			}
+		}
+		errs[i] = kafka.CommitOffsets(ctx, set.moving[i].Name, offsets)
+	})
+	return cmp.Or(append(errs, err)...)
+}

@@ -1,0 +1,110 @@
+package kafkareturn
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/vault"
+)
+
+// mergedBytes bounds a batch that is merged from smaller ones.
+const mergedBytes = 512 << 10
+
+func newCopy(env *host.Env, ret *meta.Return, p part) *logcopy.Copy {
+	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID), BatchBytes: mergedBytes}
+	if t, ok := env.Node.Image().Topic(p.ID); ok {
+		config := env.Config.Topic(t.Record.Configs)
+		c.Compacted, c.BatchBytes = config.Compact, min(mergedBytes, int(config.MaxMessageBytes)/2, int(config.SegmentBytes)/2)
+	}
+	return c
+}
+
+// perform does a driver's task for one partition.
+func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
+	topic := ret.Topic(v.Topic)
+	gone := v.bounds == nil || v.view.topics[v.Topic].ID != topic.KafkaID
+	switch {
+	case gone && kind == taskClose, v.bounds == nil && kind == taskSave && c.Plan.End == 0:
+		return nil
+	case v.bounds == nil:
+		return errors.New("the partition is missing at Kafka")
+	case gone:
+		return errors.New("the topic at Kafka is not the one in the plan; if it was recreated, abort the return")
+	}
+	k := &target{visit: v, ret: ret, producers: c.Producers}
+	c.Progress = func() {
+		r := &v.result
+		r.Copied, r.Verified, r.End, r.Records = max(c.Written.Next, c.Verified.Next), c.Verified.Clean, v.marks.HighWatermark+c.Plan.Map.Shift(), c.Records
+		v.publish()
+	}
+	if kind == taskDrain {
+		if err := v.awaitFinal(ret); err != nil {
+			return err
+		}
+	}
+	local, err := v.openLocal()
+	switch {
+	case kind == taskClose && errors.Is(err, errDeletedHere):
+		return c.AbortOpen(k)
+	case err != nil:
+		return err
+	case kind == taskSave:
+		return v.save(topic.Mode, c.Plan, local)
+	case kind == taskArchive:
+		return v.keep(vault.CauseReturned, local, logcopy.Log{})
+	}
+	defer c.Progress()
+	return v.copy(kind, k, c, local)
+}
+
+func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log) error {
+	kafka, err := v.settledLog()
+	if err != nil {
+		return err
+	}
+	if kind == taskClose {
+		return c.Close(k, kafka, local, v.marks.LastStable)
+	}
+	if err := c.Resume(k, kafka, local); err != nil {
+		return err
+	}
+	decided := local
+	decided.End = v.marks.LastStable
+	if err := c.Write(k, decided); err != nil || kind == taskCopy {
+		return err
+	}
+	kafka.End = c.Written.Next
+	if err := c.Verify(k, kafka, local); err != nil {
+		return err
+	}
+	if want := local.End + c.Plan.Map.Shift(); kind == taskDrain && c.Verified.Clean != want {
+		return &logcopy.Stop{Reason: logcopy.Mismatch, Detail: fmt.Sprintf("Kafka's log is complete up to offset %d instead of %d", c.Verified.Clean, want)}
+	}
+	return nil
+}
+
+// awaitFinal waits briefly until the local log is fenced, replicated and free of open transactions.
+func (v *visit) awaitFinal(ret *meta.Return) error {
+	if _, err := v.openLocal(); err != nil {
+		return err
+	}
+	for began := time.Now(); ; {
+		err := v.partition.Do(v.ctx, func(o host.Owned) error {
+			if rec, _ := o.Record(); !isFenced(rec, ret) || o.Log() == nil || !o.Leading() {
+				return errors.New("it is not fenced here yet")
+			}
+			if marks := o.Log().View(); marks.LastStable < marks.LogEnd {
+				return fmt.Errorf("offset %d here is not yet replicated, or is in an open transaction", marks.LastStable)
+			}
+			return nil
+		})
+		if err == nil || time.Since(began) > servingTimeout || !host.Sleep(v.ctx, 10*time.Millisecond) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,228 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+const (
+	allTopics      = "*"
+	defaultTimeout = types.Millis(60_000)
+	// planBytesMax leaves room in the metadata store's largest value for what a return adds later.
+	planBytesMax = 900 << 10
+)
+
+// planner builds the plan of a return. It changes nothing.
+type planner struct {
+	*Service
+	image   *meta.Image
+	rec     *meta.MirrorRecord
+	request status.ReturnRequest
+	topics  []string // sorted
+	kafka   source.Writer
+	view    kafkaView
+
+	access    map[string]source.TopicAccess
+	cluster   source.Operations
+	backlog   writeback.Backlog
+	vaultNeed map[types.BrokerID]int64
+
+	ret             *meta.Return
+	shown           status.ReturnPlan
+	notes, blockers findings
+}
+
+// returnable lists the writable topics in a mirror's filter, and the writable ones outside it.
+func returnable(image *meta.Image, rec *meta.MirrorRecord) (topics, skipped []string, err error) {
+	filter, err := mirrorconfig.NewFilter(rec)
+	if err != nil {
+		return nil, nil, err
+	}
+	for t := range image.TopicsByName() {
+		writable, all := false, true
+		for p := range image.PartitionsOf(t.ID) {
+			own := p.Record != nil && p.Record.Writable
+			writable, all = writable || own, all && own && (p.Record.Mirror == nil || p.Record.Mirror.Name == rec.Name || !hasMirror(image, p.Record.Mirror.Name))
+		}
+		switch name := t.Record.Name; {
+		case !writable || t.Record.Internal || t.Record.Drill != nil:
+		case all && filter.Topic(name):
+			topics = append(topics, name)
+		default:
+			skipped = append(skipped, name)
+		}
+	}
+	slices.Sort(topics)
+	return topics, skipped, nil
+}
+
+func hasMirror(image *meta.Image, name string) bool {
+	_, ok := image.Mirror(name)
+	return ok
+}
+
+// newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
+func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*planner, error) {
+	p := &planner{Service: svc, image: svc.env.Node.Image(), rec: rec, request: r, vaultNeed: map[types.BrokerID]int64{}}
+	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
+		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelSourceState, status.ErrState)
+	}
+	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig), p.selectTopics())
+	if err == nil && len(r.To) > 0 { // the mirror's credentials would go to a new address
+		err = svc.env.CheckProperties(p.mirrorConfig())
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.ret = &meta.Return{ID: svc.env.IDs.Fresh(), Phase: meta.ReturnSaving, Restore: host.RestoreOf(p.image), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
+		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, defaultTimeout)}
+	if len(r.To) > 0 {
+		p.ret.ClusterID, p.ret.Bootstrap = "", r.To
+	}
+	if len(r.AdminConfig) == 0 {
+		p.ret.ClientConfig = p.mirrorConfig()
+	}
+	if p.kafka, err = svc.env.DialWriter(p.ret.Bootstrap, p.ret.ClientConfig, p.ret.ClusterID); err != nil {
+		return nil, err
+	}
+	md, err := p.kafka.Metadata(ctx, []string{})
+	switch {
+	case errors.Is(err, source.ErrOtherCluster), errors.Is(err, source.ErrUnreachable) && len(r.To) == 0:
+		err = fmt.Errorf("%w; to return to a new Kafka cluster, name it with --to", err)
+	case err == nil && md.Tidemark:
+		err = errors.New("the other cluster runs Tidemark; run `tidemark mirror failback` there, and then a switchover")
+	}
+	if err != nil {
+		p.kafka.Close()
+		return nil, fmt.Errorf("mirror %s: %w: %w", rec.Name, status.ErrState, err)
+	}
+	p.ret.ClusterID = md.ClusterID
+	p.kafka.Pin(md.ClusterID)
+	return p, nil
+}
+
+func (p *planner) mirrorConfig() map[string]string {
+	if len(p.request.SourceConfig) > 0 {
+		return p.request.SourceConfig
+	}
+	return p.rec.ClientConfig
+}
+
+func (p *planner) selectTopics() error {
+	topics, skipped, err := returnable(p.image, p.rec)
+	if err != nil {
+		return err
+	}
+	r := p.request
+	p.topics = slices.DeleteFunc(topics, func(t string) bool { return !host.Selects(r.Topics, t) })
+	appended := slices.DeleteFunc(slices.Clone(r.Append), func(t string) bool { return t == allTopics })
+	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild) {
+		if !slices.Contains(p.topics, name) {
+			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s", mirrorconfig.ErrSpec, name, p.rec.Name)
+		}
+		if slices.Contains(appended, name) && slices.Contains(r.Rebuild, name) {
+			return fmt.Errorf("%w: topic %s cannot be both appended to and rebuilt", mirrorconfig.ErrSpec, name)
+		}
+	}
+	if len(p.topics) == 0 {
+		return fmt.Errorf("mirror %s has no topic that is writable here: %w; this command applies after a failover", p.rec.Name, status.ErrState)
+	}
+	if len(r.Topics) == 0 {
+		p.notes.about(noteSkippedTopics, skipped...)
+	}
+	return nil
+}
+
+func (p *planner) promotions(id types.TopicID) int {
+	if rec, _ := p.image.Partition(id, 0); rec != nil {
+		return len(rec.Promotions)
+	}
+	return 0
+}
+
+// earlier returns what an aborted return wrote to Kafka's present topic, or nil.
+func (p *planner) earlier(name string) *meta.ReturnTopic {
+	at := p.view.topics[name]
+	if i := slices.IndexFunc(p.ret.Earlier, func(t meta.ReturnTopic) bool { return at != nil && t.KafkaID == at.ID }); i >= 0 {
+		return &p.ret.Earlier[i]
+	}
+	return nil
+}
+
+// survey has the leaders compare their partitions with Kafka's. The results are in order.
+func (p *planner) survey(ctx context.Context, kind string) (found report, err error) {
+	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
+		return found, err
+	}
+	p.ret.Earlier = slices.DeleteFunc(slices.Clone(writeback.Written(p.rec.Return)), func(t meta.ReturnTopic) bool {
+		_, exists := p.image.Topic(t.ID)
+		return !exists || t.Promotions != p.promotions(t.ID)
+	})
+	t := task{Kind: kind, Kafka: connection{p.ret.ClusterID, p.ret.Bootstrap, p.ret.ClientConfig}}
+	for _, name := range p.topics {
+		local, _ := p.image.TopicByName(name)
+		earlier := p.earlier(name)
+		for n := range local.Record.Partitions {
+			next := part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID, Rebuild: slices.Contains(p.request.Rebuild, name)}
+			if earlier != nil && int(n) < len(earlier.Partitions) {
+				next.Earlier = &earlier.Partitions[n]
+			}
+			t.Parts = append(t.Parts, next)
+		}
+	}
+	err = propagated(ctx, func() (err error) { // rides out an election
+		found, err = p.dispatch(ctx, p.rec.Name, t, nil)
+		return cmp.Or(err, found.failure())
+	})
+	return found, err
+}
+
+func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*planner, error) {
+	p, err := svc.newPlanner(ctx, rec, r)
+	if err != nil {
+		return nil, err
+	}
+	defer p.kafka.Close()
+	p.shown = status.ReturnPlan{Mirror: rec.Name, ClusterID: p.ret.ClusterID, Topics: []status.ReturnTopicPlan{}}
+	readable, err := p.checkAccess(ctx)
+	for _, step := range []func(context.Context) error{p.planTopics, p.planTransactions, p.planGroups, p.checkMirror} {
+		if err == nil && readable {
+			err = step(ctx)
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mirror %s: cannot plan the return: %w: %w", rec.Name, err, status.ErrState)
+	}
+	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
+		p.blockers.add("The plan is too large to store. Return fewer topics at a time with --topic.")
+	}
+	p.notes.add(noteClients, noteSecurity)
+	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
+	if len(p.shown.Blockers) == 0 {
+		p.ret.Plan = writeback.PlanID(p.ret)
+		p.shown.Plan = p.ret.Plan
+	}
+	return p, nil
+}
+
+func planInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
+	ret := rec.Return
+	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings,
+		Message: []string{"This return is already in the phase " + ret.Phase + ", and would be resumed."}}
+	for _, t := range ret.Topics {
+		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Partitions: len(t.Partitions), Settings: t.Settings})
+	}
+	return plan
+}

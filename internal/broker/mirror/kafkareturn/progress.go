@@ -1,0 +1,133 @@
+package kafkareturn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// progress is what the driving node knows beyond the record.
+type progress struct {
+	returnID string
+
+	mu       sync.Mutex // guards the following
+	results  map[types.TopicPartition]result
+	waiting  string
+	caughtUp bool
+}
+
+func (svc *Service) progressOf(rec *meta.MirrorRecord) *progress {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if p := svc.progress[rec.Name]; p == nil || p.returnID != rec.Return.ID {
+		svc.progress[rec.Name] = &progress{returnID: rec.Return.ID, results: map[types.TopicPartition]result{}}
+	}
+	return svc.progress[rec.Name]
+}
+
+func (p *progress) observe(results []result) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range results {
+		if old := p.results[r.TopicPartition]; r.End == 0 { // it did not get as far as the logs
+			old.Error = r.Error
+			p.results[r.TopicPartition] = old
+		} else {
+			p.results[r.TopicPartition] = r
+		}
+	}
+}
+
+// wait records what the driver waits for, and reports whether that is new.
+func (p *progress) wait(reason error, caughtUp bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := p.waiting
+	if p.waiting, p.caughtUp = "", caughtUp; reason != nil {
+		p.waiting = reason.Error()
+	}
+	return p.waiting != before
+}
+
+// Status reports a mirror's newest return. Any node can be asked.
+func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
+	st, err := svc.statusHere(name)
+	controller := controllerOf(svc.env.Node.Image())
+	if err != nil || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || controller == svc.env.Node.NodeID() {
+		return st, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, peer.StatusTimeout)
+	defer cancel()
+	var remote status.ReturnStatus
+	st.CaughtUp, st.Waiting = false, ""
+	if err := svc.ask(ctx, controller, opStatus, name, nil, &remote); err != nil {
+		st.Waiting = "no progress report from the controller: " + err.Error()
+	} else if remote.StartedAt == st.StartedAt && remote.Phase == st.Phase && remote.Halted == st.Halted && remote.CopyOnly == st.CopyOnly {
+		st = remote
+	}
+	return st, nil
+}
+
+func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	ret := rec.Return
+	if ret == nil {
+		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
+	}
+	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, CopyOnly: ret.CopyOnly,
+		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups,
+		Message: slices.Concat(advice(name, ret), ret.Notes)}
+	p := svc.progressOf(rec)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ret.Active() && ret.Halted == "" {
+		st.Waiting, st.CaughtUp = p.waiting, p.caughtUp
+	}
+	for _, t := range ret.Topics {
+		for n, plan := range t.Partitions {
+			var r result
+			if ret.Active() && !ret.Committed() {
+				r = p.results[types.TopicPartition{Topic: t.Name, Partition: int32(n)}]
+				r.End = max(r.End, plan.Goal)
+			}
+			shown := status.ReturnProgress{Topic: t.Name, Partition: int32(n), Mode: t.Mode, Begin: plan.Begin, OffsetMap: plan.Map, Error: r.Error,
+				Copied: max(r.Copied, plan.Verified), Verified: max(r.Verified, plan.Verified), End: max(r.End, plan.Verified)}
+			st.Partitions, st.Records = append(st.Partitions, shown), st.Records+r.Records
+			st.Total += int64(shown.End - plan.Begin)
+			st.Copied += int64(shown.Copied - plan.Begin)
+			st.Verified += int64(shown.Verified - plan.Begin)
+		}
+	}
+	return st, nil
+}
+
+// advice says which cluster clients belong on.
+func advice(name string, ret *meta.Return) []string {
+	const moveClients = "Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position."
+	switch ret.Phase {
+	case meta.ReturnDone:
+		return []string{fmt.Sprintf("%d records were copied and verified, and %d groups moved. Writes paused for %d ms.", ret.Records, ret.Groups, max(0, ret.OpenedAt-ret.FencedAt)),
+			moveClients, fmt.Sprintf("This cluster is the standby again, and is complete once `tidemark mirror wait %s` returns.", name)}
+	case meta.ReturnMirroring:
+		return []string{moveClients}
+	case meta.ReturnDraining, meta.ReturnRestoring:
+		return []string{"Writes are paused. Keep clients away from Kafka for now."}
+	case meta.ReturnAborting:
+		return []string{"The return is being aborted. If Kafka is lost, add --force."}
+	case meta.ReturnAborted:
+		if ret.Force {
+			return append([]string{"The return was aborted and its fence here is lifted. Topics that were already mirroring again need a failover."}, leftovers(ret)...)
+		}
+		return []string{"The return was aborted. This cluster is the primary, and Kafka's settings are restored. Topics and records written to Kafka stay there, and a new return continues after them."}
+	}
+	return []string{"This cluster is still the primary; keep clients away from Kafka. Retention and compaction of the topics are suspended until the return ends."}
+}

@@ -1,0 +1,218 @@
+// Package kafkareturn returns topics to an unmodified Apache Kafka after a failover.
+//
+// A confirmed plan is stored in the mirror's record. The controller's node drives it through its
+// phases, each of which can be repeated, and gives the partition leaders tasks. See
+// docs/internals/return.md.
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/writeback"
+)
+
+// Failback makes local topics mirrors again.
+type Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)
+
+// Service is a node's part in returns.
+type Service struct {
+	env      *host.Env
+	peers    *peer.Router
+	failback Failback
+	worker   *worker
+
+	supervising sync.Once
+	wake        chan struct{}
+
+	mu       sync.Mutex
+	progress map[string]*progress // by mirror; guarded by mu
+}
+
+// New returns the service and registers its operations. It is idle until Notice finds work.
+func New(env *host.Env, peers *peer.Router, failback Failback) *Service {
+	svc := &Service{env: env, peers: peers, failback: failback, worker: newWorker(env), wake: make(chan struct{}, 1), progress: map[string]*progress{}}
+	peers.Handle(opTask, svc.worker.serve)
+	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
+		st, err := svc.statusHere(p.Mirror)
+		if err != nil {
+			return nil, err
+		}
+		return encodeOutcome(st)
+	})
+	return svc
+}
+
+func (svc *Service) mirror(name string) (*meta.MirrorRecord, error) {
+	e, ok := svc.env.Node.Image().Mirror(name)
+	if !ok {
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	return e.Record, nil
+}
+
+// Preview plans a return, or shows the plan in progress. It changes nothing.
+func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnPlan, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return status.ReturnPlan{}, err
+	}
+	if rec.Return.Active() {
+		return planInProgress(rec), checkResume(rec, r)
+	}
+	p, err := svc.plan(ctx, rec, r)
+	if err != nil {
+		return status.ReturnPlan{}, err
+	}
+	return p.shown, nil
+}
+
+// Start records a confirmed plan, or resumes the one in progress. The return continues in the background.
+func (svc *Service) Start(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
+	rec, err := svc.mirror(name)
+	switch {
+	case err != nil:
+	case r.Plan == "":
+		err = fmt.Errorf("mirror %s: %s: preview the return and pass its plan: %w", name, core.PlanRequired, status.ErrPlan)
+	case rec.Return.Active():
+		err = svc.resume(ctx, rec, r)
+	case rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Return.Plan == r.Plan && !svc.anyWritable(rec.Return): // a repeated request
+	default:
+		err = svc.begin(ctx, rec, r)
+	}
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	return svc.statusHere(name)
+}
+
+func (svc *Service) begin(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	p, err := svc.plan(ctx, rec, r)
+	switch {
+	case err != nil:
+		return err
+	case len(p.shown.Blockers) > 0:
+		return fmt.Errorf("mirror %s: %s: %w", rec.Name, p.shown.Blockers[0], status.ErrRefusedParts)
+	case r.Plan != p.ret.Plan:
+		return stalePlan(rec.Name, r.Plan)
+	}
+	p.ret.StartedAt = svc.env.Node.Now()
+	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+		if now.StartID != rec.StartID || !sameReturn(now.Return, rec.Return) {
+			return stalePlan(rec.Name, r.Plan)
+		}
+		now.Return = p.ret
+		return nil
+	})
+}
+
+func stalePlan(name, plan string) error {
+	return fmt.Errorf("mirror %s: %s: plan %q is out of date; preview the return again: %w", name, core.PlanStale, plan, status.ErrPlan)
+}
+
+func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	return svc.amend(ctx, rec, r.AdminConfig, func(now *meta.MirrorRecord) error {
+		ret := now.Return
+		if r.Plan != ret.Plan {
+			return stalePlan(rec.Name, r.Plan)
+		}
+		ret.Halted, ret.CopyOnly, ret.TimeoutMs = "", r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
+		return checkResume(now, r)
+	})
+}
+
+// checkResume rejects a request for something other than the return in progress.
+func checkResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	ret := rec.Return
+	differs := func(topics []string, mode string) bool {
+		return slices.ContainsFunc(topics, func(name string) bool {
+			t := ret.Topic(name)
+			return name != allTopics && (t == nil || mode != "" && t.Mode != mode && t.Mode != meta.ModeCreate)
+		})
+	}
+	switch {
+	case ret.Phase == meta.ReturnAborting:
+		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
+	case differs(r.Topics, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
+		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
+		r.KeepBrokerSettings && len(ret.Settings) > 0:
+		return fmt.Errorf("the options differ from plan %s: %w", ret.Plan, host.NotReturning(rec))
+	}
+	return checkNumbers(r)
+}
+
+func checkNumbers(r status.ReturnRequest) error {
+	if r.TimeoutMs < 0 || r.ReplicationFactor < 0 {
+		return fmt.Errorf("%w: the timeout and the replication factor cannot be negative", mirrorconfig.ErrSpec)
+	}
+	return nil
+}
+
+// amend changes a copy of the return in progress, and replaces its credentials if there are new ones.
+func (svc *Service) amend(ctx context.Context, rec *meta.MirrorRecord, props map[string]string, change func(*meta.MirrorRecord) error) error {
+	if err := svc.env.CheckProperties(props); err != nil {
+		return err
+	}
+	w, err := svc.env.DialWriter(rec.Bootstrap, props, "")
+	if err != nil {
+		return err
+	}
+	w.Close()
+	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+		if !now.Return.Active() {
+			return fmt.Errorf("mirror %s: no return is in progress: %w", rec.Name, status.ErrState)
+		}
+		next := *now.Return
+		if now.Return = &next; len(props) > 0 {
+			next.ClientConfig = props
+		}
+		return change(now)
+	})
+}
+
+// Abort reopens this cluster and restores Kafka's settings, in the background.
+func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
+	rec, err := svc.mirror(name)
+	if err == nil {
+		err = svc.amend(ctx, rec, r.AdminConfig, func(now *meta.MirrorRecord) error {
+			if err := writeback.RequestAbort(now.Return, r.Force); err != nil {
+				return fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	return svc.statusHere(name)
+}
+
+// Unfence removes the ACL fence that a switchover left at Kafka.
+func (svc *Service) Unfence(ctx context.Context, name string, r status.UnfenceRequest) ([]string, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return nil, err
+	}
+	return aclfence.Unfence(ctx, svc.env, rec, r)
+}
+
+// Undisturbed rejects an operation on topics, or on all if none is named, that are being returned.
+func (svc *Service) Undisturbed(topics []string) error {
+	for e := range svc.env.Node.Image().Mirrors() {
+		ret := e.Record.Return
+		if ret.Active() && (len(topics) == 0 || slices.ContainsFunc(topics, func(t string) bool { return ret.Topic(t) != nil })) {
+			return host.NotReturning(e.Record)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package kafkareturn
+
+import (
+	"context"
+	"reflect"
+	"time"
+
+	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+const (
+	superviseInterval = time.Second
+	fenceRetry        = 5 * time.Second
+)
+
+// Notice is called with a mirror's record whenever it may have changed. It does not block.
+func (svc *Service) Notice(rec *meta.MirrorRecord) {
+	if rec.Return == nil && rec.SourceFence == nil {
+		return
+	}
+	svc.supervising.Do(func() { svc.env.Start(svc.supervise) })
+	select {
+	case svc.wake <- struct{}{}:
+	default:
+	}
+}
+
+func controllerOf(image *meta.Image) types.BrokerID {
+	if c, ok := image.Controller(); ok {
+		return c.Record.Broker
+	}
+	return types.NoBroker
+}
+
+func sameReturn(a, b *meta.Return) bool { return reflect.DeepEqual(a, b) }
+
+// routine is work for one version of a return, or for one abandoned fence.
+type routine struct {
+	version any
+	run     func(context.Context)
+	stop    func()
+}
+
+// supervise keeps this node's routines in line with the metadata. Any change to a return,
+// including the driver's own step to the next phase, replaces its driver.
+func (svc *Service) supervise() {
+	running, marks := map[string]routine{}, vaultMarks{}
+	defer svc.worker.closeSessions(func(string) bool { return true })
+	for ctx := svc.env.Ctx; ctx.Err() == nil; _, _ = clock.Wait(ctx, superviseInterval, svc.wake) {
+		image := svc.env.Node.Image()
+		due := svc.due(image)
+		for key, r := range running {
+			if !reflect.DeepEqual(r.version, due[key].version) {
+				r.stop()
+				delete(running, key)
+			}
+		}
+		for key, r := range due {
+			if _, ok := running[key]; !ok {
+				ctx, cancel := context.WithCancel(ctx)
+				done := make(chan struct{})
+				r.stop = func() { cancel(); <-done }
+				running[key] = r
+				svc.env.Start(func() { defer close(done); r.run(ctx) })
+			}
+		}
+		svc.worker.closeSessions(func(mirror string) bool {
+			rec, err := svc.mirror(mirror)
+			return err != nil || !rec.Return.Active()
+		})
+		marks.update(svc.env)
+	}
+}
+
+func (svc *Service) due(image *meta.Image) map[string]routine {
+	due := map[string]routine{}
+	if controllerOf(image) != svc.env.Node.NodeID() {
+		return due
+	}
+	for e := range image.Mirrors() {
+		if e.Record.Return.Active() {
+			due["return/"+e.ID] = routine{version: e.Record.Return, run: func(ctx context.Context) { svc.drive(ctx, e) }}
+		}
+		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
+			due["fence/"+e.ID] = routine{version: f.ID, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}
+		}
+	}
+	return due
+}
+
+func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {
+	for {
+		_, err := aclfence.Cancel(ctx, svc.env, mirror, id)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		svc.env.Logger.Error("cannot remove the ACL fence of an interrupted switchover yet", "mirror", mirror, "err", err)
+		host.Sleep(ctx, fenceRetry)
+	}
+}

@@ -1,0 +1,114 @@
+package kafkareturn
+
+import (
+	"cmp"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+const (
+	// transactionalPrefix begins every transactional id of a return.
+	transactionalPrefix = "tidemark-return-"
+	fillersPerRequest   = 1000
+)
+
+// target implements logcopy.Kafka.
+type target struct {
+	*visit
+	ret       *meta.Return
+	producers writeback.Producers
+	// standIns are used unless ret.Direct is set. The last one is not initialized.
+	standIns []*source.Transactor
+	began    bool
+}
+
+func (t *target) leader() types.BrokerID { return t.view.leader(t.TopicPartition) }
+
+func (t *target) Log() (logcopy.Log, error) {
+	t.bounds = t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+	return t.settledLog()
+}
+
+func (t *target) Produce(raw []byte) (types.Offset, error) {
+	h, err := batch.ParseHeader(raw)
+	if err = cmp.Or(err, t.leading()); err != nil {
+		return 0, err
+	}
+	name := ""
+	if h.IsTransactional() && t.ret.Direct {
+		name = transactionalPrefix + t.ret.ID // only authorized, never initialized
+	} else if h.IsTransactional() {
+		s, err := t.standIn(h.ProducerID)
+		if s == nil {
+			return 0, cmp.Or(err, errStandInLost)
+		}
+		name = s.Name
+	}
+	return t.client.Produce(t.ctx, t.leader(), t.TopicPartition, name, raw)
+}
+
+func (t *target) DeleteBefore(o types.Offset) error {
+	return t.client.DeleteRecords(t.ctx, t.leader(), t.TopicPartition, o)
+}
+
+func (t *target) Owns(id types.ProducerID) (bool, error) {
+	if owned := t.producers.Owns(id); owned || t.ret.Direct || id < 0 {
+		return owned, nil
+	}
+	s, err := t.standIn(id)
+	return s != nil, err
+}
+
+func (t *target) Begin(at types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error) {
+	if !t.ret.Direct {
+		return t.beginCoordinated(at, open)
+	}
+	for n := 0; ; n++ {
+		if _, busy := open[t.producers.StandIn(n)]; !busy {
+			return t.producers.StandIn(n), nil
+		}
+	}
+}
+
+func (t *target) End(id types.ProducerID, commit bool) error {
+	if !t.ret.Direct {
+		return t.endCoordinated(id, commit)
+	}
+	m := batch.Marker{Kind: batch.Abort, ProducerID: id}
+	if commit {
+		m.Kind = batch.Commit
+	}
+	return t.appendMarkers([]batch.Marker{m})
+}
+
+func (t *target) Fill(at, n types.Offset, open map[types.ProducerID]types.ProducerID) (types.Offset, error) {
+	if !t.ret.Markers { // an empty transaction leaves one marker
+		id, err := t.beginCoordinated(at, open)
+		if err != nil {
+			return 0, err
+		}
+		return 1, t.endCoordinated(id, false)
+	}
+	markers := make([]batch.Marker, min(n, fillersPerRequest))
+	for i := range markers {
+		markers[i].Kind = batch.Abort
+		markers[i].ProducerID, markers[i].CoordinatorEpoch = t.producers.Filler(at + types.Offset(i))
+	}
+	if err := t.appendMarkers(markers); err != nil || len(markers) == 1 {
+		return 1, err
+	}
+	// The response has one code for all markers of a producer, so a failure can hide behind a success.
+	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
+}
+
+func (t *target) appendMarkers(markers []batch.Marker) error {
+	if err := t.leading(); err != nil {
+		return err
+	}
+	return t.client.AppendMarkers(t.ctx, t.leader(), t.TopicPartition, markers)
+}

@@ -1,0 +1,214 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+	"tidemark/internal/vault"
+)
+
+// Operations between brokers. A task is started and then polled, because a long request would
+// hold up the connection that also carries transaction markers.
+const (
+	opTask   = "return-task"
+	opStatus = "return-status"
+)
+
+// Tasks that need no return in progress.
+const (
+	taskSurvey   = "survey"
+	taskSaveTail = "save-tail"
+	taskGroups   = "groups"
+)
+
+// Tasks of a driver. Each first ends the broker's previous one.
+const (
+	taskQuiesce = "quiesce"
+	taskSave    = "save"
+	taskCopy    = "copy"
+	taskVerify  = "verify"
+	taskFence   = "fence"
+	taskDrain   = "drain"
+	taskUnfence = "unfence"
+	taskClose   = "close"
+	taskArchive = "archive"
+)
+
+// connection says how to reach Kafka.
+type connection struct {
+	ClusterID string
+	Bootstrap []string
+	Config    map[string]string
+}
+
+type task struct {
+	Kind string
+	// Revision is that of the mirror's record, for a driver's task.
+	Revision meta.Revision
+	Kafka    connection // only for a task without a return
+	Parts    []part
+	Topics   []string
+	Offices  []coordinator.Office
+}
+
+// part is a partition given to its leader.
+type part struct {
+	types.TopicPartition
+	ID      types.TopicID
+	Rebuild bool                  `json:",omitempty"`
+	Earlier *meta.ReturnPartition `json:",omitempty"`
+}
+
+type poll struct {
+	ID       string
+	Start    *task
+	Progress bool
+}
+
+type report struct {
+	Done    bool
+	Error   string
+	Results []result
+	Groups  []localGroup
+	// VaultRoom is by broker, for vaults with a limit.
+	VaultRoom map[types.BrokerID]int64
+}
+
+// result is the outcome for one partition. Its offsets are Kafka's.
+type result struct {
+	types.TopicPartition
+	Error                 string            `json:",omitempty"`
+	Permanent             bool              `json:",omitempty"`
+	Survey                *writeback.Survey `json:",omitempty"`
+	Entries               []string          `json:",omitempty"`
+	Copied, Verified, End types.Offset
+	Records               int64
+}
+
+// permanentError needs an operator. Every other error is retried.
+type permanentError struct{ error }
+
+func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
+
+func isPermanent(err error) bool {
+	switch source.CodeOf(err) {
+	case errcode.TopicAuthorizationFailed, errcode.GroupAuthorizationFailed, errcode.ClusterAuthorizationFailed,
+		errcode.TransactionalIDAuthorizationFailed, errcode.SaslAuthenticationFailed, errcode.MessageTooLarge,
+		errcode.RecordListTooLarge, errcode.InvalidRecord, errcode.InvalidConfig, errcode.PolicyViolation,
+		errcode.TopicDeletionDisabled, errcode.OffsetMetadataTooLarge, errcode.UnsupportedVersion:
+		return true
+	}
+	return errors.As(err, &permanentError{}) || errors.As(err, new(*logcopy.Stop)) || errors.As(err, new(*vault.ErrFull))
+}
+
+// failure sums up the partitions' errors. It is permanent once no partition can get further.
+func (r report) failure() error {
+	failed := slices.DeleteFunc(slices.Clone(r.Results), func(r result) bool { return r.Error == "" })
+	if len(failed) == 0 {
+		return nil
+	}
+	first := failed[max(0, slices.IndexFunc(failed, func(r result) bool { return !r.Permanent }))]
+	err := fmt.Errorf("%s: %s", first.TopicPartition, first.Error)
+	if len(failed) > 1 {
+		err = fmt.Errorf("%w (%d partitions in all)", err, len(failed))
+	}
+	if first.Permanent {
+		return permanentError{err}
+	}
+	return err
+}
+
+// dispatch runs a task on every live broker, each with the partitions it leads. A partition that
+// no longer exists goes to this one. observe, if not nil, gets results as they change.
+func (svc *Service) dispatch(ctx context.Context, mirror string, t task, observe func([]result)) (report, error) {
+	image := svc.env.Node.Image()
+	all, assigned := report{VaultRoom: map[types.BrokerID]int64{}}, map[types.BrokerID][]part{}
+	for _, p := range t.Parts {
+		leader := svc.env.Node.NodeID()
+		if rec, _ := image.Partition(p.ID, p.Partition); rec != nil {
+			leader = rec.Leader
+		}
+		if _, live := image.Broker(leader); live {
+			assigned[leader] = append(assigned[leader], p)
+		} else {
+			all.Results = append(all.Results, result{TopicPartition: p.TopicPartition, Error: "it has no leader here"})
+		}
+	}
+	var mu sync.Mutex
+	var work sync.WaitGroup
+	var failed error
+	for b := range image.Brokers() {
+		own := t
+		own.Parts = assigned[b.ID]
+		work.Go(func() {
+			r, err := svc.runAt(ctx, b.ID, mirror, &own, observe)
+			mu.Lock()
+			defer mu.Unlock()
+			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
+			if room, limited := r.VaultRoom[b.ID]; limited {
+				all.VaultRoom[b.ID] = room
+			}
+		})
+	}
+	work.Wait()
+	slices.SortFunc(all.Results, func(a, b result) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
+	return all, failed
+}
+
+const progressInterval = 250 * time.Millisecond
+
+func (svc *Service) runAt(ctx context.Context, broker types.BrokerID, mirror string, t *task, observe func([]result)) (report, error) {
+	q, began := poll{ID: svc.env.IDs.Fresh(), Start: t}, time.Now()
+	for observed := began; ; q.Start = nil {
+		if q.Progress = observe != nil && time.Since(observed) >= progressInterval; q.Progress {
+			observed = time.Now()
+		}
+		var r report
+		if err := svc.ask(ctx, broker, opTask, mirror, q, &r); err != nil {
+			return r, err
+		}
+		if observe != nil {
+			observe(r.Results)
+		}
+		switch {
+		case r.Error != "":
+			return r, fmt.Errorf("broker %d: %s", broker, r.Error)
+		case r.Done:
+			return r, nil
+		case !host.Sleep(ctx, min(time.Millisecond+time.Since(began)/50, progressInterval)):
+			return r, ctx.Err()
+		}
+	}
+}
+
+func (svc *Service) ask(ctx context.Context, broker types.BrokerID, op, mirror string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	list, err := svc.peers.Ask(ctx, []types.BrokerID{broker}, op, peer.Request{Mirror: mirror, Return: body}, peer.QueryTimeout)
+	if err != nil || len(list) != 1 {
+		return cmp.Or(err, fmt.Errorf("broker %d sent no result", broker))
+	}
+	return json.Unmarshal(list[0].Return, out)
+}
+
+func encodeOutcome(v any) ([]peer.Outcome, error) {
+	body, err := json.Marshal(v)
+	return []peer.Outcome{{Return: body}}, err
+}

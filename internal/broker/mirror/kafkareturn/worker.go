@@ -1,0 +1,196 @@
+package kafkareturn
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"sync"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// taskLease is how long a task runs without being polled.
+const taskLease = 30 * time.Second
+
+// worker runs the tasks that this broker is given.
+type worker struct {
+	env *host.Env
+
+	mu       sync.Mutex
+	jobs     map[string]*job     // by task id; guarded by mu
+	sessions map[string]*session // by mirror; guarded by mu
+}
+
+// job is a running task.
+type job struct {
+	*task
+	cancel context.CancelFunc
+	lease  *time.Timer
+	done   chan struct{}
+
+	mu     sync.Mutex
+	report report // guarded by mu
+}
+
+// session is what a broker caches between the tasks of one return. Only the newest job uses it.
+type session struct {
+	last     *job // guarded by worker.mu
+	returnID string
+	pool     *pool
+	copies   map[types.TopicPartition]*logcopy.Copy
+}
+
+func newWorker(env *host.Env) *worker {
+	return &worker{env: env, jobs: map[string]*job{}, sessions: map[string]*session{}}
+}
+
+// serve starts or polls a task.
+func (w *worker) serve(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
+	var q poll
+	if err := json.Unmarshal(p.Return, &q); err != nil {
+		return nil, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if q.Start != nil && w.env.Ctx.Err() == nil {
+		if q.Start.Revision != 0 && p.Broker != controllerOf(w.env.Node.Image()) {
+			return nil, errors.New("the controller has changed")
+		}
+		w.start(p.Mirror, q.ID, q.Start)
+	}
+	j := w.jobs[q.ID]
+	if j == nil {
+		return nil, errors.New("the task was interrupted")
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.report.Done {
+		j.lease.Stop()
+		delete(w.jobs, q.ID)
+	} else if j.lease.Reset(taskLease); !q.Progress {
+		return encodeOutcome(report{})
+	}
+	return encodeOutcome(j.report)
+}
+
+// start is called with mu held.
+func (w *worker) start(mirror, id string, t *task) {
+	ctx, cancel := context.WithCancel(w.env.Ctx)
+	j := &job{task: t, cancel: cancel, done: make(chan struct{})}
+	j.lease = time.AfterFunc(taskLease, func() {
+		cancel()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.jobs, id)
+	})
+	w.jobs[id] = j
+	run := func() error { return w.inspect(ctx, j) }
+	if t.Revision != 0 {
+		if w.sessions[mirror] == nil {
+			w.sessions[mirror] = &session{}
+		}
+		s := w.sessions[mirror]
+		previous := s.last
+		s.last, run = j, func() error {
+			previous.stop()
+			return w.perform(ctx, mirror, s, j)
+		}
+	}
+	w.env.Start(func() {
+		defer close(j.done)
+		defer cancel()
+		err := run()
+		j.update(func(r *report) {
+			if r.Done = true; err != nil {
+				r.Error = err.Error()
+			}
+		})
+	})
+}
+
+func (j *job) stop() {
+	if j != nil {
+		j.cancel()
+		<-j.done
+	}
+}
+
+func (j *job) update(change func(*report)) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	change(&j.report)
+}
+
+func (w *worker) closeSessions(ended func(mirror string) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for mirror, s := range w.sessions {
+		if ended(mirror) {
+			delete(w.sessions, mirror)
+			s.last.stop()
+			s.pool.close()
+		}
+	}
+}
+
+// inspect runs a task that changes neither cluster's topics.
+func (w *worker) inspect(ctx context.Context, j *job) error {
+	if j.Kind == taskGroups {
+		groups, err := groupsHere(ctx, w.env, j.task)
+		j.update(func(r *report) { r.Groups = groups })
+		return err
+	}
+	if u := w.env.Archive.Usage(); u.MaxBytes >= 0 {
+		j.update(func(r *report) { r.VaultRoom = map[types.BrokerID]int64{w.env.Node.NodeID(): u.MaxBytes - u.Bytes} })
+	}
+	pool, err := newPool(w.env, j.Kafka)
+	if err != nil {
+		return err
+	}
+	defer pool.close()
+	return pool.visit(ctx, j, func(v *visit) error { return v.survey(j.Kind == taskSaveTail) })
+}
+
+// perform runs a driver's task.
+func (w *worker) perform(ctx context.Context, mirror string, s *session, j *job) (err error) {
+	e := host.AwaitRun(ctx, func(name string) *meta.Mirror {
+		if e, ok := w.env.Node.Image().Mirror(name); ok && e.ModRevision >= j.Revision {
+			return e
+		}
+		return nil
+	}, mirror)
+	if e == nil || !e.Record.Return.Active() {
+		return errors.New("the return is not in this broker's metadata")
+	}
+	ret := e.Record.Return
+	switch j.Kind {
+	case taskQuiesce:
+		return nil
+	case taskFence, taskUnfence:
+		return setFences(ctx, w.env, e, j.Parts, j.Kind == taskFence)
+	}
+	if to := (connection{ret.ClusterID, ret.Bootstrap, ret.ClientConfig}); s.pool == nil || !reflect.DeepEqual(s.pool.to, to) {
+		s.pool.close()
+		if s.pool, err = newPool(w.env, to); err != nil {
+			return err
+		}
+	}
+	if s.returnID != ret.ID {
+		s.returnID, s.copies = ret.ID, map[types.TopicPartition]*logcopy.Copy{}
+	}
+	for _, p := range j.Parts {
+		if t := ret.Topic(p.Topic); t == nil || p.Partition < 0 || int(p.Partition) >= len(t.Partitions) {
+			return errors.New("the task belongs to another return")
+		}
+		if s.copies[p.TopicPartition] == nil {
+			s.copies[p.TopicPartition] = newCopy(w.env, ret, p)
+		}
+	}
+	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s.copies[v.TopicPartition]) })
+}

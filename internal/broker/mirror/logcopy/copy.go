@@ -1,0 +1,145 @@
+package logcopy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// Reasons why a partition's copy stops.
+const (
+	Interference = "RETURN_INTERFERENCE"
+	Mismatch     = "RETURN_MISMATCH"
+	Unreadable   = "RETURN_UNREADABLE"
+)
+
+// Stop is a failure that a retry does not cure.
+type Stop struct{ Reason, Detail string }
+
+func (s *Stop) Error() string { return s.Reason + ": " + s.Detail }
+
+// Kafka is the partition that is written. After an error, a write may or may not have happened.
+type Kafka interface {
+	// Log returns the partition once everything in it is replicated.
+	Log() (Log, error)
+	Produce(raw []byte) (types.Offset, error)
+	DeleteBefore(types.Offset) error
+	// Owns reports whether a producer belongs to this return.
+	Owns(types.ProducerID) (bool, error)
+	// Begin starts a transaction at the log end, with a producer that is not a key of open.
+	Begin(at types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error)
+	// End returns when a transaction's marker is in the log.
+	End(id types.ProducerID, commit bool) error
+	// Fill uses up between one and n offsets at the log end, invisibly to consumers.
+	Fill(at, n types.Offset, open map[types.ProducerID]types.ProducerID) (types.Offset, error)
+}
+
+// Copy is the progress of one partition. Call Resume before Write, and again after any error.
+type Copy struct {
+	Plan      meta.ReturnPartition
+	Producers writeback.Producers
+	// Compacted is set if replicas of the local log may have different gaps.
+	Compacted bool
+	// BatchBytes bounds the batches that are merged from smaller ones.
+	BatchBytes int
+	// Progress is called after each step.
+	Progress func()
+
+	Written, Verified writeback.Ledger
+	// Records counts the records that were found equal.
+	Records int64
+	inStep  bool // Written describes Kafka's log
+}
+
+// Resume finds out where Kafka's log stands. kafka is its present range.
+func (c *Copy) Resume(k Kafka, kafka, local Log) error {
+	if c.inStep && kafka.End == c.Written.Next {
+		return nil
+	}
+	c.inStep = false
+	first := max(c.Plan.Begin, c.Plan.Trim)
+	if kafka.End < c.Plan.Begin {
+		return &Stop{Interference, fmt.Sprintf("Kafka's log was truncated from offset %d to %d", c.Plan.Begin, kafka.End)}
+	}
+	if c.Verified.Open == nil || kafka.End < c.Verified.Next {
+		c.Verified, c.Records = writeback.NewLedger(first), 0
+	}
+	if first > c.Plan.Begin && kafka.Start < first {
+		if err := c.pad(k, kafka); err != nil {
+			return err
+		}
+	}
+	if err := c.Verify(k, kafka, local); err != nil {
+		return err
+	}
+	c.Written, c.inStep = c.Verified.Clone(), true
+	return nil
+}
+
+// Verify reads Kafka's log to kafka.End and compares it with the local log, offset by offset.
+func (c *Copy) Verify(k Kafka, kafka, local Log) error {
+	v, shift := &c.Verified, c.Plan.Map.Shift()
+	theirs, ours := scan(kafka, v.Next), scan(local, v.Next-shift)
+	for checked := types.NoOffset; theirs.next() && theirs.offset() == v.Next; theirs.consume() {
+		if h := &theirs.header; h.BaseOffset != checked {
+			if owned, err := k.Owns(h.ProducerID); err != nil || !owned {
+				return cmp.Or(err, foreign(h))
+			}
+			if checked = h.BaseOffset; !h.IsControl() {
+				v.Sequence[h.ProducerID] = batch.AddSequence(h.LastSequence(), 1)
+			}
+			c.Progress()
+		}
+		own := ours.at(v.Next - shift)
+		if ours.err != nil {
+			return ours.err
+		}
+		if v.Next-shift >= local.End || !c.matches(theirs, ours, own) {
+			err := &Stop{Mismatch, fmt.Sprintf("Kafka has %s at offset %d that does not match offset %d here (%s)", theirs.entry().Kind, v.Next, v.Next-shift, own.Kind)}
+			v.Open, c.inStep = nil, false // a retry starts over
+			return err
+		}
+		v.Advance(v.Next + 1)
+	}
+	if theirs.err == nil && v.Next < kafka.End {
+		return &Stop{Interference, fmt.Sprintf("offset %d was removed at Kafka before it could be verified", v.Next)}
+	}
+	return theirs.err
+}
+
+func (c *Copy) matches(theirs, ours *scanner, own writeback.Entry) bool {
+	at, entry := theirs.offset(), theirs.entry()
+	if id, stamp := c.Producers.Filler(at); entry.Producer == id && theirs.marker.CoordinatorEpoch == stamp && own.Kind == writeback.Data {
+		return c.Compacted // the previous local leader had already compacted this record away
+	}
+	removed := c.Compacted || at-c.Plan.Map.Shift() < ours.log.Start
+	if !sameContent(theirs, ours, own) || !c.Verified.Match(entry, own, removed) {
+		return false
+	}
+	if own.Kind == writeback.Data {
+		c.Records++
+	}
+	return true
+}
+
+func foreign(h *batch.Header) error {
+	return &Stop{Interference, fmt.Sprintf("another writer (producer id %d) appended to Kafka at offset %d", h.ProducerID, h.BaseOffset)}
+}
+
+// errMisplaced makes the caller resume, which finds and names the cause.
+var errMisplaced = errors.New("a batch was not stored at the expected offset")
+
+func produceAt(k Kafka, at types.Offset, raw []byte, p batch.Producer) error {
+	batch.Stamp(raw, 0, types.NoLeaderEpoch)
+	batch.SetProducer(raw, p)
+	got, err := k.Produce(raw)
+	if err == nil && got != at {
+		err = fmt.Errorf("%w: %d instead of %d", errMisplaced, got, at)
+	}
+	return err
+}

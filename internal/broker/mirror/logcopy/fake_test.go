@@ -1,0 +1,134 @@
+package logcopy
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+type memoryLog struct {
+	start, end types.Offset
+	batches    [][]byte
+}
+
+func headerOf(raw []byte) *batch.Header {
+	h, _ := batch.ParseHeader(raw)
+	return &h
+}
+
+func (m *memoryLog) add(raw []byte) types.Offset {
+	raw, base := slices.Clone(raw), m.end
+	batch.Stamp(raw, base, 0)
+	m.batches, m.end = append(m.batches, raw), headerOf(raw).NextOffset()
+	return base
+}
+
+// data adds a batch, in a transaction if producer is positive. An empty value leaves a gap.
+func (m *memoryLog) data(producer types.ProducerID, values ...string) *memoryLog {
+	b := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: producer}, Transactional: producer > 0, LastOffset: new(types.Offset(len(values) - 1))})
+	for i, value := range values {
+		if value != "" {
+			b.AppendAt(types.Offset(i), types.Millis(len(value)), nil, []byte(value))
+		}
+	}
+	raw, _ := b.Build()
+	m.add(raw)
+	return m
+}
+
+func (m *memoryLog) marker(producer types.ProducerID, kind batch.MarkerKind) *memoryLog {
+	m.add(batch.NewMarker(kind, producer, 0, 0, 0))
+	return m
+}
+
+func (m *memoryLog) log() Log {
+	return Log{Start: m.start, End: m.end, Read: func(from types.Offset) ([]byte, error) {
+		i := slices.IndexFunc(m.batches, func(raw []byte) bool { return headerOf(raw).NextOffset() > from })
+		if i < 0 {
+			return nil, nil
+		}
+		return slices.Concat(m.batches[i:min(i+3, len(m.batches))]...), nil
+	}}
+}
+
+// visible lists the records from an offset on, relative to it, with the outcomes of their transactions.
+func (m *memoryLog) visible(from types.Offset) (records []string) {
+	outcome := map[types.ProducerID]string{}
+	for _, raw := range slices.Backward(m.batches) {
+		if marker, err := batch.ParseMarker(raw); err == nil {
+			outcome[marker.ProducerID] = marker.Kind.String()
+			continue
+		}
+		for it := batch.Records(raw, nil); it.Next(); {
+			if r, h := it.Record, headerOf(raw); r.Offset >= from {
+				records = append(records, fmt.Sprintf("%04d %s %d %t %s", r.Offset-from, r.Value, r.Timestamp, h.IsTransactional(), outcome[h.ProducerID]))
+			}
+		}
+	}
+	slices.Sort(records)
+	return records
+}
+
+var (
+	producers = writeback.ProducersOf("test")
+	errLost   = errors.New("connection lost")
+)
+
+// fakeKafka checks sequences and gaps as Kafka does. With faults, it loses requests and responses.
+type fakeKafka struct {
+	*memoryLog
+	t      *testing.T
+	faults *rand.Rand
+}
+
+func (k fakeKafka) do(write func()) error {
+	lost := func() bool { return k.faults != nil && k.faults.IntN(12) == 0 }
+	if lost() {
+		return errLost
+	}
+	if write(); lost() {
+		return errLost
+	}
+	return nil
+}
+
+func (k fakeKafka) Log() (Log, error)                      { return k.log(), nil }
+func (k fakeKafka) Owns(id types.ProducerID) (bool, error) { return producers.Owns(id), nil }
+func (k fakeKafka) DeleteBefore(o types.Offset) error      { return k.do(func() { k.start = o }) }
+
+func (k fakeKafka) Produce(raw []byte) (base types.Offset, err error) {
+	h, sequence := headerOf(raw), int32(0)
+	for _, stored := range k.batches {
+		if s := headerOf(stored); s.ProducerID == h.ProducerID && !s.IsControl() {
+			sequence += s.RecordsCount
+		}
+	}
+	if h.BaseSequence != sequence || h.RecordsCount != h.LastOffsetDelta+1 || batch.VerifyCRC(raw) != nil {
+		k.t.Fatalf("Kafka would reject %+v; the next sequence is %d", h, sequence)
+	}
+	err = k.do(func() { base = k.add(raw) })
+	return base, err
+}
+
+func (k fakeKafka) Begin(_ types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error) {
+	id := producers.StandIn(0)
+	for open[id] != 0 {
+		id++
+	}
+	return id, nil
+}
+
+func (k fakeKafka) End(id types.ProducerID, commit bool) error {
+	return k.do(func() { k.marker(id, map[bool]batch.MarkerKind{true: batch.Commit}[commit]) })
+}
+
+func (k fakeKafka) Fill(at, _ types.Offset, _ map[types.ProducerID]types.ProducerID) (types.Offset, error) {
+	id, stamp := producers.Filler(at)
+	return 1, k.do(func() { k.add(batch.NewMarker(batch.Abort, id, 0, stamp, 0)) })
+}

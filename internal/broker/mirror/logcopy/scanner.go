@@ -1,0 +1,109 @@
+package logcopy
+
+import (
+	"fmt"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// Log is a range of a partition.
+type Log struct {
+	Start, End types.Offset
+	// Read returns batches from the one that holds an offset, or nothing if only a gap follows.
+	// The caller may change them, and uses them until its next Read.
+	Read func(from types.Offset) ([]byte, error)
+}
+
+// scanner walks a log by batch or by entry. It checks every checksum.
+type scanner struct {
+	log Log
+	pos types.Offset // everything below has been consumed
+	err error
+
+	rest    []byte
+	header  batch.Header
+	raw     []byte
+	records batch.RecordIterator
+	decoded bool // records is at a record of raw
+	marker  batch.Marker
+	scratch batch.Scratch
+}
+
+func scan(l Log, from types.Offset) *scanner { return &scanner{log: l, pos: max(from, l.Start)} }
+
+// batch moves to the first batch that reaches pos.
+func (s *scanner) batch() bool {
+	for fetched := false; s.err == nil && s.pos < s.log.End; {
+		if s.raw != nil && s.header.NextOffset() > s.pos {
+			return s.header.BaseOffset < s.log.End
+		}
+		switch it := batch.Iterate(s.rest); {
+		case it.Next():
+			s.header, s.raw, s.rest, s.decoded = it.Header, it.Raw, it.Rest(), false
+			s.fail(batch.VerifyCRC(s.raw))
+		case fetched:
+			s.fail(batch.ErrShort)
+		default:
+			if s.rest, s.err = s.log.Read(s.pos); len(s.rest) == 0 {
+				s.pos = s.log.End
+			}
+			s.raw, fetched = nil, true
+		}
+	}
+	return false
+}
+
+func (s *scanner) fail(err error) {
+	if err != nil {
+		s.err = &Stop{Unreadable, fmt.Sprintf("offset %d: %v", s.pos, err)}
+	}
+}
+
+// next moves to the first record or marker at or above pos, without consuming it.
+func (s *scanner) next() bool {
+	for s.batch() {
+		if s.decoded && s.offset() >= s.pos {
+			return s.offset() < s.log.End
+		}
+		if !s.decoded {
+			s.records = batch.Records(s.raw, &s.scratch)
+		}
+		if s.decoded = s.records.Next(); !s.decoded {
+			s.fail(s.records.Err())
+			s.pos = s.header.NextOffset()
+		} else if s.header.IsControl() {
+			var err error
+			s.marker, err = batch.ParseMarker(s.raw)
+			s.fail(err)
+		}
+	}
+	return false
+}
+
+func (s *scanner) record() *batch.Record { return &s.records.Record }
+func (s *scanner) offset() types.Offset  { return s.records.Record.Offset }
+func (s *scanner) consume()              { s.pos = s.offset() + 1 }
+
+// entry describes what next found. Control records other than transaction markers count as gaps.
+func (s *scanner) entry() writeback.Entry {
+	e := writeback.Entry{Producer: s.header.ProducerID, Transactional: s.header.IsTransactional()}
+	switch {
+	case !s.header.IsControl():
+		e.Kind = writeback.Data
+	case s.marker.Kind == batch.Commit:
+		e.Kind = writeback.Commit
+	case s.marker.Kind == batch.Abort:
+		e.Kind = writeback.Abort
+	}
+	return e
+}
+
+// at returns the entry at an offset. Successive offsets must not fall.
+func (s *scanner) at(o types.Offset) writeback.Entry {
+	if s.pos = max(s.pos, o); s.next() && s.offset() == o {
+		return s.entry()
+	}
+	return writeback.Entry{}
+}

@@ -1,0 +1,147 @@
+package status
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// ReturnRequest previews, starts or resumes a return to Apache Kafka.
+type ReturnRequest struct {
+	// Topics limits the return. Empty: all writable topics in the mirror's filter.
+	Topics []string `json:"topics,omitempty"`
+	// Append names topics whose records follow Kafka's unmirrored tail; "*" is all that need a choice.
+	Append []string `json:"append,omitempty"`
+	// Rebuild names topics to delete and recreate at Kafka.
+	Rebuild []string `json:"rebuild,omitempty"`
+	// To holds the bootstrap addresses of a Kafka cluster that replaces the mirror's source.
+	To []string `json:"to,omitempty"`
+	// AdminConfig holds client properties for writing. Empty: the mirror's.
+	AdminConfig map[string]string `json:"adminConfig,omitempty"`
+	// SourceConfig holds the mirror's client properties afterwards. Empty: unchanged.
+	SourceConfig map[string]string `json:"sourceConfig,omitempty"`
+	// ReplicationFactor is for topics new to Kafka. 0: its default, or the local one if that is higher and fits.
+	ReplicationFactor int16 `json:"replicationFactor,omitempty"`
+	// KeepBrokerSettings replays transactions through Kafka's coordinators.
+	KeepBrokerSettings bool `json:"keepBrokerSettings,omitempty"`
+	// CopyOnly keeps copying without fencing, until a request without it.
+	CopyOnly bool `json:"copyOnly,omitempty"`
+	// TimeoutMs bounds the time for which this cluster is fenced. 0: one minute.
+	TimeoutMs types.Millis `json:"timeoutMs,omitempty"`
+	// Plan is the preview's id, which a start or resume must quote.
+	Plan string `json:"plan,omitempty"`
+}
+
+// ReturnPlan is the preview of a return.
+type ReturnPlan struct {
+	Mirror    string `json:"mirror"`
+	ClusterID string `json:"clusterId"`
+	// Plan is empty while there are blockers.
+	Plan string `json:"plan"`
+	// Resumes is set if this is the plan of the return in progress.
+	Resumes bool              `json:"resumes,omitempty"`
+	Topics  []ReturnTopicPlan `json:"topics"`
+	// Settings are the changes to Kafka's broker settings.
+	Settings []meta.ReturnSetting `json:"settings,omitempty"`
+	// Groups are those whose offsets move.
+	Groups   []string `json:"groups,omitempty"`
+	Blockers []string `json:"blockers,omitempty"`
+	// Message states the consequences.
+	Message []string `json:"message,omitempty"`
+}
+
+// ReturnTopicPlan is the preview of one topic.
+type ReturnTopicPlan struct {
+	Topic string `json:"topic"`
+	// Mode is continue, create, append or rebuild, or empty if the operator must choose.
+	Mode       string `json:"mode"`
+	Partitions int    `json:"partitions"`
+	Compacted  bool   `json:"compacted,omitempty"`
+	// Records and Bytes are the backlog.
+	Records int64 `json:"records"`
+	Bytes   int64 `json:"bytes"`
+	// Gaps counts the offsets that compaction has emptied.
+	Gaps int64 `json:"gaps"`
+	// TailRecords counts the records that only Kafka has.
+	TailRecords int64                `json:"tailRecords"`
+	Settings    []meta.ReturnSetting `json:"settings,omitempty"`
+}
+
+// ReturnStatus is the progress or result of a mirror's newest return.
+type ReturnStatus struct {
+	Mirror    string `json:"mirror"`
+	ClusterID string `json:"clusterId"`
+	Plan      string `json:"plan"`
+	// Phase is saving, preparing, copying, verifying, draining, restoring, mirroring, done, aborting or aborted.
+	Phase string `json:"phase"`
+	// Halted says why the return stopped. Start it again to resume, or abort it.
+	Halted string `json:"halted,omitempty"`
+	// Waiting says what the return is waiting for or retrying.
+	Waiting string `json:"waiting,omitempty"`
+	// CaughtUp is set while the copy keeps up with the clients.
+	CaughtUp  bool         `json:"caughtUp,omitempty"`
+	CopyOnly  bool         `json:"copyOnly,omitempty"`
+	StartedAt types.Millis `json:"startedAt"`
+	// PauseMs is the time from the fence until Kafka was ready for clients.
+	PauseMs types.Millis `json:"pauseMs,omitempty"`
+	// Total, Copied and Verified count offsets.
+	Total    int64 `json:"total"`
+	Copied   int64 `json:"copied"`
+	Verified int64 `json:"verified"`
+	// Records counts the records that were read back and found equal.
+	Records    int64            `json:"records"`
+	Groups     int              `json:"groups"`
+	Partitions []ReturnProgress `json:"partitions"`
+	Message    []string         `json:"message,omitempty"`
+}
+
+// ReturnProgress is one partition of a return, in Kafka's offsets.
+type ReturnProgress struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	Mode      string       `json:"mode"`
+	Begin     types.Offset `json:"begin"`
+	Copied    types.Offset `json:"copied"`
+	Verified  types.Offset `json:"verified"`
+	End       types.Offset `json:"end"`
+	// OffsetMap is absent if offsets are equal on both sides.
+	OffsetMap []meta.OffsetShift `json:"offsetMap,omitempty"`
+	Error     string             `json:"error,omitempty"`
+}
+
+// ReturnAbort aborts a return.
+type ReturnAbort struct {
+	// AdminConfig replaces the client properties for writing.
+	AdminConfig map[string]string `json:"adminConfig,omitempty"`
+	// Force does not contact Kafka, and lists what remains changed there.
+	Force bool `json:"force,omitempty"`
+}
+
+// SaveTailRequest saves the records that only the old source has.
+type SaveTailRequest struct {
+	Topics []string `json:"topics,omitempty"`
+	DryRun bool     `json:"dryRun,omitempty"`
+}
+
+// SavedTails lists the partitions that have an unmirrored tail.
+type SavedTails struct {
+	Tails   []SavedTail `json:"tails"`
+	Message []string    `json:"message,omitempty"`
+}
+
+// SavedTail is one partition's unmirrored tail.
+type SavedTail struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	From      types.Offset `json:"from"`
+	To        types.Offset `json:"to"`
+	Records   int64        `json:"records"`
+	// Entry is the vault entry; absent in a dry run.
+	Entry string `json:"entry,omitempty"`
+}
+
+// UnfenceRequest removes the ACL fence that a switchover left at a Kafka source.
+type UnfenceRequest struct {
+	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
+	AdminConfig map[string]string `json:"adminConfig,omitempty"`
+	DryRun      bool              `json:"dryRun,omitempty"`
+}

@@ -1,0 +1,175 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/console"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// adminFlag names the credentials with which a command changes Kafka.
+type adminFlag struct {
+	AdminConfig string `help:"Client properties of a Kafka user that may make the changes. Default: the mirror's." type:"existingfile" placeholder:"FILE"`
+}
+
+func (f adminFlag) adminProperties() (map[string]string, error) {
+	return optionalProperties("--admin-config", f.AdminConfig)
+}
+
+func optionalProperties(flag, path string) (map[string]string, error) {
+	if path == "" {
+		return nil, nil
+	}
+	file := cmdenv.ReadClientFile(path)
+	_, err := file.Config([]string{"kafka.invalid:9092"}) // only validates; the node knows the address
+	if err == nil && len(file.Props) == 0 {
+		err = errors.New("the file has no properties; for a listener without security, set security.protocol=PLAINTEXT")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", cmdenv.ErrUsage, flag, err)
+	}
+	return file.Props, nil
+}
+
+type mirrorReturnCmd struct {
+	named
+	adminFlag
+	Topic              []string      `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
+	Append             []string      `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
+	Rebuild            []string      `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
+	To                 []string      `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
+	SourceConfig       string        `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
+	ReplicationFactor  int16         `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
+	KeepBrokerSettings bool          `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
+	CopyOnly           bool          `help:"Copy and keep up, but do not cut over until the command is repeated without this."`
+	Timeout            time.Duration `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
+	Plan               string        `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
+	DryRun             bool          `help:"Show the plan without changing anything." xor:"action"`
+	Status             bool          `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
+	Abort              bool          `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
+	Force              bool          `help:"With --abort: do not contact Kafka, and list what is left to restore."`
+	Yes                bool          `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
+	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, To: c.To, ReplicationFactor: c.ReplicationFactor,
+		KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
+		return r, err
+	}
+	switch {
+	case c.Force && !c.Abort:
+		return r, fmt.Errorf("%w: --force applies only with --abort", cmdenv.ErrUsage)
+	case (c.Abort || c.Status) && !reflect.ValueOf(r).IsZero():
+		return r, fmt.Errorf("%w: --abort and --status apply to the whole return and take none of its options", cmdenv.ErrUsage)
+	}
+	r.AdminConfig, err = c.adminProperties()
+	return r, err
+}
+
+func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	r, invalid := c.request()
+	cl, err := c.Client()
+	if err = cmp.Or(invalid, err, cmdenv.Askable(s, c.Yes || c.DryRun || c.Status)); err != nil {
+		return err
+	}
+	if c.Status || c.Abort {
+		st, err := cl.ReturnStatus(ctx, c.Name)
+		if err != nil {
+			return err
+		} else if c.Abort {
+			return c.abort(ctx, s, cl, st, r)
+		}
+		return c.printReturn(s, st)
+	}
+	if r.Plan == "" || c.DryRun || !c.Yes {
+		if r.Plan, err = c.confirmPlan(ctx, s, cl, r); err != nil || c.DryRun {
+			return err
+		}
+	}
+	if _, err := cl.StartReturn(ctx, c.Name, r); err != nil {
+		return err
+	}
+	return c.follow(ctx, s, cl)
+}
+
+func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (string, error) {
+	p, err := cl.PreviewReturn(ctx, c.Name, r)
+	if err == nil {
+		err = c.printPlan(s, p)
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case len(p.Blockers) > 0:
+		return "", errors.New("the return is blocked; nothing was changed")
+	case r.Plan != "" && r.Plan != p.Plan:
+		return "", fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
+	}
+	warning := fmt.Sprintf("This writes to Kafka cluster %s as plan %s describes.", cmdenv.Escape(p.ClusterID), p.Plan)
+	if len(c.Rebuild) > 0 && !p.Resumes {
+		warning += " It deletes and recreates " + strings.Join(c.Rebuild, ", ") + " there."
+	}
+	if !c.CopyOnly {
+		warning += " The topics then become read-only here."
+	}
+	return p.Plan, cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
+}
+
+func (c *mirrorReturnCmd) abort(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus, r status.ReturnRequest) error {
+	if st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted {
+		return fmt.Errorf("mirror %s: no return is in progress; the last one is %s", c.Name, st.Phase)
+	}
+	warning := "This aborts the return and lets clients write here."
+	if c.Force {
+		warning += " Kafka keeps the temporary settings. If clients have moved there, there will be two primaries."
+	}
+	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+		return err
+	}
+	if _, err := cl.AbortReturn(ctx, c.Name, status.ReturnAbort{AdminConfig: r.AdminConfig, Force: c.Force}); err != nil {
+		return err
+	}
+	return c.follow(ctx, s, cl)
+}
+
+// follow reports progress until the return ends or needs the operator.
+func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
+	var st, printed status.ReturnStatus
+	var printedAt time.Time
+	err := cmdenv.Watch(ctx, 250*time.Millisecond, func() (done bool, err error) {
+		if st, err = cl.ReturnStatus(ctx, c.Name); err != nil {
+			return false, err
+		}
+		halted := st.Halted != "" && (st.Phase != meta.ReturnDraining || printed.Halted != "" && time.Since(printedAt) > 5*time.Second) // the fence is lifted first
+		if halted || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || c.CopyOnly && st.CaughtUp {
+			return true, nil
+		}
+		if st.Phase != printed.Phase || st.Waiting != printed.Waiting || st.Halted != printed.Halted || time.Since(printedAt) > 10*time.Second {
+			printed, printedAt = st, time.Now()
+			printLines(s, "", returnHeadline(st))
+		}
+		return false, nil
+	})
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		return fmt.Errorf("%w; the return continues on the cluster: see `tidemark mirror return %s --status`", err, c.Name)
+	}
+	switch err := c.printReturn(s, st); {
+	case err != nil:
+		return err
+	case st.Halted != "":
+		return errors.New("the return has halted; fix the cause and repeat the command, or add --abort")
+	case st.Phase == meta.ReturnAborted && !c.Abort:
+		return errors.New("the return was aborted")
+	}
+	return nil
+}

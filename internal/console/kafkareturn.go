@@ -1,0 +1,79 @@
+package console
+
+import (
+	"context"
+	"net/http"
+
+	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/status"
+)
+
+func (s *Server) returnRoutes() []route {
+	return []route{
+		{"POST", "/api/v1/mirrors/{name}/return/preview", returnHandler(s, (*kafkareturn.Service).Preview)},
+		{"POST", "/api/v1/mirrors/{name}/return", returnHandler(s, (*kafkareturn.Service).Start)},
+		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, returnStatus)},
+		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
+		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*kafkareturn.Service).SaveTail)},
+		{"POST", "/api/v1/mirrors/{name}/unfence", returnHandler(s, unfence)},
+	}
+}
+
+func returnHandler[In, Out any](s *Server, call func(*kafkareturn.Service, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		var in In
+		if err := readJSON(r, &in); err != nil {
+			return err
+		}
+		out, err := call(s.node.Mirrors().Returns(), r.Context(), r.PathValue("name"), in)
+		if err != nil {
+			return err
+		}
+		return answer(w, out)
+	}
+}
+
+func returnStatus(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
+	return svc.Status(ctx, name)
+}
+
+func unfence(svc *kafkareturn.Service, ctx context.Context, name string, r status.UnfenceRequest) (Done, error) {
+	lines, err := svc.Unfence(ctx, name, r)
+	return Done{Message: lines}, err
+}
+
+// PreviewReturn plans a return to Kafka.
+func (c *Client) PreviewReturn(ctx context.Context, name string, r status.ReturnRequest) (p status.ReturnPlan, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/preview"), r, &p)
+	return p, err
+}
+
+// StartReturn starts or resumes a return, which continues in the background.
+func (c *Client) StartReturn(ctx context.Context, name string, r status.ReturnRequest) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return"), r, &st)
+	return st, err
+}
+
+// ReturnStatus reports a mirror's newest return.
+func (c *Client) ReturnStatus(ctx context.Context, name string) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return"), nil, &st)
+	return st, err
+}
+
+// AbortReturn begins to abort a return.
+func (c *Client) AbortReturn(ctx context.Context, name string, r status.ReturnAbort) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/abort"), r, &st)
+	return st, err
+}
+
+// SaveTail saves the records that only the old source has.
+func (c *Client) SaveTail(ctx context.Context, name string, r status.SaveTailRequest) (saved status.SavedTails, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/save-tail"), r, &saved)
+	return saved, err
+}
+
+// Unfence removes a switchover's ACL fence from Kafka.
+func (c *Client) Unfence(ctx context.Context, name string, r status.UnfenceRequest) (d Done, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/unfence"), r, &d)
+	return d, err
+}

@@ -1,0 +1,204 @@
+package meta
+
+import (
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/types"
+)
+
+// The phases of a return to Apache Kafka, in order. Until ReturnRestoring it can be aborted.
+const (
+	ReturnSaving    = "saving"    // records that only Kafka has go to the vault
+	ReturnPreparing = "preparing" // Kafka's topics and settings are changed
+	ReturnCopying   = "copying"   // the backlog is written
+	ReturnVerifying = "verifying" // it is read back, and new records follow
+	ReturnDraining  = "draining"  // this cluster is fenced; the last records and group offsets move
+	ReturnRestoring = "restoring" // Kafka is the primary; its settings are restored
+	ReturnMirroring = "mirroring" // this cluster becomes the standby
+	ReturnDone      = "done"
+	ReturnAborting  = "aborting"
+	ReturnAborted   = "aborted"
+)
+
+// How a topic is returned.
+const (
+	ModeContinue = "continue" // Kafka's log is a prefix of ours
+	ModeCreate   = "create"   // Kafka does not have the topic
+	ModeAppend   = "append"   // our records follow Kafka's unmirrored tail
+	ModeRebuild  = "rebuild"  // Kafka's topic is deleted and recreated
+)
+
+// Return is a confirmed return to Apache Kafka. It lists every change to Kafka before that
+// change is made. It holds no copy positions: those are read from Kafka's logs.
+type Return struct {
+	ID    string `json:"id"`
+	Plan  string `json:"plan"`
+	Phase string `json:"phase"`
+	// Halted says why the return waits for an operator.
+	Halted string `json:"halted,omitempty"`
+	// Restore is the cluster's RestoreID when the return began.
+	Restore   string   `json:"restore,omitempty"`
+	ClusterID string   `json:"clusterId"`
+	Bootstrap []string `json:"bootstrap"`
+	// ClientConfig is for writing, and MirrorConfig for mirroring afterwards. Both are erased at the end.
+	ClientConfig map[string]string `json:"clientConfig,omitempty"`
+	MirrorConfig map[string]string `json:"mirrorConfig,omitempty"`
+	CopyOnly     bool              `json:"copyOnly,omitempty"`
+	TimeoutMs    types.Millis      `json:"timeoutMs"`
+	// Force ends an abort without contacting Kafka.
+	Force bool `json:"force,omitempty"`
+	// Markers is set if the user may send WriteTxnMarkers, and Direct if that also ends transactions.
+	Markers bool `json:"markers,omitempty"`
+	Direct  bool `json:"direct,omitempty"`
+	// LiftFence is set if the mirror's ACL fence also denies the return's user.
+	LiftFence bool `json:"liftFence,omitempty"`
+	// Prepared is set once records may have been written.
+	Prepared bool `json:"prepared,omitempty"`
+	// Settings are cluster-wide broker settings.
+	Settings []ReturnSetting `json:"settings,omitempty"`
+	// Topics are sorted by name. Earlier are the topics that aborted returns wrote to.
+	Topics  []ReturnTopic `json:"topics"`
+	Earlier []ReturnTopic `json:"earlier,omitempty"`
+
+	StartedAt types.Millis `json:"startedAt"`
+	FencedAt  types.Millis `json:"fencedAt,omitempty"`
+	OpenedAt  types.Millis `json:"openedAt,omitempty"`
+	Records   int64        `json:"records,omitempty"`
+	Groups    int          `json:"groups,omitempty"`
+	Notes     []string     `json:"notes,omitempty"`
+}
+
+// ReturnSetting is a Kafka config before, during and after a return. Empty means not set.
+type ReturnSetting struct {
+	Key    string `json:"key"`
+	Before string `json:"before,omitempty"`
+	During string `json:"during,omitempty"`
+	After  string `json:"after,omitempty"`
+}
+
+// ReturnTopic is the plan for one topic.
+type ReturnTopic struct {
+	Name string        `json:"name"`
+	ID   types.TopicID `json:"id"`
+	// KafkaID is the topic that the plan saw and, once the return is prepared, the one written to.
+	KafkaID types.TopicID `json:"kafkaId,omitzero"`
+	// Promotions counts the topic's failovers.
+	Promotions int    `json:"promotions,omitempty"`
+	Mode       string `json:"mode"`
+	Replicas   int16  `json:"replicas,omitempty"`
+	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
+	Recopy     bool              `json:"recopy,omitempty"`
+	Settings   []ReturnSetting   `json:"settings,omitempty"`
+	Partitions []ReturnPartition `json:"partitions"`
+}
+
+// ReturnPartition is the plan for one partition. All offsets but those in Map are Kafka's.
+type ReturnPartition struct {
+	// Tail to End are the offsets that only Kafka had.
+	Tail types.Offset `json:"tail,omitempty"`
+	End  types.Offset `json:"end,omitempty"`
+	// Begin is the first offset written. If Trim is above it, the log is padded to Trim and starts there.
+	Begin types.Offset `json:"begin,omitempty"`
+	Trim  types.Offset `json:"trim,omitempty"`
+	// Goal is where the backlog ended when the plan was made.
+	Goal types.Offset `json:"goal,omitempty"`
+	// Verified is recorded when the copy ends; no transaction is open there.
+	Verified types.Offset `json:"verified,omitempty"`
+	Map      OffsetMap    `json:"map,omitempty"`
+}
+
+// OffsetMap translates local offsets to Kafka's. It is empty if they are equal.
+type OffsetMap []OffsetShift
+
+// OffsetShift applies to positions above Above: the local record From is Kafka's record To.
+type OffsetShift struct {
+	Above types.Offset `json:"above"`
+	From  types.Offset `json:"from"`
+	To    types.Offset `json:"to"`
+}
+
+// Position translates a consumer's position.
+func (m OffsetMap) Position(local types.Offset) types.Offset {
+	for _, s := range slices.Backward(m) {
+		if local > s.Above {
+			return s.To + max(0, local-s.From)
+		}
+	}
+	return local
+}
+
+// Shift is what is added to the offsets of the newest records.
+func (m OffsetMap) Shift() types.Offset {
+	if len(m) == 0 {
+		return 0
+	}
+	return m[len(m)-1].To - m[len(m)-1].From
+}
+
+// Active reports whether there is a return that has not ended. r may be nil.
+func (r *Return) Active() bool { return r != nil && r.Phase != ReturnDone && r.Phase != ReturnAborted }
+
+// Committed reports whether Kafka has become the primary.
+func (r *Return) Committed() bool {
+	return r.Phase == ReturnRestoring || r.Phase == ReturnMirroring || r.Phase == ReturnDone
+}
+
+// Topic returns a topic's plan, or nil. r may be nil.
+func (r *Return) Topic(name string) *ReturnTopic {
+	if r != nil {
+		if i, ok := slices.BinarySearchFunc(r.Topics, name, func(t ReturnTopic, name string) int { return strings.Compare(t.Name, name) }); ok {
+			return &r.Topics[i]
+		}
+	}
+	return nil
+}
+
+// Explains reports whether the return accounts for a Kafka partition ending at end. r may be nil.
+func (r *Return) Explains(tp types.TopicPartition, end types.Offset) bool {
+	t := r.Topic(tp.Topic)
+	if t == nil || int(tp.Partition) >= len(t.Partitions) {
+		return false
+	}
+	return r.Active() || r.Phase == ReturnAborted && r.Prepared && t.Partitions[tp.Partition].Verified == end
+}
+
+// IsReturning reports whether a topic is being copied to Kafka. No record may be removed from it meanwhile.
+func (i *Image) IsReturning(topic string) bool {
+	for e := range i.Mirrors() {
+		if r := e.Record.Return; r.Active() && r.Topic(topic) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// SourceFence lists the ACLs with which a switchover stops the writers of a Kafka source.
+type SourceFence struct {
+	ID string `json:"id"`
+	// Denied topics have DENY Write for everyone. Open ones had no ACL, and may have ALLOW All as well.
+	Denied []string `json:"denied"`
+	Open   []string `json:"open,omitempty"`
+	// Kept is set together with the promotion. Until then the fence lasts only while Broker
+	// has the registration BrokerEpoch and Canceled is not set.
+	Kept        bool              `json:"kept,omitempty"`
+	Canceled    bool              `json:"canceled,omitempty"`
+	Broker      types.BrokerID    `json:"broker"`
+	BrokerEpoch types.BrokerEpoch `json:"brokerEpoch"`
+	// Restore is the cluster's RestoreID when the fence was set.
+	Restore string `json:"restore,omitempty"`
+	// ClientConfig can remove the ACLs. It is erased with the promotion.
+	ClientConfig map[string]string `json:"clientConfig,omitempty"`
+}
+
+// hideWriteCredentials changes a shallow copy of a record.
+func (r *MirrorRecord) hideWriteCredentials() {
+	if r.Return != nil {
+		c := *r.Return
+		c.ClientConfig, c.MirrorConfig, r.Return = hideSecrets(c.ClientConfig), hideSecrets(c.MirrorConfig), &c
+	}
+	if r.SourceFence != nil {
+		c := *r.SourceFence
+		c.ClientConfig, r.SourceFence = hideSecrets(c.ClientConfig), &c
+	}
+}

@@ -1,0 +1,138 @@
+package writeback
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"maps"
+
+	"tidemark/internal/core/types"
+)
+
+// Kind is what a log holds at an offset.
+type Kind int8
+
+// Gap is an offset without a record.
+const (
+	Gap Kind = iota
+	Data
+	Commit
+	Abort
+)
+
+func (k Kind) String() string {
+	return [...]string{"nothing", "a record", "a commit marker", "an abort marker"}[k]
+}
+
+// Entry is one offset of a log, without its content.
+type Entry struct {
+	Kind          Kind
+	Producer      types.ProducerID
+	Transactional bool
+}
+
+// Ledger is the state of a Kafka partition at an offset. It follows from the two logs alone,
+// so a copy resumes by reading them.
+type Ledger struct {
+	// Next is the next offset, and Clean the last one at which no transaction was open.
+	Next, Clean types.Offset
+	// Sequence holds the next sequence number of each producer in Kafka.
+	Sequence map[types.ProducerID]int32
+	// Open maps each producer with an open transaction in Kafka to the local producer it stands
+	// in for, or to NoProducer if that transaction's records have been removed here.
+	Open map[types.ProducerID]types.ProducerID
+}
+
+// NewLedger returns the state before anything is written at an offset.
+func NewLedger(at types.Offset) Ledger {
+	return Ledger{Next: at, Clean: at, Sequence: map[types.ProducerID]int32{}, Open: map[types.ProducerID]types.ProducerID{}}
+}
+
+// Clone returns an independent copy.
+func (l Ledger) Clone() Ledger {
+	l.Sequence, l.Open = maps.Clone(l.Sequence), maps.Clone(l.Open)
+	return l
+}
+
+// Advance moves to an offset.
+func (l *Ledger) Advance(to types.Offset) {
+	if l.Next = to; len(l.Open) == 0 {
+		l.Clean = to
+	}
+}
+
+// StandIn returns the lowest Kafka producer whose open transaction stands in for a local producer's.
+func (l *Ledger) StandIn(local types.ProducerID) (id types.ProducerID, found bool) {
+	for kafka, p := range l.Open {
+		if p == local && (!found || kafka < id) {
+			id, found = kafka, true
+		}
+	}
+	return id, found
+}
+
+// IsBlank reports whether a local entry has no effect on readers: a gap, or a marker that ends nothing.
+func (l *Ledger) IsBlank(local Entry) bool {
+	if local.Kind == Gap || local.Kind == Data {
+		return local.Kind == Gap
+	}
+	_, open := l.StandIn(local.Producer)
+	return !open
+}
+
+// Match reports whether two entries at one offset mean the same to a reader, given equal
+// content, and tracks their transactions. removed accepts a local gap in place of a record.
+func (l *Ledger) Match(kafka, local Entry, removed bool) bool {
+	removed = removed && local.Kind == Gap
+	owner, open := l.Open[kafka.Producer]
+	known := open && owner != types.NoProducer
+	if kafka.Kind != Data {
+		ok := removed || l.IsBlank(local) && (kafka.Kind == Abort || local.Kind == Commit)
+		if known {
+			ok = local.Kind == kafka.Kind && local.Producer == owner
+		}
+		delete(l.Open, kafka.Producer)
+		return ok
+	}
+	switch {
+	case removed:
+		if kafka.Transactional && !open {
+			l.Open[kafka.Producer] = types.NoProducer
+		}
+	case local.Kind != Data || local.Transactional != kafka.Transactional:
+		return false
+	case kafka.Transactional && known:
+		return owner == local.Producer
+	case kafka.Transactional:
+		l.Open[kafka.Producer] = local.Producer
+	}
+	return true
+}
+
+// Producers is the first of the 2³² producer ids of one return. Kafka counts its own up from zero.
+type Producers types.ProducerID
+
+// ProducersOf derives the ids from a return's id, so that every node uses the same.
+func ProducersOf(returnID string) Producers {
+	sum := sha256.Sum256([]byte(returnID))
+	return Producers(binary.BigEndian.Uint32(sum[:])>>1|1<<30) << 32
+}
+
+// Owns reports whether an id is one of the return's.
+func (p Producers) Owns(id types.ProducerID) bool { return Producers(id)>>32 == p>>32 }
+
+// Plain writes the records outside transactions.
+func (p Producers) Plain() types.ProducerID { return types.ProducerID(p) }
+
+// Padding writes the records that raise a log start.
+func (p Producers) Padding() types.ProducerID { return types.ProducerID(p) + 1 }
+
+// StandIn writes the nth of the transactions that are open at once.
+func (p Producers) StandIn(n int) types.ProducerID {
+	return types.ProducerID(p) + 2 + types.ProducerID(n)
+}
+
+// Filler returns the producer and coordinator epoch of the marker that fills an offset. They
+// encode that offset, so a marker that lands elsewhere is recognized.
+func (p Producers) Filler(at types.Offset) (types.ProducerID, int32) {
+	return types.ProducerID(p) + 1<<31 + types.ProducerID(at>>31), int32(at & (1<<31 - 1))
+}

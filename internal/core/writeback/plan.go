@@ -1,0 +1,134 @@
+package writeback
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Survey compares a local partition with Kafka's. Kafka's offsets are zero if it has none.
+type Survey struct {
+	Start, End           types.Offset
+	KafkaStart, KafkaEnd types.Offset
+	// Tail is the Kafka offset up to which the logs agree under Map, which an aborted return left.
+	Tail types.Offset
+	Map  meta.OffsetMap
+	// Mirrored is the offset up to which the local log was fetched from this Kafka partition.
+	Mirrored types.Offset
+	// Undecided is set if Kafka has an open transaction or unreplicated records.
+	Undecided bool
+	// TailRecords and TailBytes measure what only Kafka has.
+	TailRecords, TailBytes int64
+	Backlog                Backlog
+	// LogBytes is the size of the local log.
+	LogBytes int64
+}
+
+// Backlog measures the records to be written.
+type Backlog struct {
+	Records, Bytes, Gaps, LargestBatch int64
+	Transactional                      bool
+}
+
+// Add includes another backlog.
+func (b *Backlog) Add(o Backlog) {
+	b.Records, b.Bytes, b.Gaps = b.Records+o.Records, b.Bytes+o.Bytes, b.Gaps+o.Gaps
+	b.LargestBatch, b.Transactional = max(b.LargestBatch, o.LargestBatch), b.Transactional || o.Transactional
+}
+
+// Shared is the local offset up to which the logs agree.
+func (s Survey) Shared() types.Offset { return s.Tail - s.Map.Shift() }
+
+// Reasons why the operator must choose between append and rebuild.
+var (
+	ErrTail       = errors.New("holds records at Kafka that this cluster does not have")
+	ErrTombstones = errors.New("may have lost tombstones to compaction here, so deleted keys could survive at Kafka")
+)
+
+// Mode decides how a topic is returned. chosen is the operator's choice, if any. tombstonesExpire
+// is set for a compacted topic that has been written here for longer than delete.retention.ms.
+func Mode(exists bool, chosen string, partitions []Survey, tombstonesExpire bool) (string, error) {
+	switch {
+	case !exists:
+		return meta.ModeCreate, nil
+	case chosen != "":
+		return chosen, nil
+	case slices.ContainsFunc(partitions, func(s Survey) bool { return s.Tail < s.KafkaEnd }):
+		return "", ErrTail
+	case tombstonesExpire && slices.ContainsFunc(partitions, func(s Survey) bool { return s.Backlog.Gaps > 0 && s.KafkaStart < s.KafkaEnd }):
+		return "", ErrTombstones
+	case slices.ContainsFunc(partitions, func(s Survey) bool { return len(s.Map) > 0 }):
+		return meta.ModeAppend, nil
+	}
+	return meta.ModeContinue, nil
+}
+
+// Place decides where a partition's records go. recopy reports that truncating the local log
+// to its failover point would not leave a prefix of Kafka's.
+func Place(mode string, s Survey) (p meta.ReturnPartition, recopy bool) {
+	p = meta.ReturnPartition{Tail: s.Tail, End: s.KafkaEnd, Begin: s.KafkaEnd}
+	switch mode {
+	case meta.ModeCreate, meta.ModeRebuild:
+		p.Begin, p.Trim, recopy = 0, s.Start, true
+	case meta.ModeContinue:
+		if s.Start > s.KafkaEnd {
+			p.Trim = s.Start
+		}
+	default:
+		p.Map = slices.Clone(s.Map)
+		if from := max(s.Shared(), s.Start); s.Tail < s.KafkaEnd || from > s.Shared() {
+			p.Map = append(p.Map, meta.OffsetShift{Above: s.Shared(), From: from, To: s.KafkaEnd})
+		}
+		recopy = len(p.Map) > 0 && s.Start > s.Mirrored
+	}
+	p.Verified, p.Goal = p.Begin, s.End+p.Map.Shift()
+	return p, recopy || s.Shared() < s.Mirrored
+}
+
+// PlanID identifies what a return does to Kafka. It leaves out local offsets, which clients keep moving.
+func PlanID(r *meta.Return) string {
+	h := sha256.New()
+	fmt.Fprintf(h, "%q %t %t %t %q\n", r.ClusterID, r.Markers, r.Direct, r.LiftFence, r.Settings)
+	for _, t := range r.Topics {
+		fmt.Fprintf(h, "%q %s %s %q %d %q\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)
+		for _, p := range t.Partitions {
+			fmt.Fprintln(h, p.Tail, p.End, p.Trim > p.Begin && p.Begin > 0)
+		}
+	}
+	return hex.EncodeToString(h.Sum(nil)[:6])
+}
+
+// Written lists the topics that aborted returns wrote to. A later return continues them. last may be nil.
+func Written(last *meta.Return) []meta.ReturnTopic {
+	switch {
+	case last == nil:
+		return nil
+	case !last.Prepared:
+		return last.Earlier
+	}
+	list := slices.DeleteFunc(slices.Clone(last.Earlier), func(t meta.ReturnTopic) bool { return last.Topic(t.Name) != nil })
+	if last.Phase == meta.ReturnAborted {
+		for _, t := range last.Topics {
+			t.Settings = nil
+			list = append(list, t)
+		}
+	}
+	return list
+}
+
+// RequestAbort turns a return around. Once Kafka is the primary, that takes force.
+func RequestAbort(r *meta.Return, force bool) error {
+	switch {
+	case !r.Active():
+		return errors.New("no return is in progress")
+	case r.Committed() && !force:
+		return errors.New("the return cannot be aborted, because Kafka is already the primary; if Kafka has been lost, add --force")
+	}
+	r.Phase, r.Halted, r.Force = meta.ReturnAborting, "", r.Force || force
+	return nil
+}

@@ -1,0 +1,211 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/types"
+)
+
+// Writer adds the requests that change a Kafka cluster. Only a return and an ACL fence use one.
+// No call that writes records or markers retries: after an error the outcome is unknown.
+type Writer struct{ *Client }
+
+// writerVersions are offered by Kafka 3.0 and later. Newer transactional versions would change
+// the producer's epoch with every transaction (KIP-890).
+var writerVersions = map[kmsg.Key]int16{
+	kmsg.Produce: 9, kmsg.ListOffsets: 6, kmsg.Metadata: 11, kmsg.OffsetCommit: 8, kmsg.FindCoordinator: 3, kmsg.Heartbeat: 4,
+	kmsg.CreateTopics: 7, kmsg.DeleteTopics: 6, kmsg.DeleteRecords: 2, kmsg.InitProducerID: 4, kmsg.AddPartitionsToTxn: 3,
+	kmsg.EndTxn: 3, kmsg.WriteTxnMarkers: 1, kmsg.DescribeACLs: 2, kmsg.CreateACLs: 2, kmsg.DeleteACLs: 2, kmsg.DescribeConfigs: 4,
+	kmsg.CreatePartitions: 3, kmsg.IncrementalAlterConfigs: 1, kmsg.DescribeCluster: 0, kmsg.DescribeTransactions: 0,
+}
+
+// sendWrite sends a request to a broker, or to any for types.NoBroker.
+func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.BrokerID, req kmsg.Request) (resp R, err error) {
+	send := func(cn *conn) error {
+		version := writerVersions[kmsg.Key(req.Key())]
+		if kmsg.Key(req.Key()) == kmsg.ListOffsets { // saving a tail works with every source
+			version = min(version, cn.versions[req.Key()].max)
+		}
+		if offer, ok := cn.versions[req.Key()]; !ok || version < offer.min || version > offer.max {
+			return &Error{Kind: ErrTooOld, Broker: cn.address, Op: kmsg.NameForKey(req.Key()), Code: CodeUnsupportedVersion,
+				Sentence: fmt.Sprintf("version %d is not offered; writing needs Apache Kafka 3.0 or later", version)}
+		}
+		req.SetVersion(version)
+		kr, err := cn.askAt(ctx, req, w.cfg.RequestTimeout)
+		if err == nil {
+			resp = kr.(R)
+		}
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return resp, err
+	}
+	if broker == types.NoBroker {
+		err = w.anyBroker(ctx, send)
+		return resp, err
+	}
+	cn, err := w.brokerConn(ctx, broker, purposeRequests)
+	if err == nil {
+		err = send(cn)
+	}
+	return resp, err
+}
+
+// Rejection returns the error for a response's code, or nil.
+func Rejection(op string, code Code, message *string) error {
+	if code == CodeNone {
+		return nil
+	}
+	sentence := code.String()
+	if text(message) != "" {
+		sentence += ": " + *message
+	}
+	return &Error{Kind: ErrAnswer, Op: op, Code: code, Sentence: sentence}
+}
+
+// CodeOf returns the Kafka error code behind err, or CodeNone.
+func CodeOf(err error) Code {
+	if e := (*Error)(nil); errors.As(err, &e) {
+		return e.Code
+	}
+	return CodeNone
+}
+
+func incomplete(op string) error { return protocolError("", op, "the response is incomplete") }
+
+// brokerTimeout makes the broker give up before the client does.
+func (w Writer) brokerTimeout() int32 { return int32(w.cfg.RequestTimeout.Milliseconds() * 2 / 3) }
+
+// Produce appends one batch with acks=all and returns its base offset.
+func (w Writer) Produce(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, transactionalID string, raw []byte) (types.Offset, error) {
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: w.brokerTimeout(), Topics: []kmsg.ProduceRequestTopic{{
+		Topic: tp.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: tp.Partition, Records: raw}},
+	}}}
+	if transactionalID != "" {
+		req.TransactionID = &transactionalID
+	}
+	resp, err := sendWrite[*kmsg.ProduceResponse](ctx, w, leader, req)
+	if err != nil {
+		return 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, incomplete("Produce")
+	}
+	p := resp.Topics[0].Partitions[0]
+	return types.Offset(p.BaseOffset), Rejection("Produce", Code(p.ErrorCode), p.ErrorMessage)
+}
+
+// DeleteRecords raises a partition's log start.
+func (w Writer) DeleteRecords(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, before types.Offset) error {
+	resp, err := sendWrite[*kmsg.DeleteRecordsResponse](ctx, w, leader, &kmsg.DeleteRecordsRequest{TimeoutMillis: w.brokerTimeout(),
+		Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: tp.Partition, Offset: int64(before)}}}}})
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return incomplete("DeleteRecords")
+	}
+	return Rejection("DeleteRecords", Code(resp.Topics[0].Partitions[0].ErrorCode), nil)
+}
+
+// Bounds are a partition's offsets at its leader, read in the order of the fields.
+type Bounds struct {
+	Start, Stable, High, End types.Offset
+	Err                      error
+}
+
+// Bounds asks one leader for the offsets of partitions.
+func (w Writer) Bounds(ctx context.Context, leader types.BrokerID, partitions []types.TopicPartition) map[types.TopicPartition]*Bounds {
+	const consumer, debugger = -1, -2 // Kafka reports the log end to the latter
+	out := make(map[types.TopicPartition]*Bounds, len(partitions))
+	for _, tp := range partitions {
+		out[tp] = &Bounds{}
+	}
+	for i, q := range []struct {
+		replica   int32
+		isolation int8
+		at        types.Millis
+	}{{consumer, 0, Earliest}, {consumer, 1, Latest}, {consumer, 0, Latest}, {debugger, 0, Latest}} {
+		req := &kmsg.ListOffsetsRequest{ReplicaID: q.replica, IsolationLevel: q.isolation}
+		grouped(partitions, func(tp types.TopicPartition) types.TopicPartition { return tp },
+			func(name string) { req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name}) },
+			func(tp types.TopicPartition) {
+				t := &req.Topics[len(req.Topics)-1]
+				t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: int64(q.at)})
+			})
+		resp, err := sendWrite[*kmsg.ListOffsetsResponse](ctx, w, leader, req)
+		if err == nil {
+			err = takeBound(resp, i, out)
+		}
+		if err != nil {
+			for _, b := range out {
+				b.Err = err
+			}
+			break
+		}
+	}
+	return out
+}
+
+func takeBound(resp *kmsg.ListOffsetsResponse, field int, out map[types.TopicPartition]*Bounds) error {
+	seen := 0
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if b := out[types.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; b != nil {
+				seen++
+				*[...]*types.Offset{&b.Start, &b.Stable, &b.High, &b.End}[field] = types.Offset(p.Offset)
+				if b.Err == nil {
+					b.Err = Rejection("ListOffsets", Code(p.ErrorCode), nil)
+				}
+			}
+		}
+	}
+	if seen != len(out) {
+		return incomplete("ListOffsets")
+	}
+	return nil
+}
+
+// GroupPosition is an offset to commit.
+type GroupPosition struct {
+	types.TopicPartition
+	Offset   types.Offset
+	Metadata string
+}
+
+// CommitOffsets sets the offsets of a group without members. It sends no leader epoch: a Java
+// consumer reads nothing after a commit with an epoch that Kafka has not reached.
+func (w Writer) CommitOffsets(ctx context.Context, group string, offsets []GroupPosition) (err error) {
+	coordinator, err := w.coordinator(ctx, group)
+	if err != nil {
+		return err
+	}
+	defer w.forgetCoordinator(group)
+	req := &kmsg.OffsetCommitRequest{Group: group, Generation: -1}
+	grouped(offsets, func(o GroupPosition) types.TopicPartition { return o.TopicPartition },
+		func(name string) { req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name}) },
+		func(o GroupPosition) {
+			t := &req.Topics[len(req.Topics)-1]
+			t.Partitions = append(t.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: o.Partition, Offset: int64(o.Offset), LeaderEpoch: -1, Metadata: &o.Metadata})
+		})
+	resp, err := sendWrite[*kmsg.OffsetCommitResponse](ctx, w, coordinator, req)
+	if err != nil {
+		return err
+	}
+	seen := 0
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if seen++; p.ErrorCode != 0 {
+				return Rejection(fmt.Sprintf("OffsetCommit of group %q", group), Code(p.ErrorCode), nil)
+			}
+		}
+	}
+	if seen != len(offsets) {
+		return incomplete("OffsetCommit")
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/types"
+)
+
+// Operations is a bit set of the ACL operations that Kafka allows the client (KIP-430).
+type Operations int32
+
+// Allows reports whether an operation is allowed. It is true if Kafka did not say.
+func (o Operations) Allows(operation int8) bool { return o == math.MinInt32 || o&(1<<operation) != 0 }
+
+// TopicAccess is what the client may do with a topic, which need not exist.
+type TopicAccess struct {
+	Operations
+	Replicas int16
+}
+
+// TopicAccess asks for the client's permissions on topics.
+func (w Writer) TopicAccess(ctx context.Context, topics []string) (map[string]TopicAccess, error) {
+	req := &kmsg.MetadataRequest{IncludeTopicAuthorizedOperations: true, Topics: []kmsg.MetadataRequestTopic{}}
+	for _, name := range topics {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := sendWrite[*kmsg.MetadataResponse](ctx, w, types.NoBroker, req)
+	if err != nil {
+		return nil, err
+	}
+	out := map[string]TopicAccess{}
+	for _, t := range resp.Topics {
+		a := TopicAccess{Operations: Operations(t.AuthorizedOperations)}
+		if Code(t.ErrorCode) == CodeTopicAuthorizationFailed {
+			a.Operations = 0
+		}
+		if len(t.Partitions) > 0 {
+			a.Replicas = int16(len(t.Partitions[0].Replicas))
+		}
+		out[text(t.Topic)] = a
+	}
+	return out, nil
+}
+
+// ClusterAccess asks for the client's permissions on the cluster.
+func (w Writer) ClusterAccess(ctx context.Context) (Operations, error) {
+	resp, err := sendWrite[*kmsg.DescribeClusterResponse](ctx, w, types.NoBroker, &kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true})
+	if err != nil {
+		return 0, err
+	}
+	return Operations(resp.ClusterAuthorizedOperations), Rejection("DescribeCluster", Code(resp.ErrorCode), resp.ErrorMessage)
+}
+
+// CheckVersion fails for a Kafka that is too old to be written to.
+func (w Writer) CheckVersion(ctx context.Context) error {
+	_, err := sendWrite[*kmsg.DescribeTransactionsResponse](ctx, w, types.NoBroker, &kmsg.DescribeTransactionsRequest{})
+	return err
+}
+
+// MayAppendMarkers tests the permission on a partition that cannot exist.
+func (w Writer) MayAppendMarkers(ctx context.Context, topic string) (bool, error) {
+	err := w.AppendMarkers(ctx, types.NoBroker, types.TopicPartition{Topic: topic, Partition: -1}, []batch.Marker{{}})
+	if code := CodeOf(err); code != CodeNone {
+		return code == CodeUnknownTopicOrPartition || code == CodeNotLeaderOrFollower, nil
+	}
+	return false, err
+}
+
+// MayTransact tests the permission on a transactional id, with a producer that cannot exist.
+func (w Writer) MayTransact(ctx context.Context, name string) (bool, error) {
+	err := w.EndTransaction(ctx, &Transactor{Name: name, Coordinator: types.NoBroker, ID: types.NoProducer}, false)
+	if code := CodeOf(err); code != CodeNone {
+		return code != errcode.TransactionalIDAuthorizationFailed, nil
+	}
+	return false, err
+}
+
+// MayCommit tests the permission on a group, with a member that cannot exist.
+func (w Writer) MayCommit(ctx context.Context, group string) (bool, error) {
+	resp, err := sendWrite[*kmsg.HeartbeatResponse](ctx, w, types.NoBroker, &kmsg.HeartbeatRequest{Group: group, Generation: -1})
+	return err == nil && Code(resp.ErrorCode) != CodeGroupAuthorizationFailed, err
+}
+
+// BrokerConfig returns a value in force at a broker, or "" for an unknown key. pinned reports
+// that it is set for that broker, where a cluster-wide value has no effect.
+func (w Writer) BrokerConfig(ctx context.Context, broker types.BrokerID, key string) (value string, pinned bool, err error) {
+	resp, err := sendWrite[*kmsg.DescribeConfigsResponse](ctx, w, broker, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(broker)), ConfigNames: []string{key},
+	}}})
+	if err != nil {
+		return "", false, err
+	}
+	if len(resp.Resources) != 1 {
+		return "", false, incomplete("DescribeConfigs")
+	}
+	for _, c := range resp.Resources[0].Configs {
+		value, pinned = text(c.Value), c.Source == kmsg.ConfigSourceDynamicBrokerConfig
+	}
+	return value, pinned, Rejection("describe broker configs", Code(resp.Resources[0].ErrorCode), nil)
+}
+
+// TopicACLs lists the ACLs on topics that one broker enforces.
+func (w Writer) TopicACLs(ctx context.Context, broker types.BrokerID) (map[ACL]bool, error) {
+	resp, err := sendWrite[*kmsg.DescribeACLsResponse](ctx, w, broker,
+		&kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeTopic, ResourcePatternType: aclAny, Operation: aclAny, PermissionType: aclAny})
+	if err != nil {
+		return nil, err
+	}
+	out := map[ACL]bool{}
+	for _, r := range resp.Resources {
+		for _, a := range r.ACLs {
+			out[ACL{Resource: int8(r.ResourceType), Pattern: int8(r.ResourcePatternType), Name: r.ResourceName,
+				Principal: a.Principal, Host: a.Host, Operation: int8(a.Operation), Permission: int8(a.PermissionType)}] = true
+		}
+	}
+	return out, Rejection("DescribeAcls", Code(resp.ErrorCode), resp.ErrorMessage)
+}
+
+// CreateACLs adds ACLs. Those that exist stay.
+func (w Writer) CreateACLs(ctx context.Context, list []ACL) error {
+	req := &kmsg.CreateACLsRequest{}
+	for _, a := range list {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{ResourceType: kmsg.ACLResourceType(a.Resource), ResourceName: a.Name,
+			ResourcePatternType: kmsg.ACLResourcePatternType(a.Pattern), Principal: a.Principal, Host: a.Host,
+			Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission)})
+	}
+	resp, err := sendWrite[*kmsg.CreateACLsResponse](ctx, w, types.NoBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Results {
+		err = cmp.Or(err, Rejection("CreateAcls", Code(r.ErrorCode), r.ErrorMessage))
+	}
+	return err
+}
+
+// DeleteACLs removes exactly these ACLs, where they exist.
+func (w Writer) DeleteACLs(ctx context.Context, list []ACL) error {
+	req := &kmsg.DeleteACLsRequest{}
+	for _, a := range list {
+		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{ResourceType: kmsg.ACLResourceType(a.Resource), ResourceName: &a.Name,
+			ResourcePatternType: kmsg.ACLResourcePatternType(a.Pattern), Principal: &a.Principal, Host: &a.Host,
+			Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission)})
+	}
+	resp, err := sendWrite[*kmsg.DeleteACLsResponse](ctx, w, types.NoBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Results {
+		err = cmp.Or(err, Rejection("DeleteAcls", Code(r.ErrorCode), r.ErrorMessage))
+	}
+	return err
+}

@@ -1,0 +1,141 @@
+package source
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/types"
+)
+
+// NewTopic describes a topic to create. Replicas is -1 for Kafka's default.
+type NewTopic struct {
+	Name       string
+	Partitions int32
+	Replicas   int16
+	Configs    map[string]string
+}
+
+// CreateTopic creates a topic, or only validates it. It returns the configs and replication factor in force.
+func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (NewTopic, error) {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas}
+	for key, value := range t.Configs {
+		if value != "" {
+			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+		}
+	}
+	resp, err := sendWrite[*kmsg.CreateTopicsResponse](ctx, w, controller,
+		&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: w.brokerTimeout(), ValidateOnly: validateOnly})
+	if err != nil {
+		return t, err
+	}
+	if len(resp.Topics) != 1 {
+		return t, incomplete("CreateTopics")
+	}
+	r := resp.Topics[0]
+	t.Replicas, t.Configs = r.ReplicationFactor, map[string]string{}
+	for _, c := range r.Configs {
+		t.Configs[c.Name] = text(c.Value)
+	}
+	return t, Rejection("create topic "+t.Name, Code(r.ErrorCode), r.ErrorMessage)
+}
+
+// DeleteTopic deletes a topic by id, so that a repeat cannot hit its successor.
+func (w Writer) DeleteTopic(ctx context.Context, controller types.BrokerID, id types.TopicID) error {
+	resp, err := sendWrite[*kmsg.DeleteTopicsResponse](ctx, w, controller,
+		&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}, TimeoutMillis: w.brokerTimeout()})
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 {
+		return incomplete("DeleteTopics")
+	}
+	return Rejection("DeleteTopics", Code(resp.Topics[0].ErrorCode), resp.Topics[0].ErrorMessage)
+}
+
+// GrowTopic raises a topic's partition count.
+func (w Writer) GrowTopic(ctx context.Context, controller types.BrokerID, topic string, count int32) error {
+	resp, err := sendWrite[*kmsg.CreatePartitionsResponse](ctx, w, controller,
+		&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: topic, Count: count}}, TimeoutMillis: w.brokerTimeout()})
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 {
+		return incomplete("CreatePartitions")
+	}
+	return Rejection("add partitions to "+topic, Code(resp.Topics[0].ErrorCode), resp.Topics[0].ErrorMessage)
+}
+
+// ConfigValues holds configs by topic, or under AllBrokers. An empty value means not set.
+type ConfigValues map[string]map[string]string
+
+// AllBrokers stands for the cluster-wide dynamic broker configs.
+const AllBrokers = ""
+
+func configResource(name string) (kmsg.ConfigResourceType, kmsg.ConfigSource, string) {
+	if name == AllBrokers {
+		return kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicDefaultBrokerConfig, "broker configs"
+	}
+	return kmsg.ConfigResourceTypeTopic, kmsg.ConfigSourceDynamicTopicConfig, "configs of " + name
+}
+
+// AlterConfigs sets and removes configs, or only validates that. Other keys keep their values.
+func (w Writer) AlterConfigs(ctx context.Context, values ConfigValues, validateOnly bool) error {
+	if len(values) == 0 {
+		return nil
+	}
+	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly}
+	for name, configs := range values {
+		kind, _, _ := configResource(name)
+		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
+		for key, value := range configs {
+			c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value}
+			if value == "" {
+				c.Op, c.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+			}
+			r.Configs = append(r.Configs, c)
+		}
+		req.Resources = append(req.Resources, r)
+	}
+	resp, err := sendWrite[*kmsg.IncrementalAlterConfigsResponse](ctx, w, types.NoBroker, req)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Resources {
+		_, _, what := configResource(r.ResourceName)
+		err = errors.Join(err, Rejection("alter "+what, Code(r.ErrorCode), r.ErrorMessage))
+	}
+	return err
+}
+
+// ConfigsAt returns what one broker has for the keys in asked.
+func (w Writer) ConfigsAt(ctx context.Context, broker types.BrokerID, asked ConfigValues) (ConfigValues, error) {
+	req := &kmsg.DescribeConfigsRequest{}
+	for name, configs := range asked {
+		kind, _, _ := configResource(name)
+		r := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name}
+		for key := range configs {
+			r.ConfigNames = append(r.ConfigNames, key)
+		}
+		req.Resources = append(req.Resources, r)
+	}
+	resp, err := sendWrite[*kmsg.DescribeConfigsResponse](ctx, w, broker, req)
+	if err != nil {
+		return nil, err
+	}
+	out := ConfigValues{}
+	for _, r := range resp.Resources {
+		_, own, what := configResource(r.ResourceName)
+		if r.ErrorCode != 0 {
+			return nil, Rejection("describe "+what, Code(r.ErrorCode), r.ErrorMessage)
+		}
+		out[r.ResourceName] = map[string]string{}
+		for _, c := range r.Configs {
+			if c.Source == own {
+				out[r.ResourceName][c.Name] = text(c.Value)
+			}
+		}
+	}
+	return out, nil
+}
