@@ -27,7 +27,7 @@ func TestConsumerGroupCodes(t *testing.T) {
 		"offsets.topic.num.partitions": "1", "group.consumer.migration.policy": "disabled", "group.initial.rebalance.delay.ms": "0",
 		"group.consumer.assignment.interval.ms": "0", "group.consumer.assignor.offload.enable": "false", "transaction.state.log.num.partitions": "1",
 	}})
-	tidemark := startNode(t, "serve", "--set", "offsets.topic.num.partitions=1", "--set", "group.initial.rebalance.delay.ms=0", "--set", "transaction.state.log.num.partitions=1")
+	tidemark := startNode(t, "serve", "--set", "group.consumer.migration.policy=disabled", "--set", "offsets.topic.num.partitions=1", "--set", "group.initial.rebalance.delay.ms=0", "--set", "transaction.state.log.num.partitions=1")
 	was, is := &groupAsker{newAsker(t, "Kafka", kafka.Bootstrap())}, &groupAsker{newAsker(t, "Tidemark", tidemark.kafka)}
 	for _, a := range []*groupAsker{was, is} {
 		a.senseless()

@@ -308,6 +308,7 @@ func TestWhatEachAPITakes(t *testing.T) {
 	for key, op := range map[wire.Key]string{
 		wire.KeyDescribeLogDirs: "DESCRIBE", wire.KeyElectLeaders: "ALTER", wire.KeyAlterPartitionReassignments: "ALTER", wire.KeyListPartitionReassignments: "DESCRIBE",
 		wire.KeyDescribeQuorum: "DESCRIBE", wire.KeyDescribeClientQuotas: "DESCRIBE_CONFIGS", wire.KeyUpdateFeatures: "ALTER", wire.KeyUnregisterBroker: "ALTER",
+		wire.KeyAlterClientQuotas: "ALTER_CONFIGS", wire.KeyAlterReplicaLogDirs: "ALTER", wire.KeyListConfigResources: "DESCRIBE_CONFIGS",
 		wire.KeyDescribeAcls: "DESCRIBE", wire.KeyCreateAcls: "ALTER", wire.KeyDeleteAcls: "ALTER",
 		wire.KeyDescribeUserScramCredentials: "DESCRIBE", wire.KeyAlterUserScramCredentials: "ALTER",
 		wire.KeyMirrorVerb: "CLUSTER_ACTION", wire.KeyWakeFetch: "CLUSTER_ACTION", wire.KeyDescribeScramKeys: "ALTER",

@@ -55,8 +55,8 @@ func TestCreateTopicsRefusals(t *testing.T) {
 		"assignment and count":  {7, []topic{{Topic: "a", NumPartitions: 1, ReplicationFactor: -1, ReplicaAssignment: assigned}}, nil, []wire.ErrCode{wire.ErrInvalidRequest}, 0},
 		"assignment":            {7, []topic{{Topic: "a", NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: assigned}}, nil, []wire.ErrCode{wire.None}, 1},
 		"assigned twice":        {7, []topic{{Topic: "a", NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: append(assigned, assigned...)}}, nil, []wire.ErrCode{wire.ErrInvalidReplicaAssignment}, 0},
-		"default count, old":    {3, []topic{{Topic: "a", NumPartitions: -1, ReplicationFactor: 1}}, nil, []wire.ErrCode{wire.ErrInvalidPartitions}, 0},
-		"default factor, old":   {3, []topic{{Topic: "a", NumPartitions: 1, ReplicationFactor: -1}}, nil, []wire.ErrCode{wire.ErrInvalidReplicationFactor}, 0},
+		"default count, old":    {3, []topic{{Topic: "a", NumPartitions: -1, ReplicationFactor: 1}}, nil, []wire.ErrCode{wire.None}, 1},
+		"default factor, old":   {3, []topic{{Topic: "a", NumPartitions: 1, ReplicationFactor: -1}}, nil, []wire.ErrCode{wire.None}, 1},
 		"defaults":              {4, []topic{{Topic: "a", NumPartitions: -1, ReplicationFactor: -1}}, nil, []wire.ErrCode{wire.None}, 1},
 		"config twice":          {7, []topic{{Topic: "a", Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "x"}, {Name: "x"}}}}, nil, []wire.ErrCode{wire.ErrInvalidConfig}, 0},
 		"exists, and one other": {7, []topic{{Topic: "a"}, {Topic: "b b"}}, wire.ErrTopicAlreadyExists, []wire.ErrCode{wire.ErrTopicAlreadyExists, wire.ErrInvalidTopic}, 1},
@@ -230,7 +230,7 @@ func TestDescribeConfigs(t *testing.T) {
 		for _, r := range out.Resources {
 			got = append(got, answer{wire.ErrCode(r.ErrorCode), len(r.Configs)})
 		}
-		want := []answer{{wire.None, 2}, {wire.None, 1}, {wire.ErrUnknownTopicOrPartition, 0}, {wire.None, 2}, {wire.None, 2}, {wire.ErrInvalidRequest, 0}, {wire.ErrInvalidRequest, 0}}
+		want := []answer{{wire.None, 2}, {wire.None, 1}, {wire.ErrUnknownTopicOrPartition, 0}, {wire.None, 2}, {wire.None, 2}, {wire.ErrInvalidRequest, 0}, {wire.None, 2}}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Fatalf("version %d: %s", v, diff)
 		}

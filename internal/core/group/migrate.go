@@ -17,7 +17,9 @@ type Migration struct {
 	Available func() bool
 }
 
-func (m Migration) isAvailable() bool { return m.Available != nil && m.Available() }
+func (m Migration) isAvailable() bool {
+	return (m.Upgrade || m.Downgrade) && m.Available != nil && m.Available()
+}
 
 // upgrade converts a classic group to a consumer group. Its members keep their partitions.
 func (t *Table) upgrade(g *group, now types.Millis, out *Effects) error {

@@ -25,24 +25,28 @@ type quotaSource interface {
 
 // startQuotas starts the sync of client quotas, which runs as often as that of topic configs.
 func (syncer *Syncer) startQuotas(src quotaSource) {
+	var atLeast types.Millis
 	round := func(ctx context.Context, _ securitySource) (string, error) {
-		note, err := syncer.syncQuotas(ctx, src)
+		listed, err := src.Quotas(ctx)
+		if atLeast = 0; hasSourceCode(err, source.CodeClusterAuthFailed) {
+			atLeast = types.Millis(inspectInterval.Milliseconds()) // each denial is a line in the source's audit log
+		}
+		note, err := syncer.syncQuotas(ctx, listed, err)
 		if note.Area = verdict.Features; note.Detail != "" {
 			syncer.link.Health.Note(SyncQuotas, []verdict.Note{note})
 		}
 		return note.Detail, err
 	}
 	syncer.link.Spawn(func() {
-		syncer.syncEvery(SyncQuotas, func(s *config.Mirror) types.Millis { return s.ConfigSyncMs }, round)
+		syncer.syncEvery(SyncQuotas, func(s *config.Mirror) types.Millis { return max(s.ConfigSyncMs, atLeast) }, round)
 	})
 }
 
 // syncQuotas copies the source's quotas. If they cannot be listed, those copied earlier stay.
-func (syncer *Syncer) syncQuotas(ctx context.Context, src quotaSource) (verdict.Note, error) {
+func (syncer *Syncer) syncQuotas(ctx context.Context, listed []source.Quota, err error) (verdict.Note, error) {
 	warning := func(detail, fix string) verdict.Note {
 		return verdict.Note{Level: verdict.Warn, Detail: detail, Fix: fix}
 	}
-	listed, err := src.Quotas(ctx)
 	link, image := syncer.link, syncer.link.Node.Image()
 	switch cfg := link.Client.Config(); {
 	case errors.Is(err, source.ErrTooOld):
