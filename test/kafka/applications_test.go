@@ -68,7 +68,7 @@ func TestApplicationsKeepTheirSettings(t *testing.T) {
 
 func kafkaConfigs(t *testing.T, bootstrap, args string) string {
 	t.Helper()
-	return tool(t.Context(), t, "kafka.admin.ConfigCommand", strings.Fields("--bootstrap-server "+bootstrap+" "+args)...)
+	return tool(t.Context(), t, "org.apache.kafka.tools.ConfigCommand", strings.Fields("--bootstrap-server "+bootstrap+" "+args)...)
 }
 
 func setScramUser(t *testing.T, cl *kgo.Client) {

@@ -27,7 +27,7 @@ const (
 //     metadata.version, whose levels stand for Kafka's own record forms.
 //   - Level 0 turns a feature off, where that can be.
 //   - Refusals are INVALID_UPDATE_VERSION with a sentence: for the first feature
-//     that can't be, in every result before version 2.
+//     that can't be, at the top level and in every result before version 2.
 //
 // Versions
 //   - 1: upgrade type, validate only. 2: no results, one error for all.
@@ -50,9 +50,7 @@ func (c *Call) updateFeatures(in *kmsg.UpdateFeaturesRequest) (kmsg.Response, er
 	ctx, cancel := c.within(in.TimeoutMillis)
 	defer cancel()
 	err := c.tryFeatures(ctx, changes, in.ValidateOnly)
-	if err == nil || in.Version >= 2 {
-		out.ErrorCode, out.ErrorMessage = int16(CodeOf(err)), MessageOf(err)
-	}
+	out.ErrorCode, out.ErrorMessage = int16(CodeOf(err)), MessageOf(err)
 	for _, u := range in.FeatureUpdates {
 		result := kmsg.NewUpdateFeaturesResponseResult()
 		result.Feature, result.ErrorCode, result.ErrorMessage = u.Feature, int16(CodeOf(err)), MessageOf(err)

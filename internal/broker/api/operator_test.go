@@ -100,7 +100,7 @@ func TestUpdateFeatures(t *testing.T) {
 		w.withOperator(wire.Errorf(wire.ErrInvalidUpdateVersion, "Broker 2 is too old."))
 		out = ask[*kmsg.UpdateFeaturesResponse](w, in, v)
 		code, message := out.ErrorCode, out.ErrorMessage
-		if v < 2 {
+		if v < 2 && code != 0 {
 			code, message = out.Results[0].ErrorCode, out.Results[0].ErrorMessage
 		}
 		if wire.ErrCode(code) != wire.ErrInvalidUpdateVersion || message == nil || !strings.Contains(*message, "too old") {
