@@ -20,14 +20,15 @@ import (
 var edges = map[string][]string{
 	"cmd/tidemark/...": {"internal/..."},
 
-	"internal/broker/api/...":         {"internal/wire", "internal/log", "internal/batch", "internal/config", "internal/telemetry", "internal/core/...", "internal/net", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
+	"internal/broker/quota":           {"internal/core/meta"},
+	"internal/broker/api/...":         {"internal/broker/quota", "internal/wire", "internal/log", "internal/batch", "internal/config", "internal/telemetry", "internal/core/...", "internal/net", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/coordinator/...": {"internal/broker/coordinator/...", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/log", "internal/batch", "internal/telemetry", "internal/core/...", "internal/config", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/controller/...":  {"internal/metastore", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/follow/...":      {"internal/clock", "internal/source", "internal/batch", "internal/core/...", "internal/assert", "internal/probe"},
 	"internal/broker/monitor":         {"internal/core/..."},
 	"internal/broker/listeners":       {"internal/auth/...", "internal/config", "internal/net", "internal/properties", "internal/source", "internal/wire"},
 	"internal/broker/ids":             {"internal/core/types"},
-	"internal/broker/mirror/...":      {"internal/broker/mirror/...", "internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log", "internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config", "internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
+	"internal/broker/mirror/...":      {"internal/broker/mirror/...", "internal/broker/quota", "internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log", "internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config", "internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
 	"internal/broker/logdir":          {"internal/broker/api", "internal/broker/ids", "internal/log", "internal/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
 	"internal/broker/metadata":        {"internal/broker/ids", "internal/metastore", "internal/telemetry", "internal/core/...", "internal/clock", "internal/probe"},
 	"internal/broker/partition":       {"internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/mirror/...", "internal/broker/ids", "internal/log", "internal/batch", "internal/vfs", "internal/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},

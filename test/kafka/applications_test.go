@@ -110,7 +110,7 @@ func joinUnservedGroups(t *testing.T, cl *kgo.Client) {
 		if err != nil {
 			return err
 		}
-		b, err := streams.RequestWith(t.Context(), cl)
+		b, err := streams.RequestWith(t.Context(), cl.SeedBrokers()[0])
 		if err != nil {
 			return err
 		}
