@@ -19,16 +19,30 @@ const throttledPollEvery = time.Second
 type sourceQuota struct {
 	maxBytes int32 // limit of the next fetch; 0 for none
 	polledAt time.Time
+	served   bool // records arrived since the last withheld response
 }
 
 // relax doubles the limit after a response with records got through.
-func (q *sourceQuota) relax() { q.maxBytes = min(q.maxBytes, math.MaxInt32/2) * 2 }
+func (q *sourceQuota) relax() { q.maxBytes, q.served = min(q.maxBytes, math.MaxInt32/2)*2, true }
+
+// pause is how long to wait after a withheld response. All nodes share the quota, and small
+// fetches would use it up as it accrues, starving a fetcher whose next batch is large. So those
+// that were served leave the rest of the second to those that were not. Kafka averages over
+// several seconds, so no throughput is lost.
+func (q *sourceQuota) pause(now time.Time, throttle time.Duration) time.Duration {
+	if !q.served {
+		return throttle
+	}
+	q.served = false
+	return now.Add(throttle).Truncate(time.Second).Add(time.Second).Sub(now)
+}
 
 // withheld waits out a throttle. Meanwhile ListOffsets, which a byte-rate quota
 // does not affect, keeps the partitions' lag true.
 func (f *fetcher) withheld(throttle time.Duration) {
 	ctx := f.link.Ctx
 	f.quota.maxBytes = source.ShrinkFetch(f.limits().MaxBytes)
+	throttle = f.quota.pause(clock.Now(ctx), throttle)
 	for began := clock.Now(ctx); ; f.apply() {
 		if clock.Since(ctx, f.quota.polledAt) >= throttledPollEvery {
 			f.quota.polledAt = clock.Now(ctx)

@@ -15,8 +15,9 @@ import (
 	"tidemark/test/kafka/cluster"
 )
 
-// The copiers use up a fetch quota for minutes; the offsets topic must be read meanwhile.
-func TestOffsetsTopicGetsItsShareOfAQuota(t *testing.T) {
+// Small batches use up a fetch quota for minutes. The offsets topic, and another node's large
+// batches, must get through meanwhile.
+func TestFetchersShareAQuota(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	kafka := cluster.Start(t, cluster.Options{Props: map[string]string{"quota.window.num": "3"}})
 	cl := client(t, kafka.Bootstrap(), kgo.ProducerBatchMaxBytes(8<<10))
@@ -36,15 +37,29 @@ func TestOffsetsTopicGetsItsShareOfAQuota(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	createTopic(ctx, t, cl, "large", 1, 1)
+	large := client(t, kafka.Bootstrap(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for range 6 {
+		if err := large.ProduceSync(ctx, &kgo.Record{Topic: "large", Value: make([]byte, 120_000)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
 	kafka.SetFetchQuota("client-id", "tidemark-standby", 200_000)
-	n := startNode(t, "standby", "--source", kafka.Bootstrap())
+	n := startNode(t, "standby", "--source", kafka.Bootstrap(), "--topics", "backlog")
 	eventually(t, time.Minute, "the offsets topic is read", func() error {
 		if _, out, said := n.tidemark("mirror", "check", "standby"); !strings.Contains(out, "failover covers consumer offsets") {
 			return errors.New(out + said)
 		}
 		return nil
 	})
+	other := startNode(t, "standby", "--source", kafka.Bootstrap(), "--topics", "large", "--set", "mirror.transaction.sample.ms=-1")
+	eventually(t, time.Minute, "the large batches are copied", func() error {
+		if st, err := other.status(); err != nil || len(st.Partitions) == 0 || st.Partitions[0].End < 6 {
+			return errors.Join(err, errors.New("not yet"))
+		}
+		return nil
+	})
 	if copied := totalEnd(ctx, t, n.kafka, "backlog"); copied == int64(len(records)) {
-		t.Error("the offsets topic was read only after the whole backlog")
+		t.Error("the others had to wait for the whole backlog")
 	}
 }
