@@ -13,14 +13,44 @@ LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
 .PHONY: suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: install dist lint-web test-browser test-deploy bench-console
 all: fmt-check vet lint test
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
 
 build: $(BIN) ## bin/tidemark
-$(BIN): $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod go.sum
+$(BIN): $(shell find cmd internal -name '*.go' -not -name '*_test.go') $(shell find internal/console -type f -not -name '*.go') go.mod go.sum
 	$(GO) build -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
+
+PREFIX ?= /usr/local
+install: $(BIN) ## the binary and shell completions, under PREFIX (default /usr/local)
+	mkdir -p "$(DESTDIR)$(PREFIX)"/{bin,share/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}}
+	install $(BIN) "$(DESTDIR)$(PREFIX)/bin/"
+	install -m 644 deploy/completions/tidemark.bash "$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tidemark"
+	install -m 644 deploy/completions/_tidemark "$(DESTDIR)$(PREFIX)/share/zsh/site-functions/"
+	install -m 644 deploy/completions/tidemark.fish "$(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/"
+
+DIST ?= dist
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+dist: ## archives, deb and rpm packages and checksums for PLATFORMS, in dist/
+	GO=$(GO) tools/dist "$(DIST)" $(VERSION) $(PLATFORMS)
+
+test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard (needs helm, docker-compose, prometheus, rpm and kcat)
+	TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags deploy -count=1 -v -timeout 20m ./test/deploy/
+
+WEB_TOOLS := tools/web/node_modules/.package-lock.json
+$(WEB_TOOLS): tools/web/package-lock.json
+	npm ci --prefix tools/web --no-audit --no-fund
+
+lint-web: $(WEB_TOOLS) ## tsc and ESLint on the web console (needs Node)
+	tools/web/lint
+
+test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium (needs Node and kcat); SCREENSHOTS=DIR saves every view
+	TIDEMARK_BIN=$(CURDIR)/$(BIN) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
+
+bench-console: $(BIN) $(WEB_TOOLS) ## load time of the overview at 10,000 partitions, against one partition
+	TIDEMARK_BIN=$(CURDIR)/$(BIN) node --test --test-reporter=spec test/browser/overview.bench.js
 
 demo: $(BIN) ## a source and a standby in one process: mirror, unclean election, failover, proof
 	$(BIN) demo --once
@@ -121,6 +151,7 @@ vet:
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
 	$(GO) vet -tags upgrade ./test/upgrade/
+	$(GO) vet -tags deploy ./test/deploy/
 	$(GO) vet -tags faults ./internal/cli/...
 
 lint: ## staticcheck (pinned in tools/go.mod) on the Go files added after the first release

@@ -20,6 +20,7 @@ import (
 	"syscall"
 
 	"github.com/alecthomas/kong"
+	"github.com/willabides/kongplete"
 
 	"tidemark/internal/cli/admincmd"
 	"tidemark/internal/cli/clustercmd"
@@ -98,6 +99,9 @@ func run(ctx context.Context, args []string, s cmdenv.Streams) (code int) {
 	if err != nil {
 		fmt.Fprintln(s.Err, "tidemark:", err)
 		return exitFailed
+	}
+	if os.Getenv("COMP_LINE") != "" { // a shell asks for completions
+		kongplete.Complete(parser)
 	}
 	if len(args) == 0 {
 		args = []string{"--help"}

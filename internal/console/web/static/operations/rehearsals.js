@@ -30,7 +30,7 @@ export const drill = (mirror) => ({
         const faults = [...done.partitions.filter((p) => !p.proved).map((p) => `${partitionName(p)}: ${p.fault}`), ...done.groups.filter((g) => g.fault).map((g) => `${g.group}: ${g.fault}`)];
         return {
           ok: faults.length === 0, details: [drillDetails(done), paragraphs(faults)],
-          headline: faults.length === 0 ? `The fork accepts writes. A failover would have taken at most ${duration(done.failoverMs)}.` : `The drill found ${count(faults.length, 'problem')}.`,
+          headline: faults.length === 0 ? `The fork accepts writes. A failover would have taken at most ${duration(Math.round(done.failoverMs))}.` : `The drill found ${count(faults.length, 'problem')}.`,
         };
       },
     };
@@ -39,7 +39,7 @@ export const drill = (mirror) => ({
 
 /** @param {string} name @returns {Operation} */
 export const deleteDrill = (name) => ({
-  title: `Delete drill ${name}`, action: 'Delete the drill', about: 'Remove the fork’s topics and groups. The mirror is not affected.', fields: [],
+  title: `Delete drill ${name}`, action: 'Delete the drill', about: 'Remove the fork’s topics and group offsets. The mirror is not affected.', fields: [],
   async preview() {
     const call = async (/** @type {string} */ dryRun) => paragraphs(/** @type {Done} */ (await send(url`drills/${name}?dryRun=${dryRun}`, undefined, 'DELETE')).message);
     return {

@@ -12,7 +12,7 @@ import { watching } from './flow.js';
 const summaryOf = (mirror) => get(url`mirrors/${mirror}/summary`);
 
 /** @param {Preview} preview */
-const planDetails = (preview) => [paragraphs(preview.message),
+const planDetails = (preview) => [paragraphs(preview.message?.filter((line) => !line.includes('PLAN_REQUIRED'))), // the confirmation quotes the plan
   table('partitions', preview.partitions.filter((p) => p.refused || p.cutAt < p.logEnd), 'No log would be truncated.', [
     ['Partition', partitionName, historyLink], ['Log end', (p) => p.logEnd], ['Truncated to', (p) => p.cutAt], ['Records to the vault', (p) => p.records],
     ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''], ['Refused', (p) => p.refused ?? ''],

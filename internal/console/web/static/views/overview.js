@@ -1,6 +1,6 @@
 import { h } from '../lib/preact.js';
 import { gather, get, url } from '../api.js';
-import { count, visible } from '../format.js';
+import { count, duration } from '../format.js';
 import { usePoll } from '../poll.js';
 import { checkList, partitionTable } from '../ui/mirrorparts.js';
 import { Ago, badge, card, el, link, linkButton, loaded, notice, page, paragraphs, partial } from '../ui/widgets.js';
@@ -17,6 +17,7 @@ function verdictOf({ status, writable, partitions }, stale) {
   if (status.state === 'STOPPED' || status.state === 'STOPPING') {
     return [writable === partitions ? 'info' : 'fail', `Failed over: ${writable} of ${count(partitions, 'partition')} writable`];
   }
+  if (status.failingMs) return ['fail', `The source has been unavailable for ${duration(status.failingMs)}. If it is lost, fail over.`];
   if (items('fail') > 0) return ['fail', `Only in an emergency: ${count(items('fail'), 'check')} failed`];
   return items('warn') > 0 ? ['warn', `Yes, with ${count(items('warn'), 'warning')}`] : ['pass', 'Yes, every check passes'];
 }
@@ -37,7 +38,7 @@ function Alarms({ summary: { status, troubled } }) {
   /** @type {Polled<Cluster>} */
   const polled = usePoll(() => get('cluster'), 5000);
   const ofMirror = [
-    status.reason && `${visible(status.reason)} ${status.wayOut ?? ''}`, status.switchover?.message,
+    status.reason && paragraphs([status.reason, status.wayOut]), status.switchover?.message,
     troubled > 0 && link(`Problems in ${count(troubled, 'partition')}`, 'partitions'),
   ].filter(Boolean);
   return card('Alarms', ofMirror.map((text) => notice('fail', text)), loaded(polled, (cluster) => {

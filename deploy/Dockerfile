@@ -1,0 +1,23 @@
+# From the repository's root: docker build -f deploy/Dockerfile -t tidemark .
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
+COPY Makefile ./
+COPY cmd cmd
+COPY internal internal
+ARG VERSION=dev
+RUN make build VERSION=$VERSION && mkdir /empty
+
+FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /src/bin/tidemark /usr/bin/tidemark
+COPY --from=build --chown=65532:65532 /empty /var/lib/tidemark
+COPY --from=build --chown=65532:65532 /empty /tmp
+USER 65532:65532
+VOLUME /var/lib/tidemark
+EXPOSE 9092 9644
+# Mount a token here. The node does not start without it.
+ENV TIDEMARK_TOKEN_FILE=/run/secrets/admin.token
+ENTRYPOINT ["/usr/bin/tidemark"]
+CMD ["serve", "--data-dir=/var/lib/tidemark/data", "--listen=0.0.0.0:9092", "--http=0.0.0.0:9644", "--set=http.token.file=/run/secrets/admin.token"]

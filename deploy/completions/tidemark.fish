@@ -1,0 +1,1 @@
+complete -c tidemark -a '(env COMP_LINE=(commandline -cp) tidemark)'

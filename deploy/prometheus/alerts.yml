@@ -1,0 +1,98 @@
+# Scrape each cluster as one job whose name starts with "tidemark". Every node reports every
+# mirrored partition, but only its leader is current, so the recovery point is the nodes' minimum.
+groups:
+  - name: tidemark
+    rules:
+      - alert: TidemarkNodeDown
+        expr: up{job=~"tidemark.*"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot be scraped."
+      - alert: TidemarkNoNodes
+        expr: absent(up{job=~"tidemark.*"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus has no Tidemark targets."
+      - alert: TidemarkNotReady
+        expr: max by (job, mirror, item) (tidemark_mirror_check) == 2 and on (job, mirror) tidemark_mirror_state{state!="STOPPED"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Readiness item {{ $labels.item }} fails. Run tidemark mirror check {{ $labels.mirror }}."
+      - alert: TidemarkRecoveryPoint
+        expr: max by (job, mirror) (min by (job, mirror, topic, partition) (tidemark_mirror_loss_seconds >= 0) unless on (job, mirror, topic, partition) tidemark_mirror_state{state="STOPPED"}) > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A failover of {{ $labels.mirror }} could lose {{ $value | humanizeDuration }} of writes."
+      - alert: TidemarkRecoveryPointUnknown
+        expr: count by (job, mirror) (max by (job, mirror, topic, partition) (tidemark_mirror_loss_seconds) < 0 unless on (job, mirror, topic, partition) tidemark_mirror_state{state="STOPPED"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of {{ $value }} partitions is unknown. Run tidemark mirror status {{ $labels.mirror }}."
+      - alert: TidemarkMirrorFailed
+        expr: max by (job, mirror) (tidemark_mirror_state{state="FAILED"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions have stopped mirroring. Run tidemark mirror status {{ $labels.mirror }}."
+      - alert: TidemarkSplitBrain
+        expr: max by (job, mirror) (tidemark_mirror_split_brain_partitions) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The old source of {{ $labels.mirror }} is active after the failover. Stop its producers."
+      - alert: TidemarkCopyDiffers
+        expr: max by (job, mirror) (tidemark_mirror_verify_different_partitions) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The copy differs from the source. Run tidemark mirror verify {{ $labels.mirror }} --last."
+      - alert: TidemarkVerifyIncomplete
+        expr: max by (job, mirror) (tidemark_mirror_verify_unproved_partitions) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last verification of {{ $labels.mirror }} did not finish."
+      - alert: TidemarkSourceLostRecords
+        # The counter appears with its first value, which increase() would miss.
+        expr: sum by (job) ((tidemark_log_cut_records_total{ordered_by="SOURCE"} - tidemark_log_cut_records_total{ordered_by="SOURCE"} offset 15m) > 0 or (tidemark_log_cut_records_total{ordered_by="SOURCE"} unless tidemark_log_cut_records_total{ordered_by="SOURCE"} offset 15m)) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The source lost records that were already mirrored. Run tidemark vault list."
+      - alert: TidemarkVaultNearlyFull
+        expr: tidemark_vault_bytes / tidemark_vault_max_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The vault of {{ $labels.instance }} will soon block truncation. Export and purge entries."
+      - alert: TidemarkDiskFull
+        expr: increase(tidemark_log_no_space_total[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} rejects records because a disk is full."
+      - alert: TidemarkDiskFailed
+        expr: max by (job, instance) (kafka_log_logmanager_offlinelogdirectorycount{job=~"tidemark.*"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A log directory of {{ $labels.instance }} is offline."
+      - alert: TidemarkLeaderless
+        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount{job=~"tidemark.*"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have no leader. Run tidemark cluster status."
+      - alert: TidemarkUnderMinISR
+        expr: max by (job) (kafka_server_replicamanager_underminisrpartitioncount{job=~"tidemark.*"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes with acks=all are rejected. Run tidemark cluster status."
+      - alert: TidemarkUnderReplicated
+        expr: max by (job) (kafka_server_replicamanager_underreplicatedpartitions{job=~"tidemark.*"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A replica is down or behind. Run tidemark cluster status."

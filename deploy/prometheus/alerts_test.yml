@@ -1,0 +1,108 @@
+# promtool test rules alerts_test.yml. Each fault begins at minute 10. A follower's outdated
+# figures, and the mirror "old", which has failed over, must raise nothing.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidemark",instance="a"}', values: 1x9 0x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkNodeDown"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkNodeDown",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="tidemark",instance="a"}', values: 1x9 stale}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkNoNodes"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkNoNodes",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="m",topic="t",partition="0",state="MIRRORING"}', values: 1x40}
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="old",topic="t",partition="0",state="STOPPED"}', values: 1x40}
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="m",item="data"}', values: 1x9 2x30}
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="old",item="data"}', values: 2x40}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkNotReady"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkNotReady",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="old",topic="t",partition="0",state="STOPPED"}', values: 1x40}
+      - {series: 'tidemark_mirror_loss_seconds{job="tidemark",instance="a",mirror="m",topic="t",partition="0"}', values: 1x9 90x30}
+      - {series: 'tidemark_mirror_loss_seconds{job="tidemark",instance="follower",mirror="m",topic="t",partition="0"}', values: 900x40}
+      - {series: 'tidemark_mirror_loss_seconds{job="tidemark",instance="a",mirror="old",topic="t",partition="0"}', values: 900x40}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkRecoveryPoint"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkRecoveryPoint",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_loss_seconds{job="tidemark",instance="a",mirror="m",topic="t",partition="0"}', values: 1x9 -1x30}
+      - {series: 'tidemark_mirror_loss_seconds{job="tidemark",instance="follower",mirror="m",topic="t",partition="0"}', values: -1x40}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkRecoveryPointUnknown"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkRecoveryPointUnknown",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="m",topic="t",partition="0",state="FAILED"}', values: _x10 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkMirrorFailed"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkMirrorFailed",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_split_brain_partitions{job="tidemark",instance="a",mirror="m"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkSplitBrain"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkSplitBrain",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_verify_different_partitions{job="tidemark",instance="a",mirror="m"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkCopyDiffers"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkCopyDiffers",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_verify_unproved_partitions{job="tidemark",instance="a",mirror="m"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkVerifyIncomplete"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkVerifyIncomplete",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE"}', values: _x10 7x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkSourceLostRecords"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkSourceLostRecords",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_vault_bytes{job="tidemark",instance="a"}', values: 10x9 90x30}
+      - {series: 'tidemark_vault_max_bytes{job="tidemark",instance="a"}', values: 100x40}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkVaultNearlyFull"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkVaultNearlyFull",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_log_no_space_total{job="tidemark",instance="a"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDiskFull"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkDiskFull",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'kafka_log_logmanager_offlinelogdirectorycount{job="tidemark",instance="a"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDiskFailed"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkDiskFailed",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'kafka_controller_kafkacontroller_offlinepartitionscount{job="tidemark",instance="a"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkLeaderless"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkLeaderless",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'kafka_server_replicamanager_underminisrpartitioncount{job="tidemark",instance="a"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkUnderMinISR"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkUnderMinISR",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'kafka_server_replicamanager_underreplicatedpartitions{job="tidemark",instance="a"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkUnderReplicated"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkUnderReplicated",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

@@ -1,0 +1,89 @@
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import test from 'node:test';
+import { directory, openConsole, perform, run } from './harness.js';
+
+test('a newcomer clicks through the demo', async (t) => {
+  const demo = run(t, 'demo', '--dir', join(directory, 'demo'));
+  const [, url] = await demo.printed(/standby +Kafka .*console (\S+)\n/);
+  const page = await openConsole(t, url);
+
+  await t.test('drill and verify', async () => {
+    await page.follow('Run a drill');
+    await page.getByLabel('Name').fill('first');
+    await perform(page, { preview: 'named drill.first.*', result: /The fork accepts writes/, shot: 'drill' });
+    await page.follow('Delete…');
+    await page.see('Delete drill first');
+    await perform(page, { word: 'first', preview: 'deleted with it', result: /The drill is deleted/, shot: 'drill-delete' });
+    await page.view('operations?op=verify');
+    await perform(page, { preview: 'reads 17 partitions', result: /17 partitions equal the source/, shot: 'verify' });
+  });
+
+  await t.test('search, shortcuts and links', async () => {
+    await page.view('overview');
+    await page.see('Can I fail over now?');
+    await page.keyboard.press('/');
+    await page.getByRole('combobox', { name: 'Search' }).fill('bill');
+    await page.getByRole('option', { name: 'billing Group', exact: true }).waitFor();
+    await page.shot('search');
+    await page.keyboard.press('Enter');
+    await page.see('orders-zstd-2');
+    await page.keyboard.type('gp');
+    await page.see('Select a partition');
+    await page.getByLabel('Filter partitions').fill('elect');
+    await page.reload();
+    await page.see('1 of 17');
+    await page.follow('election-0');
+    await page.see('10 records of epoch');
+    await page.shot('history-unclean');
+    await page.view('topic?name=nope');
+    await page.see('topic "nope": not found');
+  });
+
+  await t.test('overview', async () => {
+    await page.view('overview');
+    await page.see(/^Yes/);
+    await page.see(/\d KiB\/s/);
+    assert.equal(await page.locator('canvas').count(), 3);
+    await page.see('Last verification');
+    assert.equal(await page.getByText('None on record').count(), 0);
+    await page.shot('overview');
+    await page.getByLabel('Theme').selectOption('Dark');
+    await page.reload();
+    await page.see('Last drill');
+    assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
+    await page.shot('overview-dark');
+    await page.setViewportSize({ width: 390, height: 860 });
+    await page.waitForFunction(() => document.documentElement.scrollWidth <= 390);
+    await page.shot('overview-phone');
+    await page.setViewportSize({ width: 1360, height: 860 });
+  });
+
+  await t.test('failover, failback and switchover', async () => {
+    await page.view('operations?op=failover');
+    await page.getByLabel('Consistent').check();
+    await perform(page, { preview: 'makes 17 partitions writable', result: /17 of 17 partitions writable/, shot: 'consistent' });
+    await demo.printed(/Failed over: the producer/);
+    await page.view('operations?op=failback');
+    await page.getByLabel('Roll back').check();
+    await perform(page, { preview: /moves [1-9]\d* records to the vault/, result: /a mirror again/, shot: 'failback' });
+    await page.view('overview');
+    await page.see(/^Yes/);
+    await page.view('operations?op=switchover');
+    await perform(page, { preview: 'Writes move', result: /17 of 17 partitions writable/, shot: 'switchover' });
+  });
+
+  await t.test('a frozen node looks stale', async () => {
+    await page.view('overview');
+    await page.see('Failed over: 17 of 17');
+    demo.signal('SIGSTOP');
+    await page.see('Unknown: there is no current report');
+    await page.see('Stale: last updated');
+    await page.shot('stale');
+    demo.signal('SIGCONT');
+    await page.see('Failed over: 17 of 17');
+  });
+
+  assert.deepEqual(page.faults, []);
+  assert.deepEqual(await demo.stop('SIGINT'), [0, null]);
+});

@@ -1,0 +1,82 @@
+//go:build deploy
+
+package deploy_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"tidemark/internal/testkit/await"
+	"tidemark/test/process"
+)
+
+const rules = root + "/deploy/prometheus/"
+
+func TestAlertRules(t *testing.T) {
+	run(t, "promtool", "test", "rules", rules+"alerts_test.yml")
+	alerts, tests, metrics := read(t, rules+"alerts.yml"), read(t, rules+"alerts_test.yml"), read(t, root+"/docs/metrics.md")
+	for _, name := range regexp.MustCompile(`Tidemark\w+`).FindAllString(alerts, -1) {
+		if !strings.Contains(tests, `"`+name+`"`) {
+			t.Errorf("%s has no test", name)
+		}
+	}
+	for _, name := range regexp.MustCompile(`(kafka|tidemark)_\w+`).FindAllString(alerts, -1) {
+		if !strings.Contains(metrics, "`"+name+"`") {
+			t.Errorf("there is no metric %s", name)
+		}
+	}
+}
+
+// monitor scrapes three healthy nodes: every query of the dashboard must return data, and no alert may be pending.
+func monitor(t *testing.T, nodes []node) {
+	run(t, nodes[0].Bin, "topic", "create", "local", "--bootstrap", nodes[0].kafka)
+	nodes[0].produce(t, "local", "one")
+	run(t, "kcat", "-C", "-e", "-b", nodes[0].kafka, "-t", "local")
+	dir, address := t.TempDir(), "127.0.0.1:"+freePorts(t, 1)[0]
+	write(t, dir+"/alerts.yml", read(t, rules+"alerts.yml"))
+	write(t, dir+"/config.yml", fmt.Sprintf(`
+global: {scrape_interval: 2s, evaluation_interval: 1s}
+rule_files: [alerts.yml]
+scrape_configs: [{job_name: tidemark, authorization: {credentials_file: %q}, static_configs: [{targets: [%q, %q, %q]}]}]
+`, filepath.Dir(nodes[0].tokenFile)+"/read.token", nodes[0].http, nodes[1].http, nodes[2].http))
+	start(t, &process.Process{Bin: "prometheus", Args: []string{"--config.file", dir + "/config.yml", "--storage.tsdb.path", dir + "/data", "--web.listen-address", address}})
+	awaitSeries := func(query string, wanted bool) {
+		await.NoError(t, patience, query, func() error {
+			response, err := http.PostForm("http://"+address+"/api/v1/query", url.Values{"query": {query}})
+			if err != nil {
+				return err
+			}
+			defer response.Body.Close()
+			var body struct {
+				Error string
+				Data  struct{ Result []any }
+			}
+			if err := json.NewDecoder(response.Body).Decode(&body); err != nil || body.Error != "" || (len(body.Data.Result) > 0) != wanted {
+				return fmt.Errorf("%+v, %v", body, err)
+			}
+			return nil
+		})
+	}
+	awaitSeries("sum(up) == 3", true)
+	nodes[0].produce(t, "local", "two")
+	var dashboard struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	must(t, json.Unmarshal([]byte(read(t, root+"/deploy/grafana/dashboard.json")), &dashboard))
+	if len(dashboard.Panels) == 0 {
+		t.Fatal("the dashboard has no panels")
+	}
+	variables := strings.NewReplacer("$job", "tidemark", "$mirror", ".*", "$__rate_interval", "10m")
+	for _, panel := range dashboard.Panels {
+		for _, target := range panel.Targets {
+			awaitSeries("("+variables.Replace(target.Expr)+") >= 0", true)
+		}
+	}
+	awaitSeries("ALERTS", false)
+}

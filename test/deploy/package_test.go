@@ -1,0 +1,94 @@
+//go:build deploy
+
+package deploy_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+
+	"tidemark/test/process"
+)
+
+func TestInstallFromClone(t *testing.T) {
+	repository, err := filepath.Abs(root)
+	must(t, err)
+	clone, prefix := t.TempDir(), filepath.Join(t.TempDir(), "with space")
+	run(t, "git", "clone", "-q", "--depth=1", "file://"+repository, clone)
+	run(t, "make", "-C", clone, "install", "PREFIX="+prefix)
+	must(t, os.RemoveAll(clone))
+	t.Setenv("PATH", prefix+"/bin:"+os.Getenv("PATH"))
+	script := `. "$0/share/bash-completion/completions/tidemark"; complete -p tidemark >/dev/null && COMP_LINE=$1 tidemark`
+	for line, want := range map[string]string{"tidemark mirror failo": "failover\n", "tidemark mirror failover m --consi": "--consistent\n"} {
+		if got := run(t, "bash", "-c", script, prefix, line); got != want {
+			t.Errorf("%s completes to %q", line, got)
+		}
+	}
+}
+
+func TestPackages(t *testing.T) {
+	dist := t.TempDir()
+	run(t, "make", "-C", root, "dist", "DIST="+dist, "PLATFORMS=linux/"+runtime.GOARCH)
+	for command, want := range map[string]string{
+		"sha256sum -c SHA256SUMS | grep -c OK":       "3\n",
+		"tar xzf *.tar.gz && */tidemark --help":      "mirror",
+		"rpm -qp --configfiles *.rpm":                "/etc/tidemark/server.properties",
+		"rpm -qp --scripts *.rpm":                    "useradd",
+		"rpm -qplv *.rpm | grep /usr/bin/tidemark$ ": "-rwxr-xr-x",
+	} {
+		if got := run(t, "sh", "-c", `cd "$0" && `+command, dist); !strings.Contains(got, want) {
+			t.Errorf("%s: no %q in %q", command, want, got)
+		}
+	}
+	t.Run("deb", func(t *testing.T) { installDeb(t, dist) })
+}
+
+func installDeb(t *testing.T, dist string) {
+	if os.Getenv("TIDEMARK_INSTALL_DEB") == "" {
+		t.Skip("installs a package as root: set TIDEMARK_INSTALL_DEB=1 on a disposable machine")
+	}
+	for _, path := range []string{"/usr/bin/tidemark", "/etc/tidemark", "/var/lib/tidemark"} {
+		if _, err := os.Stat(path); err == nil {
+			t.Fatalf("%s exists, and this test would delete it", path)
+		}
+	}
+	t.Cleanup(func() {
+		run(t, "sh", "-c", "dpkg --purge tidemark && rm -rf /etc/tidemark /var/lib/tidemark && userdel tidemark")
+	})
+	install := func() { run(t, "sh", "-c", `dpkg -i "$0"/*.deb`, dist) }
+	install()
+	const unit = "/usr/lib/systemd/system/tidemark.service"
+	run(t, "systemd-analyze", "verify", unit)
+	run(t, "systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
+
+	ports := freePorts(t, 2)
+	run(t, "sed", "-i", "-e", "s/:9092$/:"+ports[0]+"/", "-e", "s/:9644$/:"+ports[1]+"/", "/etc/tidemark/server.properties")
+	n := node{kafka: "127.0.0.1:" + ports[0], http: "127.0.0.1:" + ports[1], tokenFile: "/etc/tidemark/admin.token"}
+	token := read(t, n.tokenFile)
+	if install(); read(t, n.tokenFile) != token {
+		t.Error("an upgrade replaced the token")
+	}
+	command := strings.Fields(regexp.MustCompile(`ExecStart=(.*)`).FindStringSubmatch(read(t, unit))[1])
+	data, err := os.Stat("/var/lib/tidemark")
+	must(t, err)
+	owner := data.Sys().(*syscall.Stat_t)
+	if owner.Uid == 0 || data.Mode().Perm() != 0o700 {
+		t.Fatalf("the data directory has owner %d and mode %s", owner.Uid, data.Mode())
+	}
+	n.Process = start(t, &process.Process{Bin: command[0], Args: command[1:], Launch: func(cmd *exec.Cmd) error {
+		cmd.Dir, cmd.Env, cmd.SysProcAttr.Credential = "/", []string{}, &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}
+		return cmd.Start()
+	}})
+	n.awaitReady(t)
+	n.failOver(t, n.mirrorSource(t))
+	n.End(syscall.SIGTERM)
+	run(t, "dpkg", "--purge", "tidemark")
+	if _, err := os.Stat("/var/lib/tidemark/orders-0"); err != nil {
+		t.Errorf("removing the package lost data: %v", err)
+	}
+}
