@@ -12,7 +12,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: limits suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 .PHONY: install dist lint-web test-browser test-deploy bench-console
 all: fmt-check vet lint test
 
@@ -124,6 +124,9 @@ upgrade: $(BIN) $(RELEASE_BIN) ## open data written by the last release, and rol
 	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags upgrade -count=1 -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/
 
+limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
+	TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags limits -count=1 -v ./test/limits/ $(ARGS)
+
 FAULTS := bin/tidemark-faults
 $(FAULTS): $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod go.sum
 	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
@@ -150,6 +153,7 @@ vet:
 	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/...
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
+	$(GO) vet -tags limits ./test/limits/
 	$(GO) vet -tags upgrade ./test/upgrade/
 	$(GO) vet -tags deploy ./test/deploy/
 	$(GO) vet -tags faults ./internal/cli/...

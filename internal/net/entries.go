@@ -24,7 +24,7 @@ type entryBudget struct {
 }
 
 func newEntryBudget() *entryBudget {
-	return &entryBudget{ordinary: semaphore.NewWeighted(wire.EntriesMax), awaited: semaphore.NewWeighted(2 * wire.EntriesMax)}
+	return &entryBudget{ordinary: semaphore.NewWeighted(wire.EntriesMax), awaited: semaphore.NewWeighted(wire.EntriesMax)}
 }
 
 // handleWithinBudget calls the handler once there is room for the decoded request.

@@ -18,7 +18,7 @@ func limitHeap(log *slog.Logger) {
 	limit := cgroupMemory(os.DirFS("/"))
 	var data syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_DATA, &data) == nil {
-		limit = min(limit, data.Cur)
+		limit = min(limit, data.Cur/4*3) // this limit also counts memory that was returned to the system
 	}
 	if os.Getenv("GOMEMLIMIT") == "" && limit < 1<<50 {
 		debug.SetMemoryLimit(int64(limit / 3 * 2))
