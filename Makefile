@@ -12,7 +12,7 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: limits suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
+.PHONY: limits suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-return bench-return kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
 .PHONY: install dist lint-web test-browser test-deploy bench-console
 all: fmt-check vet lint test
 
@@ -107,6 +107,16 @@ exactly-once: $(BIN) ## Kafka Streams and a franz-go copier through KILLS (defau
 	test/kafka/fetch-kafka .cache/kafka 3.9
 	TIDEMARK_SOURCE_KILLS=$(or $(KILLS),20) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -count=1 -v -timeout 90m -run '^TestExactlyOnceMatrix$$' ./test/kafka/
+
+kafka-return: $(BIN) ## three round trips between three-node Kafka 3.9 and 4.4 and Tidemark, with kills and elections (long)
+	test/kafka/fetch-kafka .cache/kafka 3.9
+	TIDEMARK_RETURN_MATRIX=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -v -timeout 90m -run '^TestReturn' ./test/kafka/
+
+bench-return: $(BIN) ## speed, memory and write pause of a return to Kafka
+	test/kafka/fetch-kafka .cache/kafka
+	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -run '^$$' -bench '^BenchmarkReturn$$' -benchtime 1x -timeout 30m ./test/kafka/
 
 kafka-versions: $(BIN) $(RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
