@@ -3,7 +3,6 @@
 package kafka_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -62,7 +61,7 @@ func TestApplicationsKeepTheirSettings(t *testing.T) {
 		}
 		tool(ctx, t, "org.apache.kafka.tools.reassign.ReassignPartitionsCommand", "--bootstrap-server", n.kafka, "--execute", "--reassignment-json-file", plan)
 	})
-	t.Run("migration", func(t *testing.T) { migrateJavaGroup(ctx, t, n) })
+	n.stop()
 	mustSay(t, "the log", n.LogEnd(1<<20), "level=DEBUG")
 }
 
@@ -118,9 +117,12 @@ func joinUnservedGroups(t *testing.T, cl *kgo.Client) {
 	})
 }
 
-// migrateJavaGroup upgrades a live classic group, adds a classic member, restarts the node and downgrades the group.
-func migrateJavaGroup(ctx context.Context, t *testing.T, n *node) {
+// TestJavaGroupMigrates upgrades a live classic group, adds a classic member, restarts the node and downgrades the group.
+func TestJavaGroupMigrates(t *testing.T) {
+	ctx := testContext(t, 4*time.Minute)
+	n := startNode(t, "serve", "--set", "offsets.topic.num.partitions=1", "--set", "group.consumer.heartbeat.interval.ms=200", "--set", "group.initial.rebalance.delay.ms=0")
 	cl := client(t, n.kafka, partitioned())
+	createTopic(ctx, t, cl, "orders", 4, 1)
 	classic := []string{"group.protocol=classic", "heartbeat.interval.ms=200"}
 	var members []*javaMember
 	join := func(properties ...string) {

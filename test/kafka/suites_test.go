@@ -82,7 +82,7 @@ func suiteCluster(t *testing.T, on string) string {
 		"auto.create.topics.enable": "false", "group.initial.rebalance.delay.ms": "0", "default.replication.factor": "2", "broker.session.timeout.ms": "60000",
 		"offsets.topic.num.partitions": "5", "offsets.topic.replication.factor": "3",
 		"transaction.state.log.num.partitions": "5", "transaction.state.log.replication.factor": "3",
-		"group.consumer.heartbeat.interval.ms": "500",
+		"group.consumer.heartbeat.interval.ms": "500", "log.retention.check.interval.ms": "300000",
 	}
 	if on == "Kafka" {
 		props["group.consumer.min.heartbeat.interval.ms"], props["share.coordinator.state.topic.num.partitions"] = "500", "5"
