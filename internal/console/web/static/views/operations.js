@@ -3,6 +3,7 @@ import { get } from '../api.js';
 import { time } from '../format.js';
 import { Flow } from '../operations/flow.js';
 import { deleteDrill, drill, verify } from '../operations/rehearsals.js';
+import { LatestReturn, abortReturn, returnToKafka } from '../operations/return.js';
 import { failback, failover, switchover } from '../operations/sides.js';
 import { usePoll } from '../poll.js';
 import { href } from '../route.js';
@@ -10,7 +11,7 @@ import { table } from '../ui/table.js';
 import { card, el, link, loaded, notice, page } from '../ui/widgets.js';
 /** @import { ViewProps } from '../route.js' */
 
-const operations = new Map(Object.entries({ drill, verify, failover, switchover, failback }));
+const operations = new Map(Object.entries({ drill, verify, failover, switchover, failback, return: returnToKafka }));
 
 /** @param {ViewProps} props */
 function Drills({ mirror, session }) {
@@ -28,8 +29,9 @@ export function Operations(props) {
   const { session, mirror, query } = props;
   const chosen = operations.get(query.get('op') ?? '') ?? drill;
   const deleted = query.get('delete');
+  const operation = deleted ? deleteDrill(deleted) : query.has('abort') ? abortReturn(mirror) : chosen(mirror);
   return page('Operations', `Mirror ${mirror} on cluster ${session.clusterId}`,
     el('.tabs', [...operations].map(([op, make]) => h('a', { href: href('operations', { op }), 'aria-current': make === chosen ? 'page' : undefined }, make(mirror).title))),
-    session.readOnly ? notice('plain', 'Operations need the admin token.') : h(Flow, { operation: deleted ? deleteDrill(deleted) : chosen(mirror) }),
-    chosen === drill && h(Drills, props));
+    session.readOnly ? notice('plain', 'Operations need the admin token.') : h(Flow, { operation }),
+    chosen === drill && h(Drills, props), chosen === returnToKafka && h(LatestReturn, props));
 }

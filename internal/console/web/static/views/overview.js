@@ -30,7 +30,7 @@ function hero(summary, stale) {
     el('.grow', el('h2', 'Can I fail over now?'), el('p.headline', headline), paragraphs([summary.status.loss?.statement])),
     el('.row', mirroring
       ? [linkButton('Run a drill', 'operations', { op: 'drill' }), linkButton('Fail over…', 'operations', { op: 'failover' })]
-      : linkButton('Fail back…', 'operations', { op: 'failback' })));
+      : [linkButton('Return to Kafka…', 'operations', { op: 'return' }), linkButton('Fail back…', 'operations', { op: 'failback' })]));
 }
 
 /** @param {{ summary: Summary }} props */

@@ -1,0 +1,43 @@
+// Run by TestConsoleAgainstKafka, which provides the broker.
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { kcat, openConsole, perform, startNode, tidemark } from './harness.js';
+
+test('history and return with Apache Kafka', async (t) => {
+  const source = { kafka: process.env.SOURCE_BOOTSTRAP ?? assert.fail('run make kafka') };
+  const standby = await startNode(t);
+  const mirror = (...args) => tidemark('mirror', ...args, '--api', standby.url);
+  const write = (node, lines) => kcat(node, ['-P', '-t', 'orders'], lines);
+  write(source, 'a\nb\n');
+  mirror('create', 'standby', '--source', source.kafka);
+  mirror('wait', 'standby');
+  mirror('failover', 'standby', '--yes');
+  write(source, 'tail\n');
+  write(standby, 'c\nd\n');
+
+  const page = await openConsole(t, standby.url);
+  await page.view('history?topic=orders&partition=0');
+  await page.see('The logs diverge at offset 2');
+  await page.getByTitle('Epoch 0: offsets 0–2').waitFor();
+
+  await page.view('operations?op=return');
+  await page.push('Preview');
+  await page.see('The return is blocked');
+  await page.shot('return-blocked');
+  await page.push('Back');
+  await page.getByLabel('Append:').fill('orders');
+  await page.getByLabel('Client properties').fill('# the writer\nsecurity.protocol = PLAINTEXT\n');
+  await page.getByLabel('do not cut over').check();
+  await perform(page, { preview: 'writes to Kafka cluster', result: /caught up/, shot: 'return-copy' });
+  await page.follow('Abort…');
+  await page.see('Stay on this cluster');
+  await perform(page, { preview: 'restores Kafka', result: /is aborted/, shot: 'return-abort' });
+
+  write(standby, 'e\n');
+  await page.view('operations?op=return');
+  await page.getByLabel('Append:').fill('orders');
+  await perform(page, { preview: 'become read-only', result: /Kafka is the primary again/, shot: 'return' });
+  await page.see('from 2 → 3');
+  assert.equal(kcat(source, ['-C', '-e', '-t', 'orders']), 'a\nb\ntail\nc\nd\ne\n');
+  assert.deepEqual(page.faults, []);
+});

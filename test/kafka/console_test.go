@@ -1,0 +1,23 @@
+//go:build kafka
+
+package kafka_test
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	"tidemark/test/kafka/cluster"
+)
+
+func TestConsoleAgainstKafka(t *testing.T) {
+	ctx := testContext(t, 5*time.Minute)
+	kafka := cluster.Start(t, cluster.Options{})
+	createTopic(ctx, t, client(t, kafka.Bootstrap()), "orders", 1, 1)
+	cmd := exec.CommandContext(ctx, "node", "../browser/return.kafka.js")
+	cmd.Env = append(os.Environ(), "SOURCE_BOOTSTRAP="+kafka.Bootstrap())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
