@@ -124,6 +124,9 @@ func (p *Partition) joined(op *appendOp) {
 		return
 	}
 	if h, err := batch.ParseHeader(op.raw); err == nil && h.IsTransactional() {
+		if op.req.BumpedMarker && p.guards.byProducer[h.ProducerID].epoch >= h.ProducerEpoch {
+			return // the marker ends an earlier epoch's transaction, and the guard is the next one's
+		}
 		p.guards.end(h.ProducerID)
 	}
 }
