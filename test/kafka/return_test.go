@@ -116,6 +116,7 @@ func (r returnCase) requireReturned(topics []string, args ...string) {
 	r.goBack(0, "caught up", append(args, "--copy-only")...) // compaction is suspended from here on
 	want := r.read(r.here, topics...)
 	r.goBack(0, "restart every consumer", args...)
+	r.goBack(0, "no new one would be started", args...)
 	r.requireEqual(want, r.read(r.kafka, topics...))
 	for _, topic := range topics {
 		r.write(r.kafka, topic, 0, 1, "afterwards")
@@ -145,7 +146,7 @@ func (r returnCase) prefix() {
 
 	r.goBack(1, "User:mirror (see --admin-config) lacks WRITE on topics")
 	r.goBack(1, "PLAN_STALE", r.as("admin"), "--plan", "0123456789ab")
-	r.t.Log(r.nodes[0].tidemark("mirror", "return", "standby", r.as("admin"), "--dry-run"))
+	r.goBack(0, "can exceed Kafka's max.message.bytes", r.as("admin"), "--dry-run")
 	r.requireSettings(orders, "flush.ms=900000", "max.message.bytes=5000")
 	r.requireReturned([]string{orders, table, stamped, purged, added}, r.as("admin"))
 	r.requireSettings(orders, "flush.ms=900000", "max.message.bytes=8000")

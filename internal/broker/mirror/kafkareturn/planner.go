@@ -220,7 +220,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 func planInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 	ret := rec.Return
 	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings,
-		Message: []string{"This return is already in the phase " + ret.Phase + ", and would be resumed."}}
+		Message: []string{"This return is already in the phase " + ret.Phase + "; no new one would be started."}}
 	for _, t := range ret.Topics {
 		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Partitions: len(t.Partitions), Settings: t.Settings})
 	}

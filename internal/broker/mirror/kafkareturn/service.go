@@ -70,6 +70,9 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 	if rec.Return.Active() {
 		return planInProgress(rec), checkResume(rec, r)
 	}
+	if svc.isFinished(rec, r) {
+		return planInProgress(rec), nil
+	}
 	p, err := svc.plan(ctx, rec, r)
 	if err != nil {
 		return status.ReturnPlan{}, err
@@ -86,7 +89,7 @@ func (svc *Service) Start(ctx context.Context, name string, r status.ReturnReque
 		err = fmt.Errorf("mirror %s: %s: preview the return and pass its plan: %w", name, core.PlanRequired, status.ErrPlan)
 	case rec.Return.Active():
 		err = svc.resume(ctx, rec, r)
-	case rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Return.Plan == r.Plan && !svc.anyWritable(rec.Return): // a repeated request
+	case svc.isFinished(rec, r) && rec.Return.Plan == r.Plan:
 	default:
 		err = svc.begin(ctx, rec, r)
 	}
@@ -94,6 +97,14 @@ func (svc *Service) Start(ctx context.Context, name string, r status.ReturnReque
 		return status.ReturnStatus{}, err
 	}
 	return svc.statusHere(name)
+}
+
+// isFinished reports whether a request repeats a return that has completed.
+func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
+	writable, partly, err := returnable(svc.env.Node.Image(), rec)
+	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning && checkResume(rec, r) == nil &&
+		!slices.ContainsFunc(writable, func(t string) bool { return host.Selects(r.Topics, t) }) &&
+		!slices.ContainsFunc(partly, func(t string) bool { return rec.Return.Topic(t) != nil })
 }
 
 func (svc *Service) begin(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
@@ -146,7 +157,7 @@ func checkResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	case differs(r.Topics, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
 		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
 		r.KeepBrokerSettings && len(ret.Settings) > 0:
-		return fmt.Errorf("the options differ from plan %s: %w", ret.Plan, host.NotReturning(rec))
+		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
 	}
 	return checkNumbers(r)
 }
