@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 
 	"tidemark/internal/broker/api"
@@ -221,7 +222,7 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		if !ok {
 			return nil, wire.Errorf(wire.ErrUnknownTopicOrPartition, "Topic %s doesn't exist.", r.Name)
 		}
-		if err := t.refuseMirrored(i, topic, "reconfigured"); err != nil {
+		if err := t.refuseMirrored(i, topic, "reconfigured"); err != nil && (replace || !onlyThrottles(changes)) {
 			return nil, err
 		}
 		next, err := t.applyChanges(topic.Record.Configs, changes, replace)
@@ -235,6 +236,12 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		return KafkaError(err)
 	}
 	return KafkaError(t.session.Plan(ctx, build))
+}
+
+// onlyThrottles reports whether changes touch nothing but replication throttles. Those name this
+// cluster's brokers, so they may be set on a mirrored topic.
+func onlyThrottles(changes []api.ConfigChange) bool {
+	return !slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return !strings.HasSuffix(c.Name, ".throttled.replicas") })
 }
 
 // applyChanges gives a topic's configs after the changes, checked.
