@@ -163,6 +163,10 @@ type Clamp struct {
 type Cut struct {
 	TopicPartition types.TopicPartition
 	Offset         types.Offset
+	// OwnSince is set if the log was promoted at Offset, in OwnEpoch, and may have grown. Commits
+	// from that time or that leader epoch on refer to the new records, and stay.
+	OwnSince types.Millis      `json:",omitempty"`
+	OwnEpoch types.LeaderEpoch `json:",omitempty"`
 }
 
 // ForgetTopics removes the committed offsets of deleted topics. It may come after

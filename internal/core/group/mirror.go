@@ -122,7 +122,11 @@ func (t *Table) holdsAlready(g *group, tp types.TopicPartition, m MirrorOffset, 
 // epoch goes with them: left in place, it would name the removed history.
 func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
 	ends := make(map[types.TopicPartition]types.Offset, len(ev.Cuts))
+	promoted := map[types.TopicPartition]Cut{}
 	for _, c := range ev.Cuts {
+		if c.OwnSince != 0 {
+			promoted[c.TopicPartition] = c
+		}
 		if end, ok := ends[c.TopicPartition]; !ok || c.Offset < end {
 			ends[c.TopicPartition] = c.Offset
 		}
@@ -130,7 +134,7 @@ func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
 	answer := &clampAnswer{request: ev.Request, awaited: 1} // one for this walk
 	for _, id := range slices.Sorted(maps.Keys(t.groups)) {
 		g := t.groups[id]
-		t.clampGroup(now, g, ends, answer, out)
+		t.clampGroup(now, g, ends, promoted, answer, out)
 	}
 	answer.awaited--
 	answer.finish(errcode.None, out)
@@ -154,7 +158,20 @@ func (a *clampAnswer) finish(code errcode.Code, out *Effects) {
 	}
 }
 
-func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicPartition]types.Offset, answer *clampAnswer, out *Effects) {
+// resumedAfter reports whether all that the group holds beyond a promotion was committed after
+// it. That includes open transactions, because a mirror writes none.
+func (g *group) resumedAfter(c Cut) bool {
+	o := g.offsets[c.TopicPartition]
+	if c.OwnSince == 0 || o == nil {
+		return c.OwnSince != 0
+	}
+	if v := o.latest(); v != nil && (v.CommittedAt >= c.OwnSince || v.LeaderEpoch >= c.OwnEpoch) {
+		return true
+	}
+	return o.high <= c.Offset
+}
+
+func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicPartition]types.Offset, promoted map[types.TopicPartition]Cut, answer *clampAnswer, out *Effects) {
 	tps := make([]types.TopicPartition, 0, len(g.offsets))
 	pending := g.pendingAbove(ends)
 	for tp, o := range g.offsets {
@@ -167,6 +184,7 @@ func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicParti
 			tps = append(tps, tp)
 		}
 	}
+	tps = slices.DeleteFunc(tps, func(tp types.TopicPartition) bool { return g.resumedAfter(promoted[tp]) })
 	sortPartitions(tps)
 	var writes []offsetWrite
 	var lowered []Lowered

@@ -83,7 +83,7 @@ func (b *txnBench) end(id types.ProducerID, commit bool) errcode.Code {
 }
 
 func (b *txnBench) clamp(at types.Offset) {
-	b.step(Clamp{Request: b.request(), Cuts: []Cut{{txnPartition, at}}})
+	b.step(Clamp{Request: b.request(), Cuts: []Cut{{TopicPartition: txnPartition, Offset: at}}})
 }
 
 // holds compares the committed offset, now and as a coordinator that loads the log anew has it.

@@ -42,9 +42,10 @@ type arbiter struct {
 	// plans are the previews that operators saw, by the partition's plan id.
 	plans map[string]mirror.PartitionPlan
 	// committed is when a consumer of a group last committed.
-	committed map[string]time.Duration
-	writes    int
-	cuts      int
+	committed  map[string]time.Duration
+	ownCommits map[string]*ownCommit
+	writes     int
+	cuts       int
 	// drillWrites is when a record of a drill's partition was last acknowledged.
 	drillWrites map[meta.PartitionID]time.Duration
 }
@@ -71,6 +72,7 @@ func newArbiter(w *world) *arbiter {
 	return &arbiter{
 		w: w, orchard: newOrchard(w), writers: map[writerKey]siteServer{}, attempts: map[uint32][]attempt{}, issued: map[string]time.Duration{}, asking: map[string]int{}, accepted: map[string]time.Duration{}, derived: map[derivedEntry]timeline.List{},
 		begun: map[string]time.Duration{}, plans: map[string]mirror.PartitionPlan{}, committed: map[string]time.Duration{},
+		ownCommits: map[string]*ownCommit{},
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/mirror/failover"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -161,7 +162,7 @@ func (w *world) commitAs(d kernel.Dice, m *cluster.Machine, name string, number 
 		return ""
 	}
 	at := max(a.Offset-back, 0)
-	w.check.committed[name] = w.k.Now
+	own := w.check.beginCommit(w.siteOf(c), name, number, at)
 	m.Task(func() {
 		g := m.Node.Groups()
 		ctx := m.Node.Context()
@@ -171,9 +172,11 @@ func (w *world) commitAs(d kernel.Dice, m *cluster.Machine, name string, number 
 		}
 		if to := c.Machine(id); to != nil && to.Serves() {
 			to.Task(func() {
-				_ = to.Node.Groups().Commit(to.Node.Context(), group.Commit{Group: name, Generation: -1, Offsets: []group.CommitOffset{{
+				late := to.Node.Broker().Now() >= own.promotion.At+failover.LateSyncMs
+				r := to.Node.Groups().Commit(to.Node.Context(), group.Commit{Group: name, Generation: -1, Offsets: []group.CommitOffset{{
 					Topic: cluster.TopicName, TopicID: t.ID, Partition: number, Offset: at, LeaderEpoch: types.NoLeaderEpoch, Retention: -1,
 				}}})
+				own.acknowledged = late && r.Code == 0 && len(r.Partitions) == 1 && r.Partitions[0] == 0
 			})
 		}
 	})

@@ -342,7 +342,8 @@ func (a *arbiter) compareGroup(c *site, m *cluster.Machine, name string) {
 		}
 		return out
 	}
-	before := ends()
+	before, own := ends(), a.ownCommits[name]
+	acknowledged := own != nil && own.acknowledged && own.site == c
 	list, code := m.Node.Groups().Offsets(m.Node.Context(), name)
 	if code != 0 {
 		return
@@ -351,6 +352,9 @@ func (a *arbiter) compareGroup(c *site, m *cluster.Machine, name string) {
 	for _, o := range list {
 		from, ok := before[o.Partition]
 		to, still := after[o.Partition]
+		if acknowledged && own == a.ownCommits[name] && o.Topic == cluster.TopicName && o.Partition == own.partition {
+			a.checkNotRewound(name, own, o.Offset)
+		}
 		if ok && still && o.Topic == cluster.TopicName && o.Offset > max(from, to) {
 			a.fail("GroupNotAhead", "%s: group %s has committed %d of partition %d, whose log ends at %d", m.Name, name, o.Offset, o.Partition, to)
 		}

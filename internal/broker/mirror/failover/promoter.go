@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/exactlyonce"
 	"tidemark/internal/broker/mirror/groupsync"
@@ -94,7 +95,7 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 		return nil, err
 	}
 	defer unlock()
-	todo := pr.unpromoted(topics)
+	began, todo := pr.link.Node.Now(), pr.unpromoted(topics)
 	for i := range todo {
 		todo[i].start, todo[i].topicStart = start, topicStart
 	}
@@ -116,7 +117,7 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 			break
 		}
 	}
-	return faults, pr.afterPromotion(ctx, topics, faults)
+	return faults, pr.afterPromotion(ctx, topics, began, faults)
 }
 
 // promotionPause is the wait before partitions that could not be promoted are tried again.
@@ -278,10 +279,10 @@ func (pr *Promoter) mayEnd(start string) error {
 
 // afterPromotion waits until the promoted partitions answer clients, and brings
 // the groups' offsets in line with their logs. The caller holds the promotion lock.
-func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, faults map[types.TopicPartition]string) error {
+func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began types.Millis, faults map[types.TopicPartition]string) error {
 	ctx, cancel := clock.WithTimeout(ctx, host.ServingTimeout)
 	defer cancel()
-	ends, epochs := map[types.TopicPartition]types.Offset{}, map[types.TopicPartition]types.LeaderEpoch{}
+	var ends []coordinator.Cut
 	image := pr.link.Node.Image()
 	for p := range image.Partitions() {
 		if p.Record == nil || p.Record.Mirror == nil || p.Record.Mirror.Name != pr.link.Name || !p.Record.Writable || p.Record.Leader != pr.link.Node.NodeID() {
@@ -300,20 +301,20 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, faults 
 			continue
 		}
 		if n := len(p.Record.Promotions); n > 0 {
-			ends[part.Name()] = p.Record.Promotions[n-1].LogEnd
-			epochs[part.Name()] = p.Record.Promotions[n-1].PromotedEpoch
+			ends = append(ends, promotedEnd(part.Name(), &p.Record.Promotions[n-1], began))
 		}
 	}
 	if len(ends) == 0 {
 		return nil
 	}
+	slices.SortFunc(ends, func(a, b coordinator.Cut) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
 	if err := pr.groups.AtFailover(ctx, ends); err != nil {
 		pr.link.NoteFault(host.SyncGroups, err)
 	}
-	for _, tp := range host.InOrder(ends, host.Itself) {
-		end := ends[tp]
-		if at, told := pr.told[tp]; faults[tp] == "" && (!told || at != epochs[tp]) {
-			pr.told[tp] = epochs[tp]
+	for _, c := range ends {
+		tp, end := c.TopicPartition, c.Offset
+		if at, told := pr.told[tp]; faults[tp] == "" && (!told || at != c.OwnEpoch) {
+			pr.told[tp] = c.OwnEpoch
 			pr.link.Emit(status.Event{
 				At: pr.link.Node.Now(), Mirror: pr.link.Name, Kind: "PROMOTED", Topic: tp.Topic, Partition: tp.Partition, From: end, To: end,
 				Message: fmt.Sprintf("%s: promoted at offset %d, clients may write", tp, end),
@@ -321,4 +322,18 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, faults 
 		}
 	}
 	return nil
+}
+
+// LateSyncMs allows for clock skew, and for a mirrored offset that is written just after its
+// partition's promotion.
+const LateSyncMs = 2000
+
+// promotedEnd says which committed offsets a promotion lowers. Every restart repeats the
+// failover, and must not undo what consumers have committed since.
+func promotedEnd(tp types.TopicPartition, p *meta.PromotionRecord, began types.Millis) coordinator.Cut {
+	c := coordinator.Cut{TopicPartition: tp, Offset: p.LogEnd, OwnEpoch: p.PromotedEpoch, OwnSince: p.At}
+	if p.At >= began {
+		c.OwnSince += LateSyncMs
+	}
+	return c
 }

@@ -263,8 +263,10 @@ func (g *Syncer) writeTaken(ctx context.Context, name string, offsets map[types.
 	switch {
 	case errors.Is(err, wire.ErrNotCoordinator):
 		return nil
-	case err != nil || res.HasMembers:
+	case err != nil:
 		return err
+	case res.HasMembers: // they have taken over, so a repeated failover must not write these either
+		clamped = nil
 	}
 	for _, e := range clamped {
 		g.link.Emit(e)

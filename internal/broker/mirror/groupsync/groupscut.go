@@ -137,11 +137,7 @@ const takenTries = 10
 // AtFailover brings committed offsets in line with the promoted logs, wherever the
 // groups are coordinated: none is beyond them, and what waited for data is written as
 // far as the data goes.
-func (g *Syncer) AtFailover(ctx context.Context, ends map[types.TopicPartition]types.Offset) error {
-	cuts := make([]coordinator.Cut, 0, len(ends))
-	for _, tp := range host.InOrder(ends, host.Itself) {
-		cuts = append(cuts, coordinator.Cut{TopicPartition: tp, Offset: ends[tp]})
-	}
+func (g *Syncer) AtFailover(ctx context.Context, cuts []coordinator.Cut) error {
 	for n := 1; ; n++ {
 		err := g.peers.AtCoordinators(ctx, partGroupsTaken, peer.Request{Mirror: g.link.Name, Cuts: cuts}, peer.OperationTimeout)
 		if err == nil || n == takenTries || !host.Sleep(ctx, 200*time.Millisecond) {
