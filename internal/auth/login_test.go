@@ -264,8 +264,8 @@ func TestCertificatePrincipal(t *testing.T) {
 	}
 	f("usual", pkix.RDNSequence{rdn(at(c, "DE")), rdn(at(o, "Acme")), rdn(at(ou, "Data")), rdn(at(cn, "broker1.example"))}, "User:CN=broker1.example,OU=Data,O=Acme,C=DE")
 	f("none", pkix.RDNSequence{}, "User:")
-	f("a value that plays a name", pkix.RDNSequence{rdn(at(o, "Acme")), rdn(at(cn, "a,O=Acme"))}, `User:CN=a\,O=Acme,O=Acme`)
-	f("special signs", pkix.RDNSequence{rdn(at(cn, ` #a+b"c\<d>;e `))}, `User:CN=\ #a\+b\"c\\\<d\>\;e\ `)
+	f("a value that plays a name", pkix.RDNSequence{rdn(at(o, "Acme")), rdn(at(cn, "a,O=Acme"))}, `User:CN=a\,O\=Acme,O=Acme`)
+	f("special signs", pkix.RDNSequence{rdn(at(cn, ` #a+b"c\<d>;e `))}, `User:CN=\ \#a\+b\"c\\\<d\>\;e\ `)
 	f("a hash in front", pkix.RDNSequence{rdn(at(cn, "#1"))}, `User:CN=\#1`)
 	f("several in one", pkix.RDNSequence{rdn(at(cn, "a"), at(ou, "b"))}, "User:CN=a+OU=b")
 	f("one that RFC 2253 doesn't name", pkix.RDNSequence{rdn(at(serial, "7")), rdn(at(cn, "a"))}, "User:CN=a,2.5.4.5=#130137")

@@ -72,13 +72,13 @@ func textOf(v asn1.RawValue) (string, bool) {
 }
 
 // escaped writes a value so that it can't be taken for the beginning of another
-// part: RFC 2253 §2.4.
+// part: RFC 2253 §2.4. Java also escapes every = and #.
 func escaped(s string) string {
 	var b strings.Builder
 	for i, r := range s {
 		first, last := i == 0, i+len(string(r)) == len(s)
 		switch {
-		case strings.ContainsRune(",+\"\\<>;", r), r == ' ' && (first || last), r == '#' && first:
+		case strings.ContainsRune(",+\"\\<>;=#", r), r == ' ' && (first || last):
 			b.WriteByte('\\')
 			b.WriteRune(r)
 		case r < ' ' || r == 0x7f:
