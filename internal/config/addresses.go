@@ -23,6 +23,9 @@ func AddressFlags(settings []Setting, listen, advertise string) (flags []Setting
 	}
 	interBroker := cmp.Or(set["inter.broker.listener.name"].Value, set["security.inter.broker.protocol"].Value)
 	client := clientListener(listeners, interBroker, set["listener.security.protocol.map"].Value)
+	if listen == "" && interBroker != "PLAINTEXT" && slices.ContainsFunc(listeners, func(l Listener) bool { return l.Name == "PLAINTEXT" }) {
+		client = "PLAINTEXT" // --advertise alone opens nothing, and existing commands mean this listener
+	}
 	closed := func(l Listener) bool { return listen != "" && l.Name != client && l.Name != interBroker }
 	rewrite := func(list []Listener, address string) string {
 		var items []string

@@ -39,7 +39,7 @@ func classify(index map[string]key, s Setting) (*Warning, error) {
 	case IsJavaOnly(base, s.Value):
 		return noEffect("it tunes Kafka's Java implementation")
 	case !known:
-		if reason, ok := ignoredReason(base); ok {
+		if reason, ok := ignoredReason(base); ok && !misspellsSecurityKey(base, "controller.listener.names") {
 			return noEffect(reason)
 		}
 		return classifyUnknown(index, s, base)

@@ -106,6 +106,15 @@ func withoutControllers(listeners []Listener, names string) []Listener {
 	return slices.DeleteFunc(listeners, func(l Listener) bool { return slices.Contains(controllers, l.Name) })
 }
 
+// checkControllerClosed rejects a KRaft file whose controller.listener.names was lost or damaged.
+func (b *Broker) checkControllerClosed(settings []Setting) error {
+	isKRaft := slices.ContainsFunc(settings, func(s Setting) bool { return s.Key == "process.roles" })
+	if isKRaft && slices.ContainsFunc(b.Listeners, func(l Listener) bool { return l.Name == "CONTROLLER" }) {
+		return &RefusedKeyError{Setting: b.settings["listeners"], Reason: "CONTROLLER would serve data; remove it, or add it to controller.listener.names"}
+	}
+	return nil
+}
+
 func (b *Broker) readJAASFile() error {
 	s := b.settings[jaasFileKey]
 	if s.Value == "" {

@@ -72,6 +72,9 @@ func Resolve(settings []Setting) (*Broker, []Warning, error) {
 		faults = append(faults, err)
 	}
 	faults = append(faults, b.special()...)
+	if err := b.checkControllerClosed(settings); err != nil {
+		faults = append(faults, err)
+	}
 	if len(faults) > 0 {
 		return nil, warnings, errors.Join(faults...)
 	}

@@ -14,6 +14,9 @@ func parseJSON(file, text string) ([]Property, error) {
 	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); errors.As(err, &syntax) {
 		return nil, &SyntaxError{File: file, Line: lineAt(syntax.Offset), Problem: "invalid JSON"}
 	}
+	if !strings.HasPrefix(strings.TrimSpace(text), "{") {
+		return nil, &SyntaxError{File: file, Line: 1, Problem: "expected the JSON object of one connector"}
+	}
 	var object func(start int64) ([]Property, error)
 	object = func(start int64) (props []Property, err error) {
 		// The text is valid JSON, so decoding cannot fail.

@@ -34,7 +34,7 @@ func ReadFile(file string) ([]Property, error) {
 	if err != nil {
 		return nil, err
 	}
-	if strings.HasPrefix(strings.TrimSpace(text), "{") {
+	if strings.HasPrefix(strings.TrimSpace(text), "{") || strings.Contains(text, `"connector.class":`) {
 		return parseJSON(file, text)
 	}
 	return Parse(file, text)

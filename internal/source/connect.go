@@ -16,7 +16,14 @@ import (
 )
 
 // connect dials, does TLS, ApiVersions and the log-in, within cfg.ConnectTimeout.
-func connect(ctx context.Context, cfg *Config, softwareVersion, address string, p purpose) (*conn, error) {
+func connect(ctx context.Context, cfg *Config, softwareVersion, address string, p purpose) (_ *conn, err error) {
+	defer func() {
+		if err != nil && cfg.TLS != nil {
+			if expired := cfg.TLS.Expired(); expired != nil {
+				err = fmt.Errorf("%w; %w", expired, err)
+			}
+		}
+	}()
 	ctx, cancel := context.WithTimeout(ctx, cfg.ConnectTimeout)
 	defer cancel()
 	c, err := dial(ctx, cfg, address, p)
@@ -32,7 +39,7 @@ func connect(ctx context.Context, cfg *Config, softwareVersion, address string, 
 		}
 		if err = c.negotiateAt(ctx, 0, softwareVersion); errors.Is(err, ErrUnreachable) {
 			err = &Error{Kind: ErrUnreachable, Broker: address, Cause: err,
-				Sentence: "the broker closed the connection at the first request; check that security.protocol matches the port"}
+				Sentence: "the broker closed the connection at the first request; check that security.protocol matches the port, and ssl.keystore.location if it requires a certificate"}
 		}
 	}
 	if err == nil && cfg.SASL != nil {

@@ -79,9 +79,9 @@ func (s *SASLConfig) usePassword(login jaas.Entry) error {
 	s.Username, s.Password = login.Options["username"], login.Options["password"]
 	switch {
 	case s.Username == "":
-		return properties.Errorf(jaasKey, `has no username="…"`)
+		return properties.Errorf(jaasKey, `has no username="…" (sasl.username in a librdkafka file)`)
 	case s.Password == "":
-		return properties.Errorf(jaasKey, `has no password="…"`)
+		return properties.Errorf(jaasKey, `has no password="…" (sasl.password in a librdkafka file)`)
 	case login.IsTrue("tokenauth"):
 		return properties.Errorf(jaasKey, "delegation tokens (tokenauth) are not supported; give the mirror a SCRAM user")
 	case s.Mechanism == "PLAIN":

@@ -6,19 +6,24 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"tidemark/internal/properties"
 )
 
 // Config holds validated settings and the current contents of their stores. It is safe for concurrent use.
 type Config struct {
-	// Warnings describe settings that are applied more strictly than they are written.
+	// Warnings describe problems that do not prevent a start.
 	Warnings []string
+	// AlwaysPresent sends a client's only certificate even if the server does not name its
+	// issuer, as when brokers trust each other's own certificates. Set it before the first connection.
+	AlwaysPresent bool
 
 	props map[string]string
 	limits
@@ -36,10 +41,16 @@ func NewClient(props map[string]string) (*Config, error) { return newConfig(prop
 // NewServer reads a listener's settings, which must include a key.
 func NewServer(props map[string]string) (*Config, error) {
 	c, err := newConfig(props, true)
-	if err == nil && len(c.loaded.pairs) == 0 {
+	if err != nil {
+		return nil, err
+	}
+	if len(c.loaded.pairs) == 0 {
 		return nil, properties.Errorf(keystoreKey, "must name a store with a private key")
 	}
-	return c, err
+	if err := c.Expired(); err != nil {
+		c.Warnings = append(c.Warnings, err.Error())
+	}
+	return c, nil
 }
 
 func newConfig(props map[string]string, server bool) (*Config, error) {
@@ -95,6 +106,16 @@ func (c *Config) current() material {
 // HasCertificate reports whether there is a certificate to present.
 func (c *Config) HasCertificate() bool { return len(c.current().pairs) > 0 }
 
+// Expired returns an error if a certificate in the key store has expired. Kafka's TLS alert does not say so.
+func (c *Config) Expired() error {
+	for _, pair := range c.current().pairs {
+		if end := pair.Leaf.NotAfter; time.Now().After(end) {
+			return fmt.Errorf("the certificate in the key store expired at %s", end.UTC().Format(time.RFC3339))
+		}
+	}
+	return nil
+}
+
 // Client returns the configuration for one connection to host.
 func (c *Config) Client(host string) *tls.Config {
 	m := c.current()
@@ -110,6 +131,9 @@ func (c *Config) Client(host string) *tls.Config {
 	})
 	t.InsecureSkipVerify = true // the function above verifies the chain and the name
 	t.ServerName, t.Certificates = host, m.pairs
+	if c.AlwaysPresent && len(m.pairs) == 1 {
+		t.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &m.pairs[0], nil }
+	}
 	return t
 }
 

@@ -40,6 +40,9 @@ func PeerClient(c *config.Broker) (*source.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connections between brokers on %w", locate(c, listener, mechanism, err))
 	}
+	if cfg.TLS != nil {
+		cfg.TLS.AlwaysPresent = true
+	}
 	return cfg, nil
 }
 

@@ -20,6 +20,8 @@ type Issuer struct {
 	*httptest.Server
 	// Requests counts requests to either path.
 	Requests atomic.Int32
+	// Down makes every request fail.
+	Down atomic.Bool
 
 	t        testing.TB
 	lifetime time.Duration
@@ -57,6 +59,8 @@ func (i *Issuer) serve(w http.ResponseWriter, r *http.Request) {
 	i.Requests.Add(1)
 	var body any
 	switch id, secret, _ := r.BasicAuth(); {
+	case i.Down.Load():
+		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path == "/jwks":
 		body = jose.JSONWebKeySet{Keys: []jose.JSONWebKey{i.key.Load().Public()}}
 	case secret == id+"-secret" && r.PostFormValue("grant_type") == "client_credentials":

@@ -49,6 +49,8 @@ type Options struct {
 	Props map[string]string
 	// Listener replaces the client listener's protocol (PLAINTEXT): SSL, SASL_PLAINTEXT or SASL_SSL.
 	Listener string
+	// MoreListeners, as NAME://host:port, are added to a single broker; Props must map their protocols.
+	MoreListeners []string
 	// Host is the name that clients are told (default 127.0.0.1); it must resolve to loopback.
 	Host string
 	// ClusterID, if set, is the cluster's id (22 characters).
@@ -253,6 +255,10 @@ func (c *Cluster) newNode(id, port int, controllers []int) *Node {
 			told = c.opts.Advertised[id-1]
 		}
 		props["advertised.listeners"] = fmt.Sprintf("CLIENT://%s:%d,INTERNAL://%s:%d", c.told(id), told, host, n.Internal)
+		for _, l := range c.opts.MoreListeners {
+			listeners = append(listeners, l)
+			props["advertised.listeners"] += "," + l
+		}
 		props["inter.broker.listener.name"] = "INTERNAL"
 	}
 	if controller {

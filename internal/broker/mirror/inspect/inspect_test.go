@@ -55,6 +55,19 @@ func TestListeners(t *testing.T) {
 	}
 }
 
+func TestPlainUsersAreNotAssumed(t *testing.T) {
+	for users, want := range map[string]verdict.Level{"": verdict.Warn, "user_a=b": verdict.Pass} {
+		node, _, err := config.Resolve([]config.Setting{{Key: "listeners", Value: "SASL_PLAINTEXT://:1"}, {Key: "sasl.enabled.mechanisms", Value: "PLAIN"},
+			{Key: "listener.name.sasl_plaintext.plain.sasl.jaas.config", Value: "PlainLoginModule required " + users + ";"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := Listeners(node, &source.Config{SASL: &source.SASLConfig{Mechanism: "PLAIN"}}); got[0].Level != want {
+			t.Errorf("%q: %+v", users, got)
+		}
+	}
+}
+
 func TestDisks(t *testing.T) {
 	const backlog = 4 << 30
 	for disk, want := range map[Disk]verdict.Level{

@@ -33,6 +33,8 @@ func Listeners(node *config.Broker, src *source.Config) (notes []verdict.Note) {
 		say(verdict.Warn, "give applications other credentials and ACLs here", "cannot authenticate clients with AWS IAM, and IAM policies are not copied")
 	case src.SASL != nil && !serves(func(l string) bool { return slices.Contains(node.Mechanisms(l), src.SASL.Mechanism) }):
 		say(verdict.Fail, "restart it with --set sasl.enabled.mechanisms="+src.SASL.Mechanism, "does not offer SASL/%s, which the source's clients use", src.SASL.Mechanism)
+	case src.SASL != nil && src.SASL.Mechanism == "PLAIN" && !serves(func(l string) bool { e, _ := node.Login(l, "PLAIN"); return len(e.Prefixed("user_")) > 0 }):
+		say(verdict.Warn, "give the listener the source's JAAS entry, or compare tidemark user list with it", "has no PLAIN users in its JAAS configuration, and the source's cannot be listed")
 	case protocol == "SSL" && src.TLS.HasCertificate() && !serves(func(l string) bool { return node.ClientAuth(l) != "none" }):
 		say(verdict.Fail, "restart it with --set ssl.client.auth=required", "does not ask for the certificates that the source's clients present")
 	}
