@@ -44,6 +44,8 @@ type Access struct {
 	Audit *telemetry.Audit
 	// CertFile and KeyFile are PEM files; empty: no TLS. Renewed ones are taken up without a restart.
 	CertFile, KeyFile string
+	// Profiling serves runtime profiles to the holder of Token.
+	Profiling bool
 }
 
 // secure wraps a listener in TLS, if there is a certificate. Reloads end with ctx.
@@ -68,7 +70,7 @@ var open = map[string]bool{"/healthz": true, "/readyz": true}
 
 // closed are the routes that only read and that the token for reading doesn't cover: they give away records, whose readers
 // ACLs choose, or passwords and keys (ADR 22).
-var closed = map[string]bool{"GET /api/v1/vault/{id}/export": true, "GET /api/v1/cluster/backup": true}
+var closed = map[string]bool{"GET /api/v1/vault/{id}/export": true, "GET /api/v1/cluster/backup": true, "GET /api/v1/pprof/{profile}": true}
 
 // guard lets requests through that may be answered: those with a token that covers them, where one is asked for, and none that another
 // site's page had a browser send.

@@ -37,6 +37,7 @@ func (s *Server) browseRoutes() []route {
 		{"GET", "/api/v1/mirrors/{name}/summary", s.mirrorSummary},
 		{"GET", "/api/v1/mirrors/{name}/trend", s.mirrorTrend},
 		{"GET", "/api/v1/mirrors/{name}/history", s.partitionHistory},
+		{"GET", "/api/v1/pprof/{profile}", s.profile},
 		{"POST", "/api/v1/vault/{id}/replay", s.vaultReplay},
 	}
 }

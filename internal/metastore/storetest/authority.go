@@ -17,7 +17,7 @@ import (
 
 // Authority signs certificates for tests.
 type Authority struct {
-	t    *testing.T
+	t    testing.TB
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	next int64
@@ -26,7 +26,7 @@ type Authority struct {
 }
 
 // NewAuthority makes an authority of its own, which nobody else believes.
-func NewAuthority(t *testing.T) *Authority {
+func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{t: t, next: 1}
 	key, der := a.sign(&x509.Certificate{
