@@ -12,7 +12,7 @@ import (
 
 // normalize trims a value, and changes its case where Kafka ignores case.
 func normalize(s Setting) Setting {
-	s.Value = properties.Trim(s.Value)
+	s.Value = strings.TrimSpace(s.Value)
 	switch _, _, base := splitListenerKey(s.Key); base {
 	case "inter.broker.listener.name", "security.inter.broker.protocol", "ssl.keystore.type", "ssl.truststore.type",
 		"sasl.enabled.mechanisms", "sasl.mechanism.inter.broker.protocol":
