@@ -14,8 +14,15 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
+// roomyBuffer lets the zstd decoder use its assembly path, and lz4 decode without a copy: each
+// does so only if its largest block fits.
+const roomyBuffer = 256 << 10
+
 // decompressUpTo writes at most limit bytes into the scratch's buffer.
 func (s *Scratch) decompressUpTo(c Codec, src []byte, limit int) ([]byte, error) {
+	if s.borrowed && cap(s.decoded) < roomyBuffer {
+		s.decoded = make([]byte, 0, roomyBuffer)
+	}
 	var err error
 	switch c {
 	case Gzip:
@@ -178,7 +185,7 @@ func zstdDecoder(limit int) *zstd.Decoder {
 
 func unzstd(dst, src []byte, limit int) ([]byte, error) {
 	out, err := zstdDecoder(limit).DecodeAll(src, dst)
-	if errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.Is(err, zstd.ErrWindowSizeExceeded) {
+	if len(out) > limit || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.Is(err, zstd.ErrWindowSizeExceeded) {
 		return dst, errDecodedTooLarge(limit)
 	}
 	if err != nil {

@@ -147,12 +147,11 @@ func checkProducedHeader(h *Header, rules ProduceRules) error {
 
 // checkProducedRecords walks the records and gives the largest time.
 func checkProducedRecords(raw []byte, rules ProduceRules, scratch *Scratch) (types.Millis, error) {
-	maxTimestamp := types.NoTimestamp
 	var refused *RecordsError
-	index := int32(0)
 	shared := BorrowScratch(scratch)
 	defer shared.Release()
 	it := Records(raw, shared)
+	index, maxTimestamp := it.skipValid(&rules)
 	for left := len(it.rest); it.Next(); left = len(it.rest) {
 		r := &it.Record
 		maxTimestamp = max(maxTimestamp, r.Timestamp)

@@ -22,7 +22,7 @@ import (
 // conn is one connection: a reader goroutine that receives requests, at most
 // Options.Pipeline ahead, and a worker goroutine that handles them one at a
 // time and writes the answers. So answers keep the order of requests
-// (Invariant I-61), as Kafka's do.
+// (Invariant I-61), as Kafka's do. While the worker is idle, the reader handles Produce itself.
 type conn struct {
 	server *Server
 	nc     net.Conn
@@ -45,6 +45,8 @@ type conn struct {
 	// active is when the last request came or was answered, in ns since the server's clock began.
 	active atomic.Int64
 	mute   mute
+	// closing is set before the worker becomes idle after a request that ends the connection.
+	closing atomic.Bool
 }
 
 // received is a request with what it holds of the server.
@@ -180,7 +182,15 @@ func (c *conn) read() error {
 			return err
 		}
 		raw := r.isStep && r.req.Key == wire.KeySaslHandshake && r.req.Version == 0
-		c.busy.Add(1)
+		if c.busy.Add(1) == 1 && r.req.Key == wire.KeyProduce && !c.closing.Load() {
+			// The worker is idle, and waking it would cost more than a small append. Other
+			// requests need the reader free, to end a long poll when the client leaves.
+			err := c.answer(r)
+			if c.releaseAndMute(r, err); err != nil {
+				return err
+			}
+			continue
+		}
 		select {
 		case c.queue <- r:
 		case <-c.ctx.Done():
@@ -326,6 +336,7 @@ func (c *conn) fill(b []byte) error {
 func (c *conn) work() error {
 	for r := range c.queue {
 		err := c.answer(r)
+		c.closing.Store(err != nil || c.login != nil && c.login.login.Failed())
 		c.releaseAndMute(r, err)
 		if err == nil {
 			err = c.login.stepDone(r.isStep)
