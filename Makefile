@@ -89,7 +89,12 @@ bench-cluster: $(BIN) ## three nodes beside three of Apache Kafka: F=Throughput,
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -v -timeout 3h -run '^TestFigure$(F)' ./test/perf/
 
-kafka: $(BIN) ## tests against a real Apache Kafka (needs JDK 17 and Maven; jars are cached in .cache)
+.PHONY: bench-cpu
+bench-cpu: $(BIN) ## broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
+	test/kafka/fetch-kafka .cache/kafka
+	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench 'BrokerCPU/$(F)' -benchtime 1x -timeout 30m ./test/kafka/
+
+kafka: $(BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 25m ./test/kafka/...
 
