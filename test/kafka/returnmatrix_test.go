@@ -60,7 +60,7 @@ func (r *roundTrip) watch(killed map[string]bool, until func(status.ReturnStatus
 			}
 			return st
 		}
-		if st.Phase == meta.ReturnCopying && killed[st.Phase] {
+		if (st.Phase == meta.ReturnCopying || st.Phase == meta.ReturnVerifying && st.CopyOnly) && killed[st.Phase] {
 			tick.Reset(100 * time.Millisecond)
 		} else {
 			tick.Reset(5*time.Millisecond + time.Duration(len(st.Partitions))*100*time.Microsecond)
@@ -68,16 +68,15 @@ func (r *roundTrip) watch(killed map[string]bool, until func(status.ReturnStatus
 	}
 }
 
-// elect keeps moving the leaders of Kafka's partitions. stop returns the number of elections.
-func (r *roundTrip) elect(topics []string) (stop func() int) {
+// elect moves the leaders of Kafka's partitions several times. wait returns the number of elections.
+func (r *roundTrip) elect(topics []string) (wait func() int) {
 	adm, elections := r.admin(r.kafka), 0
 	ctx, cancel := context.WithCancel(r.ctx)
 	var work sync.WaitGroup
 	work.Go(func() {
 		tick := time.NewTicker(1500 * time.Millisecond)
 		defer tick.Stop()
-		for ; ctx.Err() == nil || elections == 0 && r.ctx.Err() == nil; <-tick.C {
-			ctx := r.ctx
+		for ; elections < 75 && ctx.Err() == nil; <-tick.C {
 			md, _ := adm.ListTopics(ctx, topics...) // a failed turn is not counted
 			var moves kadm.AlterPartitionAssignmentsReq
 			md.EachPartition(func(p kadm.PartitionDetail) {
@@ -95,7 +94,7 @@ func (r *roundTrip) elect(topics []string) (stop func() int) {
 		}
 	})
 	r.t.Cleanup(cancel)
-	return func() int { cancel(); work.Wait(); return elections }
+	return func() int { work.Wait(); return elections }
 }
 
 // TestReturnMatrix is `make kafka-return`: three round trips with a three-node Kafka.
@@ -153,12 +152,9 @@ func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 
 		r.start(status.ReturnRequest{CopyOnly: true, TimeoutMs: 180_000})
 		r.watch(killed, func(st status.ReturnStatus) bool { return st.Copied > 0 })
-		stopElections := r.elect(topics)
-		r.watch(killed, func(st status.ReturnStatus) bool {
-			return st.Phase == meta.ReturnVerifying || st.Copied > st.Total*9/10
-		})
-		elections := stopElections()
+		awaitElections := r.elect(topics)
 		r.watch(killed, isCaughtUp)
+		elections := awaitElections()
 		stopFeed()
 		killCount() // in the middle of its work
 		r.awaitStable(r.here, topics...)
