@@ -16,7 +16,7 @@ func TestTopLevelHelpFitsOneScreen(t *testing.T) {
 
 func TestHelpExamplesParse(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, name := range []string{"server.properties", "client.properties", "metadata.backup"} {
+	for _, name := range []string{"server.properties", "client.properties", "admin.properties", "metadata.backup"} {
 		if err := os.WriteFile(name, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -19,7 +19,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/source"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -39,10 +41,14 @@ func TestReturn(t *testing.T) {
 			run  func(returnCase)
 		}{
 			{"prefix", returnCase.prefix}, {"tail", returnCase.tail}, {"abort", returnCase.abort}, {"coordinated", returnCase.coordinated},
-			{"replaced", returnCase.replaced}, {"fence", returnCase.fence}, {"kills", returnCase.kills},
+			{"replaced", returnCase.replaced}, {"live", returnCase.live}, {"fence", returnCase.fence}, {"kills", returnCase.kills},
 		} {
 			t.Run(c.name, func(t *testing.T) {
-				r := returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1), c.name, kafka.Bootstrap()}
+				nodes := 1
+				if c.name == "live" {
+					nodes = 3
+				}
+				r := returnCase{newRoundTrip(t, kafka.AdminBootstrap(), nodes), c.name, kafka.Bootstrap()}
 				r.grant(kadm.NewACLs().Allow("User:mirror").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe))
 				r.grant(kadm.NewACLs().Allow("User:mirror").Topics(c.name+".").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead, kadm.OpDescribeConfigs))
 				r.grant(kadm.NewACLs().Allow("User:writer").Topics(c.name + ".").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll))
@@ -273,6 +279,57 @@ func (r returnCase) replaced() {
 	r.requireReturned([]string{topic}, "--to", r.secured, r.as("admin"), "--source-config", r.properties("mirror"))
 	r.requireSettings(topic, "cleanup.policy=compact")
 	r.awaitCommitted(r.here, "replaced", topic, 70_001)
+}
+
+// live loses the driving node permanently, and cuts over under a running producer and an open transaction.
+func (r returnCase) live() {
+	topic := r.seed(r.kafka, ".orders")
+	r.failOver(topic)
+	r.transact(r.here, topic, 6)
+	r.commit(r.here, "live", topic, 4)
+	consumer := client(r.t, r.here, kgo.ConsumerGroup("live"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
+	consumer.PollFetches(r.ctx)
+	producer, fenced, acked := client(r.t, r.here, partitioned()), make(chan error, 1), []*kgo.Record(nil)
+	go func() {
+		for {
+			record, err := producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: fmt.Append(nil, len(acked))}).First()
+			if err != nil {
+				fenced <- err
+				return
+			}
+			acked = append(acked, record)
+		}
+	}()
+	r.start(status.ReturnRequest{AdminConfig: source.ReadClientFile(r.properties("admin")).Props})
+	waits := func(st status.ReturnStatus) bool { return strings.HasSuffix(st.Waiting, "groups on Tidemark: live") }
+	r.awaitReturn("the cutover waits for the consumer", waits)
+	r.goBack(0, "caught up", "--copy-only")
+	consumer.Close()
+	c, err := r.api.Cluster(r.ctx)
+	r.must(err)
+	r.nodes[c.Controller-1].kill()
+	r.nodes = slices.Delete(r.nodes, int(c.Controller-1), int(c.Controller))
+	r.api, err = console.NewClient("http://"+r.nodes[0].http, console.Credentials{})
+	r.must(err)
+	r.awaitReturn("another node has taken over", isCaughtUp)
+	open := client(r.t, r.nodes[0].kafka, partitioned(), kgo.TransactionalID("unfinished"), kgo.TransactionTimeout(10*time.Minute))
+	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Partition: 1, Value: []byte("unfinished")}).FirstErr())
+
+	r.goBack(0, "were aborted: unfinished")
+	if err := <-fenced; !errors.Is(err, kerr.PolicyViolation) || len(acked) == 0 {
+		r.t.Fatalf("the producer got %v after %d records", err, len(acked))
+	}
+	got := r.read(r.kafka, topic)
+	for _, rec := range acked {
+		if want := fmt.Sprintf(`%d %d ""=%q false []`, rec.Offset, rec.Timestamp.UnixMilli(), rec.Value); !slices.Contains(got[topic+"-0 committed"], want) {
+			r.t.Fatalf("Kafka lacks the acknowledged record %s", want)
+		}
+	}
+	if committed, all := fmt.Sprint(got[topic+"-1 committed"]), fmt.Sprint(got[topic+"-1 uncommitted"]); strings.Contains(committed, "unfinished") || !strings.Contains(all, "unfinished") {
+		r.t.Errorf("committed: %s; all: %s", committed, all)
+	}
+	r.awaitCommitted(r.kafka, "live", topic, 4)
+	r.awaitStandby(r.kafka, topic)
 }
 
 func (r returnCase) awaitWritable(want bool, topics ...string) {

@@ -5,6 +5,7 @@ package kafka_test
 import (
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +33,7 @@ func BenchmarkReturn(b *testing.B) {
 	warm := &roundTrip{t: b, ctx: b.Context()}
 	createTopic(warm.ctx, b, client(b, kafka.Bootstrap()), "plain", returnPartitions, 1)
 	warm.load(kafka.Bootstrap(), "plain", returnPartitions, 256<<10, 1_000_000)
-	for _, c := range []struct{ mib, batch int }{{256, 1_000_000}, {1024, 1_000_000}, {256, 16 << 10}} {
+	for _, c := range []struct{ mib, batch int }{{256, 1_000_000}, {1024, 1_000_000}, {128, 16 << 10}} {
 		topic := fmt.Sprintf("%dMiB-batch%d", c.mib, c.batch)
 		b.Run(topic, func(b *testing.B) {
 			r := failedOver(b, topic, returnPartitions)
@@ -47,7 +48,7 @@ func BenchmarkReturn(b *testing.B) {
 	}
 	for _, topic := range []string{"direct", "coordinated"} {
 		b.Run(topic, func(b *testing.B) {
-			const transactions = 1000
+			const transactions = 500
 			r := failedOver(b, topic, 2)
 			r.transact(r.here, topic, transactions)
 			copied, _, _ := r.timeReturn(status.ReturnRequest{KeepBrokerSettings: topic == "coordinated"})
@@ -61,6 +62,11 @@ func BenchmarkReturn(b *testing.B) {
 		feedWords(b, r.here, "wide", 2000)
 		r.start(status.ReturnRequest{})
 		b.ReportMetric(float64(r.watch(nil, isDone).PauseMs), "pause-ms")
+		for line := range strings.Lines(r.nodes[0].LogEnd(16 << 20)) {
+			if strings.Contains(line, "cutover step") || strings.Contains(line, "kind=RETURN") {
+				b.Log(strings.TrimSpace(line))
+			}
+		}
 	})
 }
 

@@ -101,7 +101,11 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 }
 
 func (d *driver) run(ctx context.Context, kind string, parts []part) (report, error) {
+	began := time.Now()
 	r, err := d.dispatch(ctx, d.rec.Name, task{Kind: kind, Revision: d.revision, Parts: parts}, d.shown.observe)
+	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
+		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", time.Since(began).Round(time.Millisecond))
+	}
 	return r, cmp.Or(err, r.failure())
 }
 
