@@ -105,6 +105,7 @@ var mirrorLayers = [][]string{
 	{"status", "logcopy"},
 	{"eventlog"},
 	{"host"},
+	{"readahead"},
 	{"peer", "copier", "aclfence"},
 	{"metasync", "groupsync", "verify", "preview"},
 	{"exactlyonce", "readiness"},

@@ -206,6 +206,7 @@ type Mirror struct {
 	ACLExclude          []string
 	ScramSyncMs         types.Millis // -1: SCRAM credentials aren't copied
 	MaxInflightBytes    int64
+	MaxConnections      int32 // for fetches, per source broker
 	ReplicationFactor   int16
 	VerifyIntervalMs    types.Millis // -1: only on command
 	VerifyBytesPerSec   int64        // -1: no bound

@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -28,6 +29,21 @@ func NewBudget(bytesMax int64) *Budget {
 // Held gives the bytes in use.
 func (b *Budget) Held() int64 { return b.held.Load() }
 
+// Size returns the budget's limit in bytes.
+func (b *Budget) Size() int64 { return b.bytesMax }
+
+// TryReserve takes n bytes, unless a response is waiting for room or more than ceiling would be in use.
+func (b *Budget) TryReserve(n, ceiling int64) bool {
+	if b.Held()+n > ceiling || !b.sem.TryAcquire(n) {
+		return false
+	}
+	b.held.Add(n)
+	return true
+}
+
+// Unreserve returns bytes that TryReserve took.
+func (b *Budget) Unreserve(n int64) { b.release(n) }
+
 // acquire waits until n bytes are free and takes them; it returns what to give back.
 func (b *Budget) acquire(ctx context.Context, n int64) (int64, error) {
 	n = min(n, b.bytesMax)
@@ -50,6 +66,8 @@ type frame struct {
 	refs   atomic.Int32
 	budget *Budget // nil for answers outside the budget: memory of their own, never pooled
 	taken  int64
+	// transfer is how long the body took to arrive.
+	transfer time.Duration
 }
 
 // newFrame gives a frame of n bytes with one reference.

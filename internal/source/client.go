@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -74,6 +75,8 @@ type linkKey struct {
 type link struct {
 	turn chan struct{} // one token
 	c    *conn         // guarded by turn
+	// fastest is that of the latest connection.
+	fastest atomic.Pointer[minDuration]
 }
 
 // Open makes a client. It connects when first asked.
@@ -209,6 +212,7 @@ func (c *Client) refill(ctx context.Context, l *link, address string, p purpose)
 		return nil, err
 	}
 	l.c = cn
+	l.fastest.Store(&cn.fastest)
 	return cn, nil
 }
 

@@ -37,6 +37,7 @@ type conn struct {
 	formatter *kmsg.RequestFormatter
 	versions  versionTable
 	slots     chan struct{} // bounds the pipeline
+	fastest   minDuration   // response time
 
 	ctx    context.Context // done when the connection has failed or is closed
 	cancel context.CancelFunc
@@ -101,7 +102,8 @@ func (c *conn) askAt(ctx context.Context, req kmsg.Request, timeout time.Duratio
 // response point into the frame. With a budget the frame's memory is pooled and
 // the caller releases it; without one it is left to the garbage collector.
 func (c *conn) roundTrip(ctx context.Context, req kmsg.Request, timeout time.Duration, bytesMax int, budget *Budget) (kmsg.Response, *frame, error) {
-	until := time.Now().Add(timeout)
+	began := time.Now()
+	until := began.Add(timeout)
 	k := &call{key: req.Key(), version: req.GetVersion(), tagged: req.IsFlexible() && req.Key() != 18, bytesMax: bytesMax, budget: budget, done: make(chan struct{})}
 	if err := c.takeSlot(ctx, k, until); err != nil {
 		return nil, nil, err
@@ -116,6 +118,7 @@ func (c *conn) roundTrip(ctx context.Context, req kmsg.Request, timeout time.Dur
 	if k.err != nil {
 		return nil, nil, k.err
 	}
+	c.fastest.observe(time.Since(began))
 	resp := req.ResponseKind()
 	resp.SetVersion(req.GetVersion())
 	if err := resp.ReadFrom(k.answer.bytes[k.headerSize:]); err != nil {
@@ -244,7 +247,9 @@ func (c *conn) readBody(ctx context.Context, k *call, size int) error {
 	}
 	_, err = c.in.Discard(8)
 	if err == nil {
+		began := time.Now()
 		_, err = io.ReadFull(c.in, f.bytes)
+		f.transfer = time.Since(began)
 	}
 	if err != nil {
 		f.release()

@@ -107,6 +107,8 @@ type FetchAnswer struct {
 	// Withheld: the client is over its quota and the broker sent no partitions. The
 	// response says nothing about them, not even that they are unchanged.
 	Withheld bool
+	// Transfer is the time from the response's first byte to its last.
+	Transfer time.Duration
 
 	frame *frame
 }
@@ -402,6 +404,7 @@ func (s *Session) fetchOnce(ctx context.Context, lim FetchLimits) (*FetchAnswer,
 	}
 	if cn, ok := l.(*conn); ok {
 		cn.boundThrottle(a)
+		a.Transfer = f.transfer
 	}
 	if a.Withheld {
 		s.askAgain(asked)
@@ -646,7 +649,13 @@ func (c *Client) addBroker(b Broker) {
 
 // fetchOne is one attempt of FetchAt. The response has one partition, or is withheld.
 func (c *Client) fetchOne(ctx context.Context, broker types.BrokerID, p FetchPartition) (*FetchAnswer, error) {
-	cn, err := c.brokerConn(ctx, broker, purposeSingleFetches)
+	r := RangeRequest{Partitions: []FetchPartition{p}, MaxBytes: p.MaxBytes, ResponseLimit: int(p.MaxBytes) + fetchBytesOver}
+	return c.fetchSessionless(ctx, broker, purposeSingleFetches, r, c.budget)
+}
+
+// fetchSessionless returns a response that has every requested partition, or is withheld.
+func (c *Client) fetchSessionless(ctx context.Context, broker types.BrokerID, lane purpose, r RangeRequest, budget *Budget) (*FetchAnswer, error) {
+	cn, err := c.brokerConn(ctx, broker, lane)
 	if err != nil {
 		return nil, err
 	}
@@ -655,14 +664,16 @@ func (c *Client) fetchOne(ctx context.Context, broker types.BrokerID, p FetchPar
 		return nil, err
 	}
 	s := c.NewSession(broker, SessionOptions{})
-	s.Set(p)
-	if p.TopicID.IsZero() {
+	for _, p := range r.Partitions {
+		s.Set(p)
+	}
+	if s.zeroIDs > 0 {
 		version = min(version, 12)
 	}
-	lim := FetchLimits{MaxWait: 0, MinBytes: 0, MaxBytes: p.MaxBytes}
+	lim := FetchLimits{MaxWait: 0, MinBytes: 0, MaxBytes: r.MaxBytes}
 	req, _ := s.request(version, lim)
 	req.SessionID, req.SessionEpoch = 0, -1 // no session (KIP-227)
-	kr, f, err := cn.roundTrip(ctx, req, c.cfg.RequestTimeout, int(lim.MaxBytes)+fetchBytesOver, c.budget)
+	kr, f, err := cn.roundTrip(ctx, req, c.cfg.RequestTimeout, r.ResponseLimit, budget)
 	if err != nil {
 		return nil, err
 	}
@@ -670,13 +681,15 @@ func (c *Client) fetchOne(ctx context.Context, broker types.BrokerID, p FetchPar
 	var a *FetchAnswer
 	if resp.ErrorCode != 0 {
 		err = answerError(cn.address, "Fetch", Code(resp.ErrorCode), "")
-	} else if a, err = s.answer(cn.address, resp, f); err == nil && len(a.Partitions) != 1 && !a.Withheld {
-		err = protocolError(cn.address, "Fetch", "no response for %s", p.TopicPartition)
+	} else if a, err = s.answer(cn.address, resp, f); err == nil && len(a.Partitions) != s.Len() && !a.Withheld {
+		missing := slices.IndexFunc(s.order, func(tp types.TopicPartition) bool { return s.wanted[tp].answered != s.answers })
+		err = protocolError(cn.address, "Fetch", "no response for %s", s.order[missing])
 	}
 	if err != nil {
 		f.release()
 		return nil, err
 	}
+	a.Transfer = f.transfer
 	cn.boundThrottle(a)
 	return a, nil
 }

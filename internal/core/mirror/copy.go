@@ -93,7 +93,7 @@ func (p *Partition) vouched(own *Own, yes bool, out *Effects) {
 
 // accept carries out an accepted answer: log start before data, then the batches.
 func (p *Partition) accept(now types.Millis, own *Own, ev Fetched, v replica.Verdict, out *Effects) {
-	p.see(now, own, types.NoLeaderEpoch, ev.Reply.LogStart, ev.SourceEnd)
+	p.see(now-ev.Age, own, types.NoLeaderEpoch, ev.Reply.LogStart, ev.SourceEnd)
 	if m := p.rec.Mirror; !m.Copied || m.GivenUpFrom != nil || m.GapAccepted || len(m.Before) > 0 || m.WasWritable {
 		// The record must not excuse a later gap (R28), nor an abandon: first it
 		// forgets, then the fetch counts. Nor may a log that a cut empties later pass for

@@ -92,6 +92,8 @@ type Fetched struct {
 	Bytes int
 	// SourceEnd is the source's end for us (its high watermark), -1 if not said.
 	SourceEnd types.Offset
+	// Age is how long ago SourceEnd was received, for records that were fetched ahead.
+	Age types.Millis
 }
 
 // Throttled says that a quota withheld the response to a Fetch, which the driver

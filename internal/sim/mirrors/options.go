@@ -47,6 +47,8 @@ type Options struct {
 	GroupSync time.Duration
 	// PlainFailovers makes a failover at a consistent cut one at the log ends: a mutation.
 	PlainFailovers bool
+	// Distant has mirrors fetch parallel ranges.
+	Distant bool
 
 	Rates map[string]float64
 }
@@ -55,6 +57,8 @@ type Options struct {
 var mirrorsProfiles = map[string]func(*Options){
 	// mirrors is any mixture.
 	"mirrors": func(*Options) {},
+	// mirrors-distant has backlogs that are fetched in parallel ranges.
+	"mirrors-distant": distant,
 	// mirrors-calm has operators and elections, and no faults.
 	"mirrors-calm": func(o *Options) {
 		o.Messages, o.SlowWatch, o.TxnFault, o.Buggify, o.SlowReplica, o.Zombie, o.LateVerbs = kernel.Messages{}, 0, 0, false, 0, 0, 0

@@ -40,7 +40,11 @@ func (c *site) Checker() cluster.Observer { return c.judge }
 
 // Connect implements cluster.Host.
 func (c *site) Connect(m *cluster.Machine, p *kernel.Process, cfg *src.Config) mirror.Source {
-	return &link{w: c.w, m: m, p: p, cfg: cfg, far: c.w.farAt(cfg.Bootstrap)}
+	l := &link{w: c.w, m: m, p: p, cfg: cfg, far: c.w.farAt(cfg.Bootstrap)}
+	if c.w.o.Distant {
+		return distantLink{l}
+	}
+	return l
 }
 
 // Configure implements cluster.Host.

@@ -15,7 +15,9 @@ type System struct{}
 func (System) Profiles() []string { return slices.Sorted(maps.Keys(mirrorsProfiles)) }
 
 // Mutations lists the rules that the system can disable.
-func (System) Mutations() []*kernel.Mutation { return append(mirrorsMutations(), drillMutations()...) }
+func (System) Mutations() []*kernel.Mutation {
+	return append(append(mirrorsMutations(), rangeMutation()), drillMutations()...)
+}
 
 // Build draws a run's options and plan and creates its world.
 func (System) Build(s kernel.Spec) (*kernel.Simulation, error) {

@@ -35,5 +35,5 @@ func (c *Copier) lane(leader *sourceLeader, offset types.Offset) int {
 	if leader.backfilling.Load() {
 		return int(max(lanes, 1))
 	}
-	return laneOf(c.tp, lanes)
+	return c.set.lanesTo(leader.broker).pick(c.tp, c.route.lagging)
 }

@@ -32,6 +32,7 @@ type Copier struct {
 	// fetcher is where the copier's wishes go; seen what it last showed.
 	fetcher atomic.Pointer[fetcher]
 	seen    atomic.Pointer[seenRange]
+	route   route
 	// halted: a failover has taken over; events are dropped.
 	halted atomic.Bool
 	// looking: a look for what the followers have fetched is due.

@@ -30,9 +30,10 @@ type fetcherKey struct {
 // ask for, hands the answers to their shards and waits for them, but not long
 // for a slow one: that one leaves the session until it asks again.
 type fetcher struct {
-	set  *Set
-	link *host.Link
-	key  fetcherKey
+	set   *Set
+	link  *host.Link
+	key   fetcherKey
+	lanes *lanes
 
 	mu sync.Mutex
 	// guards the following
@@ -85,34 +86,6 @@ const throttledBytesMin = 64 << 10
 // peekBytes is what a fetch asks for that only compares epochs.
 const peekBytes = 1
 
-// fetch hands a fetch to the fetcher of the copier's source leader.
-func (set *Set) fetch(c *Copier, e core.Fetch, seq uint64) {
-	leader := c.leader.Load()
-	if leader == nil || set.link.Client == nil {
-		c.Send(core.SourceFailed{Ticket: e.Ticket, Reason: core.SourceLeaderMoved, Detail: "the source's leader is not known"})
-		return
-	}
-	for key := (fetcherKey{leader.broker, c.lane(leader, e.Request.Offset)}); ; {
-		f := set.fetcher(key)
-		if f == nil {
-			return // the run is closing
-		}
-		if old := c.fetcher.Swap(f); old != nil && old != f {
-			old.put(&want{c: c, seq: seq, remove: true})
-		}
-		if f.put(&want{c: c, seq: seq, fetch: e, leader: leader}) {
-			return
-		}
-	}
-}
-
-// stopFetching takes the copier out of its fetcher's session.
-func (set *Set) stopFetching(c *Copier, seq uint64) {
-	if f := c.fetcher.Load(); f != nil {
-		f.put(&want{c: c, seq: seq, remove: true})
-	}
-}
-
 func laneOf(tp types.TopicPartition, lanes int32) int {
 	if lanes <= 1 {
 		return 0
@@ -131,7 +104,7 @@ func (set *Set) fetcher(key fetcherKey) *fetcher {
 	}
 	f := set.fetchers[key]
 	if f == nil {
-		f = &fetcher{set: set, link: set.link, key: key, pending: map[*Copier]*want{}, wake: make(chan struct{}, 1), wants: map[types.TopicPartition]*want{}}
+		f = &fetcher{set: set, link: set.link, key: key, lanes: set.lanesTo(key.broker), pending: map[*Copier]*want{}, wake: make(chan struct{}, 1), wants: map[types.TopicPartition]*want{}}
 		f.session = f.newSession()
 		set.fetchers[key] = f
 		set.link.Go(f.loop)
@@ -140,8 +113,7 @@ func (set *Set) fetcher(key fetcherKey) *fetcher {
 }
 
 func (f *fetcher) newSession() host.Session {
-	budget := source.NewBudget(f.link.Settings().MaxInflightBytes)
-	return f.link.Client.NewSession(f.key.broker, source.SessionOptions{Budget: budget, Lane: f.key.lane})
+	return f.link.Client.NewSession(f.key.broker, source.SessionOptions{Budget: f.lanes.budget, Lane: f.key.lane})
 }
 
 // put queues a wish; of two wishes of a copier the one of the later step counts. False: the
@@ -268,7 +240,7 @@ func (f *fetcher) join(tp types.TopicPartition, w *want) {
 
 // round is one fetch and the work on its answer.
 func (f *fetcher) round() {
-	if !f.link.Throttle.Wait(f.link.Ctx) {
+	if !f.lanes.awaitThrottle(f.key.lane) {
 		return
 	}
 	f.sent = f.link.Node.Now()
@@ -278,9 +250,7 @@ func (f *fetcher) round() {
 		return
 	}
 	f.fails = 0
-	if a.Throttle > 0 {
-		f.link.Metrics.Mirror.SourceThrottle.WithLabelValues(f.link.Name).Add(a.Throttle.Seconds())
-	}
+	f.lanes.observe(f.key.lane, a)
 	if a.Withheld {
 		a.Release()
 		f.withheld(a.Throttle)
@@ -303,6 +273,7 @@ func (f *fetcher) limits() source.FetchLimits {
 	if rate := f.link.Throttle.Rate(); rate > 0 {
 		lim.MaxBytes = int32(min(int64(lim.MaxBytes), max(rate/4, throttledBytesMin)))
 	}
+	f.lanes.limit(f.key.lane, &lim)
 	if f.quota.maxBytes > 0 {
 		lim.MaxBytes = min(lim.MaxBytes, f.quota.maxBytes)
 	}
@@ -324,6 +295,7 @@ func (f *fetcher) failed(err error) {
 		return
 	}
 	f.fails++
+	f.lanes.failed(f.key.lane)
 	f.link.Health.Failed(f.healthName(), err)
 	for _, tp := range host.InOrder(f.wants, host.Itself) {
 		w := f.wants[tp]
@@ -441,6 +413,9 @@ func (f *fetcher) answer(w *want, p *source.FetchedPartition, version int16) {
 	ev, data := withRecords(w.fetch, reply, p.Records)
 	if _, ok := ev.(core.Fetched); ok {
 		c.saw(reply.LogStart, reply.HighWatermark)
+		if f.lanes.extra().backlog > 0 {
+			c.route.observe(reply.To, data)
+		}
 	}
 	c.step(ev, data)
 }

@@ -75,7 +75,7 @@ func TestAFetcherEndsWithItsBroker(t *testing.T) {
 func TestAHaltedCopiersWishIsNone(t *testing.T) {
 	for range 20 { // of two wishes for one partition either may come first
 		r := newTestSet(t, mirrortest.NewNode(t, 0), sessionSource{})
-		f := &fetcher{set: r, link: r.link, pending: map[*Copier]*want{}, wake: make(chan struct{}, 1), wants: map[types.TopicPartition]*want{}}
+		f := &fetcher{set: r, link: r.link, lanes: r.lanesTo(0), pending: map[*Copier]*want{}, wake: make(chan struct{}, 1), wants: map[types.TopicPartition]*want{}}
 		f.session = f.newSession()
 		earlier, later := newCopier(r, meta.PartitionID{}, mirrortest.Unready{}), newCopier(r, meta.PartitionID{}, mirrortest.Unready{})
 		earlier.halted.Store(true)

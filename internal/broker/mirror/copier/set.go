@@ -41,6 +41,7 @@ type Set struct {
 	hooks      Hooks
 	looks      *lookups
 	promoting  chan struct{} // one token; see LockPromotion
+	lanes      sync.Map      // *lanes by source broker
 
 	mu sync.Mutex
 	// guards the following

@@ -28,6 +28,9 @@ func NewThrottle(ctx context.Context, perSecond int64) *Throttle {
 func (t *Throttle) Set(perSecond int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.perSecond <= 0 {
+		t.tokens = 0 // bytes fetched without a limit are no debt
+	}
 	t.perSecond = perSecond
 	t.tokens = min(t.tokens, float64(perSecond))
 }
@@ -44,6 +47,19 @@ func (t *Throttle) Take(n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.tokens -= float64(n)
+}
+
+// TakeSpare pays for n bytes in advance if the bucket is at least half full. Backfills use it,
+// so that live partitions do not find the bucket empty.
+func (t *Throttle) TakeSpare(ctx context.Context, n int64) bool {
+	t.due(clock.Now(ctx))
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.perSecond > 0 && t.tokens < float64(t.perSecond)/2 {
+		return false
+	}
+	t.tokens -= float64(n)
+	return true
 }
 
 // due fills the bucket and gives how long it takes until something may be fetched.

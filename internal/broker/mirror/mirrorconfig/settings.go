@@ -42,6 +42,8 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	"mirror.watch.source.ms":            func(to, from *config.Mirror) { to.WatchSourceMs = from.WatchSourceMs },
 	"mirror.kip1279.enable":             func(to, from *config.Mirror) { to.KIP1279 = from.KIP1279 },
 	"mirror.replication.factor":         func(to, from *config.Mirror) { to.ReplicationFactor = from.ReplicationFactor },
+
+	"mirror.max.connections.per.source.broker": func(to, from *config.Mirror) { to.MaxConnections = from.MaxConnections },
 }
 
 // SettingsOf lays a mirror's own settings over the node's. With an error the node's are given.

@@ -1,0 +1,73 @@
+package source
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"tidemark/internal/core/types"
+)
+
+// purposeRanges is the first connection of FetchRanges, above any session's lane.
+const purposeRanges = purposeFetches + 1<<16
+
+// RangeRequest is a fetch that uses no session and does not wait for new records.
+type RangeRequest struct {
+	// Connection numbers the connections to one broker, from 0.
+	Connection int
+	Partitions []FetchPartition
+	// MaxBytes is Kafka's soft limit, which the first batch may exceed.
+	MaxBytes int32
+	// ResponseLimit is a hard limit: a larger response is an error and is not read.
+	ResponseLimit int
+}
+
+// FetchRanges sends one fetch. The response may be withheld by a quota. It does not count
+// against the client's budget; the caller accounts for it and releases it.
+func (c *Client) FetchRanges(ctx context.Context, broker types.BrokerID, r RangeRequest) (*FetchAnswer, error) {
+	return c.fetchSessionless(ctx, broker, purposeRanges+purpose(r.Connection), r, NewBudget(int64(r.ResponseLimit)))
+}
+
+// CloseRanges closes the connections that FetchRanges opened to a broker, once they are idle.
+func (c *Client) CloseRanges(broker types.BrokerID) {
+	c.mu.Lock()
+	var links []*link
+	address := c.brokers[broker].Address()
+	for key, l := range c.links {
+		if key.address == address && key.purpose >= purposeRanges {
+			links = append(links, l)
+		}
+	}
+	c.mu.Unlock()
+	for _, l := range links {
+		l.turn <- struct{}{}
+		if l.c != nil {
+			l.c.retire()
+		}
+		<-l.turn
+	}
+}
+
+// RoundTrip returns the shortest response time on the current request connection to a
+// broker, or 0 if there has been none.
+func (c *Client) RoundTrip(broker types.BrokerID) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.links[linkKey{c.brokers[broker].Address(), purposeRequests}]; l != nil {
+		if fastest := l.fastest.Load(); fastest != nil {
+			return time.Duration(fastest.Load())
+		}
+	}
+	return 0
+}
+
+// minDuration is the shortest duration observed, or 0.
+type minDuration struct{ atomic.Int64 }
+
+func (m *minDuration) observe(d time.Duration) {
+	for {
+		if old := m.Load(); old != 0 && old <= int64(d) || m.CompareAndSwap(old, int64(d)) {
+			return
+		}
+	}
+}
