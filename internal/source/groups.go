@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
@@ -132,9 +134,18 @@ func (c *Client) GroupOffsets(ctx context.Context, groups []string, stable bool)
 		}
 		byBroker[id] = append(byBroker[id], g)
 	}
+	var mu sync.Mutex // guards out
+	var work sync.WaitGroup
 	for id, ids := range byBroker {
-		c.fetchOffsets(ctx, id, ids, stable, out)
+		work.Go(func() {
+			fetched := make(map[string]GroupOffsets, len(ids))
+			c.fetchOffsets(ctx, id, ids, stable, fetched)
+			mu.Lock()
+			defer mu.Unlock()
+			maps.Copy(out, fetched)
+		})
 	}
+	work.Wait()
 	return out
 }
 
@@ -192,6 +203,9 @@ func (c *Client) fetchOffsets(ctx context.Context, id types.BrokerID, groups []s
 	if version >= 8 {
 		step = groupsPerRequest
 	}
+	var mu sync.Mutex // guards out
+	var requests errgroup.Group
+	requests.SetLimit(pipelineMax * 3 / 4) // leaves room for other requests
 	for chunk := range slices.Chunk(groups, step) {
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.SetVersion(version)
@@ -204,13 +218,19 @@ func (c *Client) fetchOffsets(ctx context.Context, id types.BrokerID, groups []s
 				req.Groups = append(req.Groups, rg)
 			}
 		}
-		kr, err := cn.askAt(ctx, req, c.cfg.RequestTimeout)
-		if err != nil {
-			c.failGroups(chunk, err, out)
-			continue
-		}
-		c.takeOffsets(cn.address, chunk, kr.(*kmsg.OffsetFetchResponse), out)
+		requests.Go(func() error {
+			kr, err := cn.askAt(ctx, req, c.cfg.RequestTimeout)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				c.failGroups(chunk, err, out)
+			} else {
+				c.takeOffsets(cn.address, chunk, kr.(*kmsg.OffsetFetchResponse), out)
+			}
+			return nil
+		})
 	}
+	_ = requests.Wait() // errors are reported per group
 }
 
 func (c *Client) failGroups(groups []string, err error, out map[string]GroupOffsets) {

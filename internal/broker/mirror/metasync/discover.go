@@ -171,6 +171,7 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		}
 	}
 	configs, loops := syncer.sourceConfigs(ctx, missing), syncer.copiers.Loops(ctx, fresh)
+	starts := syncer.chosenStarts(ctx, fresh)
 	var mu sync.Mutex
 	var names []string                                           // guarded by mu
 	var faults []topicFault                                      // guarded by mu
@@ -178,7 +179,7 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		t := found[i]
 		mine, err := false, loops[t.Name]
 		if err == nil {
-			mine, err = syncer.takeTopic(ctx, t, configs[t.Name])
+			mine, err = syncer.takeTopic(ctx, t, configs[t.Name], starts[t.Name])
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -220,7 +221,7 @@ func leftOut(topics []string) string {
 }
 
 // takeTopic makes one topic, or its new partitions, and reports whether it is this mirror's.
-func (syncer *Syncer) takeTopic(ctx context.Context, t *source.Topic, configs topicConfigs) (mine bool, err error) {
+func (syncer *Syncer) takeTopic(ctx context.Context, t *source.Topic, configs topicConfigs, starts *topicStarts) (mine bool, err error) {
 	image := syncer.link.Node.Image()
 	here, ok := image.TopicByName(t.Name)
 	if !ok {
@@ -230,7 +231,7 @@ func (syncer *Syncer) takeTopic(ctx context.Context, t *source.Topic, configs to
 		if named, taken := image.NameEntry(t.Name); taken {
 			return false, fmt.Errorf("cannot read the topic's local metadata: %w", named.Fault)
 		}
-		if err := syncer.createTopic(ctx, t, configs); err != nil {
+		if err := syncer.createTopic(ctx, t, configs, starts); err != nil {
 			return false, err
 		}
 		return true, nil
@@ -296,7 +297,7 @@ func (syncer *Syncer) whileRunning(image *meta.Image, n int, plan func([]meta.Mi
 	return plans, err
 }
 
-func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs topicConfigs) error {
+func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs topicConfigs, starts *topicStarts) error {
 	if configs.set == nil {
 		return fmt.Errorf("cannot read its configs from the source: %w", configs.err)
 	}
@@ -304,9 +305,8 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	if id.IsZero() {
 		id = syncer.link.IDs.FreshTopic()
 	}
-	starts, startErr := syncer.chosenStarts(ctx, t)
-	if startErr != nil {
-		return fmt.Errorf("cannot determine its start position: %w", startErr)
+	if starts.err != nil {
+		return fmt.Errorf("cannot determine its start position: %w", starts.err)
 	}
 	if err := syncer.endCutOf(ctx, id); err != nil {
 		return err
@@ -320,7 +320,7 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 		req.ReplicationFactor = host.Replicas(image, syncer.link.Settings())
 		return syncer.whileRunning(image, len(t.Partitions), func(states []meta.MirrorState) ([]meta.Plan, error) {
 			for i := range states {
-				states[i].ChosenStart = starts[i]
+				states[i].ChosenStart = starts.offsets[i]
 			}
 			req.Mirrors = states
 			return control.CreateTopic(image, req, syncer.link.Node.Me(), syncer.link.Node.Limits())

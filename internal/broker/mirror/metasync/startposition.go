@@ -1,6 +1,7 @@
 package metasync
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -24,41 +25,59 @@ func (syncer *Syncer) pendingStart() *meta.PendingStart {
 	return nil
 }
 
-// chosenStarts returns where each partition of a topic that is about to be created
-// starts; 0 for the whole log.
-func (syncer *Syncer) chosenStarts(ctx context.Context, t *source.Topic) ([]types.Offset, error) {
-	chosen := make([]types.Offset, len(t.Partitions))
+// topicStarts is where each partition of a new topic starts (0 for the whole log), or why that is unknown.
+type topicStarts struct {
+	offsets []types.Offset
+	err     error
+}
+
+// chosenStarts returns the starts of topics that are about to be created, by name.
+func (syncer *Syncer) chosenStarts(ctx context.Context, topics []*source.Topic) map[string]*topicStarts {
+	chosen := make(map[string]*topicStarts, len(topics))
 	pending := syncer.pendingStart()
-	if !pending.Covers(t.Name) {
-		return chosen, nil
-	}
 	byLeader := map[types.BrokerID][]source.OffsetQuery{}
-	for _, p := range t.Partitions {
-		if p.Leader == types.NoBroker {
-			return nil, fmt.Errorf("partition %d has no leader at the source", p.Partition)
+	for _, t := range topics {
+		chosen[t.Name] = &topicStarts{offsets: make([]types.Offset, len(t.Partitions))}
+		if !pending.Covers(t.Name) {
+			continue
 		}
-		tp := types.TopicPartition{Topic: t.Name, Partition: p.Partition}
-		byLeader[p.Leader] = append(byLeader[p.Leader], source.OffsetQuery{TopicPartition: tp, CurrentEpoch: p.LeaderEpoch})
+		for _, p := range t.Partitions {
+			if p.Leader == types.NoBroker {
+				chosen[t.Name].err = fmt.Errorf("partition %d has no leader at the source", p.Partition)
+				break
+			}
+			tp := types.TopicPartition{Topic: t.Name, Partition: p.Partition}
+			byLeader[p.Leader] = append(byLeader[p.Leader], source.OffsetQuery{TopicPartition: tp, CurrentEpoch: p.LeaderEpoch})
+		}
 	}
 	for _, broker := range slices.Sorted(maps.Keys(byLeader)) {
-		queries := byLeader[broker]
-		// The end comes first, so a record written between the requests is never skipped.
-		starts, ends, err := host.ListRanges(ctx, syncer.link.Client, broker, queries)
-		if err != nil {
-			return nil, err
-		}
-		found, err := host.ListAt(ctx, syncer.link.Client, broker, queries, pending.Timestamp)
-		if err != nil {
-			return nil, err
-		}
-		for _, q := range queries {
-			tp := q.TopicPartition
-			if chosen[tp.Partition], err = chooseStart(starts[tp], ends[tp], found[tp]); err != nil {
-				return nil, fmt.Errorf("partition %d: %w", tp.Partition, err)
-			}
+		for queries := range slices.Chunk(byLeader[broker], startsPerRequest) {
+			syncer.listStarts(ctx, broker, queries, pending.Timestamp, chosen)
 		}
 	}
-	return chosen, nil
+	return chosen
+}
+
+// startsPerRequest bounds one search by timestamp, which reads from the source's disks.
+const startsPerRequest = 250
+
+// listStarts fills in the starts of partitions that share a leader.
+func (syncer *Syncer) listStarts(ctx context.Context, broker types.BrokerID, queries []source.OffsetQuery, at types.Millis, chosen map[string]*topicStarts) {
+	// The end comes first, so a record written between the requests is never skipped.
+	starts, ends, err := host.ListRanges(ctx, syncer.link.Client, broker, queries)
+	var found host.SourceOffsets
+	if err == nil {
+		found, err = host.ListAt(ctx, syncer.link.Client, broker, queries, at)
+	}
+	for _, q := range queries {
+		tp, topic := q.TopicPartition, chosen[q.Topic]
+		if topic.err = cmp.Or(topic.err, err); topic.err != nil {
+			continue
+		}
+		if topic.offsets[tp.Partition], topic.err = chooseStart(starts[tp], ends[tp], found[tp]); topic.err != nil {
+			topic.err = fmt.Errorf("partition %d: %w", tp.Partition, topic.err)
+		}
+	}
 }
 
 func chooseStart(start, end, found source.OffsetAnswer) (types.Offset, error) {

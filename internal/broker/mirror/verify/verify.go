@@ -79,7 +79,9 @@ func (verifier *Verifier) newVerification(name string) (*verification, error) {
 // run compares all partitions. In the background the failure of one is its own.
 func (v *verification) run(ctx context.Context, name string) error {
 	image := v.verifier.env.Node.Image()
-	for _, p := range v.partitions(image, name) {
+	list, ahead := v.partitions(image, name), prefetcher{v: v}
+	for i, p := range list {
+		ahead.prepare(ctx, list, i)
 		err := v.partition(ctx, p)
 		switch {
 		case err == nil:
@@ -116,6 +118,7 @@ type verified struct {
 	topic  types.TopicID
 	// converted are the offsets of the last fetch that the source holds in message format v0 or v1.
 	converted []batch.Range
+	ahead     *prefetched
 }
 
 func (v *verification) partitions(image *meta.Image, name string) []*verified {
@@ -160,14 +163,22 @@ var errLookAgain = errors.New("the source's leader has changed")
 
 // find looks up who leads the partition at the source, and checks that it is the same topic.
 func (v *verification) find(ctx context.Context, p *verified) error {
+	if p.ahead != nil {
+		return nil
+	}
 	md, err := v.client.Metadata(ctx, []string{p.tp.Topic})
 	if err != nil {
 		return err
 	}
-	if len(md.Topics) != 1 || md.Topics[0].Code != 0 || int(p.tp.Partition) >= len(md.Topics[0].Partitions) {
+	return p.locate(md.Topics)
+}
+
+// locate takes the partition's leader from the metadata of its topic.
+func (p *verified) locate(topics []source.Topic) error {
+	if len(topics) != 1 || topics[0].Code != 0 || int(p.tp.Partition) >= len(topics[0].Partitions) {
 		return errors.New("the source does not have the partition")
 	}
-	t := md.Topics[0]
+	t := topics[0]
 	if !core.SameTopic(p.state, p.id.Topic, t.ID) {
 		if t.ID.IsZero() {
 			return errors.New("the source's topic was recreated")
@@ -231,14 +242,11 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 
 // compare goes on with a partition where an earlier try left off.
 func (v *verification) compare(ctx context.Context, p *verified, out *status.VerifyPartition, from *types.Offset) error {
-	start, err := v.bound(ctx, p, source.Earliest)
+	side, err := v.sourceSide(ctx, p)
 	if err != nil {
 		return err
 	}
-	end, err := v.bound(ctx, p, source.Latest)
-	if err != nil {
-		return err
-	}
+	start, end := side.start, side.end
 	if *from == types.NoOffset {
 		out.Error = v.uncovered(ctx, p, start, end)
 	}
@@ -260,6 +268,9 @@ func (v *verification) compare(ctx context.Context, p *verified, out *status.Ver
 	*from = min(*from, p.to)
 	out.VerifiedTo = *from
 	theirs := &sourceReader{v: v, p: p, at: *from}
+	if side.from <= *from {
+		theirs.buf, p.converted = side.records, side.converted
+	}
 	ours := &logReader{l: p.part.Log(), at: *from, to: p.to}
 	if p.compact {
 		return v.walkRecords(ctx, p, out, from, ours, theirs)
