@@ -42,6 +42,7 @@ type Broker struct {
 	HTTPListener          string // host:port of the admin API; empty: none
 	HTTPAllowedHosts      []string
 	HTTPTokenFile         string // the secret that it asks for; empty: none
+	HTTPProfiling         bool
 	HTTPReadTokenFile     string // a second one, for reading alone; empty: none
 
 	HTTPSSLKeystoreLocation, HTTPSSLKeyLocation, HTTPSSLTruststoreLocation string // PEM files of the admin API

@@ -118,7 +118,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if err := harm(&opts); err != nil {
 		return nil, err
 	}
-	access := console.Access{CertFile: cfg.HTTPSSLKeystoreLocation, KeyFile: cfg.HTTPSSLKeyLocation}
+	access := console.Access{CertFile: cfg.HTTPSSLKeystoreLocation, KeyFile: cfg.HTTPSSLKeyLocation, Profiling: cfg.HTTPProfiling}
 	if cfg.HTTPTokenFile != "" {
 		if access.Token, err = tidenet.ReadToken(cfg.HTTPTokenFile); err != nil {
 			return nil, fmt.Errorf("http.token.file: %w", err)
