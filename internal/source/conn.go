@@ -24,6 +24,8 @@ const (
 	readBytes = 8 << 10
 	// outKeptMax is the largest request whose memory the next one uses again, in bytes.
 	outKeptMax = 64 << 10
+	// produceKeptMax is the same for Produce requests, which follow one another.
+	produceKeptMax = 2 << 20
 )
 
 // conn is one connection to a broker. Requests are pipelined; answers come in
@@ -168,7 +170,7 @@ func (c *conn) send(k *call, req kmsg.Request, timeout time.Duration) error {
 	c.out = c.formatter.AppendRequest(c.out[:0], req, k.id)
 	_ = c.nc.SetWriteDeadline(c.lastUsed.Add(timeout))
 	_, err := c.nc.Write(c.out)
-	if cap(c.out) > outKeptMax {
+	if cap(c.out) > outKeptMax && (k.key != kmsg.Produce.Int16() || cap(c.out) > produceKeptMax) {
 		c.out = nil
 	}
 	if err != nil {
