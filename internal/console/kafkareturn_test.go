@@ -1,12 +1,22 @@
 package console
 
 import (
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 )
 
-func (*fakeMirrors) Returns() *kafkareturn.Service { return nil }
+// withoutMirrors is a node for which every return is of an unknown mirror.
+type withoutMirrors struct{ host.Node }
+
+func (withoutMirrors) Image() *meta.Image { return meta.Empty("c") }
+
+func (*fakeMirrors) Returns() *kafkareturn.Service {
+	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}
+	return kafkareturn.New(env, peer.NewRouter(env), nil)
+}
 
 var returnSchemas = []any{
 	status.ReturnRequest{},
