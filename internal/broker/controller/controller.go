@@ -115,6 +115,7 @@ func New(o Options) *Controller {
 
 // ImageChanged is told of every image, in order, once it can be seen. It never blocks.
 func (c *Controller) ImageChanged(d meta.Delta) {
+	image := c.o.Node.Image()
 	c.mu.Lock()
 	if len(d.Brokers) > 0 || d.Controller || len(d.Reports) > 0 || len(d.BrokerConfigs) > 0 {
 		c.all = true
@@ -123,7 +124,7 @@ func (c *Controller) ImageChanged(d meta.Delta) {
 	for _, p := range d.Partitions {
 		if !p.Deleted() {
 			c.dirty[p.New.ID] = struct{}{}
-			c.logsAsked = c.logsAsked || outdatesReports(p)
+			c.logsAsked = c.logsAsked || outdatesReports(p) && control.NeedsLeader(image, p.New.Record)
 		}
 	}
 	c.mu.Unlock()

@@ -264,7 +264,8 @@ func TestNobodyToElect(t *testing.T) {
 // while an unclean election waits has the logs told again; what happens to partitions
 // that are led costs nothing.
 func TestReportsAreAskedAnew(t *testing.T) {
-	c := New(Options{Logger: slog.New(slog.DiscardHandler)})
+	node := newFakeNode(t, mem.New(), 2)
+	c := New(Options{Node: node, Logger: slog.New(slog.DiscardHandler)})
 	old := meta.PartitionRecord{Replicas: []types.BrokerID{1, 2, 3}, ISR: []meta.ISRMember{{ID: 1, BrokerEpoch: 5}}, MinISR: 1, Leader: 1, LeaderBrokerEpoch: 5, LeaderEpoch: 3}
 	f := func(what string, want bool, change func(*meta.PartitionRecord)) {
 		t.Helper()
@@ -281,6 +282,8 @@ func TestReportsAreAskedAnew(t *testing.T) {
 	f("reassignment", true, func(r *meta.PartitionRecord) { r.Replicas = append(r.Replicas, 4) })
 	f("ISR", false, func(r *meta.PartitionRecord) { r.ISR = append(r.ISR, meta.ISRMember{ID: 2, BrokerEpoch: 6}) })
 	f("election", false, func(r *meta.PartitionRecord) { r.Leader, r.LeaderBrokerEpoch, r.LeaderEpoch = 2, 6, 4 })
+	old.Leader, old.LeaderBrokerEpoch = 2, node.Me().Epoch
+	f("min ISR under a live leader", false, func(r *meta.PartitionRecord) { r.MinISR = 2 })
 }
 
 // TestMoreThanOneReport: what one report doesn't hold is told once those that it holds

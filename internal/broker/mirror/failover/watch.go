@@ -94,10 +94,14 @@ func (w *Watcher) promoted() []*target {
 			list = append(list, &target{id: p.ID, tp: types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}, made: &rec.Promotions[len(rec.Promotions)-1]})
 		}
 	}
+	listed := make(map[meta.PartitionID]bool, len(list))
+	for _, t := range list {
+		listed[t.id] = true
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for id := range w.seen {
-		if !slices.ContainsFunc(list, func(t *target) bool { return t.id == id }) {
+		if !listed[id] {
 			delete(w.seen, id) // a mirror again, deleted, or led elsewhere
 		}
 	}
@@ -168,6 +172,7 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 		return err
 	}
 	var moved []*target
+	events := sync.OnceValue(w.sourceEvents)
 	for _, t := range list {
 		if ends[t.tp].Code != 0 || after[t.tp].Code != 0 {
 			continue
@@ -181,7 +186,7 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 			continue
 		}
 		t.end, t.after = ends[t.tp].Offset, after[t.tp].Offset
-		if w.judge(t) {
+		if w.judge(t, events) {
 			moved = append(moved, t)
 		}
 	}
@@ -201,14 +206,14 @@ func (w *Watcher) forget(id meta.PartitionID) {
 // At the first look after the failover, records that the source took before it died are no
 // alarm: they are what the failover lacks, and are told as that. Records with a time stamp
 // after the promotion are one at once.
-func (w *Watcher) judge(t *target) bool {
+func (w *Watcher) judge(t *target, events func() map[types.TopicPartition][]status.Event) bool {
 	now := w.link.Node.Now()
 	w.mu.Lock()
 	s := w.seen[t.id]
 	first := s == nil || s.promoted != t.made.PromotedEpoch
 	if first {
 		s = &watched{promoted: t.made.PromotedEpoch, end: t.end, epoch: t.source.LeaderEpoch}
-		if known, ok := w.remembered(t); ok { // from before the last start
+		if known, ok := remembered(t, events()[t.tp]); ok { // from before the last start
 			s.end, first = known, false
 		}
 		w.seen[t.id] = s
@@ -243,11 +248,23 @@ func (w *Watcher) judge(t *target) bool {
 	return isAlarm
 }
 
+// sourceEvents returns the events that recorded the old source's end offsets, oldest first.
+func (w *Watcher) sourceEvents() map[types.TopicPartition][]status.Event {
+	events := map[types.TopicPartition][]status.Event{}
+	for _, e := range w.link.Journal.List() {
+		if (e.Kind == eventlog.SplitBrain || e.Kind == eventlog.SourceAhead) && e.Mirror == w.link.Name {
+			tp := types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+			events[tp] = append(events[tp], e)
+		}
+	}
+	return events
+}
+
 // remembered finds in the event log where the source was seen to end after the
 // promotion; it outlives restarts.
-func (w *Watcher) remembered(t *target) (end types.Offset, ok bool) {
-	for _, e := range w.link.Journal.List() {
-		if (e.Kind == eventlog.SplitBrain || e.Kind == eventlog.SourceAhead) && e.Mirror == w.link.Name && e.Topic == t.tp.Topic && e.Partition == t.tp.Partition && e.At >= t.made.At {
+func remembered(t *target, events []status.Event) (end types.Offset, ok bool) {
+	for _, e := range events {
+		if e.At >= t.made.At {
 			end, ok = e.To, true
 		}
 	}

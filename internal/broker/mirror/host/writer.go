@@ -43,6 +43,10 @@ type Change struct {
 // commitsAtOnce bounds the transactions of the writer at one time.
 const commitsAtOnce = 8
 
+// commitSpacing lets changes that arrive in quick succession share a transaction. The first
+// change after a pause is not delayed.
+const commitSpacing = 10 * time.Millisecond
+
 func newWriter(env *Env) *writer {
 	w := &writer{env: env, wake: make(chan struct{}, 1), slots: make(chan struct{}, commitsAtOnce)}
 	for range commitsAtOnce {
@@ -73,6 +77,7 @@ func (w *writer) loop() {
 		w.queue = nil
 		w.mu.Unlock()
 		w.commit(queue)
+		Sleep(w.env.Ctx, commitSpacing)
 	}
 }
 

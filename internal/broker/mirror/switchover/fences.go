@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -61,13 +62,16 @@ func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) (
 	}
 	change := fenceChange(what, f)
 	var out []fenced
+	var ids []meta.PartitionID
 	for _, t := range q.Topics {
 		for _, n := range t.Partitions {
 			f := fenced{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: n}, LogEnd: types.NoOffset, LeaderEpoch: types.NoLeaderEpoch, Transactions: hasTxns}
-			if err := svc.changeFence(ctx, meta.PartitionID{Topic: t.ID, Number: n}, &f, change); err != nil {
-				f.Fault = err.Error()
-			}
-			out = append(out, f)
+			out, ids = append(out, f), append(ids, meta.PartitionID{Topic: t.ID, Number: n})
+		}
+	}
+	for i, err := range svc.changeFences(ctx, ids, out, change) {
+		if err != nil {
+			out[i].Fault = err.Error()
 		}
 	}
 	svc.tellFences(out, fmt.Sprintf("generation %s of cluster %s, switchover %d", q.StartID, q.ClusterID, q.Attempt.Number))
@@ -178,13 +182,31 @@ func (svc *Service) closedOf(topics []string, spoken []peer.Outcome) []types.Top
 func (svc *Service) reopenHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
 	list := svc.env.LedHere(svc.env.Node.Image(), func(t *meta.Topic, e *meta.Partition) bool { return e.Record.Fence != nil && p.Names(t.Record.Name) })
 	out, fences := make([]peer.Outcome, len(list)), make([]fenced, len(list))
+	ids := make([]meta.PartitionID, len(list))
 	for i, l := range list {
 		out[i].TopicPartition, fences[i].TopicPartition = l.Name, l.Name
-		err := svc.changeFence(ctx, l.ID, &fences[i], func(rec *meta.PartitionRecord) (meta.PartitionRecord, error) { return core.Reopen(rec, "") })
+		ids[i] = l.ID
+	}
+	for i, err := range svc.changeFences(ctx, ids, fences, func(rec *meta.PartitionRecord) (meta.PartitionRecord, error) { return core.Reopen(rec, "") }) {
 		if err != nil {
-			out[i] = peer.RefusedOutcome(l.Name, err)
+			out[i] = peer.RefusedOutcome(list[i].Name, err)
 		}
 	}
 	svc.tellFences(fences, "reopened by an operator")
 	return out, nil
+}
+
+// fencesAtOnce is large enough to fill the metadata writer's transactions.
+const fencesAtOnce = 1024
+
+var errFenceInterrupted = errors.New("the update of its fence was interrupted; try again")
+
+// changeFences runs changeFence for many partitions concurrently, and returns each one's error.
+func (svc *Service) changeFences(ctx context.Context, ids []meta.PartitionID, out []fenced, change func(*meta.PartitionRecord) (meta.PartitionRecord, error)) []error {
+	errs := slices.Repeat([]error{errFenceInterrupted}, len(ids))
+	_ = clock.Each(ctx, len(ids), fencesAtOnce, func(i int) { // skipped partitions keep their error
+		defer peer.Guard(svc.env.Logger, out[i].TopicPartition, nil)
+		errs[i] = svc.changeFence(ctx, ids[i], &out[i], change)
+	})
+	return errs
 }

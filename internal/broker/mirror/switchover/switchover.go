@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"tidemark/internal/broker/mirror/aclfence"
-	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/groupsync"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
@@ -211,7 +210,7 @@ func (s *sides) find(ctx context.Context) error {
 	}
 	image := s.svc.env.Node.Image()
 	var list []switched
-	tidemark := true
+	tidemark, leaders := true, sourceLeaders{}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			if p.Record == nil || !(peer.Request{Mirror: s.name}).IsOf(t, p) {
@@ -222,7 +221,7 @@ func (s *sides) find(ctx context.Context) error {
 				return fmt.Errorf("topic %s has %d partitions at the source and %d here: %w; try again after the next metadata refresh (mirror.metadata.refresh.ms) creates them",
 					tp.Topic, len(at.Partitions), t.Record.Partitions, status.ErrState)
 			}
-			leader, isTidemark, err := copier.FindLeader(ctx, client, tp, md, topics[tp.Topic])
+			leader, isTidemark, err := leaders.find(ctx, client, tp, md, topics[tp.Topic])
 			if err != nil {
 				return err
 			}
