@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/types"
 )
@@ -13,6 +14,7 @@ func (b *Broker) startChores() {
 	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, mirror.Retention(b.Image(), cfg)) })
 	c.every(flushEvery(cfg.LogFlushSchedulerMs), func() { b.partitions.FlushDue(c.ctx) })
 	c.every(cfg.LogFlushCheckpointMs, func() { b.dirs.WriteCheckpoints(b.Image()) })
+	c.every(logdir.WriteBackInterval, b.dirs.WriteBackJournals)
 	c.every(vaultPurgeEvery, b.purgeVault)
 	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })
 	c.every(b.partitions.ISRTickInterval(), b.partitions.TickISRs)

@@ -32,7 +32,12 @@ func FormatOffsets(lines []CheckpointLine) []byte {
 		}
 		return cmpInt(int64(a.TopicPartition.Partition), int64(b.TopicPartition.Partition))
 	})
-	b := append([]byte("0\n"), strconv.Itoa(len(lines))...)
+	return appendOffsets(nil, lines)
+}
+
+// appendOffsets formats lines that are already sorted.
+func appendOffsets(b []byte, lines []CheckpointLine) []byte {
+	b = append(append(b, "0\n"...), strconv.Itoa(len(lines))...)
 	b = append(b, '\n')
 	for _, l := range lines {
 		b = append(b, l.TopicPartition.Topic...)

@@ -14,18 +14,39 @@ import (
 // synced, files are closed. An offline log is closed as a crash would leave it
 // and gives its error.
 func (l *Log) Close() error {
-	if l.closed {
-		return nil
+	finish, err := l.BeginClose()
+	if finish == nil {
+		return err
 	}
-	err := l.offline
-	if err == nil && !l.untouched {
-		err = l.settleOnDisk()
-	}
-	l.CloseUnclean()
-	return err
+	return finish(false)
 }
 
-// settleOnDisk writes what lives in memory and syncs everything.
+// BeginClose (W) is Close up to its syncs. Unless finish is nil, the caller must call it next,
+// stating whether it has synced the log's directory and all its files in between.
+func (l *Log) BeginClose() (finish func(synced bool) error, err error) {
+	if l.closed {
+		return nil, nil
+	}
+	var job *FlushJob
+	if err = l.offline; err == nil && !l.untouched {
+		if err = l.settleOnDisk(); err == nil {
+			job, err = l.StartFlush()
+		}
+	}
+	if job == nil {
+		l.CloseUnclean()
+		return nil, err
+	}
+	return func(synced bool) error {
+		defer l.CloseUnclean()
+		if synced {
+			return l.EndFlush(job, nil)
+		}
+		return l.EndFlush(job, job.Sync())
+	}, nil
+}
+
+// settleOnDisk writes what lives in memory, for the next flush to sync.
 func (l *Log) settleOnDisk() error {
 	a := l.active()
 	if err := l.finishIndexes(a); err != nil {
@@ -37,7 +58,7 @@ func (l *Log) settleOnDisk() error {
 			return l.refuse("write producer snapshot", err)
 		}
 	}
-	return l.Flush()
+	return nil
 }
 
 // CloseUnclean (W) closes the files without writing anything: for a log that

@@ -40,11 +40,12 @@ type DirCheckpoints struct {
 	// of the same name must not be taken for one of them (Begin).
 	gone  map[types.TopicPartition]bool
 	sizes map[string]int64 // as the clean shutdown before the open noted them (Shortened)
-	asked int64            // counts requests to write
+	// reorder is set when logs or found have changed since rows was built.
+	reorder bool
 
-	writing sync.Mutex // held for one write of the files; guards the following
-	written int64      // requests up to this one are on disk
-	content [5][]byte  // of each file, as last written
+	writes  groupCommit[struct{}] // its writing lock guards the following
+	rows    []markedRow           // of the last write, sorted
+	content [5][]byte             // of each file, as last written
 }
 
 // checkpointFiles are the files with the mark that each holds.
@@ -65,7 +66,7 @@ var checkpointFiles = [5]struct {
 // watermarks they begin at the log start, but without log starts deleted
 // records may come back, so that the caller should tell the operator.
 func OpenCheckpoints(fsys vfs.FS, dir string) (c *DirCheckpoints, problems []error, err error) {
-	c = &DirCheckpoints{fs: fsys, dir: dir, logs: map[types.TopicPartition]*Log{}, found: map[types.TopicPartition]Marked{}, gone: map[types.TopicPartition]bool{}}
+	c = &DirCheckpoints{fs: fsys, dir: dir, reorder: true, logs: map[types.TopicPartition]*Log{}, found: map[types.TopicPartition]Marked{}, gone: map[types.TopicPartition]bool{}}
 	for i, file := range checkpointFiles {
 		name := join(dir, file.name)
 		b, err := vfs.ReadFile(fsys, name, 1<<30)
@@ -119,6 +120,7 @@ func (c *DirCheckpoints) WithRecords() []types.TopicPartition {
 func (c *DirCheckpoints) Attach(l *Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.reorder = c.reorder || c.logs[l.o.TopicPartition] != l
 	c.logs[l.o.TopicPartition] = l
 	delete(c.found, l.o.TopicPartition)
 }
@@ -128,7 +130,7 @@ func (c *DirCheckpoints) Attach(l *Log) {
 func (c *DirCheckpoints) Put(tp types.TopicPartition, m Marked) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.found[tp] = m
+	c.found[tp], c.reorder = m, true
 }
 
 // Forget forgets marks that no open log stands behind.
@@ -136,7 +138,7 @@ func (c *DirCheckpoints) Forget(tp types.TopicPartition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.found, tp)
-	c.gone[tp] = true
+	c.gone[tp], c.reorder = true, true
 }
 
 // Detach forgets a partition, whose log was deleted.
@@ -145,7 +147,7 @@ func (c *DirCheckpoints) Detach(tp types.TopicPartition) {
 	defer c.mu.Unlock()
 	delete(c.logs, tp)
 	delete(c.found, tp)
-	c.gone[tp] = true
+	c.gone[tp], c.reorder = true, true
 }
 
 // Begin is called before a log is made in a folder that isn't there yet. What the
@@ -157,7 +159,7 @@ func (c *DirCheckpoints) Begin(tp types.TopicPartition) error {
 	stale = stale || c.gone[tp]
 	delete(c.found, tp)
 	if stale {
-		c.gone[tp] = true
+		c.gone[tp], c.reorder = true, true
 	}
 	c.mu.Unlock()
 	if !stale {
@@ -169,17 +171,11 @@ func (c *DirCheckpoints) Begin(tp types.TopicPartition) error {
 // Write writes the files whose content has changed and syncs them. Requests
 // that wait while one write is under way are served by one common write.
 func (c *DirCheckpoints) Write() error {
-	c.mu.Lock()
-	c.asked++
-	mine := c.asked
-	c.mu.Unlock()
+	return c.writes.do(struct{}{}, func([]struct{}) error { return c.write() })
+}
 
-	c.writing.Lock()
-	defer c.writing.Unlock()
-	if c.written >= mine {
-		return nil
-	}
-	upTo, contents, gone := c.collect()
+func (c *DirCheckpoints) write() error {
+	contents, gone := c.collect()
 	for i, file := range checkpointFiles {
 		if bytes.Equal(contents[i], c.content[i]) {
 			continue
@@ -189,7 +185,6 @@ func (c *DirCheckpoints) Write() error {
 		}
 		c.content[i] = contents[i]
 	}
-	c.written = upTo
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, tp := range gone {
@@ -205,32 +200,53 @@ func (c *DirCheckpoints) Lower(l *Log) error {
 	return c.Write()
 }
 
-// collect gives the present contents, the number of the newest request they
-// serve, and the partitions that they no longer name.
-func (c *DirCheckpoints) collect() (upTo int64, contents [5][]byte, gone []types.TopicPartition) {
+// markedRow is one partition in the files.
+type markedRow struct {
+	tp    types.TopicPartition
+	log   *Log // nil if it is not attached
+	marks Marked
+}
+
+// listRowsLocked brings rows up to date. A failback writes the files many times, so they are
+// sorted again only when the set of partitions has changed.
+func (c *DirCheckpoints) listRowsLocked() {
+	if !c.reorder {
+		return
+	}
+	c.reorder, c.rows = false, nil
+	for tp, l := range c.logs {
+		c.rows = append(c.rows, markedRow{tp: tp, log: l})
+	}
+	for tp, m := range c.found {
+		if c.logs[tp] == nil {
+			c.rows = append(c.rows, markedRow{tp: tp, marks: m})
+		}
+	}
+	slices.SortFunc(c.rows, func(a, b markedRow) int {
+		return cmp.Or(strings.Compare(a.tp.Topic, b.tp.Topic), cmp.Compare(a.tp.Partition, b.tp.Partition))
+	})
+}
+
+// collect gives the present contents, and the partitions that they no longer name.
+func (c *DirCheckpoints) collect() (contents [5][]byte, gone []types.TopicPartition) {
 	c.mu.Lock()
-	upTo = c.asked
 	for tp := range c.gone {
 		if c.logs[tp] == nil {
 			gone = append(gone, tp)
 		}
 	}
-	all := make(map[types.TopicPartition]Marked, len(c.logs)+len(c.found))
-	for tp, m := range c.found {
-		all[tp] = m
-	}
-	logs := make([]*Log, 0, len(c.logs))
-	for _, l := range c.logs {
-		logs = append(logs, l)
-	}
+	c.listRowsLocked()
 	c.mu.Unlock()
-	for _, l := range logs {
-		all[l.o.TopicPartition] = l.marked()
+	for i := range c.rows {
+		if r := &c.rows[i]; r.log != nil {
+			r.marks = r.log.marked()
+		}
 	}
+	lines := make([]CheckpointLine, 0, len(c.rows))
 	for i, file := range checkpointFiles {
-		lines := make([]CheckpointLine, 0, len(all))
-		for tp, m := range all {
-			o := *file.mark(&m)
+		lines = lines[:0]
+		for k := range c.rows {
+			tp, o := c.rows[k].tp, *file.mark(&c.rows[k].marks)
 			if onlyMoved := file.name == LogStartFile || file.name == CleanerFile || file.name == EvidenceFile; onlyMoved && o == 0 {
 				continue // Kafka parity
 			}
@@ -239,9 +255,9 @@ func (c *DirCheckpoints) collect() (upTo int64, contents [5][]byte, gone []types
 		if len(lines) == 0 && file.name == EvidenceFile && c.content[i] == nil {
 			continue // a directory that nothing of it concerns has Kafka's files alone
 		}
-		contents[i] = FormatOffsets(lines)
+		contents[i] = appendOffsets(make([]byte, 0, len(c.content[i])), lines)
 	}
-	return upTo, contents, gone
+	return contents, gone
 }
 
 // marked are the log's marks as the files hold them.

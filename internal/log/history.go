@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/probe"
-	"tidemark/internal/vfs"
 )
 
 var (
@@ -94,7 +93,7 @@ func lacksOnlyEmptyEntries(h, onDisk *epoch.History, end types.Offset) bool {
 // readHistory reads the checkpoint. onDisk is nil if there is none; why says
 // why its content can't be used.
 func (p *opening) readHistory() (h epoch.History, onDisk *epoch.History, why string, err error) {
-	b, err := vfs.ReadFile(p.l.fs, join(p.l.dir, epoch.CheckpointFile), 64<<20)
+	b, err := p.l.o.Journal.Read(p.l.fs, p.l.dir, epoch.CheckpointFile)
 	if err != nil {
 		return h, nil, "", ignoreAbsent(err)
 	}

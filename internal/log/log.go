@@ -1,6 +1,7 @@
 package log
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,8 @@ type Log struct {
 	// owed are the last steps of a change that found no room (owe); nil: there are none.
 	owed      func() error
 	epochOwed bool // Rules.EpochAtFirstRecord: the epoch led in has no entry yet
+	// timelinesSynced is set once this process has made timelines durable.
+	timelinesSynced bool
 	// startSynced is the log start that is known to be in its checkpoint, on the disk.
 	startSynced types.Offset
 
@@ -244,12 +247,16 @@ func (l *Log) SetTimelineCheckpoint(data []byte) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
+	if l.timelinesSynced && bytes.Equal(data, l.timelines) {
+		return nil
+	}
+	l.timelinesSynced = false
 	data = append(make([]byte, 0, len(data)), data...)
-	if err := vfs.WriteAtomic(l.fs, join(l.dir, TimelineFile), data); err != nil {
+	if err := l.o.Journal.write(l.fs, l.dir, TimelineFile, data); err != nil {
 		return l.refuse("write "+TimelineFile, err)
 	}
 	l.mu.Lock()
-	l.timelines = data
+	l.timelines, l.timelinesSynced = data, true
 	l.mu.Unlock()
 	return nil
 }
@@ -266,7 +273,7 @@ func (l *Log) writeHistory(h *epoch.History) error {
 	if l.o.Rules.EpochUnsynced {
 		return l.writeHistoryUnsynced(h)
 	}
-	err := vfs.WriteAtomic(l.fs, join(l.dir, epoch.CheckpointFile), epoch.FormatCheckpoint(h.Entries()))
+	err := l.o.Journal.write(l.fs, l.dir, epoch.CheckpointFile, epoch.FormatCheckpoint(h.Entries()))
 	if err == nil {
 		l.historyOwed = false
 	}

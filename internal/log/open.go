@@ -100,7 +100,7 @@ func (p *opening) run() error {
 	if err := p.ownActive(); err != nil {
 		return err
 	}
-	if err := p.readTimelines(names); err != nil {
+	if err := p.readTimelines(); err != nil {
 		return err
 	}
 	l.cleaned, l.evidence, l.startSynced = l.o.Cleaned, l.o.Evidence, l.o.LogStart
@@ -166,13 +166,17 @@ func (p *opening) folder() ([]string, error) {
 	l := p.l
 	names, err := l.fs.List(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
+		if err := l.o.Journal.Release(l.dir); err != nil {
+			return nil, err
+		}
 		if err := l.fs.MkdirAll(l.dir); err != nil {
 			return nil, err
 		}
 		return nil, l.fs.SyncDir(path.Dir(l.dir))
 	}
-	if err == nil && !l.o.CleanShutdown && l.o.RecoveryPoint == 0 {
-		// A process that was killed may have made the folder a moment ago.
+	if err == nil && !l.o.CleanShutdown && l.o.RecoveryPoint == 0 && l.o.Journal == nil {
+		// A process that was killed may have made the folder a moment ago. OpenJournal
+		// does this sync once for all logs.
 		err = l.fs.SyncDir(path.Dir(l.dir))
 	}
 	if err != nil {
@@ -214,13 +218,10 @@ func (p *opening) checkTopicID(names []string) error {
 }
 
 // readTimelines reads timeline-checkpoint as it is; R19 judges it.
-func (p *opening) readTimelines(names []string) error {
-	if !slices.Contains(names, TimelineFile) {
-		return nil
-	}
-	b, err := vfs.ReadFile(p.l.fs, join(p.l.dir, TimelineFile), 16<<20)
+func (p *opening) readTimelines() error {
+	b, err := p.l.o.Journal.Read(p.l.fs, p.l.dir, TimelineFile)
 	if err != nil {
-		return err
+		return ignoreAbsent(err)
 	}
 	p.l.timelines = append([]byte{}, b...)
 	return nil

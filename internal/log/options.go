@@ -40,6 +40,8 @@ type Options struct {
 	// Checkpoints is the log directory's set of checkpoint files. A cut lowers
 	// and syncs this log's lines in it (R1 step 4). nil: that step is skipped.
 	Checkpoints *DirCheckpoints
+	// Journal is the log directory's journal. nil: checkpoints go directly to their files.
+	Journal *Journal
 	// OnOffline is called once, with the cause, when the log goes offline
 	// (DESIGN §3: the whole log directory goes with it). May be nil.
 	OnOffline func(error)

@@ -95,6 +95,7 @@ func (l *Log) removeHead(n int, start types.Offset) error {
 		if err := l.roll(l.marks.end); err != nil {
 			return err
 		}
+		l.headUnsynced = true // the new segment must be durable before the last old one is removed
 	}
 	if start > l.marks.start {
 		if err := l.raise(start); err != nil {

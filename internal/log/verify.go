@@ -84,7 +84,7 @@ func VerifyDir(fsys vfs.FS, dir string) (Report, error) {
 		}
 	}
 	v.snapshots(names)
-	v.epochs(names)
+	v.epochs()
 	if slices.Contains(names, PartitionMetadataFile) {
 		v.r.TopicID, err = readTopicID(fsys, dir)
 		v.problem(err)
@@ -285,15 +285,15 @@ func (v *verifier) snapshots(names []string) {
 
 // epochs compares the checkpoint with what the batches imply: every batch at or
 // above the first entry must have the epoch that the history gives its offset.
-func (v *verifier) epochs(names []string) {
+func (v *verifier) epochs() {
 	v.r.Implied = v.hist.Entries()
-	if !slices.Contains(names, epoch.CheckpointFile) {
+	b, err := ReadCheckpoint(v.fs, v.dir, epoch.CheckpointFile)
+	if errors.Is(err, fs.ErrNotExist) {
 		if v.hist.Len() > 0 {
 			v.corrupt(epoch.CheckpointFile, -1, "absent, the batches imply %v", &v.hist)
 		}
 		return
 	}
-	b, err := vfs.ReadFile(v.fs, join(v.dir, epoch.CheckpointFile), 64<<20)
 	if err != nil {
 		v.problem(err)
 		return

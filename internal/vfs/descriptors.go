@@ -25,6 +25,8 @@ type descriptorTable struct {
 	lent  atomic.Int64 // calls of Fd that are not yet released
 	// orphans counts descriptors that were reopened because their file was about to be removed.
 	orphans atomic.Int64
+	// evictionFailed is set once a file holds an error that only its own Sync reports.
+	evictionFailed atomic.Bool
 
 	// names is held shared to rename or remove, and exclusively to evict or reopen, which need a
 	// file's path to stay valid. So nothing waits for it while descriptors are plentiful.

@@ -146,7 +146,7 @@ func (o *osFile) evict() bool {
 	if o.id = idOf(o.f.Stat()); o.id == (fileID{}) || o.id != idOf(os.Stat(o.table.pathOf(o))) || o.users > 0 || o.dirty {
 		return false
 	}
-	o.syncErr = cmp.Or(o.syncErr, o.dropLocked())
+	o.noteEvictionLocked(o.dropLocked())
 	return true
 }
 
@@ -161,9 +161,17 @@ func (o *osFile) syncIfIdle() bool {
 		return false
 	}
 	if o.dirty {
-		o.dirty, o.syncErr = false, cmp.Or(o.syncErr, syncData(o.f))
+		o.dirty = false
+		o.noteEvictionLocked(syncData(o.f))
 	}
 	return true
+}
+
+func (o *osFile) noteEvictionLocked(err error) {
+	if err != nil {
+		o.syncErr = cmp.Or(o.syncErr, err)
+		o.table.evictionFailed.Store(true)
+	}
 }
 
 func (o *osFile) dropLocked() error {

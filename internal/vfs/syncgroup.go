@@ -24,6 +24,8 @@ const (
 type syncGroup struct {
 	// all syncs the whole file system; false if it can't or shouldn't.
 	all func(waiters int) bool
+	// syncfs is all whatever the cost; nil where it is weaker than fsync.
+	syncfs func() bool
 
 	mu sync.Mutex
 	// guards the following

@@ -47,16 +47,45 @@ func newSyncGroup(dir string) *syncGroup {
 	if err != nil {
 		return never
 	}
-	var faulty atomic.Bool // from the first fault on, every file answers for itself
-	return &syncGroup{all: func(waiters int) bool {
-		if faulty.Load() || dirtyBytes() > min(int64(waiters)*syncDirtyPerWaiter, syncDirtyMax) {
+	var faulty bool // from the first fault on, every file answers for itself
+	// Only one of several concurrent calls would see a fault, so they run one at a time.
+	var running sync.Mutex
+	var started atomic.Int64
+	syncfs := func() bool {
+		before := started.Load()
+		running.Lock()
+		defer running.Unlock()
+		if started.CompareAndSwap(before, before+1) { // otherwise one that began after this call has finished
+			faulty = faulty || unix.Syncfs(int(root.Fd())) != nil
+		}
+		return !faulty
+	}
+	return &syncGroup{syncfs: syncfs, all: func(waiters int) bool {
+		return dirtyBytes() <= min(int64(waiters)*syncDirtyPerWaiter, syncDirtyMax) && syncfs()
+	}}
+}
+
+// syncAllMin is how many directories are worth a sync of the whole file system.
+const syncAllMin = 16
+
+// SyncAll implements BulkSyncer.
+func (o osFS) SyncAll(dirs []string) bool {
+	if len(dirs) < syncAllMin || dirtyBytes() > int64(len(dirs))*syncDirtyPerWaiter {
+		return false
+	}
+	var first, st syscall.Stat_t
+	if syscall.Stat(dirs[0], &first) != nil {
+		return false
+	}
+	for _, dir := range dirs[1:] {
+		if syscall.Stat(dir, &st) != nil || st.Dev != first.Dev {
 			return false
 		}
-		if err := unix.Syncfs(int(root.Fd())); err != nil {
-			faulty.Store(true)
-		}
-		return !faulty.Load()
-	}}
+	}
+	// A group created only now could miss earlier faults.
+	found, _ := syncGroups.Load(first.Dev)
+	g, ok := found.(*syncGroup)
+	return ok && g.syncfs != nil && g.syncfs() && !o.table.evictionFailed.Load()
 }
 
 // reportsSyncFaults says whether syncfs tells of failed writes on the file system of dir.

@@ -27,6 +27,9 @@ func TestKafkaReadsOurFolders(t *testing.T) {
 	standby.stop()
 	ours := partitionFolder(t, standby.dir, "files-0")
 
+	if epochs, err := os.ReadFile(filepath.Join(ours, "leader-epoch-checkpoint")); string(epochs) != "0\n1\n0 0\n" {
+		t.Errorf("epoch checkpoint after a clean stop: %q, %v", epochs, err)
+	}
 	segments, err := filepath.Glob(filepath.Join(ours, "*.log"))
 	if err != nil || len(segments) < 3 {
 		t.Fatalf("%d segments, want several: %v", len(segments), err)

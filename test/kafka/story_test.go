@@ -20,6 +20,8 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/vfs"
 )
 
 const storyPartitions = 3
@@ -545,7 +547,7 @@ func (c *contender) folderTold(folder string, p int32, start int64) (string, err
 			}
 		}
 	}
-	raw, err := os.ReadFile(filepath.Join(folder, "leader-epoch-checkpoint"))
+	raw, err := log.ReadCheckpoint(vfs.OS(), folder, "leader-epoch-checkpoint")
 	if err != nil {
 		return "", err
 	}

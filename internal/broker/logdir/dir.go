@@ -32,6 +32,7 @@ type Dir struct {
 	FS          vfs.FS
 	Path        string
 	Checkpoints *log.DirCheckpoints
+	Journal     *log.Journal
 
 	fresh      ids.Source
 	id         string // directory.id
@@ -49,6 +50,7 @@ type Dir struct {
 	forks      forkSet // made here, or found at the start, and without a topic yet
 	partitions int     // chosen for it so far; the viewer's goroutine counts
 	room       room
+	writeBack  writeBackTimer
 	cause      atomic.Pointer[error]
 	failed     func(*Dir, error)
 }
@@ -132,6 +134,9 @@ func (d *Dir) readState(l *slog.Logger) (err error) {
 	}
 	d.recovering.Store(!d.clean)
 	if err := d.readSeen(); err != nil {
+		return err
+	}
+	if d.Journal, err = log.OpenJournal(d.FS, d.Path); err != nil {
 		return err
 	}
 	var problems []error

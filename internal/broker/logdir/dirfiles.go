@@ -173,6 +173,9 @@ func (d *Dir) finish(clean bool, epoch types.BrokerEpoch, now seenMark) error {
 	if err := d.Checkpoints.Write(); err != nil {
 		return err
 	}
+	if err := d.Journal.WriteBack(); err != nil {
+		return err
+	}
 	if !clean {
 		return nil
 	}

@@ -186,8 +186,14 @@ func (d *Dir) TakeFork(id meta.PartitionID, tp types.TopicPartition) error {
 			return err
 		}
 	}
-	// Not synced: after a crash the folder is found under either name.
-	if err := d.FS.Rename(filepath.Join(d.Path, forkFolder(id)), final); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := d.Journal.Release(final)
+	if err == nil {
+		err = d.FS.Rename(filepath.Join(d.Path, forkFolder(id)), final)
+	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = d.FS.SyncDir(d.Path) // the journal will refer to the new name
+	}
+	if err != nil {
 		if vfs.IsDiskFault(err) {
 			err = fmt.Errorf("%w: %w", log.ErrOffline, err)
 		}

@@ -45,6 +45,10 @@ func BackupOfFolders(fsys vfs.FS, cfg *config.Broker, now types.Millis) (b *back
 		if err != nil {
 			return nil, nil, fmt.Errorf("log dir %s: %w", dir, err)
 		}
+		journal, err := log.ReadJournal(fsys, dir)
+		if err != nil {
+			return nil, nil, err
+		}
 		for _, name := range names {
 			tp, ok := ParsePartitionDir(name)
 			if !ok {
@@ -55,7 +59,7 @@ func BackupOfFolders(fsys vfs.FS, cfg *config.Broker, now types.Millis) (b *back
 				return nil, nil, fmt.Errorf("%s and %s hold the same partition: move one of them out of the log dirs", other, folder)
 			}
 			seen[name] = folder
-			if err := keep(fsys, folder, tp, topics); err != nil {
+			if err := keep(fsys, journal, folder, tp, topics); err != nil {
 				return nil, nil, fmt.Errorf("cannot restore %s: %w; move it out of the log dir to continue without it (tidemark log dump can still read it)", folder, err)
 			}
 		}
@@ -97,7 +101,7 @@ func clusterOfFolders(fsys vfs.FS, cfg *config.Broker) (string, error) {
 const keptPartitionMax = 1 << 20
 
 // keep notes what one partition's folder says of itself.
-func keep(fsys vfs.FS, folder string, tp types.TopicPartition, topics map[string]*keptTopic) error {
+func keep(fsys vfs.FS, journal *log.Journal, folder string, tp types.TopicPartition, topics map[string]*keptTopic) error {
 	if tp.Partition > keptPartitionMax {
 		return fmt.Errorf("partition %d is above %d", tp.Partition, keptPartitionMax)
 	}
@@ -105,7 +109,7 @@ func keep(fsys vfs.FS, folder string, tp types.TopicPartition, topics map[string
 	if err != nil {
 		return err
 	}
-	applied, err := appliedIn(fsys, folder)
+	applied, err := appliedIn(fsys, journal, folder)
 	if err != nil {
 		return err
 	}
@@ -122,8 +126,8 @@ func keep(fsys vfs.FS, folder string, tp types.TopicPartition, topics map[string
 }
 
 // appliedIn is what a folder's log has applied (R19), an empty list for a log without records.
-func appliedIn(fsys vfs.FS, folder string) (c timeline.Checkpoint, err error) {
-	text, err := vfs.ReadFile(fsys, filepath.Join(folder, log.TimelineFile), 1<<20)
+func appliedIn(fsys vfs.FS, journal *log.Journal, folder string) (c timeline.Checkpoint, err error) {
+	text, err := journal.Read(fsys, folder, log.TimelineFile)
 	if err == nil {
 		return timeline.ParseCheckpoint(text)
 	}

@@ -13,9 +13,6 @@ import (
 	"tidemark/internal/vfs"
 )
 
-// epochFileMax bounds what is read of an epoch checkpoint: about a million elections.
-const epochFileMax = 16 << 20
-
 // newerLog finds a partition of this log dir whose history knows a later leader epoch than
 // its record: then the metadata is older than the folder, whatever was noted beside it
 // (R19). Elections write the history before the leader serves (R3) and records carry it to
@@ -45,7 +42,7 @@ func (d *Dir) newerLog(image *meta.Image) (why string, found bool) {
 // lastEpoch is the last one of a folder's epoch history, if the folder is of that topic.
 func (d *Dir) lastEpoch(name string, id types.TopicID) (types.LeaderEpoch, bool) {
 	path := filepath.Join(d.Path, name)
-	text, err := vfs.ReadFile(d.FS, filepath.Join(path, epoch.CheckpointFile), epochFileMax)
+	text, err := d.Journal.Read(d.FS, path, epoch.CheckpointFile)
 	if err != nil {
 		return 0, false
 	}

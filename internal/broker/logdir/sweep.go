@@ -86,7 +86,13 @@ func (s *Set) clearFolder(image *meta.Image, d *Dir, name string) {
 // Kafka names them, and gives its new path.
 func (d *Dir) setAside(name, suffix string) (string, error) {
 	to := filepath.Join(d.Path, name+"."+d.fresh.Fresh()+suffix)
-	err := d.FS.Rename(filepath.Join(d.Path, name), to)
+	var err error
+	if suffix == straySuffix {
+		err = d.Journal.Release(filepath.Join(d.Path, name))
+	}
+	if err == nil {
+		err = d.FS.Rename(filepath.Join(d.Path, name), to)
+	}
 	if err == nil {
 		err = d.FS.SyncDir(d.Path)
 	}

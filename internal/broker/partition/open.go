@@ -112,7 +112,7 @@ func (p *Partition) logOptions(topic config.Topic) log.Options {
 	o := log.Options{
 		FS: d.FS, Dir: filepath.Join(d.Path, p.tp.String()), TopicPartition: p.tp, TopicID: p.id,
 		Config: logConfig(topic, p.tp), Now: p.env.now, Logger: p.env.logger,
-		CleanShutdown: d.WasClean(), Keeper: p.env.keeper, Checkpoints: d.Checkpoints, Random: p.env.fresh, Rules: p.env.rules.Log,
+		CleanShutdown: d.WasClean(), Keeper: p.env.keeper, Checkpoints: d.Checkpoints, Journal: d.Journal, Random: p.env.fresh, Rules: p.env.rules.Log,
 	}
 	m := d.Checkpoints.Get(p.tp)
 	o.RecoveryPoint, o.LogStart, o.HighWatermark, o.Cleaned, o.Evidence = m.RecoveryPoint, m.LogStart, m.HighWatermark, m.Cleaned, m.Evidence
@@ -158,10 +158,11 @@ func (p *Partition) delete() string {
 	return folder
 }
 
-// close ends the partition with the node: synced and clean, unless it is offline.
-func (p *Partition) close() error {
+// beginClose ends the partition with the node: synced and clean, unless it is offline.
+// Its results are those of Log.BeginClose.
+func (p *Partition) beginClose() (finish func(synced bool) error, err error) {
 	if p.log == nil || p.deleted {
-		return nil
+		return nil, nil
 	}
 	p.endFlush()
 	p.unfollow()
@@ -173,7 +174,7 @@ func (p *Partition) close() error {
 	p.log, p.deleted = nil, true
 	if p.offline != nil {
 		l.CloseUnclean()
-		return p.offline
+		return nil, p.offline
 	}
-	return l.Close()
+	return l.BeginClose()
 }

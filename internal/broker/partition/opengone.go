@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/log"
-	"tidemark/internal/vfs"
 )
 
 // tellGone says that a partition begins empty whose records were here: the checkpoint
@@ -28,7 +27,7 @@ func (p *Partition) tellGone(rec *meta.PartitionRecord) {
 // folder is no older topic's, to be deleted. Else it is nil.
 func (p *Partition) wrongID(rec *meta.PartitionRecord) error {
 	folder := filepath.Join(p.dir.Path, p.tp.String())
-	text, err := vfs.ReadFile(p.dir.FS, filepath.Join(folder, log.TimelineFile), 1<<20)
+	text, err := p.dir.Journal.Read(p.dir.FS, folder, log.TimelineFile)
 	if err != nil || len(rec.Timelines) == 0 {
 		return nil
 	}

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -84,6 +83,7 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, fetching Fetc
 		set.shards = append(set.shards, set.newShard())
 	}
 	image := session.Image()
+	set.dirs.EnableJournals(image)
 	set.loading, set.defaults = true, set.cfg.Topic(nil)
 	for p := range image.Partitions() {
 		set.showPartition(image, p)
@@ -108,6 +108,11 @@ const progressEvery = 2 * time.Second
 // every log is open. A long wait says how far it is.
 func (set *Set) Settle(ctx context.Context) error {
 	began := clock.Now(ctx)
+	return set.awaitShards(ctx, func() { set.tellProgress(clock.Since(ctx, began)) })
+}
+
+// awaitShards waits for the events queued so far, and calls progress during a long wait.
+func (set *Set) awaitShards(ctx context.Context, progress func()) error {
 	for _, s := range set.shards {
 		done := make(chan struct{})
 		if err := s.send(ctx, event{f: func() { close(done) }}); err != nil {
@@ -121,7 +126,7 @@ func (set *Set) Settle(ctx context.Context) error {
 			if over {
 				break
 			}
-			set.tellProgress(clock.Since(ctx, began))
+			progress()
 		}
 	}
 	return nil
@@ -141,29 +146,4 @@ func (set *Set) tellProgress(took time.Duration) {
 	}
 	rest := time.Duration(float64(took) / float64(open) * float64(total-open))
 	set.env.logger.Info("opening partitions", "open", open, "of", total, "perSecond", int(float64(open)/took.Seconds()), "remaining", rest.Round(time.Second))
-}
-
-// Close closes every log on its shard, and the shards; false if one did not close cleanly.
-func (set *Set) Close() bool {
-	var unclean atomic.Bool
-	var work sync.WaitGroup
-	for p := range set.All() {
-		clock.Go(set.env.ctx, &work, func() {
-			done := make(chan struct{})
-			var fault error
-			err := p.shard.send(context.Background(), event{p: p, f: func() { fault = p.close(); close(done) }})
-			if err == nil {
-				_, err = clock.Wait(context.WithoutCancel(set.env.ctx), clock.Forever, done)
-			}
-			if err = errors.Join(err, fault); err != nil {
-				unclean.Store(true)
-				set.env.logger.Error("partition wasn't closed cleanly", "err", err)
-			}
-		})
-	}
-	clock.Join(set.env.ctx, &work)
-	for _, s := range set.shards {
-		s.close()
-	}
-	return !unclean.Load()
 }

@@ -204,7 +204,11 @@ type verifyRow struct {
 }
 
 func (c *logVerifyCmd) Run(s cmdenv.Streams) error {
-	r, err := log.VerifyDir(vfs.OS(), c.Path)
+	dir, err := filepath.Abs(c.Path) // the journal is in the parent directory
+	if err != nil {
+		return err
+	}
+	r, err := log.VerifyDir(vfs.OS(), dir)
 	if err != nil {
 		return err
 	}
@@ -239,11 +243,14 @@ type epochRow struct {
 }
 
 func (c *logEpochsCmd) Run(s cmdenv.Streams) error {
-	file := c.Path
+	file, err := filepath.Abs(c.Path)
+	if err != nil {
+		return err
+	}
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		file = filepath.Join(file, epoch.CheckpointFile)
 	}
-	data, err := os.ReadFile(file)
+	data, err := log.ReadCheckpoint(vfs.OS(), filepath.Dir(file), filepath.Base(file))
 	if err != nil {
 		return err
 	}

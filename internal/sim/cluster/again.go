@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/log"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/vfs"
 )
 
 // What the checkers permit where the store was put back in silence, and whoever starts
@@ -137,7 +137,7 @@ func (m *Machine) noteHistories() {
 		if !strings.Contains(name, "-") {
 			continue
 		}
-		text, err := vfs.ReadFile(m.Mem, kernel.LogDir+"/"+name+"/"+epoch.CheckpointFile, 1<<20)
+		text, err := log.ReadCheckpoint(m.Mem, kernel.LogDir+"/"+name, epoch.CheckpointFile)
 		if err != nil {
 			continue
 		}

@@ -584,7 +584,7 @@ func (j *Judge) isrHoldsTop(l *ledger, r *meta.PartitionRecord, why string) {
 // epochDurable demands that an election is on the disk before the leader serves (R3).
 func (j *Judge) epochDurable(m *Machine, h *Held, e types.LeaderEpoch) {
 	var entries []epoch.Entry
-	b, err := m.durable(kernel.LogDir + "/" + h.Part.Name().String() + "/" + epoch.CheckpointFile)
+	b, err := m.durable(kernel.LogDir+"/"+h.Part.Name().String(), epoch.CheckpointFile)
 	if err == nil {
 		entries, err = epoch.ParseCheckpoint(b)
 	}
@@ -651,8 +651,8 @@ func (j *Judge) epochBegins(m *Machine, h *Held, v log.View, oldEnd types.Offset
 }
 
 // durable reads a file as a loss of power would leave it.
-func (m *Machine) durable(name string) ([]byte, error) {
-	return vfs.ReadFile(m.Mem.CrashClone(vfs.CrashConfig{}), name, 1<<20)
+func (m *Machine) durable(dir, file string) ([]byte, error) {
+	return log.ReadCheckpoint(m.Mem.CrashClone(vfs.CrashConfig{}), dir, file)
 }
 
 // final compares all replicas once more, byte for byte.

@@ -83,6 +83,9 @@ func (r *FS) FreeBytes(dir string) (int64, error) {
 	return r.Disk.FreeBytes(dir)
 }
 
+// SyncAll implements vfs.BulkSyncer.
+func (r *FS) SyncAll(dirs []string) bool { return vfs.SyncAll(r.Disk, dirs) }
+
 // Create implements vfs.FS.
 func (r *FS) Create(name string) (vfs.File, error) { return r.open(name, r.Disk.Create) }
 

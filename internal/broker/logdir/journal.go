@@ -1,0 +1,53 @@
+package logdir
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/vfs"
+)
+
+// WriteBackInterval is how often WriteBackJournals must be called.
+const WriteBackInterval types.Millis = 2000
+
+// maxPostponed is how many intervals a busy journal's write-back may wait.
+const maxPostponed = 30
+
+// writeBackTimer keeps write-backs out of the way of an election or failover in progress.
+type writeBackTimer struct {
+	version   int64
+	postponed int
+	failing   bool
+}
+
+func (t *writeBackTimer) due(version int64) bool {
+	busy := version != t.version || t.failing
+	t.version = version
+	if t.postponed++; busy && t.postponed < maxPostponed {
+		return false
+	}
+	t.postponed = 0
+	return true
+}
+
+// EnableJournals turns the journals on or off according to the cluster's feature level.
+func (s *Set) EnableJournals(image *meta.Image) {
+	for _, d := range s.dirs {
+		d.Journal.Enable(image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState)
+	}
+}
+
+// WriteBackJournals updates the partitions' checkpoint files from the journals that are due.
+func (s *Set) WriteBackJournals() {
+	for _, d := range s.dirs {
+		if d.Failure() != nil || !d.writeBack.due(d.Journal.Version()) {
+			continue
+		}
+		err := d.Journal.WriteBack()
+		d.writeBack.failing = err != nil
+		if vfs.IsDiskFault(err) {
+			d.Fail(err)
+		} else if err != nil {
+			s.o.Logger.Warn("cannot update checkpoint files; the journal keeps their content", "dir", d.Path, "err", err)
+		}
+	}
+}
