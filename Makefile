@@ -94,6 +94,11 @@ bench-cpu: $(BIN) ## broker CPU as ratios to a warmed-up Apache Kafka (needs kca
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench 'BrokerCPU/$(F)' -benchtime 1x -timeout 30m ./test/kafka/
 
+.PHONY: bench-recovery
+bench-recovery: $(BIN) $(RELEASE_BIN) ## failover, failback, switchover, startup and shutdown against the disk and the last release; F selects cases, F=. all
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -v -timeout 2h -run '^TestRecovery$$/($(or $(F),Sides-2000|Failback|Shutdown))/$(BUILD)' ./test/perf/
+
 kafka: $(BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 25m ./test/kafka/...
