@@ -109,6 +109,12 @@ func (s *story) electUncleanly(ctx context.Context) error {
 		return err
 	}
 	if err := s.restartSource(ctx, func() error {
+		// These have not changed since the copy, but were perhaps only in the journal then.
+		for _, name := range []string{"leader-epoch-checkpoint", "timeline-checkpoint"} {
+			if err := os.Rename(filepath.Join(folder, name), filepath.Join(slept, name)); err != nil {
+				return err
+			}
+		}
 		return errors.Join(os.RemoveAll(folder), os.Rename(slept, folder))
 	}); err != nil {
 		return err
