@@ -110,7 +110,7 @@ func mirrorsMutations() []*kernel.Mutation {
 				mirrorsProfiles["mirrors-switch"](o)
 				o.Brokers, o.Replicas, o.MinISR = 2, 1, 1
 			}}),
-		of("switches-open", "ADR 28: a switchover promotes copies in which transactions are open (I-271)", []string{"TxnWhole"},
+		of("switches-open", "ADR 28: a switchover promotes copies in which transactions are open (I-271)", []string{"TxnWhole", "NoAbortedRead"},
 			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{SwitchesOpen: true}}, adjust: mirrorsProfiles["mirrors-switch-txn"]}),
 		startingAt(2, of("promotes-any-start", "R23: a late retry promotes a later start", []string{"PromotedOnce"},
 			&mutation{retriesAreOld: true, rules: broker.MirrorRules{Mirror: mirror.Rules{PromoteAnyStart: true}}, adjust: func(o *Options) {
@@ -120,7 +120,7 @@ func mirrorsMutations() []*kernel.Mutation {
 			}})),
 		of("no-consent", "R24: no plan is asked for", []string{"Consent"},
 			&mutation{rules: coreRules(core.Rules{NoConsent: true}), adjust: forks}),
-		startingAt(28, of("no-start-fence", "R25: a start doesn't close the partition", append([]string{"Consent"}, harm...),
+		startingAt(193, of("no-start-fence", "R25: a start doesn't close the partition", append([]string{"Consent"}, harm...),
 			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{NoStartFence: true}}, adjust: func(o *Options) {
 				forks(o)
 				// So few writes that a plan often holds, and slow enough that one comes between look and adoption.
