@@ -397,10 +397,12 @@ func (r returnCase) kills() {
 	r.write(r.kafka, rebuilt, 0, 5, "unmirrored")
 	r.transact(r.here, orders, 60)
 	r.transact(r.here, rebuilt, 10)
+	r.commit(r.here, "kills", orders, 50)
 	want, killed := r.read(r.here, orders, rebuilt), map[string]bool{}
 	r.start(status.ReturnRequest{Rebuild: []string{rebuilt}})
 	r.watch(killed, isDone)
 	r.t.Log("killed in", killed)
+	r.awaitCommitted(r.kafka, "kills", orders, 50)
 	r.requireEqual(want, r.read(r.kafka, orders, rebuilt))
 	r.requireSettings(orders)
 	r.awaitStandby(r.kafka, orders, rebuilt)
