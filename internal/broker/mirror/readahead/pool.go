@@ -77,7 +77,7 @@ func (p *Pool) Open(partition source.FetchPartition, last Sample, highWatermark 
 }
 
 // ceiling is how full ranges may make the budget. The rest is left to live partitions.
-func (p *Pool) ceiling() int64 { return p.Budget.Size() / 16 * 13 }
+func (p *Pool) ceiling() int64 { return p.Budget.Size() / 8 * 7 }
 
 // reservation is the memory for a response of the expected size, or with one unexpectedly large batch.
 func (p *Pool) reservation(expected int) int64 {
@@ -87,7 +87,8 @@ func (p *Pool) reservation(expected int) int64 {
 // rangeBytes is the most that one range may request now.
 func (p *Pool) rangeBytes() int {
 	cfg := p.link.Client.Config()
-	limit := min(int64(p.window.bytes), int64(cfg.FetchMaxPartitionBytes), int64(cfg.FetchMaxBytes), p.Budget.Size()/16)
+	share := max(p.Budget.Size()/16-responseOverhead, responseOverhead)
+	limit := min(int64(p.window.bytes), int64(cfg.FetchMaxPartitionBytes), int64(cfg.FetchMaxBytes), share)
 	if rate := p.link.Throttle.Rate(); rate > 0 {
 		limit = min(limit, rate/4+1)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	initialConnections = 8
+	initialConnections = 16
 	initialRangeBytes  = 1 << 20
 	minRangeBytes      = 128 << 10
 	maxRangeBytes      = 64 << 20
@@ -48,6 +48,8 @@ type density struct {
 	batchBytes, batchOffsets float64 // moving averages
 	largestBatch             int
 	margin                   float64
+	// slack is the size of a large recent batch if sizes vary, and decays to 0 if they do not.
+	slack float64
 }
 
 func (d *density) observe(s Sample) {
@@ -59,16 +61,25 @@ func (d *density) observe(s Sample) {
 	d.batchBytes += weight * (float64(s.bytes)/n - d.batchBytes)
 	d.batchOffsets += weight * (max(float64(s.End.Offset-s.base)/n, 1) - d.batchOffsets)
 	d.largestBatch = max(d.largestBatch, s.largest)
+	if d.slack *= 0.98; float64(s.largest) > d.batchBytes*(1+minMargin) {
+		d.slack = max(d.slack, float64(s.largest))
+	}
 	d.margin = max(d.margin*0.98, minMargin)
 }
 
 // fellShort widens the margin after a range left a gap, which costs a round trip.
-func (d *density) fellShort() { d.margin = min(d.margin+initialMargin, maxMargin) }
+func (d *density) fellShort() { d.margin = min(d.margin+2*minMargin, maxMargin) }
 
 // fit returns how many offsets a range of at most limit bytes covers, and the bytes to request.
-// It counts in batches, because the part of a batch at the end of a response is wasted.
+// A response starts with the whole batch that holds its offset. Among equal batches, a span of
+// whole batches makes up for that; otherwise the request needs room for one more.
 func (d *density) fit(limit int) (span types.Offset, bytes int) {
 	padded := d.batchBytes * (1 + d.margin)
-	batches := max(math.Floor(float64(limit)/padded), 1)
-	return types.Offset(min(math.Round(batches*d.batchOffsets), math.MaxInt32)), min(int(batches*padded), limit)
+	batches, slack := math.Floor(float64(limit)/padded), 0.0
+	if d.slack > d.batchBytes/2 {
+		slack = min(max(d.slack, d.batchBytes), float64(limit)/2)
+		batches = (float64(limit) - slack) / padded
+	}
+	batches = max(batches, 1)
+	return types.Offset(min(math.Round(batches*d.batchOffsets), math.MaxInt32)), min(int(batches*padded+slack), limit)
 }
