@@ -268,7 +268,7 @@ func (v *verification) walkRecords(ctx context.Context, p *verified, out *status
 		v.result.Bytes += a.bytes
 		out.Bytes += a.bytes
 		a.bytes = 0
-		v.progress(false)
+		v.progress()
 		if x, err = a.next(ctx, p.to); err == nil {
 			y, err = b.next(ctx, p.to)
 		}

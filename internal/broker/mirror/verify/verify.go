@@ -236,7 +236,7 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 	}
 	v.result.Equal = v.result.Equal && out.Difference == ""
 	v.verifier.prove(p.id, provedTo{startID: p.startID, to: out.VerifiedTo})
-	v.progress(true)
+	v.progress()
 	return nil
 }
 
@@ -303,13 +303,13 @@ func (v *verification) walkBatches(ctx context.Context, p *verified, out *status
 		v.result.Bytes += int64(len(a))
 		*from = min(h.NextOffset(), p.to)
 		out.VerifiedTo = *from
-		v.progress(false)
+		v.progress()
 	}
 }
 
-// progress reports now and then, or at once.
-func (v *verification) progress(now bool) {
-	if v.report == nil || (!now && clock.Since(v.verifier.env.Ctx, v.reported) < 200*time.Millisecond) {
+// progress reports at intervals, because each report lists every partition so far.
+func (v *verification) progress() {
+	if v.report == nil || clock.Since(v.verifier.env.Ctx, v.reported) < 200*time.Millisecond {
 		return
 	}
 	v.reported = clock.Now(v.verifier.env.Ctx)
