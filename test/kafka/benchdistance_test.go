@@ -73,7 +73,7 @@ func (r regions) liveLag(b *testing.B, backlog string, mib int64) {
 	lagDuring(b, producer, consumer, wait)         // warm-up
 	b.ReportMetric(lagDuring(b, producer, consumer, wait), "quiet-p99-ms")
 	b.ReportMetric(lagDuring(b, producer, consumer, func() {
-		alter := exec.Command(n.Bin, "mirror", "alter", "standby", "--topics", "live|"+backlog)
+		alter := exec.Command(n.Bin, "mirror", "alter", "standby", "--yes", "--topics", "live|"+backlog)
 		alter.Env, alter.Stderr = append(os.Environ(), "TIDEMARK_API=http://"+n.http), os.Stderr
 		if err := errors.Join(n.Launch(alter), alter.Wait()); err != nil {
 			b.Fatal(err)
