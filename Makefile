@@ -78,7 +78,14 @@ bench-mirror: $(BIN) ## benchmarks of whole processes beside Apache Kafka and Mi
 	test/kafka/fetch-kafka .cache/kafka
 	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -run '^$$' -bench . -benchtime 1x -timeout 60m ./test/kafka/
+	  $(GO) test -tags kafka -run '^$$' -bench . -skip BenchmarkDistance -benchtime 1x -timeout 60m ./test/kafka/
+
+.PHONY: bench-distance
+bench-distance: $(BIN) ## mirroring at an 80 ms round trip: F=Relay, or Packets (needs root and iproute2); both without
+	test/kafka/fetch-kafka .cache/kafka
+	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
+	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -run '^$$' -bench 'Distance$(F)' -benchtime 1x -timeout 30m ./test/kafka/
 
 bench-release: $(BIN) $(RELEASE_BIN) ## catch-up speed, memory and CPU as ratios to the last release
 	test/kafka/fetch-kafka .cache/kafka
