@@ -90,8 +90,8 @@ func (c *Copier) classify(l *lanes, w *want) {
 		return
 	}
 	lag, threshold := status.Lag.Bytes, int64(min(backlogBytes, c.link.Client.Config().FetchMaxPartitionBytes))
-	if lag == 0 {
-		lag = min(status.Lag.Records, backlogBytes) * assumedRecordBytes
+	if lag == 0 { // status.Lag is empty until the first response after an adoption
+		lag = min(max(int64(status.Facts.End-q.Offset), 0), backlogBytes) * assumedRecordBytes
 	}
 	load := lag + r.lastBytes
 	if r.lagging = load >= threshold || r.lagging && load > threshold/8; r.lagging {
