@@ -40,6 +40,14 @@ test('a newcomer clicks through the demo', async (t) => {
     await page.see('topic "nope": not found');
   });
 
+  await t.test('another site’s name for the node gets nothing', async () => {
+    const other = await page.context().browser().newPage();
+    await other.goto(`${url.replace('127.0.0.1', 'other.test')}healthz`);
+    const statusOf = (path, method) => other.evaluate(([path, method]) => fetch(path, { method }).then((r) => r.status), [path, method]);
+    assert.deepEqual([await statusOf('/api/v1/mirrors', 'GET'), await statusOf('/api/v1/mirrors/standby/failover', 'POST')], [403, 403]);
+    await other.close();
+  });
+
   await t.test('overview', async () => {
     await page.view('overview');
     await page.see(/^Yes/);

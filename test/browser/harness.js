@@ -49,7 +49,7 @@ export async function startNode(t, ...args) {
 export async function openConsole(t, url) {
   const browser = await chromium.launch({
     executablePath: process.env.CHROMIUM ?? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim(),
-    args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
+    args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP other.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
   });
   t.after(() => browser.close());
   const page = await browser.newPage({ viewport: { width: 1360, height: 860 }, locale: 'en-US' });

@@ -50,8 +50,8 @@ function failure(error) {
   return { ok: false, headline: reported ? 'The operation did not complete.' : 'The outcome is unknown. Check the overview before you try again.', details: el('p', visible(messageOf(error))) };
 }
 
-/** @param {{ operation: Operation }} props */
-export function Flow({ operation }) {
+/** @param {{ operation: Operation, onEnd?: () => void }} props */
+export function Flow({ operation, onEnd }) {
   const [values, setValues] = useState(() => Object.fromEntries(operation.fields.map((f) => [f.name, f.initial ?? ''])));
   const [{ busy, error, plan, progress, result }, setState] = useState(
     /** @type {{ busy?: boolean, error?: string, plan?: Plan, progress?: { text: string, fraction?: number }, result?: Result }} */ ({}));
@@ -62,6 +62,7 @@ export function Flow({ operation }) {
   const run = async (/** @type {Plan} */ confirmed) => {
     setState({ progress: { text: 'Starting…' } });
     setState({ result: await confirmed.run((text, fraction) => setState((s) => (s.progress ? { progress: { text, fraction } } : s))).catch(failure) });
+    onEnd?.();
   };
   const step = result ? 3 : progress ? 2 : plan ? 1 : 0;
   return card(operation.title, el('p.muted', operation.about),

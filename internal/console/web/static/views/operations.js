@@ -1,4 +1,5 @@
 import { h } from '../lib/preact.js';
+import { useState } from '../lib/hooks.js';
 import { get } from '../api.js';
 import { time } from '../format.js';
 import { Flow } from '../operations/flow.js';
@@ -28,10 +29,11 @@ function Drills({ mirror, session }) {
 export function Operations(props) {
   const { session, mirror, query } = props;
   const chosen = operations.get(query.get('op') ?? '') ?? drill;
+  const [ended, setEnded] = useState(0); // reloads the lists, which would otherwise contradict a result
   const deleted = query.get('delete');
   const operation = deleted ? deleteDrill(deleted) : query.has('abort') ? abortReturn(mirror) : chosen(mirror);
   return page('Operations', `Mirror ${mirror} on cluster ${session.clusterId}`,
     el('.tabs', [...operations].map(([op, make]) => h('a', { href: href('operations', { op }), 'aria-current': make === chosen ? 'page' : undefined }, make(mirror).title))),
-    session.readOnly ? notice('plain', 'Operations need the admin token.') : h(Flow, { operation }),
-    chosen === drill && h(Drills, props), chosen === returnToKafka && h(LatestReturn, props));
+    session.readOnly ? notice('plain', 'Operations need the admin token.') : h(Flow, { operation, onEnd: () => setEnded(ended + 1) }),
+    chosen === drill && h(Drills, { ...props, key: ended }), chosen === returnToKafka && h(LatestReturn, { ...props, key: ended }));
 }
