@@ -266,7 +266,11 @@ func gates() []gate {
 		}},
 		// Below it a switchover goes as it did before; what it writes from there on, no older program reads.
 		{level: meta.LevelAttempts, below: func(*upgrade) {}, within: func(*upgrade) {}},
-		{level: meta.LevelSourceState, below: func(*upgrade) {}, within: func(*upgrade) {}},
+		{level: meta.LevelSourceState, below: func(u *upgrade) {
+			u.command(u.nodes[0], 1, "needs feature level 5", "mirror", "alter", "m", "-c", "mirror.rpo.ms=60000", "--yes")
+		}, within: func(u *upgrade) {
+			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.rpo.ms=60000", "--yes")
+		}},
 	}
 }
 

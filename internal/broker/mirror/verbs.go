@@ -28,6 +28,9 @@ func (m *Mirrors) Create(ctx context.Context, spec mirrorconfig.Spec) error {
 	if err := mirrorconfig.CheckClientLevel(rec.ClientConfig, m.env.Node.Image()); err != nil {
 		return err
 	}
+	if err := mirrorconfig.CheckSettingsLevel(rec.Settings, m.env.Node.Image()); err != nil {
+		return err
+	}
 	rec.CreatedAt = m.env.Node.Now()
 	if err := mirrorconfig.PlanStart(&rec, m.env.Config.Mirror, m.env.Node.Image()); err != nil {
 		return fmt.Errorf("mirror %s: %w", spec.Name, err)

@@ -18,3 +18,14 @@ func CheckClientLevel(props map[string]string, image *meta.Image) error {
 	}
 	return nil
 }
+
+// CheckSettingsLevel rejects settings that would stop the mirror on an older node.
+func CheckSettingsLevel(settings map[string]string, image *meta.Image) error {
+	level := image.FeatureLevel(meta.FeatureMetadata)
+	for _, key := range []string{"mirror.max.connections.per.source.broker", "mirror.retention.bytes", "mirror.retention.ms", "mirror.rpo.ms", "mirror.transaction.sample.ms"} {
+		if _, set := settings[key]; set && level < meta.LevelSourceState {
+			return fmt.Errorf("%w: %s needs feature level %d and the cluster is at %d; run tidemark cluster upgrade, or set it on the nodes", ErrSpec, key, meta.LevelSourceState, level)
+		}
+	}
+	return nil
+}
