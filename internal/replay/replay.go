@@ -15,6 +15,7 @@ package replay
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -170,6 +171,9 @@ type names struct{ list timeline.List }
 
 func lineage(e *vault.Entry) (names, error) {
 	text, ok := e.TimelinesBefore.(string)
+	if raw, fresh := e.TimelinesBefore.(json.RawMessage); fresh { // saved by this process, and never decoded
+		ok = json.Unmarshal(raw, &text) == nil
+	}
 	if !ok {
 		return names{}, nil
 	}

@@ -113,8 +113,12 @@ test('three nodes with tokens, through one of them', async (t) => {
     }
     await openEntry(3); // another replica's copy of the same records
     await page.getByLabel('Topic', { exact: true }).fill('recovered');
-    await page.push('Preview');
-    await page.see('There is nothing to write');
+    for (const partition of ['0', '1', '2']) {
+      await page.getByLabel('Partition', { exact: true }).fill(partition);
+      await page.push('Preview');
+      await page.see('There is nothing to write');
+      await page.push('Back');
+    }
   });
 
   await t.test('the read-only token sees no records and changes nothing', async () => {
