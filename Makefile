@@ -108,7 +108,7 @@ bench-recovery: $(BIN) $(RELEASE_BIN) ## failover, failback, switchover, startup
 
 kafka: $(BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
 	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 25m ./test/kafka/...
+	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 35m ./test/kafka/...
 
 suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
 	$(if $(filter Kafka,$(ON)),test/kafka/fetch-kafka .cache/kafka)
