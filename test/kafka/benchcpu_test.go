@@ -35,7 +35,8 @@ type cpuBroker struct {
 func (s cpuBroker) kcat(b *testing.B, secure bool, args ...string) []byte {
 	connect := []string{"-b", s.plain}
 	if secure {
-		connect = []string{"-b", s.tls, "-X", "security.protocol=ssl", "-X", "ssl.ca.location=" + s.ca}
+		// With Nagle's algorithm, kcat is several times slower over TLS.
+		connect = []string{"-b", s.tls, "-X", "socket.nagle.disable=true", "-X", "security.protocol=ssl", "-X", "ssl.ca.location=" + s.ca}
 	}
 	out, err := exec.CommandContext(b.Context(), "kcat", append(connect, args...)...).CombinedOutput()
 	if err != nil {
