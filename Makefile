@@ -58,8 +58,8 @@ demo: $(BIN) ## a source and a standby in one process: mirror, unclean election,
 test: ## unit, property, vector and end-to-end tests
 	$(GO) test -short -p 3 -parallel 6 -timeout 30m ./...
 
-test-slow: ## the simulator's mutation searches and profile sweeps, which make test shortens
-	$(GO) test -timeout 30m ./internal/sim/...
+test-slow: ## what make test shortens or skips: simulator searches and sweeps, and forming a cluster from seeds
+	$(GO) test -timeout 30m ./internal/sim/... ./internal/cli/nodecmd
 
 explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
 	$(BIN) sim --exhaustive --for $(T) -j 2
