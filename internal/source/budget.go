@@ -2,8 +2,6 @@ package source
 
 import (
 	"context"
-	"math/bits"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -99,36 +97,4 @@ func (f *frame) release() {
 	returnBuffer(f.bytes)
 	f.bytes = nil
 	f.budget.release(f.taken)
-}
-
-// Buffers are pooled by powers of two from 4 KiB to 64 MiB.
-const (
-	bufferBitsMin = 12
-	bufferBitsMax = 26
-)
-
-var bufferPools [bufferBitsMax - bufferBitsMin + 1]sync.Pool
-
-func bufferClass(n int) int {
-	return max(bits.Len(uint(max(n, 1)-1)), bufferBitsMin) - bufferBitsMin
-}
-
-func takeBuffer(n int) []byte {
-	class := bufferClass(n)
-	if class >= len(bufferPools) {
-		return make([]byte, n)
-	}
-	if p, ok := bufferPools[class].Get().(*[]byte); ok {
-		return (*p)[:n]
-	}
-	return make([]byte, n, 1<<(class+bufferBitsMin))
-}
-
-func returnBuffer(b []byte) {
-	class := bufferClass(cap(b))
-	if class >= len(bufferPools) || cap(b) != 1<<(class+bufferBitsMin) {
-		return
-	}
-	b = b[:0]
-	bufferPools[class].Put(&b)
 }
