@@ -39,6 +39,7 @@ type Client struct {
 	log    *slog.Logger
 	budget *Budget
 	agent  string
+	sharer fetchSharer
 	// over, if not nil, takes the place of connections: the simulator's network.
 	over func(types.BrokerID) Exchange
 

@@ -45,8 +45,9 @@ func (s *Session) askAgain(asked []types.TopicPartition) {
 // source throttles it, and returns ErrThrottled once that has taken longer than
 // the request timeout. The caller releases the response.
 func (c *Client) FetchAt(ctx context.Context, broker types.BrokerID, p FetchPartition) (*FetchedPartition, *FetchAnswer, error) {
-	for began := time.Now(); ; p.MaxBytes = ShrinkFetch(p.MaxBytes) {
-		a, err := c.fetchOne(ctx, broker, p)
+	fetch := c.fetchShared
+	for began := time.Now(); ; p.MaxBytes, fetch = ShrinkFetch(p.MaxBytes), c.fetchOne {
+		a, err := fetch(ctx, broker, p)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -27,6 +27,8 @@ type FetchPartition struct {
 	LastEpoch types.LeaderEpoch
 	// OmitLastEpoch keeps LastEpoch out of the request, for a log without an epoch history.
 	OmitLastEpoch bool
+	// NoRecords lets FetchAt return no records: the caller only compares epochs.
+	NoRecords bool
 	// LogStart is the asker's log start; said only by a replica's session.
 	LogStart types.Offset
 	// Tail is the end of the asker's log, if it is to be compared; said only by a replica's session.

@@ -91,7 +91,7 @@ func (view *SourceView) asker(ctx context.Context, k *looked) core.Ask {
 		reply := replica.Reply{To: r, LogStart: types.NoOffset, HighWatermark: types.NoOffset}
 		p, a, err := view.client.FetchAt(ctx, k.leader.broker, source.FetchPartition{
 			TopicPartition: k.c.tp, TopicID: k.leader.topic, Offset: r.Offset, CurrentEpoch: r.LeaderEpoch, LastEpoch: r.LastEpoch, MaxBytes: 1,
-			OmitLastEpoch: k.leader.noEpochs.Load(),
+			OmitLastEpoch: k.leader.noEpochs.Load(), NoRecords: true,
 		})
 		if err != nil {
 			return reply, err

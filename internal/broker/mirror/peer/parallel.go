@@ -13,7 +13,7 @@ import (
 )
 
 // partsAtOnce bounds the partitions that a verb works on at one time on a node.
-const partsAtOnce = 32
+const partsAtOnce = 128
 
 // InParallel runs f for each partition, some at a time, until ctx ends. f gives its outcome in
 // out; one that panics is refused, and takes neither the node nor the others with it.
