@@ -64,6 +64,9 @@ var (
 	errLast = errors.New("the response closes the connection")
 )
 
+// smallRecordBytes is the size of a first TLS record below which a client is taken to write in pieces.
+const smallRecordBytes = 1 << 10
+
 // lastWait is how long a client may take to close a connection by itself after an answer that
 // ends it. Java's (4.4) may forget an end that it meets in the same round as the answer.
 const lastWait = time.Second
@@ -75,8 +78,8 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 		c.login = newLoginGate(l.Login(l.TLS != nil))
 	}
 	if l.TLS != nil {
-		c.tls = tls.Server(nc, l.TLS)
-		c.nc = c.tls
+		secure := newBatchingTLS(nc, l.TLS)
+		c.tls, c.nc = secure.Conn, secure
 	}
 	c.in = bufio.NewReaderSize(c.nc, 8<<10)
 	c.out = newWriter(c.nc, s.opts.StallTimeout)
@@ -313,6 +316,9 @@ func (c *conn) readBy(wait time.Duration) error {
 func (c *conn) fill(b []byte) error {
 	if _, err := c.in.Discard(4); err != nil {
 		return err
+	}
+	if secure, ok := c.nc.(batchingTLS); ok && c.in.Buffered() < min(len(b), smallRecordBytes) {
+		acknowledgeNow(secure.socket.Conn)
 	}
 	for len(b) > 0 {
 		if c.in.Buffered() == 0 {
