@@ -75,6 +75,6 @@ func keysFlush() []key {
 		{name: "log.flush.acks", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.LogFlushAcks }, own: true, doc: "Sync records to the leader's disk before acknowledging an acks=all write (group commit)."},
 		{name: "log.dir.reserve.bytes", def: "33554432", rule: longs(0), bind: func(b *Broker) any { return &b.LogDirReserveBytes }, own: true, doc: "Space set aside in each log directory so that metadata and checkpoints can be written on a full disk; at most a quarter of the disk. 0 disables the reserve."},
 		{name: "num.recovery.threads.per.data.dir", def: "4", rule: ints(1, 1024), bind: func(b *Broker) any { return &b.NumRecoveryThreadsPerDir }, doc: "Partitions opened concurrently per log directory."},
-		{name: "num.shards", def: "64", rule: ints(1, 1024), bind: func(b *Broker) any { return &b.NumShards }, own: true, doc: "Number of partition event loops. It limits concurrent disk operations during startup and failover."},
+		{name: "num.shards", def: "256", rule: ints(1, 1024), bind: func(b *Broker) any { return &b.NumShards }, own: true, doc: "Number of partition event loops. It limits concurrent disk operations during startup and failover."},
 	}
 }

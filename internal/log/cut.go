@@ -392,11 +392,8 @@ func (l *Log) syncCut(s *segment, data vfs.File) error {
 			return err
 		}
 	}
-	if err := data.Sync(); err != nil {
-		return err
-	}
 	l.folderChanged = false
-	return l.fs.SyncDir(l.dir)
+	return vfs.SyncTogether(l.fs, []vfs.File{data}, l.dir)
 }
 
 // reopenForWriting opens a segment that was sealed so that it can be written

@@ -48,3 +48,6 @@ func (d *disk) failure() error {
 // Link implements vfs.FS. A file that can't be linked is copied: what a file system
 // says to a link that it doesn't know differs, and a link writes no records.
 func (d *disk) Link(from, to string) error { return d.FS.Link(from, to) }
+
+// SyncAll implements vfs.BulkSyncer.
+func (d *disk) SyncAll(dirs []string) bool { return vfs.SyncAll(d.FS, dirs) }

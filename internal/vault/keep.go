@@ -180,11 +180,16 @@ func (v *Vault) renew(id string, at types.Millis) (still bool, err error) {
 }
 
 func (v *Vault) writeManifest(dir string, e *Entry) error {
-	data, err := json.MarshalIndent(e, "", "  ")
+	data, err := encodeManifest(e)
 	if err != nil {
 		return err
 	}
-	return vfs.WriteAtomic(v.opts.FS, path.Join(dir, manifestFile), append(data, '\n'))
+	return vfs.WriteAtomic(v.opts.FS, path.Join(dir, manifestFile), data)
+}
+
+func encodeManifest(e *Entry) ([]byte, error) {
+	data, err := json.MarshalIndent(e, "", "  ")
+	return append(data, '\n'), err
 }
 
 // settle syncs an entry that was found, once per process, before a cut relies on
@@ -311,11 +316,20 @@ func (v *Vault) write(r *log.Removal, e *Entry) error {
 	if err := fsys.MkdirAll(temp); err != nil {
 		return err
 	}
-	if err := fsys.SyncDir(v.opts.Dir); err != nil {
+	files := &vfs.FileSet{FS: fsys}
+	if err := errors.Join(v.writeFiles(files, temp, r, e), files.Close()); err != nil {
 		return err
 	}
+	if err := fsys.Rename(temp, dir); err != nil {
+		return err
+	}
+	return fsys.SyncDir(path.Dir(dir))
+}
+
+// writeFiles makes an entry's records and manifest durable in its temporary directory.
+func (v *Vault) writeFiles(files *vfs.FileSet, temp string, r *log.Removal, e *Entry) error {
 	for i := range r.Ranges {
-		file, err := v.writeRange(temp, &r.Ranges[i])
+		file, err := v.writeRange(files, temp, &r.Ranges[i])
 		if err != nil {
 			return err
 		}
@@ -326,17 +340,18 @@ func (v *Vault) write(r *log.Removal, e *Entry) error {
 		held += f.Bytes
 	}
 	assert.That(held == e.Bytes, "I-04: entry %s holds %d bytes of a removal of %d", e.ID, held, e.Bytes)
-	if err := v.writeManifest(temp, e); err != nil {
+	manifest, err := encodeManifest(e)
+	if err != nil {
 		return err
 	}
-	if err := fsys.Rename(temp, dir); err != nil {
+	if err := files.Copy(path.Join(temp, manifestFile), bytes.NewReader(manifest), 0, int64(len(manifest))); err != nil {
 		return err
 	}
-	return fsys.SyncDir(path.Dir(dir))
+	return files.Sync(temp, v.opts.Dir)
 }
 
-// writeRange links or copies one range and syncs it.
-func (v *Vault) writeRange(dir string, g *log.RemovedRange) (FileEntry, error) {
+// writeRange links and syncs one range, or copies it into files.
+func (v *Vault) writeRange(files *vfs.FileSet, dir string, g *log.RemovedRange) (FileEntry, error) {
 	file := FileEntry{Name: segmentName(g), From: g.From, To: g.To, Bytes: g.Len}
 	name := path.Join(dir, file.Name)
 	if g.Whole && g.Pos == 0 && v.linkable(g) {
@@ -350,7 +365,7 @@ func (v *Vault) writeRange(dir string, g *log.RemovedRange) (FileEntry, error) {
 			return file, err
 		}
 	}
-	return file, v.copyRange(name, g)
+	return file, files.Copy(name, g.File, g.Pos, g.Len)
 }
 
 // syncOfLog syncs a segment of the log that the vault has linked. A failure is the log's.

@@ -58,10 +58,23 @@ func (t *descriptorTable) open(name string, flag int) (File, error) {
 
 func (t *descriptorTable) openUntracked(name string, flag int) (f *os.File, err error) {
 	err = t.withDescriptor(func() error {
-		f, err = os.OpenFile(name, flag, fileMode)
+		f, err = openFile(name, flag)
 		return err
 	})
 	return f, err
+}
+
+// openFile is os.OpenFile without the five system calls that try to add a file to the network poller.
+func openFile(name string, flag int) (*os.File, error) {
+	for {
+		fd, err := syscall.Open(name, flag|syscall.O_CLOEXEC, fileMode)
+		if err == nil {
+			return os.NewFile(uintptr(fd), name), nil
+		}
+		if err != syscall.EINTR {
+			return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+		}
+	}
 }
 
 // acquire returns the descriptor, which is not evicted before release.

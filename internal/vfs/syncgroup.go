@@ -30,6 +30,8 @@ type syncGroup struct {
 	mu sync.Mutex
 	// guards the following
 	leaders int
+	// sharing is set while syncfs serves the queue. More leaders would only split it into smaller groups.
+	sharing bool
 	waiting []chan syncVerdict
 }
 
@@ -45,7 +47,7 @@ const (
 // sync makes one file durable by own, or together with others.
 func (g *syncGroup) sync(own func() error) error {
 	g.mu.Lock()
-	if g.leaders < syncLeadersMax {
+	if g.leaders < syncLeadersMax && !g.sharing {
 		g.leaders++
 		g.mu.Unlock()
 		err := own()
@@ -65,6 +67,13 @@ func (g *syncGroup) sync(own func() error) error {
 	}
 }
 
+// share queues like a sync, and reports whether a sync of the whole file system served it.
+func (g *syncGroup) share() bool {
+	shared := true
+	_ = g.sync(func() error { shared = false; return nil })
+	return shared
+}
+
 // lead syncs for the caller and for all that are queued now.
 func (g *syncGroup) lead(own func() error) error {
 	g.mu.Lock()
@@ -75,6 +84,9 @@ func (g *syncGroup) lead(own func() error) error {
 	if len(crowd)+1 >= syncGroupMin && g.all(len(crowd)+1) {
 		verdict = syncedByLeader
 	}
+	g.mu.Lock()
+	g.sharing = verdict == syncedByLeader
+	g.mu.Unlock()
 	for _, told := range crowd {
 		told <- verdict
 	}
@@ -90,8 +102,9 @@ func (g *syncGroup) lead(own func() error) error {
 func (g *syncGroup) handOver() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.waiting) == 0 {
+	if len(g.waiting) == 0 || g.sharing && g.leaders > 1 {
 		g.leaders--
+		g.sharing = g.sharing && g.leaders > 0
 		return
 	}
 	next := g.waiting[0]

@@ -70,7 +70,7 @@ const syncAllMin = 16
 
 // SyncAll implements BulkSyncer.
 func (o osFS) SyncAll(dirs []string) bool {
-	if len(dirs) < syncAllMin || dirtyBytes() > int64(len(dirs))*syncDirtyPerWaiter {
+	if len(dirs) == 0 {
 		return false
 	}
 	var first, st syscall.Stat_t
@@ -85,7 +85,15 @@ func (o osFS) SyncAll(dirs []string) bool {
 	// A group created only now could miss earlier faults.
 	found, _ := syncGroups.Load(first.Dev)
 	g, ok := found.(*syncGroup)
-	return ok && g.syncfs != nil && g.syncfs() && !o.table.evictionFailed.Load()
+	switch {
+	case !ok || g.syncfs == nil:
+		return false
+	case len(dirs) < syncAllMin:
+		ok = g.share()
+	default:
+		ok = dirtyBytes() <= int64(len(dirs))*syncDirtyPerWaiter && g.syncfs()
+	}
+	return ok && !o.table.evictionFailed.Load()
 }
 
 // reportsSyncFaults says whether syncfs tells of failed writes on the file system of dir.

@@ -19,7 +19,7 @@ var errStopped = errors.New("the broker is shutting down")
 
 // shardQueueEvents bounds the events waiting for a shard. A full queue makes the sender wait:
 // appends are the bulk of them, and a client that waits is the right answer to a slow disk.
-const shardQueueEvents = 1024
+const shardQueueEvents = 256
 
 // shardRoundEvents bounds how many events one round takes before its group commit.
 const shardRoundEvents = 256

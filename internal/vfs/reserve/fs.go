@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"tidemark/internal/vfs"
 )
@@ -77,10 +78,27 @@ func (r *FS) directoryOf(name string) *directory {
 
 // FreeBytes implements vfs.FS. A released reserve does not count as free space.
 func (r *FS) FreeBytes(dir string) (int64, error) {
-	if r.Full(dir) {
+	d := r.directoryOf(dir)
+	switch {
+	case d != nil && d.full.Load():
 		return 0, nil
+	case d == nil || d.path != dir:
+		return r.Disk.FreeBytes(dir)
 	}
-	return r.Disk.FreeBytes(dir)
+	// A status report asks once per partition, and no disk takes a gigabyte within a millisecond.
+	if m := d.measured.Load(); m != nil && m.free > 1<<30 && time.Since(m.at) < time.Millisecond {
+		return m.free, nil
+	}
+	free, err := r.Disk.FreeBytes(dir)
+	if err == nil {
+		d.measured.Store(&measurement{free, time.Now()})
+	}
+	return free, err
+}
+
+type measurement struct {
+	free int64
+	at   time.Time
 }
 
 // SyncAll implements vfs.BulkSyncer.

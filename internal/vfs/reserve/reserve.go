@@ -29,8 +29,9 @@ type directory struct {
 	path string
 	size int64
 
-	full    atomic.Bool
-	written atomic.Int64 // bytes of records since free space was last measured
+	measured atomic.Pointer[measurement]
+	full     atomic.Bool
+	written  atomic.Int64 // bytes of records since free space was last measured
 
 	mu       sync.Mutex // guards the following
 	held     bool
