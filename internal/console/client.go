@@ -128,6 +128,13 @@ func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest)
 	return st, err
 }
 
+// StartID returns a mirror's current generation, without waiting for the partitions' leaders.
+func (c *Client) StartID(ctx context.Context, name string) (string, error) {
+	var st mirror.Status
+	err := c.call(ctx, http.MethodGet, mirrorPath(name, "?only=startId"), nil, &st)
+	return st.StartID, err
+}
+
 // Status gives a mirror's state.
 func (c *Client) Status(ctx context.Context, name string) (st mirror.Status, err error) {
 	err = c.call(ctx, http.MethodGet, mirrorPath(name, ""), nil, &st)

@@ -44,6 +44,11 @@ func (s *Server) statusOf(w http.ResponseWriter, r *http.Request, name string) e
 }
 
 func (s *Server) mirrorStatus(w http.ResponseWriter, r *http.Request) error {
+	if r.URL.Query().Get("only") == "startId" {
+		if e, ok := s.node.Image().Mirror(r.PathValue("name")); ok {
+			return answer(w, mirror.Status{Mirror: e.ID, StartID: e.Record.StartID, Partitions: []mirror.PartitionStatus{}})
+		}
+	}
 	return s.statusOf(w, r, r.PathValue("name"))
 }
 

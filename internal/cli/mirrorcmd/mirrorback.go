@@ -137,7 +137,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	start, err := startOf(ctx, cl, c.Name)
+	start, err := cl.StartID(ctx, c.Name)
 	if err != nil {
 		return err
 	}
@@ -162,12 +162,6 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return nil
 	}
 	return c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) })
-}
-
-// startOf is the mirror's present start, which an order names: it is for no later one.
-func startOf(ctx context.Context, cl *console.Client, name string) (string, error) {
-	st, err := cl.Status(ctx, name)
-	return st.StartID, err
 }
 
 // onTopics is a verb that says in words what it did.

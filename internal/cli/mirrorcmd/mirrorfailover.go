@@ -35,7 +35,12 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	// The order names the start that is looked at here: what is asked for later is no other's.
-	st, err := cl.Status(ctx, c.Name)
+	var st mirror.Status
+	if c.Yes && !c.DryRun && len(c.Topic) == 0 {
+		st.StartID, err = cl.StartID(ctx, c.Name)
+	} else {
+		st, err = cl.Status(ctx, c.Name)
+	}
 	if err != nil {
 		return err
 	}

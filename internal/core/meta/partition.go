@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
@@ -99,6 +101,13 @@ func (m ISRMember) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON reads what MarshalJSON writes.
 func (m *ISRMember) UnmarshalJSON(b []byte) error {
+	// Splitting is several times faster than a nested decoder, which handles every other form.
+	first, second, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(string(b), "["), "]"), ",")
+	id, idErr := strconv.ParseInt(first, 10, 32)
+	if epoch, err := strconv.ParseInt(second, 10, 64); err == nil && idErr == nil {
+		*m = ISRMember{ID: types.BrokerID(id), BrokerEpoch: types.BrokerEpoch(epoch)}
+		return nil
+	}
 	var pair []int64
 	if err := json.Unmarshal(b, &pair); err != nil {
 		return err

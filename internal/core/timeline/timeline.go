@@ -22,6 +22,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"tidemark/internal/core/types"
 )
@@ -48,8 +50,25 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]any{e.ID, e.FirstEpoch, e.FirstOffset})
 }
 
+// parseCompact reads valid JSON without spaces or escapes, several times faster than nested decoders.
+func (e *Entry) parseCompact(text string) bool {
+	text, ok := strings.CutPrefix(text, `["`)
+	id, numbers, _ := strings.Cut(text, `",`)
+	first, second, _ := strings.Cut(strings.TrimSuffix(numbers, "]"), ",")
+	epoch, epochErr := strconv.ParseInt(first, 10, 32)
+	offset, offsetErr := strconv.ParseInt(second, 10, 64)
+	if !ok || epochErr != nil || offsetErr != nil || strings.ContainsFunc(id, func(r rune) bool { return r == '"' || r == '\\' || r > '~' }) {
+		return false
+	}
+	*e = Entry{ID: id, FirstEpoch: types.LeaderEpoch(epoch), FirstOffset: types.Offset(offset)}
+	return true
+}
+
 // UnmarshalJSON reads what MarshalJSON writes; anything else is an error.
 func (e *Entry) UnmarshalJSON(b []byte) error {
+	if e.parseCompact(string(b)) {
+		return nil
+	}
 	var parts []json.RawMessage
 	if err := json.Unmarshal(b, &parts); err != nil {
 		return fmt.Errorf("timeline entry: %w", err)

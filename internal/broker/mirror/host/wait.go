@@ -32,7 +32,7 @@ const ServingTimeout = 30 * time.Second
 
 // AwaitServing waits until the shard has taken the promoted record and answers clients.
 func AwaitServing(ctx context.Context, part Partition, epoch types.LeaderEpoch) error {
-	for wait := time.Millisecond; ; wait = min(2*wait, 50*time.Millisecond) {
+	for wait := time.Millisecond; ; wait = min(wait+wait/4, 50*time.Millisecond) {
 		have, err := part.LeaderEpoch()
 		if err == nil && have >= epoch {
 			return nil

@@ -43,6 +43,9 @@ type Change struct {
 // commitsAtOnce bounds the transactions of the writer at one time.
 const commitsAtOnce = 8
 
+// plannedAtOnce lets the first transactions of a long queue run while the rest are encoded.
+const plannedAtOnce = 250
+
 // commitSpacing lets changes that arrive in quick succession share a transaction. The first
 // change after a pause is not delayed.
 const commitSpacing = 10 * time.Millisecond
@@ -76,7 +79,9 @@ func (w *writer) loop() {
 		queue := w.queue
 		w.queue = nil
 		w.mu.Unlock()
-		w.commit(queue)
+		for part := range slices.Chunk(queue, plannedAtOnce) {
+			w.commit(part)
+		}
 		Sleep(w.env.Ctx, commitSpacing)
 	}
 }
