@@ -74,11 +74,11 @@ fuzz: ## every fuzz target for T (default 60s) each
 bench: ## benchmarks of the parts; docs/performance.md says how to read them
 	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
 
-bench-mirror: $(BIN) ## benchmarks of whole processes beside Apache Kafka and MirrorMaker 2 (long)
+bench-mirror: $(BIN) ## benchmarks of whole processes beside Apache Kafka and MirrorMaker 2; F=MirrorCatchUp, MirrorLag or ManyPartitions (long)
 	test/kafka/fetch-kafka .cache/kafka
 	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -run '^$$' -bench . -skip BenchmarkDistance -benchtime 1x -timeout 60m ./test/kafka/
+	  $(GO) test -tags kafka -run '^$$' -bench '$(or $(F),Mirror|ManyPartitions)' -benchtime 1x -timeout 60m ./test/kafka/
 
 .PHONY: bench-distance
 bench-distance: $(BIN) ## mirroring at an 80 ms round trip: F=Relay, or Packets (needs root and iproute2); both without
@@ -92,7 +92,7 @@ bench-release: $(BIN) $(RELEASE_BIN) ## catch-up speed, memory and CPU as ratios
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -run '^$$' -bench AgainstRelease -benchtime 1x -timeout 60m ./test/kafka/
 
-bench-cluster: $(BIN) ## three nodes beside three of Apache Kafka: F=Throughput, Latency, JavaClient, CatchUp, Idle, Failover; Tidemark alone: ChangeOfSides, Outage, GroupAge; all without (long)
+bench-cluster: $(BIN) ## three nodes beside three of Apache Kafka: F=Throughput, Latency, JavaClient, CatchUp, Idle, Failover; Tidemark alone: Outage, GroupAge, FileFloor; all without (long)
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -v -timeout 3h -run '^TestFigure$(F)' ./test/perf/
 

@@ -8,13 +8,11 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -65,7 +63,7 @@ func fillForCatchUp(ctx context.Context, b *testing.B, cl *kgo.Client, topic str
 }
 
 // bareCopy fetches a topic's raw batches and writes them to files: what any mirror must do at least. It gives the bytes.
-func bareCopy(ctx context.Context, b *testing.B, cl *kgo.Client, topic string) int64 {
+func bareCopy(ctx context.Context, b *testing.B, cl *kgo.Client, topic, dir string) int64 {
 	b.Helper()
 	topics, err := kadm.NewClient(cl).ListTopics(ctx, topic)
 	if err != nil {
@@ -75,7 +73,7 @@ func bareCopy(ctx context.Context, b *testing.B, cl *kgo.Client, topic string) i
 	files := map[int32]*os.File{}
 	next := map[int32]int64{}
 	for p := range int32(catchUpPartitions) {
-		f, err := os.Create(filepath.Join(b.TempDir(), fmt.Sprint(p)))
+		f, err := os.Create(filepath.Join(dir, fmt.Sprint(p)))
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -131,95 +129,6 @@ func writeWhole(b *testing.B, f *os.File, raw []byte, next map[int32]int64, p in
 	return int64(end)
 }
 
-// BenchmarkMirrorCatchUp mirrors what a source already holds, and copies the same bytes bare in the same run.
-func BenchmarkMirrorCatchUp(b *testing.B) {
-	ctx := context.Background()
-	mib := benchMiB(b)
-	kafka := cluster.Start(b, cluster.Options{Brokers: 1})
-	cl := client(b, kafka.Bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(1<<20), kgo.MaxBufferedRecords(50000))
-	fillForCatchUp(ctx, b, cl, "fill", mib)
-	bareCopy(ctx, b, cl, "fill") // warms the page cache for both
-	for b.Loop() {
-		var self0, self1 syscall.Rusage
-		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &self0)
-		begin := time.Now()
-		total := bareCopy(ctx, b, cl, "fill")
-		bare := time.Since(begin)
-		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &self1)
-
-		standby := newNode(b, "standby", "--source", kafka.Bootstrap())
-		begin = time.Now()
-		standby.start()
-		standby.waitReady()
-		standby.waitCaughtUp(10*time.Minute, ends(ctx, b, cl, "fill"))
-		mirrored := time.Since(begin)
-		gib := float64(total) / (1 << 30)
-		b.ReportMetric(float64(total)/(1<<20)/bare.Seconds(), "bare-MiB/s")
-		b.ReportMetric(float64(total)/(1<<20)/mirrored.Seconds(), "mirror-MiB/s")
-		b.ReportMetric(bare.Seconds()/mirrored.Seconds(), "mirror/bare")
-		b.ReportMetric(process.CPUSeconds(b, standby.PID())/gib, "mirror-cpu-s/GiB")
-		b.ReportMetric((rusageSeconds(&self1)-rusageSeconds(&self0))/gib, "bare-cpu-s/GiB")
-		b.ReportMetric(process.ResidentMiB(b, standby.PID()), "standby-RSS-MiB")
-		standby.kill()
-	}
-}
-
-func rusageSeconds(r *syscall.Rusage) float64 {
-	return float64(r.Utime.Sec+r.Stime.Sec) + float64(r.Utime.Usec+r.Stime.Usec)/1e6
-}
-
-// BenchmarkMirrorMaker2 mirrors the same data with MirrorMaker 2 into an Apache Kafka.
-func BenchmarkMirrorMaker2(b *testing.B) {
-	libs := os.Getenv("TIDEMARK_MIRRORMAKER_LIBS")
-	if libs == "" {
-		b.Fatal("TIDEMARK_MIRRORMAKER_LIBS names no folder with MirrorMaker 2's jars: run `make bench-mirror`")
-	}
-	ctx := context.Background()
-	mib := benchMiB(b)
-	src, dst := cluster.Start(b, cluster.Options{}), cluster.Start(b, cluster.Options{})
-	cl := client(b, src.Bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(1<<20), kgo.MaxBufferedRecords(50000))
-	fillForCatchUp(ctx, b, cl, "fill", mib)
-	for b.Loop() {
-		props := fmt.Sprintf("clusters=src,dst\nsrc.bootstrap.servers=%s\ndst.bootstrap.servers=%s\nsrc->dst.enabled=true\nsrc->dst.topics=fill\ndst->src.enabled=false\n"+
-			"replication.factor=1\nconfig.storage.replication.factor=1\noffset.storage.replication.factor=1\nstatus.storage.replication.factor=1\n"+
-			"checkpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\noffset-syncs.topic.replication.factor=1\nrefresh.topics.interval.seconds=5\ntasks.max=2\n"+
-			"src.consumer.fetch.max.bytes=16777216\nsrc.consumer.max.partition.fetch.bytes=4194304\nsrc.consumer.max.poll.records=10000\nsrc.consumer.auto.offset.reset=earliest\ndst.producer.batch.size=1048576\ndst.producer.linger.ms=5\n", src.Bootstrap(), dst.Bootstrap())
-		file := filepath.Join(b.TempDir(), "mm2.properties")
-		if err := os.WriteFile(file, []byte(props), 0o600); err != nil {
-			b.Fatal(err)
-		}
-		before := process.CPUSeconds(b, dst.Node(1).Pid())
-		begin := time.Now()
-		mm := exec.Command("java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(libs, "*"), "org.apache.kafka.connect.mirror.MirrorMaker", file)
-		mm.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := mm.Start(); err != nil {
-			b.Fatal(err)
-		}
-		want := mib << 20 / 1024
-		target := client(b, dst.Bootstrap())
-		var have int64
-		eventually(b, 20*time.Minute, "MirrorMaker 2 has copied everything", func() error {
-			have = 0
-			listed, err := kadm.NewClient(target).ListEndOffsets(ctx, "src.fill")
-			if err != nil {
-				return err
-			}
-			listed.Each(func(o kadm.ListedOffset) { have += o.Offset })
-			if have < want {
-				return fmt.Errorf("%d of %d", have, want)
-			}
-			return nil
-		})
-		took := time.Since(begin)
-		gib := float64(mib) / 1024
-		b.ReportMetric(float64(mib)/took.Seconds(), "mm2-MiB/s")
-		b.ReportMetric(process.CPUSeconds(b, mm.Process.Pid)/gib, "mm2-cpu-s/GiB")
-		b.ReportMetric((process.CPUSeconds(b, dst.Node(1).Pid())-before)/gib, "target-kafka-cpu-s/GiB")
-		_ = mm.Process.Kill()
-		_ = mm.Wait()
-	}
-}
-
 // BenchmarkMirrorLag writes 20 MB/s to the source and measures, record by record, when a consumer of each side has it.
 func BenchmarkMirrorLag(b *testing.B) {
 	const bytesPerSecond, valueBytes, seconds = 20_000_000, 1000, 20
@@ -271,7 +180,7 @@ func BenchmarkMirrorLag(b *testing.B) {
 
 // BenchmarkManyPartitions measures restart, memory and failover with many mirrored partitions.
 func BenchmarkManyPartitions(b *testing.B) {
-	for _, partitions := range []int32{1000, 3000, 10000} {
+	for _, partitions := range []int32{1000, 10000} {
 		b.Run(fmt.Sprint(partitions), func(b *testing.B) {
 			ctx := context.Background()
 			made := time.Now()

@@ -5,12 +5,14 @@ package kafka_test
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -20,10 +22,15 @@ import (
 )
 
 const (
-	cpuRecords = 1_000_000
-	cpuWarmUps = 4
-	cpuRounds  = 3
+	cpuRecords    = 1_000_000
+	cpuWarmUps    = 4
+	cpuRounds     = 3
+	cpuPartitions = 6
+	cpuFetchWait  = 50 * time.Millisecond
 )
+
+// productionJVM are the options of Kafka's start script.
+var productionJVM = []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"}
 
 // cpuBroker is one side of the CPU comparison.
 type cpuBroker struct {
@@ -32,17 +39,27 @@ type cpuBroker struct {
 	input, tlsProps string
 }
 
-func (s cpuBroker) kcat(b *testing.B, secure bool, args ...string) []byte {
+// kcat returns the number of bytes printed.
+func (s cpuBroker) kcat(b *testing.B, secure bool, args ...string) int64 {
 	connect := []string{"-b", s.plain}
 	if secure {
 		// With Nagle's algorithm, kcat is several times slower over TLS.
 		connect = []string{"-b", s.tls, "-X", "socket.nagle.disable=true", "-X", "security.protocol=ssl", "-X", "ssl.ca.location=" + s.ca}
 	}
-	out, err := exec.CommandContext(b.Context(), "kcat", append(connect, args...)...).CombinedOutput()
+	// Reading a pipe would count as the bare broker's CPU time.
+	file, err := os.Create(s.input + ".out")
 	if err != nil {
+		b.Fatal(err)
+	}
+	defer file.Close()
+	cmd := exec.CommandContext(b.Context(), "kcat", append(connect, args...)...)
+	cmd.Stdout, cmd.Stderr = file, file
+	if err := cmd.Run(); err != nil {
+		out, _ := os.ReadFile(file.Name())
 		b.Fatalf("kcat %v: %v\n%.2000s", args, err, out)
 	}
-	return out
+	printed, _ := file.Seek(0, io.SeekCurrent)
+	return printed
 }
 
 func (s cpuBroker) produce(b *testing.B, secure bool, topic, codec string) {
@@ -50,8 +67,8 @@ func (s cpuBroker) produce(b *testing.B, secure bool, topic, codec string) {
 }
 
 func (s cpuBroker) consume(b *testing.B, secure bool) {
-	if out := s.kcat(b, secure, "-C", "-t", "read", "-e", "-q", "-f", ".", "-X", "fetch.wait.max.ms=50", "-X", "queued.min.messages=2000000", "-X", "queued.max.messages.kbytes=1000000"); len(out) != cpuRecords {
-		b.Fatalf("consumed %d records", len(out))
+	if n := s.kcat(b, secure, "-C", "-t", "read", "-e", "-q", "-f", ".", "-X", fmt.Sprint("fetch.wait.max.ms=", cpuFetchWait.Milliseconds()), "-X", "queued.min.messages=2000000", "-X", "queued.max.messages.kbytes=1000000"); n != cpuRecords {
+		b.Fatalf("consumed %d records", n)
 	}
 }
 
@@ -69,7 +86,7 @@ func (s cpuBroker) mirror(b *testing.B) float64 {
 	return process.CPUSeconds(b, n.PID())
 }
 
-// startCPUBrokers returns Kafka, with the JVM options of its start script, and Tidemark.
+// startCPUBrokers returns Kafka and Tidemark.
 func startCPUBrokers(b *testing.B) [2]cpuBroker {
 	authority, dir := storetest.NewAuthority(b), b.TempDir()
 	certificate := authority.Certificate("127.0.0.1", "localhost")
@@ -89,7 +106,7 @@ func startCPUBrokers(b *testing.B) [2]cpuBroker {
 		}
 	}
 	kafka := cluster.Start(b, cluster.Options{
-		JVM:           []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:MaxInlineLevel=15"},
+		JVM:           productionJVM,
 		MoreListeners: []string{"SSL://" + sides[0].tls},
 		Props: map[string]string{"listener.security.protocol.map": "CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL",
 			"ssl.keystore.type": "PEM", "ssl.keystore.location": certificate, "log.segment.delete.delay.ms": "0"},
@@ -107,46 +124,59 @@ func startCPUBrokers(b *testing.B) [2]cpuBroker {
 func BenchmarkBrokerCPU(b *testing.B) {
 	sides := startCPUBrokers(b)
 	for _, s := range sides {
-		createTopic(b.Context(), b, client(b, s.plain), "read", 6, 1)
+		createTopic(b.Context(), b, client(b, s.plain), "read", cpuPartitions, 1)
 		s.produce(b, false, "read", "none")
 	}
+	bare := cpuBroker{pid: os.Getpid(), plain: startBareBroker(b), input: sides[0].input}
+	bare.produce(b, false, "read", "none")
 	produce := func(name, codec string, secure bool) {
 		b.Run(name, func(b *testing.B) {
 			for _, s := range sides {
 				cl := client(b, s.plain)
-				createTopic(b.Context(), b, cl, name, 6, 1)
+				createTopic(b.Context(), b, cl, name, cpuPartitions, 1)
 				defer kadm.NewClient(cl).DeleteTopic(b.Context(), name)
 			}
-			compareCPU(b, sides, func(s cpuBroker) { s.produce(b, secure, name, codec) })
+			compared := sides[:]
+			if !secure {
+				compared = append(compared, bare)
+			}
+			compareCPU(b, compared, func(s cpuBroker) { s.produce(b, secure, name, codec) })
 		})
 	}
 	for _, codec := range []string{"lz4", "snappy", "zstd", "gzip", "none"} {
 		produce("produce-"+codec, codec, false)
 	}
-	produce("produce-tls", "none", true)
-	b.Run("consume-plain", func(b *testing.B) { compareCPU(b, sides, func(s cpuBroker) { s.consume(b, false) }) })
-	b.Run("consume-tls", func(b *testing.B) { compareCPU(b, sides, func(s cpuBroker) { s.consume(b, true) }) })
+	produce("produce-tls-lz4", "lz4", true)
+	produce("produce-tls-none", "none", true) // kcat sends these in very small TLS records
+	b.Run("consume-plain", func(b *testing.B) { compareCPU(b, append(sides[:], bare), func(s cpuBroker) { s.consume(b, false) }) })
+	b.Run("consume-tls", func(b *testing.B) { compareCPU(b, sides[:], func(s cpuBroker) { s.consume(b, true) }) })
 	b.Run("mirror-tls", func(b *testing.B) {
 		var standby []float64
-		compareCPU(b, sides, func(s cpuBroker) { standby = append(standby, s.mirror(b)) })
+		compareCPU(b, sides[:], func(s cpuBroker) { standby = append(standby, s.mirror(b)) })
 		b.Logf("the standby's CPU seconds, with startup: %.2f", standby)
 	})
 }
 
-func compareCPU(b *testing.B, sides [2]cpuBroker, work func(cpuBroker)) {
-	var seconds [2][]float64
-	var ratios []float64
+// compareCPU takes Kafka, Tidemark and optionally the bare broker, which needs no warm-up.
+func compareCPU(b *testing.B, sides []cpuBroker, work func(cpuBroker)) {
+	var seconds, ratios [3][]float64
 	for round := range cpuWarmUps + cpuRounds {
 		for i, s := range sides {
+			if i == 2 && round < cpuWarmUps {
+				continue
+			}
 			before := process.CPUSeconds(b, s.pid)
 			work(s)
-			seconds[i] = append(seconds[i], process.CPUSeconds(b, s.pid)-before)
-		}
-		if round >= cpuWarmUps {
-			ratios = append(ratios, seconds[1][round]/seconds[0][round])
+			used := process.CPUSeconds(b, s.pid) - before
+			if seconds[i] = append(seconds[i], used); round >= cpuWarmUps {
+				ratios[i] = append(ratios[i], used/seconds[0][round])
+			}
 		}
 	}
-	slices.Sort(ratios)
-	b.ReportMetric(ratios[cpuRounds/2], "cpu-ratio")
-	b.Logf("ratios %.2f; CPU seconds of Kafka %.3f, of Tidemark %.3f", ratios, seconds[0], seconds[1])
+	b.Logf("Kafka: CPU seconds %.3f", seconds[0])
+	for i, unit := range []string{"cpu-ratio", "floor-ratio"}[:len(sides)-1] {
+		slices.Sort(ratios[i+1])
+		b.ReportMetric(ratios[i+1][cpuRounds/2], unit)
+		b.Logf("%s %.2f, CPU seconds %.3f", unit, ratios[i+1], seconds[i+1])
+	}
 }

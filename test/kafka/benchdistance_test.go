@@ -217,7 +217,10 @@ func BenchmarkDistancePackets(b *testing.B) {
 	}}
 	r.fill(b, "backlog", mib, 64<<10)
 	b.Run("catch-up", func(b *testing.B) {
-		ours, theirs := r.catchUp(b, "backlog", mib), r.mirrorMakerRate(b, far)
+		runs := []float64{r.catchUp(b, "backlog", mib), r.catchUp(b, "backlog", mib), r.catchUp(b, "backlog", mib)}
+		slices.Sort(runs)
+		b.Logf("MiB/s: %.1f", runs)
+		ours, theirs := runs[1], r.mirrorMakerRate(b, far)
 		b.ReportMetric(ours, "tidemark-MiB/s")
 		b.ReportMetric(theirs, "mm2-MiB/s")
 		b.ReportMetric(ours/theirs, "tidemark/mm2")

@@ -70,42 +70,6 @@ func (s *system) waitMirroring(mirror string, n int) time.Duration {
 	return time.Since(begin)
 }
 
-// TestFigureChangeOfSides: how long failover, failback and switchover of many partitions take, by the command line, with a cluster of
-// TIDEMARK_PERF_NODES nodes (1) on each side. A failover's end is a record written to every partition.
-func TestFigureChangeOfSides(t *testing.T) {
-	sizes := []int{1000, 5000}
-	if n := option(t, "PARTITIONS", 0); n > 0 {
-		sizes = []int{n}
-	}
-	for _, n := range sizes {
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			nodes := option(t, "NODES", 1)
-			a, b := startTidemark(t, nodes), startTidemark(t, nodes)
-			topics := a.many(n, 0)
-			b.operate("mirror", "create", "m", "--source", a.bootstrap[0])
-			t.Logf("%d partitions: all mirror after %v", n, b.waitMirroring("m", n))
-
-			begin := time.Now()
-			command := b.operate("mirror", "failover", "m", "--yes")
-			b.writeEach(topics, n)
-			t.Logf("failover: command %v, all written to after %v", command, time.Since(begin))
-
-			a.writeEach(topics, n) // each partition has forked by one record
-			a.operate("mirror", "create", "m", "--source", b.bootstrap[0])
-			preview := a.operate("mirror", "preview", "m")
-			begin = time.Now()
-			command = a.operate("mirror", "failback", "m", "--yes")
-			a.waitMirroring("m", n)
-			t.Logf("failback: preview %v, command with its own preview %v, all cut and mirroring after %v", preview, command, time.Since(begin))
-
-			begin = time.Now()
-			command = a.operate("mirror", "switchover", "m", "--reverse", "--yes")
-			a.writeEach(topics, n)
-			t.Logf("switchover: command %v, all written to after %v (load %s)", command, time.Since(begin), loadAverage())
-		})
-	}
-}
-
 // TestFigureOutage: what a mirror of 1,000 partitions that catches up after an outage does to those who write to the standby's own
 // topics. The bytes stand for six hours of 100 kB/s.
 func TestFigureOutage(t *testing.T) {

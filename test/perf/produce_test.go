@@ -145,21 +145,43 @@ func sendSteadily(tb testing.TB, s *system, topic string, rate int, linger time.
 	return out
 }
 
-// sideBySide runs a load against both systems in turns; the first turn of each warms it up and doesn't count.
+// sideBySide warms both systems up, and then runs a load against them in turns.
 func sideBySide(t *testing.T, runs int, load func(s *system, topic string, count bool, tab *table)) *table {
 	t.Helper()
 	systems := startSystems(t)
-	tab := newTable(t)
-	for run := range runs + 1 {
+	tab, topics := newTable(t), 0
+	turn := func(s *system, count bool) {
+		topics++
+		topic := fmt.Sprint("load-", topics)
+		s.createTopic(topic, loadPartitions, 3, map[string]*string{"min.insync.replicas": &minISR, "file.delete.delay.ms": new("0")})
+		load(s, topic, count, tab)
+		s.deleteTopic(topic)
+		runtime.GC()
+	}
+	for _, s := range systems {
+		s.warmUp(func() { turn(s, false) })
+	}
+	for range runs {
 		for _, s := range systems {
-			topic := fmt.Sprint("load-", run)
-			s.createTopic(topic, loadPartitions, 3, map[string]*string{"min.insync.replicas": &minISR})
-			load(s, topic, run > 0, tab)
-			s.deleteTopic(topic)
-			runtime.GC()
+			turn(s, true)
 		}
 	}
 	return tab
+}
+
+// warmUp repeats a load until three runs in a row have not lowered the JVMs' CPU time by 5%.
+func (s *system) warmUp(load func()) {
+	if s.name != "Kafka" {
+		load()
+		return
+	}
+	var used []float64
+	for n := 0; n <= 3 || slices.Min(used[n-3:]) < 0.95*slices.Min(used[:n-3]); n++ {
+		before := s.cpu()
+		load()
+		used = append(used, s.cpu()-before)
+	}
+	s.tb.Logf("Kafka's CPU seconds during warm-up: %.1f", used)
 }
 
 // TestFigureThroughput floods both systems: records and bytes per second, and the brokers' processor time per GiB.

@@ -20,6 +20,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Binary is the product's, as TIDEMARK_BIN names it; without, the test fails and says what makes it.
@@ -165,15 +167,12 @@ func Ready(cl *http.Client, addr string) error {
 // CPUSeconds is the processor time that a process of the machine has used so far.
 func CPUSeconds(t testing.TB, pid int) float64 {
 	t.Helper()
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
+	var used unix.Timespec
+	clock := int32(^pid<<3 | 2) // what clock_getcpuclockid returns; /proc only counts 10 ms ticks
+	if err := unix.ClockGettime(clock, &used); err != nil {
 		t.Fatal(err)
 	}
-	text := string(stat)
-	fields := strings.Fields(text[strings.LastIndexByte(text, ')')+2:])
-	user, _ := strconv.ParseFloat(fields[11], 64)
-	system, _ := strconv.ParseFloat(fields[12], 64)
-	return (user + system) / 100 // USER_HZ
+	return float64(used.Nano()) / 1e9
 }
 
 // ResidentMiB is a process's resident memory, without the page cache.
