@@ -26,6 +26,17 @@ var tables = sync.OnceValue(func() []key {
 	return slices.Concat(keysNode(), keysNet(), keysSecurity(), keysListener(), keysTopic(), keysLog(), keysFetch(), keysReplica(), keysTxn(), keysGroup(), keysMirror())
 })
 
+// aliasIndex lists the aliases of each key, in the order of the tables.
+var aliasIndex = sync.OnceValue(func() map[string][]key {
+	m := make(map[string][]key)
+	for _, k := range tables() {
+		if k.alias != "" {
+			m[k.alias] = append(m[k.alias], k)
+		}
+	}
+	return m
+})
+
 // keyIndex gives the tables by name.
 var keyIndex = sync.OnceValue(func() map[string]key {
 	m := make(map[string]key)

@@ -104,10 +104,7 @@ func (b *Broker) fill(k key) error {
 
 // aliasOf finds the first alias of a key that was set, in the order of the tables (ms before minutes before hours).
 func (b *Broker) aliasOf(name string) (key, Setting, bool) {
-	for _, a := range tables() {
-		if a.alias != name {
-			continue
-		}
+	for _, a := range aliasIndex()[name] {
 		if s, ok := b.settings[a.name]; ok {
 			return a, s, true
 		}

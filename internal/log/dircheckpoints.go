@@ -46,6 +46,7 @@ type DirCheckpoints struct {
 	writes  groupCommit[struct{}] // its writing lock guards the following
 	rows    []markedRow           // of the last write, sorted
 	content [5][]byte             // of each file, as last written
+	encoded [5][]byte             // of each file, from rows; nil if a mark has changed since
 }
 
 // checkpointFiles are the files with the mark that each holds.
@@ -213,7 +214,7 @@ func (c *DirCheckpoints) listRowsLocked() {
 	if !c.reorder {
 		return
 	}
-	c.reorder, c.rows = false, nil
+	c.reorder, c.rows, c.encoded = false, nil, [5][]byte{}
 	for tp, l := range c.logs {
 		c.rows = append(c.rows, markedRow{tp: tp, log: l})
 	}
@@ -239,11 +240,14 @@ func (c *DirCheckpoints) collect() (contents [5][]byte, gone []types.TopicPartit
 	c.mu.Unlock()
 	for i := range c.rows {
 		if r := &c.rows[i]; r.log != nil {
-			r.marks = r.log.marked()
+			c.update(r)
 		}
 	}
 	lines := make([]CheckpointLine, 0, len(c.rows))
 	for i, file := range checkpointFiles {
+		if c.encoded[i] != nil {
+			continue
+		}
 		lines = lines[:0]
 		for k := range c.rows {
 			tp, o := c.rows[k].tp, *file.mark(&c.rows[k].marks)
@@ -255,9 +259,24 @@ func (c *DirCheckpoints) collect() (contents [5][]byte, gone []types.TopicPartit
 		if len(lines) == 0 && file.name == EvidenceFile && c.content[i] == nil {
 			continue // a directory that nothing of it concerns has Kafka's files alone
 		}
-		contents[i] = appendOffsets(make([]byte, 0, len(c.content[i])), lines)
+		c.encoded[i] = appendOffsets(make([]byte, 0, len(c.content[i])), lines)
 	}
-	return contents, gone
+	return c.encoded, gone
+}
+
+// update reads a row's marks from its log, and discards the encoding of each file that they change.
+func (c *DirCheckpoints) update(r *markedRow) {
+	marks := r.log.marked()
+	if marks == r.marks {
+		return
+	}
+	old := r.marks
+	r.marks = marks
+	for i, file := range checkpointFiles {
+		if *file.mark(&old) != *file.mark(&r.marks) {
+			c.encoded[i] = nil
+		}
+	}
 }
 
 // marked are the log's marks as the files hold them.

@@ -67,6 +67,9 @@ func (set *Set) EnforceRetention(ctx context.Context, limits func(types.TopicID,
 func (set *Set) FlushDue(ctx context.Context) {
 	now := clock.Now(set.env.ctx)
 	for p := range set.All() {
+		if p.flushMs.Load() <= 0 {
+			continue
+		}
 		v, ok := p.View()
 		if !ok || v.RecoveryPoint >= v.LogEnd || !p.flushIsDue(now) {
 			continue

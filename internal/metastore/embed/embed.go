@@ -317,6 +317,8 @@ func (s *Server) config(p *place) *embed.Config {
 	cfg.AutoCompactionMode, cfg.AutoCompactionRetention = embed.CompactorModePeriodic, history
 	cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = snapshotEntries, snapshotEntries/2
 	cfg.WatchProgressNotifyInterval = time.Minute
+	// etcd formats every slow transaction for its warning, which slows a mass election further.
+	cfg.WarningApplyDuration = time.Second
 	cfg.UnsafeNoFsync = o.UnsafeNoSync
 	return cfg
 }
