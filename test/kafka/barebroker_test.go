@@ -90,6 +90,9 @@ func (s *bareBroker) serve(c net.Conn) {
 		s.check(req.ReadFrom(r.Src))
 		s.mu.Lock()
 		if fetch, ok := req.(*kmsg.FetchRequest); ok {
+			if fetch.Version != 10 {
+				s.b.Errorf("kcat sent Fetch v%d, and the bare broker serves only v10", fetch.Version)
+			}
 			s.fetch(c, out, fetch.Topics[0])
 		} else {
 			out = s.respond(req).AppendTo(out)
@@ -146,9 +149,9 @@ func (s *bareBroker) append(l *bareLog, raw []byte) int64 {
 	return base
 }
 
-// fetch writes a response of version 4, which is what kcat requests below version 11.
+// fetch writes a response of version 10.
 func (s *bareBroker) fetch(c net.Conn, out []byte, t kmsg.FetchRequestTopic) {
-	const partitionHeaderBytes = 30
+	const partitionHeaderBytes = 38
 	logs, sizes, total := s.topic(t.Topic), make([]int64, len(t.Partitions)), 0
 	for i, p := range t.Partitions {
 		l := logs[p.Partition]
@@ -161,13 +164,13 @@ func (s *bareBroker) fetch(c net.Conn, out []byte, t kmsg.FetchRequestTopic) {
 	if total == 0 {
 		time.Sleep(cpuFetchWait)
 	}
-	out = kbin.AppendArrayLen(kbin.AppendInt32(out, 0), 1) // throttle time, topics
+	out = kbin.AppendArrayLen(append(out, make([]byte, 10)...), 1) // throttle time, error code, session id; topics
 	out = kbin.AppendArrayLen(kbin.AppendString(out, t.Topic), len(sizes))
 	kbin.AppendInt32(out[:0], int32(len(out)-4+len(sizes)*partitionHeaderBytes+total))
 	for i, p := range t.Partitions {
 		l := logs[p.Partition]
 		out = kbin.AppendInt16(kbin.AppendInt32(out, p.Partition), 0)
-		out = kbin.AppendInt64(kbin.AppendInt64(out, l.end()), l.end())
+		out = kbin.AppendInt64(kbin.AppendInt64(kbin.AppendInt64(out, l.end()), l.end()), 0) // high watermark, last stable offset, log start
 		c.Write(kbin.AppendInt32(kbin.AppendArrayLen(out, 0), int32(sizes[i])))
 		io.CopyN(c, l.file, sizes[i])
 		out = out[:0]

@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -52,7 +53,9 @@ func (s cpuBroker) kcat(b *testing.B, secure bool, args ...string) int64 {
 		b.Fatal(err)
 	}
 	defer file.Close()
-	cmd := exec.CommandContext(b.Context(), "kcat", append(connect, args...)...)
+	ctx, cancel := context.WithTimeout(b.Context(), time.Minute) // kcat retries forever
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "kcat", append(connect, args...)...)
 	cmd.Stdout, cmd.Stderr = file, file
 	if err := cmd.Run(); err != nil {
 		out, _ := os.ReadFile(file.Name())

@@ -16,9 +16,10 @@ import (
 )
 
 // BenchmarkCatchUpAgainstRelease alternates this build and the last release on one backlog,
-// and reports the ratios of their medians after two warm-up rounds.
+// and reports the median of each round's ratio after two warm-up rounds. The machine's speed
+// drifts more between rounds than within one.
 func BenchmarkCatchUpAgainstRelease(b *testing.B) {
-	const warmUps, rounds = 2, 9
+	const warmUps, rounds = 2, 15
 	binaries := [2]string{os.Getenv("TIDEMARK_OLD_BIN"), binary(b)}
 	if binaries[0] == "" {
 		b.Skip("run make bench-release")
@@ -50,9 +51,12 @@ func BenchmarkCatchUpAgainstRelease(b *testing.B) {
 		}
 	}
 	for name, runs := range map[string][2][]float64{"speed": speed, "memory": memory, "cpu": cpu} {
-		slices.Sort(runs[0])
-		slices.Sort(runs[1])
-		b.Logf("%s: release %.2f, this build %.2f", name, runs[0], runs[1])
-		b.ReportMetric(runs[1][len(runs[1])/2]/runs[0][len(runs[0])/2], name+"-ratio")
+		var ratios []float64
+		for i, release := range runs[0] {
+			ratios = append(ratios, runs[1][i]/release)
+		}
+		slices.Sort(ratios)
+		b.Logf("%s: release %.2f, this build %.2f, ratios %.2f", name, runs[0], runs[1], ratios)
+		b.ReportMetric(ratios[len(ratios)/2], name+"-ratio")
 	}
 }
