@@ -17,7 +17,7 @@ func TestFigureCatchUp(t *testing.T) {
 	systems := startSystems(t)
 	for _, s := range systems { // the follower is a new process in every run, but the leaders can be warm
 		s.createTopic("warm", loadPartitions, 3, map[string]*string{"file.delete.delay.ms": new("0")})
-		s.warmUp(func() { flood(t, s, "warm", 256<<20/valueBytes) })
+		s.warmUp(fixedVolumeWarmUps, func() { flood(t, s, "warm", 256<<20/valueBytes) })
 		s.deleteTopic("warm")
 	}
 	for run := range option(t, "RUNS", 3) + 1 {

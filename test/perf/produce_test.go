@@ -146,7 +146,7 @@ func sendSteadily(tb testing.TB, s *system, topic string, rate int, linger time.
 }
 
 // sideBySide warms both systems up, and then runs a load against them in turns.
-func sideBySide(t *testing.T, runs int, load func(s *system, topic string, count bool, tab *table)) *table {
+func sideBySide(t *testing.T, warmUps int, load func(s *system, topic string, count bool, tab *table)) *table {
 	t.Helper()
 	systems := startSystems(t)
 	tab, topics := newTable(t), 0
@@ -159,9 +159,9 @@ func sideBySide(t *testing.T, runs int, load func(s *system, topic string, count
 		runtime.GC()
 	}
 	for _, s := range systems {
-		s.warmUp(func() { turn(s, false) })
+		s.warmUp(warmUps, func() { turn(s, false) })
 	}
-	for range runs {
+	for range option(t, "RUNS", 3) {
 		for _, s := range systems {
 			turn(s, true)
 		}
@@ -169,14 +169,21 @@ func sideBySide(t *testing.T, runs int, load func(s *system, topic string, count
 	return tab
 }
 
+// Least numbers of warm-up runs. In a run of fixed length, JVMs that are still compiling use all
+// cores every time, which looks like a stable result.
+const (
+	fixedVolumeWarmUps = 4
+	fixedRateWarmUps   = 12
+)
+
 // warmUp repeats a load until three runs in a row have not lowered the JVMs' CPU time by 5%.
-func (s *system) warmUp(load func()) {
+func (s *system) warmUp(least int, load func()) {
 	if s.name != "Kafka" {
 		load()
 		return
 	}
 	var used []float64
-	for n := 0; n <= 3 || slices.Min(used[n-3:]) < 0.95*slices.Min(used[:n-3]); n++ {
+	for n := 0; n < least || slices.Min(used[n-3:]) < 0.95*slices.Min(used[:n-3]); n++ {
 		before := s.cpu()
 		load()
 		used = append(used, s.cpu()-before)
@@ -188,7 +195,7 @@ func (s *system) warmUp(load func()) {
 func TestFigureThroughput(t *testing.T) {
 	mib := option(t, "MIB", 512)
 	records := mib << 20 / valueBytes
-	tab := sideBySide(t, option(t, "RUNS", 5), func(s *system, topic string, count bool, tab *table) {
+	tab := sideBySide(t, fixedVolumeWarmUps, func(s *system, topic string, count bool, tab *table) {
 		before := s.cpu()
 		seconds := flood(t, s, topic, records)
 		used := s.cpu() - before
@@ -205,13 +212,13 @@ func TestFigureThroughput(t *testing.T) {
 
 // TestFigureLatency sends at fixed rates, far below what either can take.
 func TestFigureLatency(t *testing.T) {
-	length := time.Duration(option(t, "SECONDS", 15)) * time.Second
+	length := time.Duration(option(t, "SECONDS", 10)) * time.Second
 	for _, c := range []struct {
 		rate   int
 		linger time.Duration
 	}{{1000, 0}, {10000, 5 * time.Millisecond}} {
 		t.Run(fmt.Sprintf("%d-per-second", c.rate), func(t *testing.T) {
-			tab := sideBySide(t, option(t, "RUNS", 5), func(s *system, topic string, count bool, tab *table) {
+			tab := sideBySide(t, fixedRateWarmUps, func(s *system, topic string, count bool, tab *table) {
 				before := s.cpu()
 				l := steady(t, s, topic, c.rate, c.linger, length)
 				used := s.cpu() - before
@@ -234,12 +241,12 @@ var perfLine = regexp.MustCompile(`records sent, ([0-9.]+) records/sec \(([0-9.]
 // TestFigureJavaClient loads both systems with Kafka's own kafka-producer-perf-test: at a fixed rate, and as fast as it goes.
 func TestFigureJavaClient(t *testing.T) {
 	for _, rate := range []int{5000, -1} {
-		records := option(t, "SECONDS", 15) * rate
+		records, warmUps := option(t, "SECONDS", 10)*rate, fixedRateWarmUps
 		if rate < 0 {
-			records = option(t, "MIB", 512) << 20 / valueBytes
+			records, warmUps = option(t, "MIB", 512)<<20/valueBytes, fixedVolumeWarmUps
 		}
 		t.Run(fmt.Sprint("rate", rate), func(t *testing.T) {
-			tab := sideBySide(t, option(t, "RUNS", 5), func(s *system, topic string, count bool, tab *table) {
+			tab := sideBySide(t, warmUps, func(s *system, topic string, count bool, tab *table) {
 				ctx, cancel := context.WithTimeout(context.Background(), patience)
 				defer cancel()
 				before := s.cpu()
