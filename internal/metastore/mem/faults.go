@@ -31,6 +31,13 @@ func (s *Store) FailTxns(faults ...Fault) {
 	s.faults = append(s.faults, faults...)
 }
 
+// DropFaults cancels the faults that no transaction has taken. A rejected transaction takes none.
+func (s *Store) DropFaults() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.faults = nil
+}
+
 func (s *Store) nextFault() Fault {
 	if len(s.faults) == 0 {
 		return NoFault

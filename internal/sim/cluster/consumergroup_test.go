@@ -80,6 +80,8 @@ func TestAMembersTimeToLetGo(t *testing.T) {
 	f(beat{came: 3}, nil, 2)
 	f(beat{came: 4, tells: true, owned: []consumer.Partition{p, other}}, nil, 2)
 	f(beat{came: 5, tells: true, owned: []consumer.Partition{p}}, nil, -1)
+	a.unanswered = 6
+	f(beat{came: 7}, []consumer.Partition{p}, 6)
 }
 
 // CommitFenced and CommitGoesOn can fail.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -53,6 +54,9 @@ type standing struct {
 	until, revoked time.Duration
 	// last is what it was told last that it may read.
 	last []consumer.Partition
+	// unanswered is when the oldest heartbeat without a response arrived, or 0. It may have started
+	// the rebalance timeout: as in Kafka, a new coordinator times a stored revocation from its load.
+	unanswered time.Duration
 }
 
 func newStanding() standing { return standing{until: -1, revoked: -1} }
@@ -103,6 +107,9 @@ func (j *Judge) beatOf(g *consumerMember, req *kmsg.ConsumerGroupHeartbeatReques
 	return func(*Machine) func(*Machine, kmsg.Response) {
 		l, b := j.consumersOf(g.group), b
 		b.came, b.told, b.own = j.c.Kernel.Now, l.told, l.epochs[req.MemberID]
+		if g.lives == b.lives && g.unanswered == 0 {
+			g.unanswered = b.came
+		}
 		return func(m *Machine, resp kmsg.Response) {
 			j.beatAnswered(m, b, req.MemberID, resp.(*kmsg.ConsumerGroupHeartbeatResponse))
 		}
@@ -171,6 +178,8 @@ func (j *Judge) judgeEpoch(m *Machine, b beat, id string, epoch int32) {
 // stands takes note of what the group knows of a member, now that it has answered.
 func (s *consumerMember) stands(b beat, r *kmsg.ConsumerGroupHeartbeatResponse) {
 	s.until = max(s.until, b.came+shortened(consumerSession))
+	since := min(cmp.Or(s.unanswered, b.came), b.came)
+	s.unanswered = 0
 	has := s.owned
 	if b.tells {
 		has = b.owned
@@ -185,7 +194,7 @@ func (s *consumerMember) stands(b beat, r *kmsg.ConsumerGroupHeartbeatResponse) 
 	case !lacks:
 		s.revoked = -1
 	case s.revoked < 0:
-		s.revoked = b.came
+		s.revoked = since
 	}
 }
 

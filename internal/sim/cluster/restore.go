@@ -118,6 +118,7 @@ func (c *Cluster) putBack(b *metadataBackup, d kernel.Dice) {
 		return
 	}
 	c.Store.ReleaseLate()
+	c.Store.DropFaults() // they were drawn for the nodes, not for the operator
 	c.Check.metadataBack(b)
 	if d.Chance(0.5) || c.mutation.restoreUnmarked {
 		c.must("delete the metadata", c.deleteAll())

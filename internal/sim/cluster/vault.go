@@ -32,6 +32,9 @@ func (j *Judge) Lost(m *Machine, power bool) {
 		if !ok || !h.Known {
 			continue
 		}
+		if r := j.ledger(h.ID).record; r != nil && !isReplica(r, m.ID) {
+			continue // reassigned, which the node has not seen yet: its next start deletes the log
+		}
 		m.kept[h.ID] = &remembered{batches: h.Batches, start: h.Start, end: h.End, synced: v.RecoveryPoint}
 	}
 	for _, r := range m.kept {
