@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
@@ -465,15 +466,23 @@ func (s *Server) correctPeer(ctx context.Context) error {
 	return nil
 }
 
+const portTries = 3
+
+// choosePorts selects and stores the addresses of a member that has been alone.
+func (s *Server) choosePorts() (*place, error) {
+	p, err := newPlace(s.o, s.o.Name)
+	if err != nil {
+		return nil, err
+	}
+	p.Joined = true
+	return p, p.write(s.o.Dir)
+}
+
 // openPorts makes a lone member reachable: it is restarted with listeners.
 // Calls to the store wait meanwhile. The caller holds mu.
 func (s *Server) openPorts(ctx context.Context) error {
-	p, err := newPlace(s.o, s.o.Name)
+	p, err := s.choosePorts()
 	if err != nil {
-		return err
-	}
-	p.Joined = true
-	if err := p.write(s.o.Dir); err != nil {
 		return err
 	}
 	from := time.Now()
@@ -482,7 +491,15 @@ func (s *Server) openPorts(ctx context.Context) error {
 	}
 	s.closeEtcd()
 	s.etcd, s.place = nil, p
-	if err := s.startMember(ctx, false); err != nil {
+	err = s.startMember(ctx, false)
+	// A free port can be taken before etcd binds it. No other member knows the address yet.
+	for try := 1; errors.Is(err, syscall.EADDRINUSE) && try < portTries; try++ {
+		if p, err = s.choosePorts(); err == nil {
+			s.place = p
+			err = s.startMember(ctx, false)
+		}
+	}
+	if err != nil {
 		err = fmt.Errorf("cannot start the metadata member with network listeners: %w", err)
 		s.fail(err)
 		return err

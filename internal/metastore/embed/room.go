@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -23,6 +24,9 @@ func freeBytes(dir string) int64 {
 // openFault says why a metadata folder can't be opened, and the way out. On a
 // full disk that is room, never another folder: the metadata in this one is fine.
 func openFault(dir string, free int64, err error) error {
+	if errors.Is(err, unix.EADDRINUSE) {
+		return fmt.Errorf("the metadata member cannot listen: %w; free the port and start again, because other members know this address", err)
+	}
 	if free < roomBytes {
 		return fmt.Errorf("metadata directory %s can't be opened: its disk has %d MiB left and the metadata store needs %d MiB to begin: make room and start again (%w)",
 			dir, free>>20, roomBytes>>20, err)
