@@ -107,7 +107,7 @@ var mirrorLayers = [][]string{
 	{"host"},
 	{"readahead"},
 	{"peer", "copier", "aclfence"},
-	{"metasync", "groupsync", "verify", "preview"},
+	{"keptcopies", "metasync", "groupsync", "verify", "preview"},
 	{"exactlyonce", "readiness"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn"},
 	{"."},

@@ -217,6 +217,8 @@ type PromotionRecord struct {
 	SourceMadeAgain bool `json:"sourceMadeAgain,omitempty" level:"4"`
 	// Coverage is what the two log ends alone do not show.
 	Coverage Coverage `json:"coverage,omitzero" level:"5"`
+	// Consistent is set if a consistent failover made the promotion.
+	Consistent bool `json:"consistent,omitempty" level:"6"`
 }
 
 // Coverage says how a mirrored log differs from its source's apart from lag.

@@ -244,6 +244,12 @@ type MirrorRecord struct {
 	Return *Return `json:"return,omitempty" level:"5"`
 	// SourceFence is nil unless a switchover has added ACLs to the source.
 	SourceFence *SourceFence `json:"sourceFence,omitempty" level:"5"`
+	// SourceBrokers is nil until the source has named its brokers.
+	SourceBrokers *SourceBrokers `json:"sourceBrokers,omitempty" level:"6"`
+	// SourceLoss is nil unless all of the source's topics have disappeared at once.
+	SourceLoss *SourceLoss `json:"sourceLoss,omitempty" level:"6"`
+	// HeldRemovals names the syncs that are not copying a suspicious removal at the source.
+	HeldRemovals []string `json:"heldRemovals,omitempty" level:"6"`
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no
