@@ -46,9 +46,15 @@ func Within(t testing.TB, limit time.Duration, what string, ok func() bool) {
 // the limit has passed.
 func NoError(t testing.TB, limit time.Duration, what string, f func() error) {
 	t.Helper()
+	NoErrorEvery(t, 20*tick, limit, what, f)
+}
+
+// NoErrorEvery is NoError with the caller's interval, for conditions that are expensive to check.
+func NoErrorEvery(t testing.TB, interval, limit time.Duration, what string, f func() error) {
+	t.Helper()
 	end := time.NewTimer(limit)
 	defer end.Stop()
-	next := time.NewTicker(20 * tick)
+	next := time.NewTicker(interval)
 	defer next.Stop()
 	for {
 		err := f()

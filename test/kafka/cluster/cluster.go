@@ -51,6 +51,9 @@ type Options struct {
 	Listener string
 	// MoreListeners, as NAME://host:port, are added to a single broker; Props must map their protocols.
 	MoreListeners []string
+	// Relayed adds a listener like the client listener to a single broker for each address, and advertises it
+	// at that address. A test can then disconnect some clients without the others. See Node.Relayed.
+	Relayed []string
 	// Host is the name that clients are told (default 127.0.0.1); it must resolve to loopback.
 	Host string
 	// ClusterID, if set, is the cluster's id (22 characters).
@@ -109,12 +112,14 @@ type Node struct {
 	Port int
 	// Internal is the port of the listener between brokers, which is open and tells of itself alone.
 	Internal int
-	dir      string
-	props    map[string]string
-	mu       sync.Mutex
-	cmd      *exec.Cmd
-	done     chan struct{}
-	logFile  string
+	// Relayed holds the addresses to which relays at Options.Relayed must forward.
+	Relayed []string
+	dir     string
+	props   map[string]string
+	mu      sync.Mutex
+	cmd     *exec.Cmd
+	done    chan struct{}
+	logFile string
 }
 
 // Libs gives the folder of Kafka's jars.
@@ -267,6 +272,7 @@ func (c *Cluster) newNode(id, port int, controllers []int) *Node {
 	}
 	props["process.roles"], props["listeners"] = strings.Join(roles, ","), strings.Join(listeners, ",")
 	c.adaptProps(id, props)
+	c.addRelayedListeners(n, props)
 	for k, v := range c.opts.Props {
 		props[k] = v
 	}
