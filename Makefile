@@ -110,6 +110,12 @@ kafka: $(BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, M
 	test/kafka/fetch-kafka .cache/kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 35m ./test/kafka/...
 
+.PHONY: scenarios
+scenarios: $(BIN) ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
+	test/kafka/fetch-kafka .cache/kafka 3.9
+	TIDEMARK_SCENARIOS=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" \
+	  TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(abspath $(BIN)) $(GO) test -tags kafka -count=1 -v -timeout 6h ./test/scenarios/
+
 suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
 	$(if $(filter Kafka,$(ON)),test/kafka/fetch-kafka .cache/kafka)
 	TIDEMARK_SUITES=$(or $(ON),Tidemark) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
@@ -177,7 +183,7 @@ fmt-check:
 
 vet:
 	$(GO) vet ./...
-	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/...
+	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/... ./test/scenarios/...
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
 	$(GO) vet -tags limits ./test/limits/

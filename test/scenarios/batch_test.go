@@ -1,0 +1,164 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"tidemark/test/kafka/cluster"
+	"tidemark/test/process"
+	"tidemark/test/relay"
+)
+
+// fixedSeeds together cover every feature. Choose them again after a change to the generator.
+var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
+
+const (
+	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting.
+	concurrency = 12
+	// batchSize is the number of scenarios per Kafka start.
+	batchSize = 200
+	// fullCoverageFrom is the number of fresh scenarios that must cover every feature.
+	fullCoverageFrom = 200
+)
+
+// TestScenarios runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIOS fresh ones, or the fixed set.
+func TestScenarios(t *testing.T) {
+	bin := process.Binary(t, "scenarios")
+	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
+		seeds, complete := chooseSeeds(t)
+		total := &coverage{counts: map[string]int{}}
+		defer total.report(t, v, complete)
+		for chunk := range slices.Chunk(seeds, batchSize) {
+			t.Run("seed", func(t *testing.T) { runBatch(t, bin, v, chunk, total) })
+		}
+	})
+}
+
+// chooseSeeds also reports whether the seeds must cover every feature.
+func chooseSeeds(t *testing.T) (seeds []uint64, complete bool) {
+	for field := range strings.FieldsSeq(os.Getenv("TIDEMARK_SCENARIO_SEEDS")) {
+		seed, err := strconv.ParseUint(field, 10, 64)
+		if err != nil {
+			t.Fatalf("TIDEMARK_SCENARIO_SEEDS: %v", err)
+		}
+		seeds = append(seeds, seed)
+	}
+	fresh, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_SCENARIOS"), "0"))
+	switch {
+	case err != nil:
+		t.Fatalf("TIDEMARK_SCENARIOS: %v", err)
+	case len(seeds) > 0:
+		return slices.Compact(slices.Sorted(slices.Values(seeds))), false
+	case fresh == 0:
+		return fixedSeeds, true
+	}
+	for first := rand.Uint64N(1e9); len(seeds) < fresh; first++ {
+		seeds = append(seeds, first)
+	}
+	t.Logf("seeds %d to %d", seeds[0], seeds[fresh-1])
+	return seeds, fresh >= fullCoverageFrom
+}
+
+// kafkaRole names one of a batch's Kafka clusters.
+type kafkaRole int
+
+const (
+	original    kafkaRole = iota
+	wiped                 // has the original's cluster id and none of its state
+	replacement           // has another cluster id
+)
+
+// sharedKafka is a broker that the scenarios of a batch share, each with its own topics, groups and users.
+type sharedKafka struct {
+	*cluster.Cluster
+	// verifying is held during a return to a broker that verifies transactions. Such a return
+	// turns the verification off and on again for the whole broker.
+	verifying *sync.Mutex
+}
+
+// batch holds what its scenarios share.
+type batch struct {
+	bin      string
+	version  cluster.Version
+	kafka    map[kafkaRole]*sharedKafka
+	javaAddr string
+}
+
+// lane is a running scenario's own way to Kafka. Kafka advertises the relay's address on the lane's listener.
+type lane struct {
+	index int
+	relay *relay.Relay
+}
+
+func runBatch(t *testing.T, bin string, v cluster.Version, seeds []uint64, total *coverage) {
+	var scenarios []*scenario
+	for _, seed := range seeds {
+		scenarios = append(scenarios, generate(seed))
+	}
+	free := make(chan lane, min(concurrency, len(seeds)))
+	var relayed []string
+	for i := range cap(free) {
+		l := lane{i, relay.Start(t)}
+		relayed = append(relayed, l.relay.Addr())
+		free <- l
+	}
+	b := &batch{bin: bin, version: v, javaAddr: startJava(t)}
+	b.startKafka(t, scenarios, relayed)
+	var running sync.WaitGroup
+	for _, s := range scenarios {
+		l := <-free
+		running.Go(func() {
+			defer func() { free <- l }()
+			t.Run(fmt.Sprint(s.seed), func(t *testing.T) { b.run(t, s, l, total) })
+		})
+	}
+	running.Wait()
+}
+
+// startKafka starts the clusters that the scenarios use.
+func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string) {
+	users := map[string]string{admin: password}
+	b.kafka = map[kafkaRole]*sharedKafka{original: {}}
+	for _, s := range scenarios {
+		for _, role := range userRoles {
+			users[s.name(role)] = password
+		}
+		for _, role := range s.otherClusters {
+			b.kafka[role] = &sharedKafka{verifying: &sync.Mutex{}}
+		}
+	}
+	var starting sync.WaitGroup
+	for role, k := range b.kafka {
+		options := cluster.Options{Version: b.version, Users: users, Authorizer: true, Relayed: relayed, ClusterID: "b3JpZ2luYWwtY2x1c3Rlcg", Props: maps.Clone(kafkaSettings)}
+		switch role {
+		case original:
+			options.Props["transaction.partition.verification.enable"] = "false" // lets returns run concurrently
+			options.Props["log.retention.hours"] = "336"                         // a default that the others do not share
+		case replacement:
+			options.ClusterID = ""
+		}
+		starting.Go(func() { k.Cluster = cluster.Start(t, options) })
+	}
+	if starting.Wait(); t.Failed() {
+		t.FailNow()
+	}
+}
+
+var kafkaSettings = map[string]string{
+	"broker.session.timeout.ms": "120000", "num.network.threads": "1", "num.io.threads": "4",
+	"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2",
+	"log.retention.check.interval.ms": "300", "log.cleaner.backoff.ms": "200", "log.segment.delete.delay.ms": "2000",
+	// The cleaner clears its whole buffer for each partition.
+	"log.cleaner.dedupe.buffer.size": "2097152", "log.index.size.max.bytes": "65536",
+	"quota.window.num": fmt.Sprint(quotaWindowSeconds + 1),
+}

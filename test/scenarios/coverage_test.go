@@ -1,0 +1,84 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"tidemark/test/kafka/cluster"
+)
+
+// features are what a complete run must exercise. A step counts one when it has happened.
+var features = []string{
+	"setting: cleanup.policy=delete", "setting: cleanup.policy=compact", "setting: cleanup.policy=compact,delete", "setting: cleanup.policy=",
+	"setting: policy changed", "setting: tight retention.ms", "setting: tight retention.bytes", "setting: short delete.retention.ms",
+	"setting: CreateTime", "setting: LogAppendTime", "setting: quota", "setting: allow ACL", "setting: deny ACL",
+
+	"records: Java", "records: franz-go", "records: tombstones", "records: without keys", "records: old timestamps", "records: large batch", "records: many updates",
+	"transaction: committed", "transaction: aborted", "transaction: open at a failover", "transaction: with offsets",
+	"transaction: Java", "transaction: franz-go", "transaction: protocol version 1", protocolVersion2,
+
+	"event: standby stopped", "event: standby killed", "event: source unreachable", "event: mirror paused", "event: lag",
+	"event: topic deleted", "event: topic recreated", "event: source came back empty", "event: unmirrored tail",
+	"event: DeleteRecords", "event: partition added", "event: compaction ran", "event: retention removed records",
+
+	"failover: plain", "failover: consistent", "failover: switchover",
+	"return: continue", "return: create", "return: append", "return: rebuild", "return: to a new cluster",
+	"return: copy first", "return: aborted and repeated", "return: through coordinators",
+
+	"combination: tombstone expired during an outage", "combination: abort marker expired during an outage",
+	"combination: consistent failover after markers expired", "combination: return of compacted offsets under a size limit",
+	"combination: return of an aborted transaction under a quota", "combination: empty cleanup.policy recreated by a return",
+}
+
+const (
+	// protocolVersion2 needs Kafka 4.0 at the source.
+	protocolVersion2 = "transaction: protocol version 2"
+	// endedBlocked counts the scenarios whose last operation Tidemark rejected beforehand, naming the cause.
+	endedBlocked = "ended: blocked beforehand"
+	endedRight   = "ended: right"
+	endedFailed  = "ended: FAILED"
+)
+
+// coverage counts the scenarios that exercised each feature.
+type coverage struct {
+	mu        sync.Mutex
+	scenarios int
+	counts    map[string]int
+}
+
+func (c *coverage) add(covered map[string]bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.scenarios++
+	for feature := range covered {
+		c.counts[feature]++
+	}
+}
+
+func (c *coverage) report(t *testing.T, v cluster.Version, complete bool) {
+	var text strings.Builder
+	for _, feature := range slices.Concat(features, []string{endedRight, endedBlocked, endedFailed}) {
+		c.counts[feature] += 0
+	}
+	for _, feature := range slices.Sorted(maps.Keys(c.counts)) {
+		fmt.Fprintf(&text, "\n%5d  %s", c.counts[feature], feature)
+	}
+	t.Logf("%d scenarios on Kafka %s:%s", c.scenarios, v, &text)
+	if !complete || t.Failed() {
+		return
+	}
+	for _, feature := range features {
+		if c.counts[feature] == 0 && (feature != protocolVersion2 || v > cluster.V39) {
+			t.Errorf("no scenario covered %q", feature)
+		}
+	}
+	if blocked := c.counts[endedBlocked]; blocked*4 > c.scenarios {
+		t.Errorf("%d of %d scenarios ended in a blocked operation, want at most a quarter", blocked, c.scenarios)
+	}
+}

@@ -1,0 +1,215 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"syscall"
+
+	"tidemark/test/scenarios/judge"
+)
+
+// disaster describes how the source is lost and how the operator reacts.
+type disaster struct {
+	consistent bool
+	// racing is set if clients wrote after the last check.
+	racing bool
+	// restart kills and restarts the standby before the failover.
+	restart bool
+	// comesBack is the empty Kafka that appears at the source's address first, or original for none.
+	comesBack kafkaRole
+}
+
+func (g *generator) failover() bool {
+	d := disaster{consistent: g.percent(50), racing: g.percent(40), restart: g.percent(15)}
+	if g.percent(12) && len(g.otherClusters) == 0 {
+		d.comesBack, d.racing = oneOf(g, wiped, wiped, replacement), false
+		g.otherClusters = append(g.otherClusters, d.comesBack)
+	}
+	if g.percent(60) {
+		g.cleanUp()
+	}
+	var check checkResult
+	g.add(func(r *run) { check = r.confirmStandby() }, "mirror check passes")
+	if d.racing {
+		if kind := oneOf(g, lagKinds...); g.percent(50) {
+			g.add(func(r *run) { kind.limit(r, laggingRate); r.history[limited+kind.name] = true }, "lag under %s", kind.name)
+		}
+		g.some(1, 4, writes)
+	}
+	text := map[kafkaRole]string{original: "the source is lost", wiped: "the source comes back empty", replacement: "the source comes back empty with a new cluster id"}[d.comesBack]
+	if d.restart {
+		text += "; the standby crashes and restarts"
+	}
+	g.add(func(r *run) { r.failOver(d, check) }, "%s; failover with consistent=%t", text, d.consistent)
+	if d.comesBack == original && g.percent(50) {
+		g.unmirroredTail()
+	}
+	g.moveClients()
+	return true
+}
+
+const limited = "limited by "
+
+// unmirroredTail writes to the old source after the standby has lost contact with it.
+func (g *generator) unmirroredTail() {
+	g.add(func(r *run) { r.cover("event: unmirrored tail") }, "Kafka accepts writes that are never mirrored")
+	g.nested(func() {
+		g.records()
+		g.some(0, 3, writes)
+	})
+}
+
+func (g *generator) moveClients() {
+	clear(g.open)
+	maps.Copy(g.topics, g.kept)
+	clear(g.kept)
+	g.add(func(r *run) {
+		r.target = r.tidemark
+		var loads []load
+		for name, t := range r.target.ledger {
+			for n := range t.Partitions {
+				loads = append(loads, load{topic: short(name), partition: int32(n), count: 1, keys: rollKey, distinct: 1})
+			}
+		}
+		r.write(r.target, producerID{library: franzGo}, loads...)
+	}, "clients move to Tidemark and write to every partition")
+}
+
+func (r *run) failOver(d disaster, check checkResult) {
+	before := r.standbyLedger()
+	r.coverIf(len(r.source.open) > 0, "transaction: open at a failover")
+	if d.comesBack == original {
+		r.disconnect()
+	} else {
+		r.source, r.sourceRole = r.comeBackEmpty(d.comesBack), d.comesBack
+	}
+	if d.restart {
+		r.node.End(syscall.SIGKILL)
+		r.startNode()
+	}
+	ends, args := r.previewFailover(before), []string{"--yes"}
+	if d.consistent {
+		if point := r.previewConsistent(d, check); point != nil {
+			ends, args = point, append(args, "--consistent")
+		} else {
+			d.consistent = false
+		}
+	}
+	var status mirrorStatus
+	if err := r.mirror(&status, "failover", args...).err(); err != nil {
+		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
+	}
+	r.promoted(before, ends, d.consistent, "after the failover")
+	r.coverIf(!d.consistent, "failover: plain")
+	r.coverIf(d.consistent, "failover: consistent")
+	for _, kind := range lagKinds {
+		if r.history[limited+kind.name] {
+			kind.limit(r, 0)
+			delete(r.history, limited+kind.name)
+		}
+	}
+}
+
+// previewFailover returns the offsets at which a plain failover says that it would promote.
+// It waits until the standby has noticed the loss of its source, so that they are final.
+func (r *run) previewFailover(l judge.Ledger) judge.Ends {
+	ends := judge.Ends{}
+	r.poll("the standby notices that the source is lost", func() error {
+		var status mirrorStatus
+		err := r.mirror(&status, "failover", "--dry-run").err()
+		for _, p := range status.Partitions {
+			ends.Set(p.Topic, p.Partition, p.End)
+			if t := l[p.Topic]; t != nil && p.End != t.Partitions[p.Partition].End {
+				err = cmp.Or(err, errorUnless(p.End >= 0 && strings.HasPrefix(p.Reason, "SOURCE_") && !strings.HasPrefix(p.Reason, "SOURCE_THROTTLED"), "%+v", p))
+			}
+		}
+		return err
+	})
+	return ends
+}
+
+// previewConsistent returns the consistent point, or nil if the preview rejects a consistent
+// failover for a documented cause. After a check that passed, only later events can be one.
+func (r *run) previewConsistent(d disaster, check checkResult) judge.Ends {
+	var preview struct {
+		Partitions []struct {
+			Topic, Refused, PlanWhy string
+			Partition               int32
+			CutAt                   int64
+		}
+	}
+	r.coverIf(r.history[markersExpired], "combination: consistent failover after markers expired")
+	out, ends := r.mirror(&preview, "failover", "--consistent", "--dry-run"), judge.Ends{}
+	var obstacles []byte
+	if out.code != 0 {
+		obstacles = []byte(out.err().Error())
+	}
+	for _, p := range preview.Partitions {
+		ends.Set(p.Topic, p.Partition, p.CutAt)
+		obstacles = append(obstacles, p.Refused+p.PlanWhy...)
+	}
+	if len(obstacles) == 0 {
+		return ends
+	}
+	warned := slices.ContainsFunc(check.Items, func(n note) bool { return n.Area == "exactly-once" && n.Level != "pass" })
+	named := bytes.Contains(obstacles, []byte("TRANSACTIONS_UNKNOWN")) || bytes.Contains(obstacles, []byte("CUT_BELOW_COMPACTION"))
+	if !named || !(d.racing || d.restart || warned) {
+		r.t.Fatalf("a consistent failover is impossible, although check passed: %s", obstacles)
+	}
+	r.cover("announced: no consistent point")
+	return nil
+}
+
+// promoted checks Tidemark after it has become writable at the given ends.
+func (r *run) promoted(before judge.Ledger, ends judge.Ends, consistent bool, when string) {
+	var err error
+	if r.tidemark.ledger, err = before.FailOver(ends, consistent); err != nil {
+		r.t.Fatalf("WRONG %s: %v", when, err)
+	}
+	r.following, r.kept = false, judge.Ledger{}
+	r.check(r.tidemark, r.tidemark.ledger, when)
+	r.verify(r.tidemark, when, func() error { return r.compareAccess(r.tidemark) })
+}
+
+func (g *generator) switchover() bool {
+	fence := g.percent(50)
+	if g.percent(40) {
+		g.cleanUp()
+	}
+	g.add(func(r *run) { r.confirmStandby() }, "mirror check passes")
+	g.some(0, 3, writes)
+	g.endAllTransactions()
+	g.add(func(r *run) { r.switchOver(fence) }, "switchover with fence-acl=%t", fence)
+	g.moveClients()
+	return true
+}
+
+// switchOver must lose nothing, including what was written since the last check.
+func (r *run) switchOver(fence bool) {
+	args := []string{"--yes", "--settle", "500ms"}
+	if fence {
+		args = append(args, "--fence-acl", "--admin-config", r.properties(r.name(operatorUser)))
+	}
+	out := r.mirror(nil, "switchover", args...)
+	if out.code != 0 && bytes.Contains(out.stderr, []byte("SOURCE_GAP")) {
+		r.awaitReady()
+		out = r.mirror(nil, "switchover", args...)
+	}
+	if err := out.err(); err != nil {
+		r.t.Fatalf("the switchover fails, although check passed: %v", err)
+	}
+	before, ends := r.standbyLedger(), judge.Ends{}
+	before.Confirm()
+	for name, t := range before {
+		for n, p := range t.Partitions {
+			ends.Set(name, int32(n), p.End)
+		}
+	}
+	r.promoted(before, ends, false, "after the switchover")
+	r.cover("failover: switchover")
+}

@@ -1,0 +1,166 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Ends holds an offset for each partition, by topic.
+type Ends map[string]map[int32]int64
+
+// Set stores a partition's offset.
+func (e Ends) Set(topic string, partition int32, offset int64) {
+	if e[topic] == nil {
+		e[topic] = map[int32]int64{}
+	}
+	e[topic][partition] = offset
+}
+
+// Confirm records that the standby claims to hold everything written so far.
+func (l Ledger) Confirm() {
+	for _, t := range l {
+		for _, p := range t.Partitions {
+			p.confirmed = p.End
+			for _, commits := range p.commits {
+				for i := range commits {
+					commits[i].confirmed = commits[i].outcome == Committed
+				}
+			}
+		}
+	}
+}
+
+// FailOver returns what the standby must hold after a promotion at the announced ends. A plain
+// failover may lose only what was written after Confirm. A consistent one may go further back,
+// but must keep or drop each transaction as a whole, together with its offsets.
+func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
+	after, survives := l.Clone(), map[int]bool{}
+	for _, name := range after.Names() {
+		for n, p := range after[name].Partitions {
+			end, announced := ends[name][int32(n)]
+			switch {
+			case !announced:
+				return nil, fmt.Errorf("%s-%d is not part of the failover", name, n)
+			case end > p.End:
+				return nil, fmt.Errorf("%s-%d is promoted at offset %d, but the source ends at %d", name, n, end, p.End)
+			case end < p.confirmed && !consistent:
+				return nil, fmt.Errorf("%s-%d is promoted at offset %d, but was reported complete up to %d", name, n, end, p.confirmed)
+			}
+			for _, e := range p.entries {
+				if e.txn == 0 || e.outcome != Committed {
+					continue
+				}
+				kept := e.marker < end
+				if elsewhere, seen := survives[e.txn]; consistent && seen && elsewhere != kept {
+					return nil, fmt.Errorf("the consistent failover splits transaction %d, which has offset %d of %s-%d", e.txn, e.Offset, name, n)
+				}
+				survives[e.txn] = kept
+			}
+			p.truncate(end)
+		}
+	}
+	for _, t := range after {
+		for _, p := range t.Partitions {
+			p.failOverCommits(consistent, survives)
+			p.abortOpen()
+		}
+	}
+	return after, nil
+}
+
+// truncate drops the records from an offset on, and reopens the transactions whose marker is among them.
+func (p *Partition) truncate(end int64) {
+	p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return e.Offset >= end })
+	for i := range p.entries {
+		if e := &p.entries[i]; e.txn != 0 && e.marker >= end {
+			e.outcome = Open
+		}
+	}
+	p.End, p.compacted, p.deleted = end, min(p.compacted, end), min(p.deleted, end)
+}
+
+func (p *Partition) abortOpen() {
+	for i := range p.entries {
+		if p.entries[i].outcome == Open {
+			p.Decide(p.entries[i].txn, Aborted)
+		}
+	}
+}
+
+func (p *Partition) failOverCommits(consistent bool, survives map[int]bool) {
+	for _, commits := range p.commits {
+		for i := range commits {
+			c := &commits[i]
+			c.offset, c.uncertain = min(c.offset, p.End), !c.confirmed
+			kept, hasRecords := survives[c.txn]
+			if consistent && hasRecords {
+				c.uncertain = false
+			}
+			if c.outcome == Open || consistent && hasRecords && !kept {
+				c.outcome = Aborted
+			}
+			c.txn = 0
+		}
+	}
+}
+
+// AbortOpen aborts every open transaction.
+func (l Ledger) AbortOpen() {
+	for _, t := range l {
+		for _, p := range t.Partitions {
+			p.abortOpen()
+			for _, commits := range p.commits {
+				for i := range commits {
+					if commits[i].outcome == Open {
+						commits[i].outcome = Aborted
+					}
+				}
+			}
+		}
+	}
+}
+
+// Shift is one entry of a return's offset map.
+type Shift struct{ Above, From, To int64 }
+
+// position translates a consumer's position as the manual describes.
+func position(shifts []Shift, p int64) int64 {
+	for _, s := range slices.Backward(shifts) {
+		if p > s.Above {
+			return s.To + max(0, p-s.From)
+		}
+	}
+	return p
+}
+
+// AppendTo turns a partition into the result of appending its new records to Kafka's log, old.
+// If tombstonesForfeited, the preview said that keys deleted since the failover may come back.
+func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstonesForfeited bool, now time.Time) {
+	t.age(now)
+	old.age(now)
+	old.Grow(len(t.Partitions))
+	p, kafka := t.Partitions[partition], old.Partitions[partition]
+	from := kafka.End
+	if len(shifts) > 0 {
+		from = shifts[0].From
+	}
+	merged := slices.Clone(kafka.entries)
+	for _, e := range p.entries {
+		if e.Offset < from && (len(shifts) == 0 || e.Offset < shifts[0].Above || e.expired) {
+			continue
+		}
+		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.Value == nil
+		merged = append(merged, e)
+	}
+	p.entries, p.End, p.deleted = merged, max(position(shifts, p.End), kafka.End), kafka.deleted
+	if p.compacted > 0 {
+		p.compacted = position(shifts, p.compacted)
+	}
+	p.compacted = max(p.compacted, kafka.compacted)
+	for group := range p.commits {
+		for i := range p.commits[group] {
+			p.commits[group][i].offset = position(shifts, p.commits[group][i].offset)
+		}
+	}
+}

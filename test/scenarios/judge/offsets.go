@@ -1,0 +1,79 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+)
+
+// NoOffset is the position of a group that has not committed.
+const NoOffset = -1
+
+// commit is one offset commit.
+type commit struct {
+	offset  int64
+	txn     int
+	outcome Outcome
+	// confirmed is set once the standby has reported a complete copy after the commit took effect.
+	confirmed bool
+	// uncertain is set if the commit may have been lost in a failover.
+	uncertain bool
+}
+
+// Commit adds an acknowledged offset commit, which is pending if txn is not 0.
+func (p *Partition) Commit(group string, offset int64, txn int) {
+	c := commit{offset: offset, txn: txn}
+	if txn != 0 {
+		c.outcome, p.transactionalInput = Open, true
+	}
+	p.commits[group] = append(p.commits[group], c)
+}
+
+// ForgetOffsets stops checking the partition's group offsets.
+func (p *Partition) ForgetOffsets() { clear(p.commits) }
+
+func (p *Partition) decideCommits(txn int, outcome Outcome) {
+	for _, commits := range p.commits {
+		for i := range commits {
+			if commits[i].txn == txn {
+				commits[i].outcome = outcome
+			}
+		}
+	}
+}
+
+// acceptable lists the positions that a group may have, newest first.
+func acceptable(commits []commit) (offsets []int64) {
+	for _, c := range slices.Backward(commits) {
+		if c.outcome != Committed {
+			continue
+		}
+		if offsets = append(offsets, c.offset); !c.uncertain {
+			return offsets
+		}
+	}
+	return append(offsets, NoOffset)
+}
+
+// CheckOffset compares a group's position. Where several are acceptable, only the one seen is from then on.
+func (p *Partition) CheckOffset(group string, got int64) error {
+	want := acceptable(p.commits[group])
+	if !slices.Contains(want, got) {
+		return fmt.Errorf("group %s is at offset %d, want one of %v", group, got, want)
+	}
+	if len(want) > 1 {
+		p.commits[group] = []commit{{offset: got}}
+	}
+	return nil
+}
+
+// InheritOffsets adopts the offsets in old of the groups that have none in t. A return leaves those alone.
+func (t *Topic) InheritOffsets(old *Topic) {
+	for n, p := range t.Partitions[:min(len(t.Partitions), len(old.Partitions))] {
+		for group, commits := range old.Partitions[n].commits {
+			if acceptable(p.commits[group])[0] == NoOffset {
+				p.commits[group] = slices.Clone(commits)
+			}
+		}
+		p.transactionalInput = p.transactionalInput || old.Partitions[n].transactionalInput
+	}
+}

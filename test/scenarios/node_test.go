@@ -1,0 +1,127 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"tidemark/test/kafka/cluster"
+	"tidemark/test/process"
+)
+
+// node is a scenario's Tidemark.
+type node struct {
+	*process.Process
+	dir, http string
+	// last is the last command with its output.
+	last string
+}
+
+var nodeSettings = []string{
+	"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
+	"authorizer=acl", "super.users=User:" + admin,
+	"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
+	"log.retention.check.interval.ms=300", "log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=2097152",
+	"mirror.metadata.refresh.ms=500", "mirror.config.sync.ms=500", "mirror.group.sync.ms=500", "mirror.acl.sync.ms=1000", "mirror.retry.backoff.max.ms=500",
+}
+
+const plainLogin = "org.apache.kafka.common.security.plain.PlainLoginModule required"
+
+func jaas(user string) string {
+	return fmt.Sprintf("%s username=%q password=%q", plainLogin, user, password)
+}
+
+// properties writes a client properties file for a user and returns its path.
+func (r *run) properties(user string) string {
+	path := filepath.Join(r.node.dir, user+".properties")
+	r.must(os.WriteFile(path, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+jaas(user)+";\n"), 0o600))
+	return path
+}
+
+func (r *run) startStandby() {
+	host := fmt.Sprint("127.0.1.", r.index+1) // its ports stay free during a restart
+	addr := fmt.Sprintf("%s:%d", host, cluster.FreePort(r.t))
+	r.node = &node{dir: r.t.TempDir(), http: fmt.Sprintf("%s:%d", host, cluster.FreePort(r.t))}
+	args := []string{"standby", "--data-dir", filepath.Join(r.node.dir, "data"), "--listen", addr, "--http", r.node.http,
+		"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
+		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
+	settings := append(slices.Clone(nodeSettings), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser),
+		fmt.Sprintf("listener.name.plaintext.plain.sasl.jaas.config=%s user_%s=%[3]q user_%[4]s=%[3]q;", jaas(admin), admin, password, r.name(appUser)))
+	if r.shortTimeout {
+		settings = append(settings, fmt.Sprint("mirror.request.timeout.ms=", shortRequestTimeout.Milliseconds()))
+	}
+	for _, s := range settings {
+		args = append(args, "--set", s)
+	}
+	r.node.Process = &process.Process{Bin: r.bin, Args: args, LogFile: filepath.Join(r.node.dir, "tidemark.log")}
+	r.t.Cleanup(func() { r.node.End(syscall.SIGKILL) })
+	r.startNode()
+	r.tidemark, r.following = r.newSite("Tidemark", addr), true
+}
+
+func (r *run) startNode() {
+	r.must(r.node.Start())
+	r.await("Tidemark starts", func() error {
+		if !r.node.Running() {
+			r.t.Fatal("Tidemark has exited")
+		}
+		return process.Ready(http.DefaultClient, r.node.http)
+	})
+}
+
+// output is the result of a command.
+type output struct {
+	code           int
+	stdout, stderr []byte
+}
+
+// err returns a failed command's error message, which follows its other output.
+func (o output) err() error {
+	return errorUnless(o.code == 0, "exit code %d: %s", o.code, o.stderr[max(0, bytes.LastIndex(o.stderr, []byte("tidemark: "))):])
+}
+
+// command runs the CLI. If result is not nil and the command prints anything, that is decoded into it.
+func (r *run) command(result any, args ...string) output {
+	r.t.Helper()
+	ctx, cancel := context.WithTimeout(r.ctx, 2*waitLimit)
+	defer cancel()
+	var stdout, stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, r.bin, append(slices.Clone(args), "--api", "http://"+r.node.http, "-o", "json")...)
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &stderr, time.Second
+	err := cmd.Run()
+	r.node.last = fmt.Sprintf("tidemark %s\n%.3000s\n%.3000s", strings.Join(args, " "), strings.Join(strings.Fields(stdout.String()), " "), &stderr)
+	if exit := (*exec.ExitError)(nil); ctx.Err() != nil || err != nil && !errors.As(err, &exit) {
+		r.t.Fatalf("tidemark %s did not finish: %v", strings.Join(args, " "), err)
+	}
+	if result != nil && stdout.Len() > 0 {
+		r.must(json.Unmarshal(stdout.Bytes(), result))
+	}
+	return output{cmd.ProcessState.ExitCode(), stdout.Bytes(), stderr.Bytes()}
+}
+
+// mirror runs a command on the scenario's mirror.
+func (r *run) mirror(result any, operation string, args ...string) output {
+	r.t.Helper()
+	return r.command(result, append([]string{"mirror", operation, "standby"}, args...)...)
+}
+
+// evidence returns what helps to diagnose a failure.
+func (n *node) evidence() string {
+	if n == nil {
+		return ""
+	}
+	return fmt.Sprintf("\nlast command: %s\nend of Tidemark's log:\n%s", n.last, n.LogEnd(3000))
+}

@@ -1,0 +1,93 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The parts of the CLI's JSON output that the scenarios read.
+type (
+	note struct{ Area, Level, Kind, Detail string }
+
+	verdict struct {
+		State string
+		AsOf  int64
+		Notes []note
+	}
+
+	checkResult struct {
+		Ready   bool
+		Verdict verdict
+		Items   []note
+	}
+
+	mirrorStatus struct {
+		State, Reason string
+		Verdict       verdict
+		Partitions    []partitionStatus
+	}
+
+	partitionStatus struct {
+		Topic, State, Reason string
+		Partition            int32
+		End                  int64
+		Promotion            *struct{ LastMirroredOffset int64 }
+	}
+)
+
+// awaitReady waits until `mirror check` passes and calls the copy complete, on evidence that is
+// newer than the last write. From then on, everything in the ledger must survive a failover.
+func (r *run) awaitReady() (check checkResult) {
+	r.t.Helper()
+	since := time.Now().UnixMilli()
+	r.poll("mirror check passes", func() error {
+		check = checkResult{}
+		out := r.mirror(&check, "check")
+		if out.code == 0 && check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
+			return r.noOffsetWaits()
+		}
+		if bytes.Contains(out.stdout, []byte("SOURCE_GAP")) {
+			r.acceptGaps()
+		}
+		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
+		return cmp.Or(errorUnless(len(failed) == 0, "%+v", failed), out.err(), fmt.Errorf("%+v", check.Verdict))
+	})
+	r.standbyLedger().Confirm()
+	return check
+}
+
+// noOffsetWaits returns an error while the standby says that it has yet to store an offset which it read before the records.
+func (r *run) noOffsetWaits() error {
+	out := r.mirror(nil, "groups", "--problems")
+	return cmp.Or(out.err(), errorUnless(!bytes.Contains(out.stdout, []byte(`"PENDING"`)), "%s", out.stdout))
+}
+
+// acceptGaps applies the manual's remedy where the source has deleted records that were not yet copied.
+func (r *run) acceptGaps() {
+	var status mirrorStatus
+	r.mirror(&status, "status")
+	for _, p := range status.Partitions {
+		if !strings.Contains(p.Reason, "SOURCE_GAP") {
+			continue
+		}
+		if t := r.source.ledger[p.Topic]; t == nil || !t.MayHaveTrimmed(p.Partition, time.Now()) {
+			r.t.Fatalf("%s-%d reports a gap, but the source has deleted nothing: %s", p.Topic, p.Partition, p.Reason)
+		}
+		r.coverIf(r.mirror(nil, "accept-gap", "--topic", p.Topic, "--yes").code == 0, "announced: gap at the source")
+	}
+}
+
+// confirmStandby requires a standby that passes its check and is right.
+func (r *run) confirmStandby() checkResult {
+	check := r.awaitReady()
+	r.check(r.tidemark, r.standbyLedger(), "although check passes and the verdict is complete")
+	r.recordDecisions()
+	r.poll("the standby has Kafka's ACLs and quotas", func() error { return r.compareAccess(r.tidemark) })
+	return check
+}

@@ -1,0 +1,337 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"tidemark/test/scenarios/judge"
+)
+
+const (
+	// throttledSeconds is how long a produce quota makes the copy take.
+	throttledSeconds = 16
+	// shortRequestTimeout is shorter than the throttle time of a batch that holds half of the backlog.
+	shortRequestTimeout = 3 * time.Second
+)
+
+// returnOptions are the operator's decisions.
+type returnOptions struct {
+	// choices holds "append" or "rebuild" by topic, for when the preview asks. Topics in forced get theirs anyway.
+	choices map[string]string
+	forced  []string
+	// user is operatorUser or writerUser.
+	user               string
+	keepBrokerSettings bool
+	newCluster         bool
+	quota              bool
+	// interruption is empty, or what happens after a first copy: "pause", "crash" or "abort".
+	interruption string
+}
+
+type returnPlan struct {
+	Plan   string
+	Topics []struct {
+		Topic, Mode string
+		Bytes, Gaps int64
+		Settings    []struct{ Key, Before, After string }
+	}
+	Blockers, Message []string
+}
+
+type returnStatus struct {
+	Phase      string
+	Partitions []struct {
+		Topic, Mode string
+		Partition   int32
+		OffsetMap   []judge.Shift
+	}
+}
+
+// returning is a return in progress.
+type returning struct {
+	*run
+	returnOptions
+	args []string
+	plan returnPlan
+	// replaced holds Kafka's topics that a rebuild has deleted.
+	replaced judge.Ledger
+	// announced holds the values that the preview says Kafka will have in place of those here, by topic and key.
+	announced    map[[2]string]string
+	unlockBroker func()
+}
+
+// returnToKafka reports whether Kafka is afterwards at the address that scenarios can disconnect.
+func (g *generator) returnToKafka() (viaRelay bool) {
+	o := returnOptions{choices: map[string]string{}, user: oneOf(g, operatorUser, operatorUser, operatorUser, writerUser), keepBrokerSettings: g.percent(10),
+		interruption: oneOf(g, "", "", "", "pause", "crash", "abort"), newCluster: slices.Contains(g.otherClusters, replacement)}
+	if len(g.otherClusters) == 0 && g.percent(12) {
+		o.newCluster, g.otherClusters = true, append(g.otherClusters, replacement)
+	}
+	// A slow return to another cluster would hold up those of other scenarios.
+	if o.quota = len(g.otherClusters) == 0 && g.percent(15); o.quota {
+		g.shortTimeout = true
+		g.transactions()
+	}
+	for _, name := range g.topicNames() {
+		if o.choices[name] = oneOf(g, "append", "rebuild"); g.percent(15) {
+			o.forced = append(o.forced, name)
+		}
+	}
+	if g.percent(70) {
+		g.cleanUp()
+	}
+	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, announced: map[[2]string]string{}}
+	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
+	if o.interruption != "" {
+		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka, then %s: %+v", o.interruption, o)
+		g.nested(func() { g.some(1, 3, writes) })
+	}
+	g.add(func(*run) { ret.cutOver() }, "return: %+v", o)
+	clear(g.open)
+	g.some(0, 2, writes)
+	g.cleanUp()
+	return !o.newCluster
+}
+
+func (r *returning) prepare() {
+	r.args = []string{"--admin-config", r.properties(r.name(r.user))}
+	if r.keepBrokerSettings {
+		r.args = append(r.args, "--keep-broker-settings")
+	}
+	if r.newCluster && r.sourceRole != replacement {
+		r.source, r.sourceRole = r.useKafka(replacement), replacement
+	}
+	if r.newCluster {
+		r.args = append(r.args, "--to", r.source.addr)
+	} else {
+		r.connect(r.sourceRole)
+	}
+	if len(r.source.ledger) == 0 {
+		r.copyAccess(r.source)
+	}
+	for id := range r.source.open { // as their timeout would
+		r.end(r.source, id, false)
+	}
+	r.source.closeProducers()
+}
+
+// lockBroker keeps other scenarios' returns from changing the broker's settings until the cutover.
+func (r *returning) lockBroker() {
+	if lock := r.kafka[r.sourceRole].verifying; lock != nil && r.unlockBroker == nil {
+		lock.Lock()
+		r.unlockBroker = sync.OnceFunc(lock.Unlock)
+		r.t.Cleanup(r.unlockBroker)
+	}
+}
+
+// preview obtains a plan, and makes the choices that it asks for. It returns the flags that start
+// the return, or nil if the return is blocked for a cause that the preview names.
+func (r *returning) preview() []string {
+	r.lockBroker()
+	args, chosen := slices.Clone(r.args), map[string]bool{}
+	choose := func(name string) {
+		args, chosen[name] = append(args, "--"+r.choices[name], r.name(name)), true
+	}
+	for _, name := range r.forced {
+		choose(name)
+	}
+	for {
+		r.plan = returnPlan{}
+		out := r.mirror(&r.plan, "return", append(args, "--dry-run")...)
+		if out.code == 0 {
+			r.noteCombinations()
+			return append(args, "--plan", r.plan.Plan, "--yes")
+		}
+		asked := len(chosen)
+		for _, t := range r.plan.Topics {
+			if t.Mode == "" && !chosen[short(t.Topic)] {
+				choose(short(t.Topic))
+			}
+		}
+		if len(chosen) == asked {
+			r.noteCombinations()
+			r.acceptBlockers(out)
+			return nil
+		}
+	}
+}
+
+// acceptBlockers ends the scenario if each blocker names a topic and one of its settings, and nothing has changed.
+func (r *returning) acceptBlockers(out output) {
+	for _, blocker := range r.plan.Blockers {
+		if !slices.ContainsFunc(r.tidemark.ledger.Names(), func(topic string) bool {
+			return strings.Contains(blocker, topic) && slices.ContainsFunc(judge.ComparedSettings, func(key string) bool { return strings.Contains(blocker, key) })
+		}) {
+			r.t.Fatalf("the return is blocked, and the cause is not a topic's setting: %s", blocker)
+		}
+	}
+	if len(r.plan.Blockers) == 0 {
+		r.t.Fatalf("the preview fails: %v", out.err())
+	}
+	r.t.Logf("blocked beforehand: %s", r.plan.Blockers)
+	r.checkAll("after a blocked return")
+	if r.interruption != "abort" {
+		r.check(r.source, r.source.ledger, "after a blocked return")
+	}
+	r.blocked = true
+}
+
+func (r *returning) noteCombinations() {
+	for _, p := range r.plan.Topics {
+		t := r.tidemark.ledger[p.Topic]
+		r.coverIf(p.Gaps > manyUpdates/2 && t.HasPolicy("delete") && t.Settings["retention.bytes"] == tightRetentionBytes, "combination: return of compacted offsets under a size limit")
+		r.coverIf(t.Settings["cleanup.policy"] == "" && (p.Mode == "rebuild" || p.Mode == "create"), "combination: empty cleanup.policy recreated by a return")
+	}
+}
+
+// start previews and runs a return. It reports false if the preview is blocked.
+func (r *returning) start(status any, more ...string) bool {
+	args := r.preview()
+	if args == nil {
+		return false
+	}
+	var backlog int64
+	for _, t := range r.plan.Topics {
+		if backlog += t.Bytes; t.Mode == "rebuild" && r.source.ledger[t.Topic] != nil {
+			r.replaced[t.Topic] = r.source.ledger[t.Topic]
+			delete(r.source.ledger, t.Topic)
+		}
+		r.cover("return: " + t.Mode)
+		r.applyAnnouncedSettings(t.Topic)
+	}
+	if r.quota {
+		r.setQuota(r.source, r.user, "producer_byte_rate", float64(max(500, backlog/throttledSeconds)))
+		defer r.setQuota(r.source, r.user, "producer_byte_rate", 0)
+		r.coverIf(r.history[abortedHere] && r.user == operatorUser, "combination: return of an aborted transaction under a quota")
+	}
+	r.execute(status, append(args, more...))
+	return true
+}
+
+func (r *returning) execute(status any, args []string) {
+	if err := r.mirror(status, "return", args...).err(); err != nil {
+		r.t.Fatalf("the return fails, although its preview named no obstacle: %v", err)
+	}
+}
+
+// applyAnnouncedSettings notes the values that the preview says Kafka will have in place of those here.
+func (r *returning) applyAnnouncedSettings(topic string) {
+	for _, t := range r.plan.Topics {
+		for _, s := range t.Settings {
+			if here, compared := r.tidemark.ledger[topic].Settings[s.Key]; t.Topic == topic && compared && s.After != "" && s.After != s.Before && !judge.SameSetting(s.After, here) {
+				r.announced[[2]string{topic, s.Key}] = s.After
+				r.cover("announced: another setting")
+			}
+		}
+	}
+}
+
+func (r *returning) copyFirst() {
+	if !r.start(nil, "--copy-only") {
+		return
+	}
+	r.cover("return: copy first")
+	switch r.interruption {
+	case "crash":
+		r.node.End(syscall.SIGKILL)
+		r.startNode()
+	case "abort":
+		r.execute(nil, []string{"--abort", "--yes"})
+		r.forced = nil
+		r.cover("return: aborted and repeated")
+	}
+}
+
+func (r *returning) cutOver() {
+	var status returnStatus
+	if r.interruption == "pause" || r.interruption == "crash" {
+		r.execute(&status, []string{"--yes"})
+	} else if !r.start(&status) {
+		return
+	}
+	if r.unlockBroker != nil {
+		r.unlockBroker()
+	}
+	r.coverIf(r.newCluster, "return: to a new cluster")
+	r.coverIf(r.user == writerUser && r.history[abortedHere], "return: through coordinators")
+	r.tidemark.closeProducers()
+	r.source.ledger, r.target, r.following = r.expectedAtKafka(status), r.source, true
+	r.tidemark.ledger = judge.Ledger{}
+	maps.DeleteFunc(r.history, func(fact string, _ bool) bool { return !strings.HasPrefix(fact, hasMarkers) })
+	r.checkAll("after the return")
+	r.checkVault()
+	r.poll("Kafka's ACLs after the return", func() error { return r.compareAccess(r.source) })
+}
+
+// expectedAtKafka derives Kafka's ledger from Tidemark's and the result of the return.
+func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
+	l, now := r.tidemark.ledger, time.Now()
+	l.AbortOpen()
+	for _, p := range status.Partitions {
+		if old := r.source.ledger[p.Topic]; p.Mode == "append" && old != nil {
+			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, r.announces(p.Topic, "tombstone"), now)
+		}
+	}
+	for name, t := range l {
+		if old := r.source.ledger[name]; old != nil {
+			t.InheritOffsets(old)
+		}
+	}
+	for at, value := range r.announced {
+		l[at[0]].Announced[at[1]] = value
+	}
+	return l
+}
+
+// announces reports whether the preview has a sentence that names a topic and contains a word.
+func (r *returning) announces(topic, word string) bool {
+	return slices.ContainsFunc(r.plan.Message, func(m string) bool { return strings.Contains(m, topic) && strings.Contains(m, word) })
+}
+
+// checkVault checks that what a rebuild has deleted at Kafka still exists.
+func (r *returning) checkVault() {
+	for name, old := range r.replaced {
+		var entries []struct {
+			ID        string
+			Partition int
+		}
+		r.must(r.command(&entries, "vault", "list", "--topic", name).err())
+		saved := make([][]judge.Record, maxPartitions)
+		for _, e := range entries {
+			saved[e.Partition] = append(saved[e.Partition], r.export(e.ID)...)
+		}
+		for n := range old.Partitions {
+			if err := old.CheckSaved(int32(n), r.source.ledger[name].Partitions[n], saved[n], time.Now()); err != nil {
+				r.t.Fatalf("WRONG after the rebuild of %s-%d: %v", name, n, err)
+			}
+		}
+	}
+}
+
+func (r *run) export(entry string) (records []judge.Record) {
+	out := r.command(nil, "vault", "export", entry)
+	r.must(out.err())
+	data := func(text *string) []byte {
+		if text == nil {
+			return nil
+		}
+		return []byte(*text)
+	}
+	for line := range bytes.Lines(out.stdout) {
+		var record struct {
+			Offset     int64
+			Key, Value *string
+		}
+		r.must(json.Unmarshal(line, &record))
+		records = append(records, judge.Record{Offset: record.Offset, Key: data(record.Key), Value: data(record.Value)})
+	}
+	return records
+}

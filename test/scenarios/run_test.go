@@ -1,0 +1,213 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"tidemark/internal/testkit/await"
+	"tidemark/test/scenarios/judge"
+)
+
+const (
+	// waitLimit bounds each wait and each command.
+	waitLimit = 90 * time.Second
+	// pollInterval is for conditions that take a command or a write to check.
+	pollInterval = 250 * time.Millisecond
+)
+
+// site is a cluster as one scenario sees it.
+type site struct {
+	name, addr string
+	// client is a super user's, and app that of the user to whom the scenario's ACLs apply.
+	client, app judge.Client
+	ledger      judge.Ledger
+	producers   map[producerID]producer
+	open        map[producerID]*transaction
+}
+
+// run is a scenario in progress.
+type run struct {
+	*scenario
+	*batch
+	lane
+	t   *testing.T
+	ctx context.Context
+	// random is for the contents of records.
+	random *rand.Rand
+
+	node *node
+	// source is the Kafka that Tidemark mirrors or last mirrored, and sourceRole says which that is.
+	source     *site
+	sourceRole kafkaRole
+	tidemark   *site
+	// target is the cluster that clients write to.
+	target *site
+	// following is set while the standby is expected to keep up with the source.
+	following bool
+	// kept holds the topics that the standby keeps although the source has deleted them.
+	kept   judge.Ledger
+	access access
+
+	serial  int // numbers values and transactions
+	covered map[string]bool
+	// history holds facts about earlier steps, from which combinations are counted.
+	history map[string]bool
+	blocked bool
+}
+
+func (b *batch) run(t *testing.T, s *scenario, l lane, total *coverage) {
+	r := &run{scenario: s, batch: b, lane: l, t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(s.seed, 1)),
+		kept: judge.Ledger{}, covered: map[string]bool{}, history: map[string]bool{}}
+	current, took := 0, []time.Duration(nil)
+	defer func() {
+		switch {
+		case t.Failed():
+			r.cover(endedFailed)
+			t.Logf("replay with `make scenarios SEED=%d KAFKA=%s`:%s%s", s.seed, b.version, s.describe(took), r.node.evidence())
+		case r.blocked:
+			r.cover(endedBlocked)
+		default:
+			r.cover(endedRight)
+		}
+		if !t.Failed() && os.Getenv("TIDEMARK_SCENARIO_TRACE") != "" {
+			t.Logf("covered: %s%s", strings.Join(slices.Sorted(maps.Keys(r.covered)), "; "), s.describe(took))
+		}
+		total.add(r.covered)
+	}()
+	r.source = r.useKafka(original)
+	r.target = r.source
+	r.connect(original)
+	for ; current < len(s.steps) && !r.blocked; current++ {
+		began := time.Now()
+		s.steps[current].run(r)
+		took = append(took, time.Since(began))
+	}
+}
+
+func (r *run) cover(feature string) { r.covered[feature] = true }
+
+func (r *run) coverIf(happened bool, feature string) {
+	if happened {
+		r.cover(feature)
+	}
+}
+
+func (r *run) must(errs ...error) {
+	r.t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// await waits for a condition that is cheap to check.
+func (r *run) await(what string, check func() error) {
+	r.t.Helper()
+	await.NoErrorEvery(r.t, 50*time.Millisecond, waitLimit, what, check)
+}
+
+// poll waits for a condition that is expensive to check.
+func (r *run) poll(what string, check func() error) {
+	r.t.Helper()
+	await.NoErrorEvery(r.t, pollInterval, waitLimit, what, check)
+}
+
+func clientOptions(addr, user string) []kgo.Opt {
+	return []kgo.Opt{kgo.SeedBrokers(addr), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()),
+		kgo.MetadataMinAge(50 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		kgo.RequestRetries(300), kgo.RetryTimeout(waitLimit), kgo.RequestTimeoutOverhead(waitLimit / 2), kgo.DisableClientMetrics()}
+}
+
+func (r *run) newSite(name, addr string) *site {
+	s := &site{name: name, addr: addr, ledger: judge.Ledger{}, producers: map[producerID]producer{}, open: map[producerID]*transaction{}}
+	super, err := kgo.NewClient(clientOptions(addr, admin)...)
+	app, failed := kgo.NewClient(clientOptions(addr, r.name(appUser))...)
+	r.must(err, failed)
+	s.client, s.app = judge.Client{Client: super}, judge.Client{Client: app}
+	r.t.Cleanup(func() {
+		s.closeProducers()
+		super.Close()
+		app.Close()
+	})
+	return s
+}
+
+// useKafka prepares a shared Kafka for the scenario, and removes the scenario's state from it afterwards.
+func (r *run) useKafka(role kafkaRole) *site {
+	s := r.newSite("Kafka", r.kafka[role].Bootstrap())
+	r.grantTidemark(s)
+	r.t.Cleanup(func() { // only to keep the broker fast, so errors do not matter
+		ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
+		defer cancel()
+		topics, _ := s.client.Admin().ListTopics(ctx)
+		_, _ = s.client.Admin().DeleteTopics(ctx, slices.DeleteFunc(topics.Names(), func(name string) bool { return !strings.HasPrefix(name, r.name("")) })...)
+		_, _ = s.client.Admin().DeleteGroups(ctx, r.groups()...)
+		r.revokeAll(ctx, s)
+	})
+	return s
+}
+
+// connect points the address that Tidemark knows as its source at a Kafka.
+func (r *run) connect(role kafkaRole) { r.relay.Point(r.kafka[role].Node(1).Relayed[r.index]) }
+
+// disconnect makes the source unreachable for Tidemark.
+func (r *run) disconnect() { r.relay.Point("") }
+
+// standbyLedger is what a standby that has caught up must hold.
+func (r *run) standbyLedger() judge.Ledger {
+	all := maps.Clone(r.kept)
+	maps.Copy(all, r.source.ledger)
+	return all
+}
+
+// check compares a cluster with a ledger.
+func (r *run) check(s *site, l judge.Ledger, when string) {
+	r.t.Helper()
+	r.verify(s, when, func() error { return s.client.Check(r.ctx, l) })
+}
+
+// verify runs a comparison, and repeats it only after errors that a client would retry.
+func (r *run) verify(s *site, when string, compare func() error) {
+	r.t.Helper()
+	var wrong error
+	r.await("read from "+s.name, func() error {
+		if wrong = compare(); judge.Retriable(wrong) {
+			return wrong
+		}
+		return nil
+	})
+	if wrong != nil {
+		r.t.Fatalf("WRONG at %s %s: %v", s.name, when, wrong)
+	}
+}
+
+// checkAll compares every cluster that is in use with what it must hold.
+func (r *run) checkAll(when string) {
+	r.t.Helper()
+	r.check(r.target, r.target.ledger, when)
+	if r.following {
+		r.awaitReady()
+		r.check(r.tidemark, r.standbyLedger(), when+", although check passes and the verdict is complete")
+	}
+}
+
+func short(name string) string { return name[strings.Index(name, ".")+1:] }
+
+func errorUnless(ok bool, format string, args ...any) error {
+	if ok {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}
