@@ -46,7 +46,7 @@ func Summarize(st status.Status) Summary {
 }
 
 func trouble(p *status.PartitionStatus) int {
-	if p.Reason != "" || p.NotWritable != "" {
+	if p.Reason != "" && !p.Kept || p.NotWritable != "" {
 		return 1
 	}
 	return 0

@@ -415,6 +415,14 @@ func (f *fakeMirrors) Check(_ context.Context, name string) (verdict.Check, erro
 	return verdict.Assess(verdict.Evidence{Mirror: name}), nil
 }
 
+func (f *fakeMirrors) DropKept(_ context.Context, _ string, req mirror.RemovalRequest) (mirror.Removal, error) {
+	return req.Planned(nil)
+}
+
+func (f *fakeMirrors) AcceptRemovals(_ context.Context, _ string, req mirror.RemovalRequest) (mirror.Removal, error) {
+	return req.Planned(nil)
+}
+
 func (f *fakeMirrors) Refetch(context.Context, string, refetch.Request) ([]refetch.Result, error) {
 	return nil, mirror.ErrState
 }

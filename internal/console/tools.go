@@ -21,6 +21,10 @@ type MirrorTools interface {
 	Check(ctx context.Context, name string) (verdict.Check, error)
 	// Refetch restores records that the source has below this node's log starts.
 	Refetch(ctx context.Context, name string, req refetch.Request) ([]refetch.Result, error)
+	// DropKept deletes the copies of topics that the source has deleted.
+	DropKept(ctx context.Context, name string, req mirror.RemovalRequest) (mirror.Removal, error)
+	// AcceptRemovals copies the removals that were held because the source appeared to have lost its state.
+	AcceptRemovals(ctx context.Context, name string, req mirror.RemovalRequest) (mirror.Removal, error)
 	// Groups tells of each mirrored group offset.
 	Groups(ctx context.Context, name string) ([]mirror.GroupSync, error)
 }
@@ -31,6 +35,8 @@ func (s *Server) toolRoutes() []route {
 		{"GET", "/api/v1/mirrors/{name}/groups", s.mirrorGroups},
 		{"GET", "/api/v1/mirrors/{name}/check", s.mirrorCheck},
 		{"POST", "/api/v1/mirrors/{name}/refetch", s.mirrorRefetch},
+		{"POST", "/api/v1/mirrors/{name}/drop-kept", s.removal(Mirrors.DropKept)},
+		{"POST", "/api/v1/mirrors/{name}/accept-removals", s.removal(Mirrors.AcceptRemovals)},
 		{"PATCH", "/api/v1/mirrors/{name}", s.mirrorAlter},
 	}...)
 }

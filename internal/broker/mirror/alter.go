@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/sourceloss"
 )
 
 // Alteration says what of a mirror is to be different; nil and empty fields stay as they are.
@@ -175,10 +176,15 @@ func (m *Mirrors) leftOut(rec *meta.MirrorRecord) []string {
 			continue
 		}
 		for p := range image.PartitionsOf(t.ID) {
-			if p.Record != nil && p.Record.IsMirror() && p.Record.Mirror.Name == rec.Name {
-				out = append(out, fmt.Sprintf("topic %s is already mirrored and stays so: fail it over (mirror failover %s --topic %s) or delete it", t.Record.Name, rec.Name, t.Record.Name))
-				break
+			if p.Record == nil || !p.Record.IsMirror() || p.Record.Mirror.Name != rec.Name {
+				continue
 			}
+			if name := t.Record.Name; sourceloss.IsOrphan(p.Record) {
+				out = append(out, fmt.Sprintf("the copy of deleted topic %s stays: drop it with mirror drop-kept %s --topic %s", name, rec.Name, name))
+			} else {
+				out = append(out, fmt.Sprintf("topic %s is already mirrored and stays so: fail it over (mirror failover %s --topic %s), after which you can delete it", name, rec.Name, name))
+			}
+			break
 		}
 	}
 	return out

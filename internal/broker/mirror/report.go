@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/telemetry"
 )
@@ -104,6 +105,10 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 			copied, seenAt = c.Progress(mi)
 		}
 	}
+	p.Kept = sourceloss.IsOrphan(rec) && sourceloss.IsKept(m.sourceLoss(mi.Name), topic, rec)
+	if cov.SourceDeleted = p.Kept; p.Kept {
+		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
+	}
 	p.Loss = status.LossNow(&p, copied, seenAt, m.env.Node.Now()).Covering(cov)
 	if r, _ := core.ReasonOf(p.Reason); r == core.TopicIDMismatch || core.MadeAgain(mi) {
 		p.Loss = p.Loss.OfRecreatedTopic()
@@ -132,7 +137,7 @@ func (m *Mirrors) summarize(s *status.Status, rec *meta.MirrorRecord) {
 		}
 		if p.Promotion != nil {
 			promoted++
-		} else if p.State == meta.MirrorFailed {
+		} else if p.State == meta.MirrorFailed && !p.Kept {
 			failed++
 		}
 	}
@@ -216,11 +221,13 @@ func (m *Mirrors) Stats() iter.Seq[telemetry.MirrorStat] {
 		for _, s := range list {
 			for _, p := range s.Partitions {
 				lossMs := int64(-1)
-				if p.Loss != nil && p.Loss.Known {
+				if p.Kept {
+					lossMs = 0
+				} else if p.Loss != nil && p.Loss.Known {
 					lossMs = p.Loss.Ms
 				}
 				ok := yield(telemetry.MirrorStat{
-					Mirror: s.Mirror, TopicPartition: types.TopicPartition{Topic: p.Topic, Partition: p.Partition}, State: p.State,
+					Mirror: s.Mirror, TopicPartition: types.TopicPartition{Topic: p.Topic, Partition: p.Partition}, State: p.ShownState(),
 					SourceEnd: p.SrcEnd, LogEnd: p.End, LagRecords: p.LagRecords, LagBytes: p.LagBytes, LagMs: p.LagMs,
 					SourceEpoch: p.SrcEpoch, Epoch: p.Epoch, LossMs: lossMs,
 				})

@@ -37,14 +37,22 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 		Shown:         r.resumeDecided,
 		Truncated:     m.verifier.Unprove,
 		LowerOffsets:  r.groups.Owe,
-		LimitLogStart: func(tp types.TopicPartition, start types.Offset) types.Offset { return r.history.LogStart(tp, start) },
+		LimitLogStart: r.limitLogStart,
 	})
-	r.history = exactlyonce.New(link, r.copiers, r.groups)
 	r.metadata = metasync.New(link, r.copiers)
+	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)
 	r.evidence = readiness.NewCollector(link, r.metadata)
 	r.promoter = failover.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()
 	return r
+}
+
+// limitLogStart returns how far a partition's log start may follow the source's.
+func (r *run) limitLogStart(tp types.TopicPartition, start types.Offset) types.Offset {
+	if r.metadata.RetainsRecords(tp.Topic) {
+		return 0
+	}
+	return r.history.LogStart(tp, start)
 }
 
 // start starts the mirror's goroutines. Simulator seeds depend on their order.

@@ -44,7 +44,8 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 	for i := range st.Partitions {
 		p := &st.Partitions[i]
 		if t := told[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; t != nil {
-			t.VerifiedTo = max(t.VerifiedTo, p.VerifiedTo) // known where the comparison was made
+			t.VerifiedTo = max(t.VerifiedTo, p.VerifiedTo)  // known where the comparison was made
+			t.Kept = t.Kept || p.Kept && t.Promotion == nil // an older leader does not report it
 			*p = *t
 			continue
 		}
@@ -53,7 +54,7 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 		}
 		// This node's own view of the source is too old to count.
 		if p.MarkUnreported(); p.Promotion == nil {
-			p.Loss = &status.Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp}
+			p.Loss = &status.Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp, SourceDeleted: p.Kept}
 		} else {
 			p.NotWritable = cmp.Or(p.Reason, "no leader reported on it")
 		}

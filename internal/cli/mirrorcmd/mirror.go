@@ -28,20 +28,24 @@ type MirrorCmd struct {
 	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence that a switchover left on Apache Kafka."`
 	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
 	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`
-	Drill      mirrorDrillCmd      `cmd:"" help:"Rehearse a failover on a disposable, writable fork."`
-	Reopen     mirrorReopenCmd     `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
-	Failover   mirrorFailoverCmd   `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
-	Status     mirrorStatusCmd     `cmd:"" help:"Show each partition's state and lag."`
-	Check      mirrorCheckCmd      `cmd:"" help:"Check whether applications would work here if the source died now."`
-	Refetch    mirrorRefetchCmd    `cmd:"" help:"Restore old records that the source has and the standby has lost."`
-	Describe   mirrorDescribeCmd   `cmd:"" help:"Show a mirror's settings, the health of each sync, and group offsets."`
-	Verify     mirrorVerifyCmd     `cmd:"" help:"Compare the mirror with its source, batch by batch."`
-	Groups     mirrorGroupsCmd     `cmd:"" help:"Compare group offsets with the source's and explain differences."`
-	Wait       mirrorWaitCmd       `cmd:"" help:"Wait until a mirror is caught up, mirroring or stopped."`
-	Alter      mirrorAlterCmd      `cmd:"" help:"Change a mirror's filters, source connection or settings."`
-	ImportMM2  mirrorImportMM2Cmd  `cmd:"" name:"import-mm2" help:"Create a mirror from a MirrorMaker 2 configuration."`
-	Delete     mirrorDeleteCmd     `cmd:"" help:"Delete a mirror that was failed over or never started. Its topics remain."`
-	List       mirrorListCmd       `cmd:"" help:"List mirrors."`
+
+	DropKept       mirrorDropKeptCmd       `cmd:"" name:"drop-kept" help:"Delete the copies of topics that the source has deleted."`
+	AcceptRemovals mirrorAcceptRemovalsCmd `cmd:"" name:"accept-removals" help:"Copy removals that were held because the source appeared to have lost its state."`
+
+	Drill     mirrorDrillCmd     `cmd:"" help:"Rehearse a failover on a disposable, writable fork."`
+	Reopen    mirrorReopenCmd    `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
+	Failover  mirrorFailoverCmd  `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
+	Status    mirrorStatusCmd    `cmd:"" help:"Show each partition's state and lag."`
+	Check     mirrorCheckCmd     `cmd:"" help:"Check whether applications would work here if the source died now."`
+	Refetch   mirrorRefetchCmd   `cmd:"" help:"Restore old records that the source has and the standby has lost."`
+	Describe  mirrorDescribeCmd  `cmd:"" help:"Show a mirror's settings, the health of each sync, and group offsets."`
+	Verify    mirrorVerifyCmd    `cmd:"" help:"Compare the mirror with its source, batch by batch."`
+	Groups    mirrorGroupsCmd    `cmd:"" help:"Compare group offsets with the source's and explain differences."`
+	Wait      mirrorWaitCmd      `cmd:"" help:"Wait until a mirror is caught up, mirroring or stopped."`
+	Alter     mirrorAlterCmd     `cmd:"" help:"Change a mirror's filters, source connection or settings."`
+	ImportMM2 mirrorImportMM2Cmd `cmd:"" name:"import-mm2" help:"Create a mirror from a MirrorMaker 2 configuration."`
+	Delete    mirrorDeleteCmd    `cmd:"" help:"Delete a mirror that was failed over or never started. Its topics remain."`
+	List      mirrorListCmd      `cmd:"" help:"List mirrors."`
 }
 
 type mirrorCreateCmd struct {
@@ -129,7 +133,7 @@ func stateText(p mirror.PartitionStatus) string {
 	if p.State == meta.MirrorStopped && p.IsWritable() {
 		return p.State + " (promoted, writable)"
 	}
-	return p.State
+	return p.ShownState()
 }
 
 // headline is a mirror's state in one line.

@@ -39,7 +39,7 @@ func tellLoss(s cmdenv.Streams, st mirror.Status, topics []string) {
 func lossText(p mirror.PartitionStatus) string {
 	name := fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 	switch l := p.Loss; {
-	case l == nil || p.Promotion != nil:
+	case l == nil || p.Promotion != nil || p.Kept:
 		return ""
 	case l.MadeAgain:
 		return name + ": the source recreated the topic: writes to the new topic are not here"
@@ -56,6 +56,9 @@ func lossText(p mirror.PartitionStatus) string {
 
 // lossColumns are a partition's loss in a table: records, ms, when the source was seen.
 func lossColumns(p mirror.PartitionStatus) []string {
+	if p.Loss != nil && p.Loss.SourceDeleted {
+		return []string{"-", "-", "-"}
+	}
 	if p.Loss == nil || !p.Loss.Known {
 		return []string{"?", "?", "-"}
 	}
@@ -69,7 +72,7 @@ func lossTable(st mirror.Status, topics []string) cmdenv.Table {
 		if len(topics) > 0 && !slices.Contains(topics, p.Topic) {
 			continue
 		}
-		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, fmt.Sprint(p.End), fmt.Sprint(p.SrcEnd), fmt.Sprint(p.SrcEpoch)}
+		row := []string{p.Topic, fmt.Sprint(p.Partition), p.ShownState(), fmt.Sprint(p.End), fmt.Sprint(p.SrcEnd), fmt.Sprint(p.SrcEpoch)}
 		out.Rows = append(out.Rows, append(append(row, lossColumns(p)...), cmdenv.OrDash(p.Reason)))
 	}
 	return out

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 type mirrorVerifyCmd struct {
@@ -122,6 +123,9 @@ func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v mirror.Verify, r *mirror.Veri
 	if v.NotHere > 0 {
 		fmt.Fprintf(s.Err, "%d partitions of the mirror have no replica on this node: verify on the nodes that have one (--api)\n", v.NotHere)
 	}
+	if len(v.Kept) > 0 {
+		fmt.Fprintf(s.Err, "kept copies were not compared, because the source has deleted their topics: %s\n", verdict.Names(v.Kept))
+	}
 	printVerdict(s.Err, v.Verdict, nil)
 	skipped := slices.IndexFunc(v.Partitions, func(p mirror.VerifyPartition) bool { return p.Error != "" })
 	switch {
@@ -136,7 +140,7 @@ func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v mirror.Verify, r *mirror.Veri
 		return fmt.Errorf("%w: nothing was compared on this node", cmdenv.ErrUnmet)
 	case v.NotHere > 0:
 		return fmt.Errorf("%w: %d partitions were not compared", cmdenv.ErrUnmet, v.NotHere)
-	case len(v.Partitions) == 0:
+	case len(v.Partitions)+len(v.Kept) == 0:
 		return fmt.Errorf("%w: nothing was compared: the mirror has no partition yet; tidemark mirror status %s says why", cmdenv.ErrUnmet, c.Name)
 	}
 	return nil

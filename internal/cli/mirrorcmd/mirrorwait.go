@@ -80,6 +80,7 @@ func (c *mirrorWaitCmd) missing(st mirror.Status) string {
 		name := fmt.Sprintf("%s-%d", p.Topic, p.Partition)
 		switch {
 		case p.Promotion != nil && !stopped: // its topic failed over alone
+		case p.Kept && c.For != "stopped":
 		case c.For == "stopped" && p.Promotion == nil:
 			return fmt.Sprintf("%s is %s", name, p.State)
 		case c.For != "stopped" && p.State != meta.MirrorMirroring:

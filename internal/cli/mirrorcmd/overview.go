@@ -26,7 +26,7 @@ func overview(w io.Writer, output string, st mirror.Status) mirror.Status {
 	}
 	states, lag := map[string]int{}, int64(0)
 	for _, p := range st.Partitions {
-		states[p.State]++
+		states[p.ShownState()]++
 		lag += max(p.LagRecords, 0)
 	}
 	var counts []string
@@ -42,6 +42,8 @@ func overview(w io.Writer, output string, st mirror.Status) mirror.Status {
 
 func urgency(p mirror.PartitionStatus) int {
 	switch {
+	case p.Kept:
+		return 0
 	case p.State == meta.MirrorFailed || p.NotWritable != "":
 		return 2
 	case p.Reason != "" || p.LagRecords < 0:

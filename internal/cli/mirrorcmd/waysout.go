@@ -17,7 +17,7 @@ func waysOut(st mirror.Status) []string {
 	told := map[core.Reason]bool{}
 	for _, p := range st.Partitions {
 		r, _ := core.ReasonOf(p.Reason)
-		if told[r] {
+		if told[r] || r == core.SourceTopicGone && !p.Kept { // the verdict explains a lost source
 			continue
 		}
 		told[r] = true

@@ -20,7 +20,7 @@ func TestStatusNamesTheWayOut(t *testing.T) {
 	}}
 	want := []string{
 		"SOURCE_GAP: the source deleted records before they were copied: run `mirror accept-gap dr --topic=b` to skip them and resume mirroring",
-		"TOPIC_ID_MISMATCH: run `mirror failover dr --topic=e` to make this copy writable; to discard it and mirror the source's new topic, then run `topic delete e`",
+		"TOPIC_ID_MISMATCH: run `mirror failover dr --topic=e` to make this copy writable; to discard it and mirror the source's new topic, run `mirror drop-kept dr --topic=e`",
 	}
 	if got := waysOut(st); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

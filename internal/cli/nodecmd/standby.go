@@ -72,6 +72,8 @@ func copyStateOf(st mirror.Status) copyState {
 		c.left += max(p.LagBytes, 0)
 		c.records += max(p.LagRecords, 0)
 		switch {
+		case p.Kept:
+			c.copied++
 		case p.State == "FAILED":
 			c.failed++
 		case p.LagRecords == 0 && p.Loss != nil && p.Loss.Known, p.Promotion != nil:

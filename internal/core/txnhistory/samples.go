@@ -65,6 +65,17 @@ func (s *Samples) Add(ongoing mirror.Ongoing, rounds ...Round) {
 	}
 }
 
+// Falls reports whether a round has a high watermark below the last one, so that adding it
+// would discard that partition's history.
+func (s *Samples) Falls(r Round) bool {
+	for tp, end := range r.Ends {
+		if c := s.Columns[tp]; c != nil && end < c.Newest {
+			return true
+		}
+	}
+	return false
+}
+
 // Newest is when the last sample ended, -1 if there is none.
 func (s *Samples) Newest() types.Millis {
 	if len(s.List) == 0 {

@@ -74,6 +74,9 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	say(doubted, Fail, Unproven, status, "%s", doubted.why)
 	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", Span(age))
 	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", Count(omitted.records, "older record"))
+	if len(e.Partitions) == 0 && e.Kept > 0 {
+		return []Note{{Area: Data, Level: Pass, Detail: "the source has deleted every mirrored topic"}}, asOf
+	}
 	if len(e.Partitions) == 0 {
 		return []Note{{Area: Data, Level: Fail, Kind: Unproven, Detail: "no partition is mirrored", Fix: "tidemark mirror describe " + e.Mirror}}, types.NoTimestamp
 	}

@@ -42,6 +42,8 @@ const (
 	Unproven Kind = "unproven"
 	// Hidden: the source may hide topics or groups from the mirror's user.
 	Hidden Kind = "hidden"
+	// Held: the standby keeps something that the source appears to have lost.
+	Held Kind = "held"
 	// Chosen: the operator chose a copy that differs from the source.
 	Chosen Kind = "chosen"
 )

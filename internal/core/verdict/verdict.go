@@ -37,8 +37,10 @@ type Evidence struct {
 	// MaxAge is for how long a partition's offsets at the source count as current.
 	MaxAge     types.Millis
 	Partitions []Partition
-	Syncs      []Sync
-	Notes      []Note
+	// Kept counts the other partitions, whose topics the source has deleted.
+	Kept  int
+	Syncs []Sync
+	Notes []Note
 }
 
 // Sync is the last result of copying topics, settings or groups, on one node.

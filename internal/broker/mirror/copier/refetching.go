@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 )
@@ -27,6 +28,9 @@ func (set *Set) Refetch(ctx context.Context, req refetch.Request) ([]refetch.Res
 		rec, _ := set.link.Node.Image().Partition(c.id.Topic, c.id.Number)
 		view, open := c.part.View()
 		if rec == nil || !rec.IsMirror() || !host.Selects(req.Topics, c.tp.Topic) || req.Followers == (rec.Leader == set.link.Node.NodeID()) {
+			continue
+		}
+		if sourceloss.IsKept(set.link.SourceLoss(), c.tp.Topic, rec) {
 			continue
 		}
 		res := refetch.Result{Topic: c.tp.Topic, Partition: c.tp.Partition, Error: "the log is not open"}

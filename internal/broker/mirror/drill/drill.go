@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 )
 
@@ -122,6 +123,10 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 		if !host.IsMirrored(image, name, t.Record.Name) || !chosen.Topic(t.Record.Name) {
 			continue
 		}
+		if first, _ := image.Partition(t.ID, 0); sourceloss.WasKept(first) {
+			d.report.Message = append(d.report.Message, "Topic "+t.Record.Name+" is not forked: the source deleted it, and its copy has been failed over.")
+			continue
+		}
 		if err := d.addTopic(image, t); err != nil {
 			return nil, err
 		}
@@ -132,7 +137,8 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 	return d, nil
 }
 
-// addTopic adds one topic of the mirror, all of whose partitions must be mirroring.
+// addTopic adds one topic of the mirror. Its partitions must be mirroring, unless the source has
+// deleted or recreated it: a failover promotes such copies too.
 func (d *drill) addTopic(image *meta.Image, t *meta.Topic) error {
 	out := &drilledTopic{name: d.report.Prefix + t.Record.Name, id: d.svc.env.IDs.FreshTopic(), configs: maps.Clone(t.Record.Configs)}
 	if err := control.ValidTopicName(out.name); err != nil {
@@ -144,7 +150,7 @@ func (d *drill) addTopic(image *meta.Image, t *meta.Topic) error {
 		switch {
 		case rec == nil || !rec.IsMirror() || rec.Mirror.Name != d.mirror:
 			return fmt.Errorf("%s is not mirrored by %s any more: %w; leave its topic out (--topics)", tp, d.mirror, status.ErrState)
-		case rec.Mirror.State != meta.MirrorMirroring:
+		case rec.Mirror.State != meta.MirrorMirroring && !sourceloss.IsOrphan(rec):
 			return fmt.Errorf("%s is %s and not MIRRORING: %w; wait for it (mirror wait %s --for mirroring), or leave its topic out (--topics)", tp, rec.Mirror.State, status.ErrState, d.mirror)
 		case rec.Leader == types.NoBroker:
 			return fmt.Errorf("%s has no leader at the moment: %w; try again", tp, status.ErrState)

@@ -53,7 +53,7 @@ func New(node types.BrokerID, sink EventSink, history [][]byte, m *telemetry.Eve
 }
 
 // lost are the kinds that an operator must see even where only warnings are logged.
-var lost = []string{"CUT", "LOG_RESET", "FAILED", "GROUP_CUT", "GAP_ACCEPTED", "COMPACTION_GAP", "DROPPED_UNVAULTED", SplitBrain, SourceAhead, VerifyDiffers, SourceLeftClosed}
+var lost = []string{"CUT", "LOG_RESET", "FAILED", "GROUP_CUT", "GAP_ACCEPTED", "COMPACTION_GAP", "DROPPED_UNVAULTED", SplitBrain, SourceAhead, VerifyDiffers, SourceLeftClosed, RemovalsHeld, SourceStateLost}
 
 // routine are the kinds that many partitions have at once. They are kept in
 // memory only: promotions are in the metadata, the rest says itself again.
@@ -80,6 +80,14 @@ const (
 	OpenedToWrites = "OPENED_AGAIN"
 	// GroupClamped: at a failover a group's offset was beyond the promoted log.
 	GroupClamped = "GROUP_CLAMPED"
+	// SyncRemoved: a sync removed an ACL, credential, quota or topic setting here.
+	SyncRemoved = "SYNC_REMOVED"
+	// RemovalsHeld: a sync kept what the source appears to have lost.
+	RemovalsHeld = "REMOVALS_HELD"
+	// SourceStateLost: all of the source's topics disappeared at once.
+	SourceStateLost = "SOURCE_STATE_LOST"
+	// KeptCopyDropped: an operator deleted the copy of a topic that the source no longer has.
+	KeptCopyDropped = "KEPT_COPY_DROPPED"
 )
 
 // Add keeps and logs an event. A full journal forgets routine first: an outage

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -17,8 +18,36 @@ import (
 const maxRestoreBytes = control.DefaultBytes * 3 / 4
 
 // Decide finds the consistent point in this node's history: an end offset for each of facts,
-// and the consumer offsets that match them.
+// and the consumer offsets that match them. The copy of a deleted topic is promoted whole and
+// takes no part, because it would hold the point back at the time of the deletion.
 func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
+	image, loss := h.link.Node.Image(), h.link.SourceLoss()
+	var live []core.TxnFacts
+	var places []int
+	for i := range facts {
+		ends = append(ends, facts[i].End)
+		if _, rec := host.PartitionByName(image, facts[i].TopicPartition); !sourceloss.IsOrphan(rec) || sourceloss.Includes(loss, facts[i].Topic) {
+			live, places = append(live, facts[i]), append(places, i)
+		}
+	}
+	liveEnds, groups, err := h.decide(live)
+	for i, end := range liveEnds {
+		ends[places[i]] = end
+	}
+	return ends, groups, err
+}
+
+// isRewritten reports whether the source's offsets on a partition may refer to another log. Those
+// from before the source was lost or replaced do not: the history ends there.
+func isRewritten(rec *meta.PartitionRecord) bool {
+	if !host.IsOtherLog(rec) || sourceloss.IsOrphan(rec) {
+		return false
+	}
+	reason, _ := core.ReasonOf(rec.Mirror.Reason)
+	return reason != core.OtherCluster
+}
+
+func (h *History) decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
 	var point txnhistory.Point
 	var refusal *core.Refusal
 	state := h.withoutReader()
@@ -52,7 +81,7 @@ func (h *History) groupsAt(facts []core.TxnFacts, point txnhistory.Point) meta.C
 	out := meta.CutGroups{Covered: true}
 	var deleted []string
 	for _, c := range point.Offsets {
-		if _, rec := host.PartitionByName(image, c.TopicPartition); !f.Group(c.Group) || host.IsOtherLog(rec) {
+		if _, rec := host.PartitionByName(image, c.TopicPartition); !f.Group(c.Group) || isRewritten(rec) {
 			continue
 		}
 		out.Set(c.Group, c.TopicPartition, meta.CutOffset{Offset: c.Offset, Epoch: c.Epoch, Metadata: c.Metadata})

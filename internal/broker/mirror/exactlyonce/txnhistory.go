@@ -29,6 +29,8 @@ type History struct {
 	link    *host.Link
 	copiers *copier.Set
 	groups  *groupsync.Syncer
+	// isWiped asks whether the source has lost its state.
+	isWiped func(context.Context) (bool, error)
 	reader  atomic.Pointer[offsetlog.Reader]
 
 	mu sync.Mutex
@@ -38,8 +40,8 @@ type History struct {
 }
 
 // New returns a history that reads nothing until it is started.
-func New(link *host.Link, copiers *copier.Set, groups *groupsync.Syncer) *History {
-	return &History{link: link, copiers: copiers, groups: groups}
+func New(link *host.Link, copiers *copier.Set, groups *groupsync.Syncer, isWiped func(context.Context) (bool, error)) *History {
+	return &History{link: link, copiers: copiers, groups: groups, isWiped: isWiped}
 }
 
 // Start begins to read the source's offsets topic, if the node keeps histories.
@@ -128,10 +130,16 @@ func (h *History) Now() types.Millis { return h.link.Node.Now() }
 
 // Interval implements offsetlog.Mirror.
 func (h *History) Interval() time.Duration {
-	if !h.link.IsRunning() {
+	if !h.link.IsRunning() || h.link.SourceLoss() != nil {
 		return 0
 	}
 	return mirrorconfig.Duration(max(h.link.Settings().TransactionSampleMs, 0))
+}
+
+// SourceIntact implements offsetlog.Mirror.
+func (h *History) SourceIntact(ctx context.Context) bool {
+	wiped, err := h.isWiped(ctx)
+	return err == nil && !wiped
 }
 
 // Partitions implements offsetlog.Mirror.

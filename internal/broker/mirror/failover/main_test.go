@@ -22,6 +22,6 @@ func newTestFailover(t *testing.T, o host.Options) *Service {
 	promotions := copier.NewPromotions(func(string) *copier.Set { return nil }, func(meta.PartitionID) {})
 	copiers, groups := copier.NewSet(link, promotions, copier.NoHooks()), groupsync.New(link, peers)
 	copiers.Close() // only promotions touch the partitions
-	promoter := NewPromoter(link, copiers, promotions, groups, exactlyonce.New(link, copiers, groups))
+	promoter := NewPromoter(link, copiers, promotions, groups, exactlyonce.New(link, copiers, groups, nil))
 	return New(Deps{Env: env, Peers: peers, Promoter: func(string) *Promoter { return promoter }})
 }

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 )
 
@@ -251,7 +252,9 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting) (*host.A
 		if err != nil || done.Outcome == core.AlreadyPromoted {
 			return err
 		}
-		pr.keepCoverage(p.id, &done.Record, c.Coverage(rec.Mirror, o.Log().View().LogStart))
+		cov := c.Coverage(rec.Mirror, o.Log().View().LogStart)
+		cov.SourceDeleted = sourceloss.IsKept(pr.link.SourceLoss(), p.tp.Topic, rec)
+		pr.keepCoverage(p.id, &done.Record, cov)
 		out = host.NewAwaited(p.id, rev, done.Record)
 		return nil
 	})

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
@@ -31,7 +32,9 @@ func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]grou
 				if !foreign[tp] || known && before == o {
 					continue
 				}
-				r.withheld = append(r.withheld, tp.String())
+				if _, rec := host.PartitionByName(r.link.Node.Image(), tp); !sourceloss.IsKept(r.link.SourceLoss(), tp.Topic, rec) {
+					r.withheld = append(r.withheld, tp.String())
+				}
 				if offsets[tp] = before; !known {
 					delete(offsets, tp)
 				}

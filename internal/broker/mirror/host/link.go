@@ -32,6 +32,8 @@ type Link struct {
 	Health   *Health
 	// TopicConfigs holds the result of the last config sync, by topic.
 	TopicConfigs atomic.Pointer[map[string]topicconfig.Result]
+	// UnsavedLoss holds a loss of the source's state that is not in the mirror's record.
+	UnsavedLoss atomic.Pointer[meta.SourceLoss]
 
 	made     *meta.MirrorRecord // the record that the client was built from
 	trouble  error              // why there is no client

@@ -34,3 +34,11 @@ func IsOtherLog(rec *meta.PartitionRecord) bool {
 	}
 	return false
 }
+
+// SourceLoss returns the loss of the source's state, or nil if there is none.
+func (link *Link) SourceLoss() *meta.SourceLoss {
+	if e, ok := link.Node.Image().Mirror(link.Name); ok && e.Record.SourceLoss != nil {
+		return e.Record.SourceLoss
+	}
+	return link.UnsavedLoss.Load()
+}

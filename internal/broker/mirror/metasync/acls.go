@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
@@ -70,19 +71,18 @@ func (syncer *Syncer) syncEvery(name string, interval func(*config.Mirror) types
 
 // writesSecurity reports whether this node writes what a mirror copies for the whole
 // cluster: the controller does, so that nodes don't undo each other's work. The
-// others read and compare, so that their health is their own.
+// others read and compare, so that their health is their own. A node also writes while it
+// carries out an operator's request to accept removals.
 func (syncer *Syncer) writesSecurity(image *meta.Image) bool {
 	c, ok := image.Controller()
-	return ok && c.Record.Broker == syncer.link.Node.NodeID()
+	return ok && c.Record.Broker == syncer.link.Node.NodeID() || syncer.accepting.Load() > 0
 }
 
 // errElsewhere: what differs is the controller's to write.
 var errElsewhere = errors.New("the controller has not copied everything yet")
 
-// SyncACLs copies the source's access control entries (DESIGN §6.3): what the mirror
-// has copied is its own to take away, and nothing else. An answer that isn't whole
-// changes nothing. Nothing is open in between: denials come before the permissions
-// beside them, and go after them.
+// syncACLs copies the source's ACLs. It removes only entries that the mirror has copied, and
+// none that the source appears to have lost. An incomplete response changes nothing.
 func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string, error) {
 	s := syncer.link.Settings()
 	f, err := mirrorconfig.NewACLFilter(s.ACLInclude, s.ACLExclude)
@@ -103,6 +103,11 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 	}
 	image := syncer.link.Node.Image()
 	d := syncer.compareACLs(image, f, listed)
+	keep, err := syncer.hold(ctx, aclRemovals, syncer.aclListing(image, listed))
+	if err != nil {
+		return d.text(), err
+	}
+	d.remove = slices.DeleteFunc(d.remove, func(b acl.Binding) bool { return keep[aclName(b)] })
 	d.unenforced = d.copied > 0 && !syncer.link.Config.Security.Authorizes()
 	if len(d.add)+len(d.remove) > 0 {
 		if !syncer.writesSecurity(image) {
@@ -136,9 +141,7 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 	var d aclDifference
 	want := make(map[acl.Binding]bool, len(listed))
 	for _, a := range listed {
-		b := acl.Binding{Resource: acl.ResourceType(a.Resource), Pattern: acl.PatternType(a.Pattern), Name: a.Name,
-			Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.Permission)}
-		switch {
+		switch b := bindingOf(a); {
 		case b.Validate() != nil:
 			d.unknown++
 		case !f.Copies(b):
@@ -168,6 +171,30 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 	return d
 }
 
+func bindingOf(a source.ACL) acl.Binding {
+	return acl.Binding{Resource: acl.ResourceType(a.Resource), Pattern: acl.PatternType(a.Pattern), Name: a.Name,
+		Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.Permission)}
+}
+
+// aclName avoids double quotes, which a list of names would escape.
+func aclName(b acl.Binding) string { return strings.ReplaceAll(b.String(), `"`, "'") }
+
+// aclListing compares the copied ACLs with the source's. An entry that only the mirror's
+// filter now leaves out is not missing.
+func (syncer *Syncer) aclListing(image *meta.Image, listed []source.ACL) sourceloss.Listing {
+	atSource := make(map[acl.Binding]bool, len(listed))
+	for _, a := range listed {
+		atSource[bindingOf(a)] = true
+	}
+	var l sourceloss.Listing
+	for e := range image.ACLs().All() {
+		if b := e.Record.Binding(); e.Record.Mirror == syncer.link.Name {
+			l.Add(aclName(b), atSource[b], b.Principal == syncer.link.Client.Config().Principal())
+		}
+	}
+	return l
+}
+
 func (d aclDifference) text() string {
 	parts := []string{fmt.Sprintf("%d copied", d.copied)}
 	if d.foreign > 0 {
@@ -182,7 +209,7 @@ func (d aclDifference) text() string {
 	return strings.Join(parts, ", ")
 }
 
-// writeACLs makes the changes in an order that opens nothing on the way.
+// writeACLs adds denials first and removes them last, so that no step grants extra access.
 func (syncer *Syncer) writeACLs(ctx context.Context, d aclDifference) error {
 	of := func(list []acl.Binding, p acl.Permission) []acl.Binding {
 		return slices.DeleteFunc(slices.Clone(list), func(b acl.Binding) bool { return b.Permission != p })
@@ -197,6 +224,9 @@ func (syncer *Syncer) writeACLs(ctx context.Context, d aclDifference) error {
 		})
 		if err != nil {
 			return err
+		}
+		for _, b := range c.Remove {
+			syncer.removed(aclRemovals, "", aclName(b))
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (syncer *Syncer) discover() {
 			continue
 		}
 		asked := syncer.configsDue.Swap(false)
-		m, err := syncer.refresh(syncer.link.Ctx)
+		m, err := syncer.ListTopics(syncer.link.Ctx)
 		if err != nil {
 			fails++
 			syncer.sourceFailed(err)
@@ -44,7 +44,11 @@ func (syncer *Syncer) discover() {
 		syncer.refreshed(m)
 		if asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs) {
 			configsAt = clock.Now(syncer.link.Ctx)
-			syncer.syncConfigs(syncer.link.Ctx, topics)
+			if err := syncer.syncConfigs(syncer.link.Ctx, topics); err != nil {
+				syncer.link.NoteFault(host.SyncConfigs, err)
+			} else {
+				syncer.link.Health.OK(host.SyncConfigs)
+			}
 		}
 		syncer.copiers.Tick()
 		syncer.waitRefresh(mirrorconfig.Duration(s.MetadataRefreshMs))

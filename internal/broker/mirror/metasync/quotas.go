@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/quota"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
@@ -42,7 +44,8 @@ func (syncer *Syncer) startQuotas(src quotaSource) {
 	})
 }
 
-// syncQuotas copies the source's quotas. If they cannot be listed, those copied earlier stay.
+// syncQuotas copies the source's quotas. If they cannot be listed or appear to be lost, those
+// copied earlier stay.
 func (syncer *Syncer) syncQuotas(ctx context.Context, listed []source.Quota, err error) (verdict.Note, error) {
 	warning := func(detail, fix string) verdict.Note {
 		return verdict.Note{Level: verdict.Warn, Detail: detail, Fix: fix}
@@ -59,8 +62,12 @@ func (syncer *Syncer) syncQuotas(ctx context.Context, listed []source.Quota, err
 		return warning("quotas are not copied at this cluster's feature level", "tidemark cluster upgrade"), nil
 	}
 	wanted, unsupported := supportedQuotas(listed)
+	next, removed, err := syncer.withHeldQuotas(ctx, image, wanted)
+	if err != nil {
+		return verdict.Note{}, err
+	}
 	plan := func(i *meta.Image) ([]meta.Plan, error) {
-		return control.MirrorQuotas(i, link.Name, wanted, link.Node.Me(), link.Node.Limits()), nil
+		return control.MirrorQuotas(i, link.Name, next, link.Node.Me(), link.Node.Limits()), nil
 	}
 	if pending, _ := plan(image); len(pending) > 0 {
 		if err = errElsewhere; syncer.writesSecurity(image) {
@@ -69,8 +76,50 @@ func (syncer *Syncer) syncQuotas(ctx context.Context, listed []source.Quota, err
 		if err != nil {
 			return warning("changes to the source's quotas have not been copied yet", ""), err
 		}
+		for _, item := range removed {
+			syncer.removed(quotaRemovals, "", item)
+		}
 	}
 	return quotaNote(link.Node.Image(), wanted, unsupported), nil
+}
+
+// withHeldQuotas adds the quotas that must stay to the source's, and names those to be removed.
+func (syncer *Syncer) withHeldQuotas(ctx context.Context, image *meta.Image, wanted map[meta.Entity]map[string]string) (next map[meta.Entity]map[string]string, removed []string, err error) {
+	var listing sourceloss.Listing
+	next = maps.Clone(wanted)
+	copied := func(visit func(e meta.Entity, key, value, item string)) {
+		for e := range image.EntityConfigs() {
+			for key, value := range e.Record.Configs {
+				if e.Record.Mirror == syncer.link.Name {
+					visit(e.ID, key, value, fmt.Sprintf("%s=%s of %s", key, value, entityName(e.ID)))
+				}
+			}
+		}
+	}
+	copied(func(e meta.Entity, key, _, item string) { listing.Add(item, wanted[e][key] != "", false) })
+	keep, err := syncer.hold(ctx, quotaRemovals, listing)
+	copied(func(e meta.Entity, key, value, item string) {
+		if keep[item] {
+			configs := map[string]string{key: value}
+			maps.Copy(configs, next[e])
+			next[e] = configs
+		}
+	})
+	return next, slices.DeleteFunc(listing.Missing, func(item string) bool { return keep[item] }), err
+}
+
+func entityName(e meta.Entity) string {
+	var parts []string
+	add := func(kind string, s meta.Selector) {
+		if name, named := s.Name(); named {
+			parts = append(parts, kind+" "+name)
+		} else if s != "" {
+			parts = append(parts, "the default "+kind)
+		}
+	}
+	add("user", e.User)
+	add("client id", e.Client)
+	return strings.Join(parts, " and ")
 }
 
 // supportedQuotas converts the source's quotas, and returns the keys of those that cannot be enforced here.

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 	"tidemark/internal/wire"
@@ -73,7 +74,7 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 	return detail, nil
 }
 
-// copyCredentials writes what the source gave, and takes away what it has no more.
+// copyCredentials writes the source's credentials, and removes the copied ones that it has deleted.
 func (syncer *Syncer) copyCredentials(ctx context.Context, keys []wire.ScramCredential) error {
 	image := syncer.link.Node.Image()
 	wanted := make(map[meta.ScramID]bool, len(keys))
@@ -82,21 +83,31 @@ func (syncer *Syncer) copyCredentials(ctx context.Context, keys []wire.ScramCred
 	for _, k := range keys {
 		rec := meta.ScramRecord{User: k.User, Mechanism: k.Mechanism, Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey,
 			Iterations: k.Iterations, Mirror: syncer.link.Name}
+		wanted[rec.ID()] = true
 		if err := rec.Check(); err != nil {
 			faults = append(faults, fmt.Errorf("the source's credential of user %q: %w", k.User, err))
 			continue
 		}
-		wanted[rec.ID()] = true
 		if old, ok := image.ScramEntry(rec.ID()); !ok || old.Record != nil && old.Record.Mirror == syncer.link.Name && !old.Record.Equal(&rec) {
 			set = append(set, rec)
 		}
 	}
 	var gone []meta.ScramID
+	var listing sourceloss.Listing
 	for e := range image.Scrams() {
-		if e.Record.Mirror == syncer.link.Name && !wanted[e.ID] {
+		if e.Record.Mirror != syncer.link.Name {
+			continue
+		}
+		listing.Add(credentialName(e.ID), wanted[e.ID], "User:"+e.ID.User == syncer.link.Client.Config().Principal())
+		if !wanted[e.ID] {
 			gone = append(gone, e.ID)
 		}
 	}
+	keep, err := syncer.hold(ctx, userRemovals, listing)
+	if err != nil {
+		return err
+	}
+	gone = slices.DeleteFunc(gone, func(id meta.ScramID) bool { return keep[credentialName(id)] })
 	if len(set)+len(gone) > 0 {
 		if !syncer.writesSecurity(image) {
 			return errElsewhere
@@ -109,6 +120,8 @@ func (syncer *Syncer) copyCredentials(ctx context.Context, keys []wire.ScramCred
 	return errors.Join(faults...)
 }
 
+func credentialName(id meta.ScramID) string { return id.User + " (" + id.Mechanism + ")" }
+
 func (syncer *Syncer) writeCredentials(ctx context.Context, set []meta.ScramRecord, gone []meta.ScramID) error {
 	write := func(c control.CredentialChange) error {
 		return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
@@ -117,8 +130,15 @@ func (syncer *Syncer) writeCredentials(ctx context.Context, set []meta.ScramReco
 		})
 	}
 	for chunk := range slices.Chunk(gone, credentialsPerPlan) {
-		if err := write(control.CredentialChange{Delete: chunk, Mirror: syncer.link.Name}); err != nil && !errors.Is(err, control.ErrUnknownCredential) {
+		err := write(control.CredentialChange{Delete: chunk, Mirror: syncer.link.Name})
+		if errors.Is(err, control.ErrUnknownCredential) {
+			continue // one was deleted here meanwhile; the next round removes the others
+		}
+		if err != nil {
 			return err
+		}
+		for _, id := range chunk {
+			syncer.removed(userRemovals, "", credentialName(id))
 		}
 	}
 	for chunk := range slices.Chunk(set, credentialsPerPlan) {

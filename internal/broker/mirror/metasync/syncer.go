@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/inspect"
 	"tidemark/internal/config"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 )
 
@@ -20,11 +21,21 @@ type Syncer struct {
 	// woken, inspectDue and configsDue ask for a round before its interval is over.
 	woken, inspectDue chan struct{}
 	configsDue        atomic.Bool
+
+	topics topicWatch
+	guards guards
+	// accepting counts the AcceptRemovals calls that are writing.
+	accepting atomic.Int32
+	// settings is the outcome of the last config sync; nil before the first.
+	settings atomic.Pointer[settingsMemory]
 }
 
 // New returns a syncer that passes the source's metadata on to copiers.
 func New(link *host.Link, copiers *copier.Set) *Syncer {
-	return &Syncer{link: link, copiers: copiers, woken: make(chan struct{}, 1), inspectDue: make(chan struct{}, 1)}
+	syncer := &Syncer{link: link, copiers: copiers, woken: make(chan struct{}, 1), inspectDue: make(chan struct{}, 1)}
+	syncer.guards.byKind = map[removalKind]*sourceloss.Guard{}
+	syncer.topics.listed = syncer.lastListing(link.Node.Image())
+	return syncer
 }
 
 // StartDiscovery starts the sync of topics and their configs.

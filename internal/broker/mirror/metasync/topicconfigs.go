@@ -59,25 +59,39 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 	return out
 }
 
-// SyncConfigs copies the topics' configs and reports what differs from the source.
-func (syncer *Syncer) syncConfigs(ctx context.Context, topics []string) {
+// syncConfigs copies the topics' configs and reports what differs from the source. Topics from
+// which a setting would be removed come last, because all removals are assessed together.
+func (syncer *Syncer) syncConfigs(ctx context.Context, topics []string) error {
 	var faults []error
-	results := map[string]topicconfig.Result{}
+	results, round := map[string]topicconfig.Result{}, syncer.newSettingsRound()
+	apply := func(name string, at source.TopicConfigs, err error) {
+		var result topicconfig.Result
+		if err == nil {
+			result, err = syncer.setConfigs(ctx, name, at, round.removals[name])
+		}
+		if err != nil {
+			faults = append(faults, fmt.Errorf("topic %s: %w", name, err))
+			return
+		}
+		results[name] = result
+		round.remember(name, at)
+	}
+	deferred := map[string]source.TopicConfigs{}
 	for chunk := range slices.Chunk(topics, topicsPerDescribe) {
 		configs := syncer.sourceConfigs(ctx, chunk)
 		for _, name := range chunk {
-			var result topicconfig.Result
-			err := configs[name].err
-			if err == nil {
-				result, err = syncer.setConfigs(ctx, name, configs[name].at)
-			}
-			if err != nil {
-				faults = append(faults, fmt.Errorf("topic %s: %w", name, err))
+			if c := configs[name]; c.err == nil && round.compare(name, c.at) {
+				deferred[name] = c.at
 			} else {
-				results[name] = result
+				apply(name, c.at, c.err)
 			}
 		}
 	}
+	err := round.decide(ctx)
+	for _, name := range slices.Sorted(maps.Keys(deferred)) {
+		apply(name, round.withHeld(name, deferred[name]), err)
+	}
+	syncer.settings.Store(round.next)
 	// A topic that failed over or could not be read keeps its last result.
 	if last := syncer.link.TopicConfigs.Load(); last != nil {
 		image := syncer.link.Node.Image()
@@ -89,15 +103,14 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, topics []string) {
 	}
 	syncer.link.TopicConfigs.Store(&results)
 	syncer.link.Health.Note(host.SyncConfigs, topicconfig.Notes(results))
-	if err := errors.Join(faults...); err != nil {
-		syncer.link.NoteFault(host.SyncConfigs, err)
-		return
-	}
-	syncer.link.Health.OK(host.SyncConfigs)
+	return errors.Join(faults...)
 }
 
-func (syncer *Syncer) setConfigs(ctx context.Context, topic string, at source.TopicConfigs) (result topicconfig.Result, err error) {
+// setConfigs stores a topic's configs. reset are the keys that the source no longer sets.
+func (syncer *Syncer) setConfigs(ctx context.Context, topic string, at source.TopicConfigs, reset map[string]string) (result topicconfig.Result, err error) {
+	var replaced map[string]string
 	err = syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		replaced = nil
 		t, ok := image.TopicByName(topic)
 		if !ok {
 			return nil, nil
@@ -111,8 +124,15 @@ func (syncer *Syncer) setConfigs(ctx context.Context, topic string, at source.To
 			return nil, nil
 		}
 		syncer.link.Logger.Info("topic configs copied from the source", "mirror", syncer.link.Name, "topic", topic, "configs", next)
+		replaced = t.Record.Configs
 		minISR := int(syncer.link.Config.Topic(next).MinInsyncReplicas)
 		return control.AlterTopicConfigs(image, t.ID, next, minISR, syncer.link.Node.Me(), syncer.link.Node.Limits())
 	})
+	for _, key := range slices.Sorted(maps.Keys(replaced)) {
+		now, stored := result.Configs[key]
+		if _, wasReset := reset[key]; err == nil && (!stored || wasReset && now != replaced[key]) {
+			syncer.removed(settingRemovals, topic, settingName(topic, key, replaced[key]))
+		}
+	}
 	return result, err
 }

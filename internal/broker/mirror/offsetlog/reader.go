@@ -25,6 +25,8 @@ type Mirror interface {
 	Interval() time.Duration
 	// Partitions lists the partitions that are being copied.
 	Partitions() []types.TopicPartition
+	// SourceIntact confirms that the source has not lost its state.
+	SourceIntact(ctx context.Context) bool
 	// MayHaveTransactions is false if no mirrored partition has an open transaction.
 	MayHaveTransactions() bool
 	// Ends returns the standby's log ends, NoOffset where a leader did not respond.

@@ -88,6 +88,12 @@ func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) {
 		return // an outage must not displace the samples from before it
 	}
 	s.mu.Lock()
+	falls := s.history.Samples.Falls(last)
+	s.mu.Unlock()
+	if falls && !s.o.Mirror.SourceIntact(ctx) {
+		return // nor must a source that has lost its state
+	}
+	s.mu.Lock()
 	s.history.Samples.Add(ongoing, append(rounds, last)...)
 	s.sourceEnds = last.Ends
 	s.mu.Unlock()

@@ -69,6 +69,9 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 	e.Syncs = append(e.Syncs, c.syncEvidence(host.SyncMetadata, verdict.Topics, s.MetadataRefreshMs),
 		c.syncEvidence(host.SyncConfigs, verdict.Settings, max(s.ConfigSyncMs, s.MetadataRefreshMs)))
 	e.Notes = append(e.Notes, c.metadata.MissingTopics(image)...)
+	if c.link.Record().Want != meta.WantStopped {
+		e.Notes = append(e.Notes, c.metadata.LossNotes()...)
+	}
 	sourceDown, _ := c.link.Health.Last(host.SyncMetadata)
 	for _, h := range c.link.Health.List() {
 		outdated := h.LastSuccess > 0 && (sourceDown != "" || h.Error != "" || !c.link.IsRunning())
@@ -93,7 +96,9 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	for i := range st.Partitions {
 		p := &st.Partitions[i]
 		if p.Loss != nil && p.Loss.SourceDeleted {
-			deleted = append(deleted, p.Topic)
+			if e.Kept++; p.Kept {
+				deleted = append(deleted, p.Topic)
+			}
 			continue
 		}
 		at := now
@@ -124,7 +129,8 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 			Detail: verdict.Count(silent, "broker") + " here did not report (unreachable, or an older version)"})
 	}
 	if len(deleted) > 0 {
-		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Detail: "deleted at the source and kept here: " + verdict.Names(deleted)})
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Fix: "tidemark mirror drop-kept " + st.Mirror,
+			Detail: "deleted at the source and kept here: " + verdict.Names(deleted)})
 	}
 	if v := st.Verified; v != nil && v.Different > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,

@@ -41,6 +41,14 @@ type Status struct {
 	// Verdict says whether the copy is complete; Readiness holds the items of `mirror check`.
 	Verdict   *verdict.Verdict `json:"verdict,omitempty"`
 	Readiness []verdict.Note   `json:"readiness,omitempty"`
+	// TransactionalGroups need a consistent failover. They stay listed while the source is down.
+	TransactionalGroups []TransactionalGroup `json:"transactionalGroups,omitempty"`
+}
+
+// TransactionalGroup is a group that commits its offsets of some mirrored topics in transactions.
+type TransactionalGroup struct {
+	Group  string   `json:"group"`
+	Topics []string `json:"topics"`
 }
 
 // PartitionStatus is one mirrored partition. Offsets are -1 where unknown.
@@ -70,6 +78,9 @@ type PartitionStatus struct {
 	// VerifiedTo is the offset below which both sides were proved equal; -1 before any verify.
 	VerifiedTo types.Offset `json:"verifiedTo"`
 	Reason     string       `json:"reason"`
+	// Kept is set if the source has deleted the topic. State and Reason are those of a failure,
+	// but the copy blocks nothing.
+	Kept bool `json:"kept,omitempty"`
 	// Promotion is set once the partition has been failed over.
 	Promotion *Promotion `json:"promotion,omitempty"`
 	// Loss is what a failover now would lack, or lacked when it was made.
@@ -147,6 +158,8 @@ type Verify struct {
 	// NotHere are the mirror's partitions of which this node has no replica: ask another node for them.
 	NotHere int    `json:"notHere"`
 	Error   string `json:"error,omitempty"`
+	// Kept are the topics that were not compared because the source has deleted them.
+	Kept []string `json:"kept,omitempty"`
 	// Verdict is the mirror's when the comparison ended.
 	Verdict *verdict.Verdict `json:"verdict,omitempty"`
 }

@@ -78,6 +78,9 @@ func (r *VerifyReport) Text() string {
 		fmt.Fprintf(tw, "%s\t%d\t%d\t%d\t%d\t%d\t%s\t%s\n", p.Topic, p.Partition, p.From, p.VerifiedTo, p.Batches, p.Bytes, cmp.Or(p.SHA256, "-"), finding)
 	}
 	_ = tw.Flush() // into memory
+	if kept := r.Result.Kept; len(kept) > 0 {
+		fmt.Fprintf(&b, "\nNot compared, because the source has deleted them: %s\n", strings.Join(kept, ", "))
+	}
 	b.WriteString("\nEach partition is verified from FROM to PROVED-TO (exclusive): base offset, leader epoch, size, checksum and every byte of each batch;\n" +
 		"compacted topics are compared record by record, ignoring records that only one side has.\n")
 	return b.String()

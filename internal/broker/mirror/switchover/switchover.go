@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
@@ -92,7 +93,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Message = append(s.plan(), s.openAsKnown()...)
+		st.Message = slices.Concat(s.plan(), s.keptPlan(), s.openAsKnown())
 		return st, err
 	}
 	defer s.end()
@@ -147,6 +148,8 @@ type sides struct {
 	settle   time.Duration
 	tidemark bool
 	list     []switched
+	// kept are the partitions of kept copies, which are promoted without being drained.
+	kept map[meta.PartitionID]bool
 	// aborted are the transactional ids whose open transaction the source has aborted.
 	aborted []string
 	// aclFence is nil unless the source is to be fenced with ACLs.
@@ -169,7 +172,7 @@ func (svc *Service) newSwitch(ctx context.Context, name string, r status.Switcho
 		return nil, fmt.Errorf("mirror %s is %s: %w; a switchover needs a running mirror and its source", name, st.State, status.ErrState)
 	}
 	for _, p := range st.Partitions {
-		if p.State != meta.MirrorMirroring && p.Promotion == nil {
+		if p.State != meta.MirrorMirroring && p.Promotion == nil && !p.Kept {
 			return nil, fmt.Errorf("mirror %s: %s-%d is %s (%s): %w; a switchover needs every partition mirroring", name, p.Topic, p.Partition, p.State, status.OrNone(p.Reason), status.ErrState)
 		}
 	}
@@ -210,13 +213,20 @@ func (s *sides) find(ctx context.Context) error {
 	}
 	image := s.svc.env.Node.Image()
 	var list []switched
-	tidemark, leaders := true, sourceLeaders{}
+	tidemark, leaders, kept := true, sourceLeaders{}, map[meta.PartitionID]bool{}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			if p.Record == nil || !(peer.Request{Mirror: s.name}).IsOf(t, p) {
 				continue
 			}
 			tp := types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}
+			if topics[tp.Topic] == nil && sourceloss.IsKept(s.link.SourceLoss(), tp.Topic, p.Record) {
+				kept[p.ID] = true
+				continue
+			}
+			if at := topics[tp.Topic]; at != nil && sourceloss.IsOrphan(p.Record) {
+				return fmt.Errorf("topic %s exists at the source again and is not being mirrored: %w; see `tidemark mirror status %s`", tp.Topic, status.ErrState, s.name)
+			}
 			if at := topics[tp.Topic]; at != nil && len(at.Partitions) > int(t.Record.Partitions) {
 				return fmt.Errorf("topic %s has %d partitions at the source and %d here: %w; try again after the next metadata refresh (mirror.metadata.refresh.ms) creates them",
 					tp.Topic, len(at.Partitions), t.Record.Partitions, status.ErrState)
@@ -230,10 +240,10 @@ func (s *sides) find(ctx context.Context) error {
 		}
 	}
 	// Invariant I-262: a switchover goes on only with partitions that it may promote.
-	if len(list) == 0 && !s.svc.env.Rules.SwitchesNothing {
+	if len(list)+len(kept) == 0 && !s.svc.env.Rules.SwitchesNothing {
 		return fmt.Errorf("mirror %s: %w", s.name, errNothingLeft)
 	}
-	s.list, s.tidemark = list, tidemark
+	s.list, s.kept, s.tidemark = list, kept, tidemark && (len(list) > 0 || len(kept) == 0)
 	return nil
 }
 

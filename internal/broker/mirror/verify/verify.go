@@ -128,6 +128,9 @@ func (v *verification) partitions(image *meta.Image, name string) []*verified {
 			continue
 		}
 		t, ok := image.Topic(p.ID.Topic)
+		if ok && v.skipKept(t.Record.Name, p.Record) {
+			continue
+		}
 		part, held := v.verifier.env.Node.Partition(p.ID.Topic, p.ID.Number)
 		if !ok || !held {
 			v.result.NotHere++

@@ -20,11 +20,12 @@ export const historyLink = (p, mirror) => link(partitionName(p), 'history', { ..
 function stateOf(p) {
   if (p.notWritable) return ['fail', 'Not writable'];
   if (p.promotion) return [p.reason ? 'warn' : 'info', 'Failed over'];
+  if (p.kept) return ['info', 'Kept copy'];
   return [p.state === 'FAILED' ? 'fail' : p.state === 'MIRRORING' && !p.reason ? 'pass' : 'warn', p.state];
 }
 
 /** @param {PartitionStatus} p @param {'records' | 'ms'} field */
-const lossOf = (p, field) => (p.loss?.known ? p.loss[field] : -1);
+const lossOf = (p, field) => (p.kept ? 0 : p.loss?.known ? p.loss[field] : -1);
 
 /** @param {PartitionStatus[]} partitions */
 export const partitionTable = (partitions) => table('partitions', partitions, 'This mirror has no partitions yet.', [

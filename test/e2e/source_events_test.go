@@ -1,0 +1,289 @@
+package e2e
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/broker/mirror"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/verdict"
+	"tidemark/test/e2e/harness"
+)
+
+// withKeptCopy mirrors the topics live and gone, and deletes the second at the source.
+func withKeptCopy(t *testing.T) (source, standby *harness.Broker) {
+	source, standby = harness.StartBroker(t), startStandby(t)
+	for _, topic := range []string{"live", "gone"} {
+		source.CreateTopic(t, topic, 1, nil)
+		source.Produce(t, topic, 0, "old")
+	}
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	awaitEnd(t, standby, "live", 0, 1)
+	awaitEnd(t, standby, "gone", 0, 1)
+	if _, err := source.Admin(t).DeleteTopic(harness.Context(t), "gone"); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, "the copy is kept", func() bool { return statusOf(t, standby, "gone", 0).Kept })
+	return source, standby
+}
+
+// awaitNote waits until the check has an item of the level that contains the text.
+func awaitNote(t *testing.T, standby *harness.Broker, level verdict.Level, text string) {
+	t.Helper()
+	harness.Eventually(t, "the check reports "+text, func() bool {
+		check, err := standby.Mirrors().Check(harness.Context(t), "m")
+		return err == nil && slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return n.Level == level && strings.Contains(n.Detail, text) })
+	})
+}
+
+func messagesOf(standby *harness.Broker, kind string) (messages []string) {
+	for _, e := range standby.Mirrors().Events() {
+		if e.Kind == kind {
+			messages = append(messages, e.Message)
+		}
+	}
+	return messages
+}
+
+func TestKeptCopyBlocksNothing(t *testing.T) {
+	t.Parallel()
+	_, standby := withKeptCopy(t)
+	ctx, m := harness.Context(t), standby.Mirrors()
+	if st := status(t, standby); st.State != "RUNNING" || st.Reason != "" {
+		t.Errorf("the mirror is %s: %s", st.State, st.Reason)
+	}
+	awaitReason(t, standby, "gone", 0, core.SourceTopicGone)
+	awaitNote(t, standby, verdict.Warn, "kept here: gone")
+	for s := range m.Stats() {
+		if s.Topic == "gone" && (s.State != "KEPT" || s.LossMs != 0) {
+			t.Errorf("the metrics would raise an alert: %+v", s)
+		}
+	}
+	if v, err := m.Verify(ctx, "m", nil); err != nil || !v.Equal || !slices.Equal(v.Kept, []string{"gone"}) {
+		t.Errorf("verify: %+v, %v", v, err)
+	}
+	if d, err := m.Drill(ctx, "m", mirror.DrillRequest{Drill: "d"}); err != nil || len(d.Partitions) != 2 || !d.Partitions[0].Proved {
+		t.Errorf("drill: %+v, %v", d, err)
+	}
+	if _, err := m.Switchover(ctx, "m", mirror.SwitchoverRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	if got := standby.Consume(t, "gone", 0, 0, 1); got[0] != "old" {
+		t.Errorf("the kept copy has %q", got)
+	}
+}
+
+func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
+	t.Parallel()
+	source, standby := withKeptCopy(t)
+	ctx, m := harness.Context(t), standby.Mirrors()
+	producer := source.Client(t, kgo.TransactionalID("app"))
+	if err := producer.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	produceTo(t, producer, "live", 0, "committed")
+	if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	awaitEnd(t, standby, "live", 0, 3)
+	harness.Eventually(t, "the point includes the transaction", func() bool {
+		p, err := m.PreviewConsistent(ctx, "m", nil)
+		return err == nil && p.Records == 0
+	})
+	if st, err := m.FailoverConsistent(ctx, "m", nil, ""); err != nil || !st.Partitions[0].IsWritable() || st.Partitions[1].End != 3 {
+		t.Fatalf("failover: %+v, %v", st, err)
+	}
+	req := mirror.FailbackRequest{PreviewRequest: mirror.PreviewRequest{Rollback: true}}
+	plan, err := m.Preview(ctx, "m", req.PreviewRequest)
+	if req.Plan = plan.Plan; err == nil {
+		_, err = m.Failback(ctx, "m", req)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitEnd(t, standby, "live", 0, 3)
+	checkVerify(t, standby)
+	if _, err := m.Drill(ctx, "m", mirror.DrillRequest{Drill: "d", DryRun: true}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDropKeptCopyOfARecreatedTopic(t *testing.T) {
+	t.Parallel()
+	source, standby := withKeptCopy(t)
+	ctx, m := harness.Context(t), standby.Mirrors()
+	preview, err := m.DropKept(ctx, "m", mirror.RemovalRequest{DryRun: true})
+	if err != nil || len(preview.Items) != 1 {
+		t.Fatalf("dry run: %+v, %v", preview, err)
+	}
+	source.CreateTopic(t, "gone", 1, nil)
+	source.Produce(t, "gone", 0, "new", "newer")
+	if _, err := m.DropKept(ctx, "m", mirror.RemovalRequest{Plan: preview.Plan}); !errors.Is(err, mirror.ErrPlan) {
+		t.Errorf("with an outdated plan: %v", err)
+	}
+	awaitReason(t, standby, "gone", 0, core.TopicIDMismatch)
+	awaitNote(t, standby, verdict.Fail, "recreated")
+	if _, err := m.Switchover(ctx, "m", mirror.SwitchoverRequest{DryRun: true}); err == nil {
+		t.Error("a switchover would lose the new topic")
+	}
+	if r, err := m.DropKept(ctx, "m", mirror.RemovalRequest{}); err != nil || len(r.Items) != 0 || len(r.Message) != 1 {
+		t.Errorf("without naming it: %+v, %v", r, err)
+	}
+	if _, err := m.DropKept(ctx, "m", mirror.RemovalRequest{Topics: []string{"gone", "live"}}); !errors.Is(err, mirror.ErrSpec) {
+		t.Errorf("with a live topic: %v", err)
+	}
+	if _, err := m.DropKept(ctx, "m", mirror.RemovalRequest{Topics: []string{"gone"}}); err != nil {
+		t.Fatal(err)
+	}
+	awaitEnd(t, standby, "gone", 0, 2)
+	if got := messagesOf(standby, "KEPT_COPY_DROPPED"); len(got) != 1 {
+		t.Errorf("events: %q", got)
+	}
+}
+
+// governed is a source with three topics, each with a retention setting, an ACL and a quota of its name.
+type governed struct {
+	t   *testing.T
+	adm *kadm.Client
+}
+
+var governedNames = []string{"a", "b", "c"}
+
+// set adds or removes the setting, ACL and quota of each name, in one request per kind.
+func (g governed) set(present bool, names ...string) {
+	g.t.Helper()
+	ctx := harness.Context(g.t)
+	acls := kadm.NewACLs().Allow("User:app").AllowHosts("*").Topics(names...).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	config := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: "retention.ms"}
+	var errs [3]error
+	if present {
+		config.Op, config.Value = kadm.SetConfig, kadm.StringPtr("-1")
+		_, errs[0] = g.adm.CreateACLs(ctx, acls)
+	} else {
+		_, errs[0] = g.adm.DeleteACLs(ctx, acls)
+	}
+	_, errs[1] = g.adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{config}, names...)
+	var quotas []kadm.AlterClientQuotaEntry
+	for _, name := range names {
+		quotas = append(quotas, kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1 << 20, Remove: !present}}})
+	}
+	_, errs[2] = g.adm.AlterClientQuotas(ctx, quotas)
+	if err := errors.Join(errs[:]...); err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+// governedCounts counts the standby's retention settings, ACLs and quotas.
+func governedCounts(standby *harness.Broker) (counts [3]int) {
+	image := standby.Image()
+	for _, name := range governedNames {
+		if t, ok := image.TopicByName(name); ok && t.Record.Configs["retention.ms"] == "-1" {
+			counts[0]++
+		}
+	}
+	return [3]int{counts[0], len(slices.Collect(image.ACLs().All())), len(slices.Collect(image.EntityConfigs()))}
+}
+
+func awaitGoverned(t *testing.T, standby *harness.Broker, n int) {
+	t.Helper()
+	harness.Eventually(t, "settings, ACLs and quotas are copied", func() bool { return governedCounts(standby) == [3]int{n, n, n} })
+}
+
+func mirrorGoverned(t *testing.T, names ...string) (g governed, c *kgo.Client, standby *harness.Broker, front *proxy, k *kfake.Cluster) {
+	k, c = newKfake(t, kfake.NumBrokers(1), kfake.ClusterID("source"), kfake.SeedTopics(1, governedNames...))
+	g, front = governed{t, kadm.NewClient(c)}, newProxy(t, k.ListenAddrs()[0])
+	g.set(true, names...)
+	produceTo(t, c, "b", 0, "0", "1")
+	commit(t, g.adm, "app", "b", 1)
+	standby = startStandby(t, harness.WithSetting("mirror.acl.sync.ms", "100"))
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{front.ln.Addr().String()}})
+	awaitGoverned(t, standby, len(names))
+	awaitEnd(t, standby, "b", 0, 2)
+	adm := standby.Admin(t)
+	harness.Eventually(t, "the group is copied", func() bool { return committed(t, adm, "app", "b", 0) == 1 })
+	return g, c, standby, front, k
+}
+
+func TestLostSettingsAndAccessAreHeld(t *testing.T) {
+	t.Parallel()
+	g, c, standby, _, _ := mirrorGoverned(t, governedNames...)
+	g.set(false, "a")
+	awaitGoverned(t, standby, 2)
+	harness.Eventually(t, "each removal is an event", func() bool { return len(messagesOf(standby, "SYNC_REMOVED")) == 3 })
+
+	g.set(false, "b", "c")
+	for _, what := range []string{"2 ACLs", "2 quotas", "2 topic settings"} {
+		awaitNote(t, standby, verdict.Fail, "appears to have lost "+what)
+	}
+	harness.Eventually(t, "the holds are recorded", func() bool {
+		e, _ := standby.Image().Mirror("m")
+		return len(e.Record.HeldRemovals) == 3
+	})
+	standby.Stop(t)
+	g.set(true, "c") // what is left looks like a single deletion
+	var start kadm.Offsets
+	start.AddOffset("b", 0, 2, -1)
+	if _, err := g.adm.DeleteRecords(harness.Context(t), start); err != nil { // as the default retention would
+		t.Fatal(err)
+	}
+	produceTo(t, c, "b", 0, "2")
+	standby = standby.Restart(t)
+	for _, what := range []string{"1 ACL;", "1 quota;", "1 topic setting;"} {
+		awaitNote(t, standby, verdict.Fail, "appears to have lost "+what)
+	}
+	awaitEnd(t, standby, "b", 0, 3)
+	if got, p := governedCounts(standby), statusOf(t, standby, "b", 0); got != [3]int{2, 2, 2} || p.Start != 0 {
+		t.Fatalf("the standby has %v, and its log starts at %d", got, p.Start)
+	}
+
+	if r, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirror.RemovalRequest{}); err != nil || len(r.Items) != 3 {
+		t.Fatalf("accept: %+v, %v", r, err)
+	}
+	if got := governedCounts(standby); got != [3]int{1, 1, 1} {
+		t.Errorf("after accepting, the standby has %v", got)
+	}
+	harness.Eventually(t, "the accepted removals are events", func() bool { return len(messagesOf(standby, "SYNC_REMOVED")) >= 6 })
+	if check, err := standby.Mirrors().Check(harness.Context(t), "m"); err != nil || slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return n.Kind == verdict.Held }) {
+		t.Errorf("after accepting: %+v, %v", check, err)
+	}
+}
+
+func TestEmptySourceRemovesNothing(t *testing.T) {
+	t.Parallel()
+	for id, report := range map[string]string{"source": "appears to have lost its state", "another": `"another"`} {
+		t.Run(id, func(t *testing.T) {
+			_, _, standby, front, k := mirrorGoverned(t, "a")
+			empty, _ := newKfake(t, kfake.NumBrokers(1), kfake.ClusterID(id), kfake.SeedTopics(1, "a", "new"))
+			front.setTarget(empty.ListenAddrs()[0])
+			k.Close()
+			standby = standby.Restart(t)
+			awaitNote(t, standby, verdict.Fail, report)
+			if id == "source" {
+				awaitNote(t, standby, verdict.Fail, "1 ACL;")
+				awaitNote(t, standby, verdict.Fail, "1 quota;")
+				awaitReason(t, standby, "b", 0, core.SourceTopicGone)
+				standby = standby.Restart(t)
+				awaitNote(t, standby, verdict.Fail, report)
+			}
+			r, _ := standby.Mirrors().DropKept(harness.Context(t), "m", mirror.RemovalRequest{})
+			if p := statusOf(t, standby, "b", 0); p.Kept || len(r.Items) > 0 {
+				t.Errorf("a lost topic counts as a kept copy: %+v, %+v", p, r)
+			}
+			standby.AwaitServed(t, "b")
+			if _, err := standby.Mirrors().Failover(harness.Context(t), "m", nil); err != nil {
+				t.Fatal(err)
+			}
+			got, offset := governedCounts(standby), committed(t, standby.Admin(t), "app", "b", 0)
+			if events := messagesOf(standby, "SYNC_REMOVED"); got != [3]int{1, 1, 1} || offset != 1 || events != nil || len(standby.Consume(t, "b", 0, 0, 2)) != 2 {
+				t.Errorf("the standby has %v and offset %d; events: %q", got, offset, events)
+			}
+		})
+	}
+}
