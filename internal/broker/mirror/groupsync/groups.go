@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 	"tidemark/internal/wire"
@@ -45,8 +46,9 @@ type syncedGroup struct {
 	offered    time.Time // when they were last offered to the coordinator here
 	elsewhere  bool      // another node coordinates the group here
 	source     map[types.TopicPartition]source.CommittedOffset
-	pending    map[types.TopicPartition]bool // beyond our log end
-	written    bool                          // everything but pending is here
+	pending    map[types.TopicPartition]bool          // beyond our log end
+	written    bool                                   // everything but pending is here
+	targets    map[types.TopicPartition]meta.Revision // see targetsOf; as of when source was offered
 	hasMembers bool
 	round      uint64 // the newest that read source
 	err        string
@@ -120,13 +122,27 @@ func (g *Syncer) forgetOthers(names []string) {
 func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news bool) {
 	f := g.link.Filter()
 	maps.DeleteFunc(offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.Topic(tp.Topic) })
+	targets := g.targetsOf(offsets)
 	g.note(name, func(s *syncedGroup) {
 		now := clock.Now(g.link.Ctx)
-		if news = !s.isCurrent(offsets, now); !news {
+		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
 			s.at, s.err, s.round = now, "", max(s.round, round)
 		}
 	})
 	return news && len(offsets) > 0
+}
+
+// targetsOf returns, for each partition that is being mirrored, when its local topic was created. Offsets must
+// be written again when that changes: a writable partition does not take them, and a deleted topic loses them.
+func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.Revision {
+	image, targets := g.link.Node.Image(), make(map[types.TopicPartition]meta.Revision, len(offsets))
+	for tp := range offsets {
+		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.Writable {
+			topic, _ := image.TopicByName(tp.Topic)
+			targets[tp] = topic.CreateRevision
+		}
+	}
+	return targets
 }
 
 // write offers offsets to the coordinator, unless a later round has read newer ones.
@@ -149,13 +165,14 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 		o := offsets[tp]
 		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
 	}
+	targets := g.targetsOf(offsets)
 	res, err := g.offer(ctx, name, list)
 	elsewhere := errors.Is(err, wire.ErrNotCoordinator)
 	if elsewhere {
 		err = nil // the node that coordinates the group does it; or, at a start, the next round
 	}
 	g.note(name, func(s *syncedGroup) {
-		s.elsewhere = elsewhere
+		s.elsewhere, s.targets = elsewhere, targets
 		s.source, s.written, s.hasMembers, s.err = offsets, err == nil && !elsewhere, res.HasMembers, ""
 		if s.written {
 			s.at = clock.Now(g.link.Ctx)

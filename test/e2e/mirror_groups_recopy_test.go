@@ -1,0 +1,33 @@
+package e2e
+
+import (
+	"testing"
+	"time"
+
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/testkit/await"
+	"tidemark/test/e2e/harness"
+)
+
+// Deleting the local topic deletes its group offsets. They must be copied again although they have not changed at the source.
+func TestGroupOffsetsFollowARecopiedTopic(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t), startStandby(t)
+	source.CreateTopic(t, "t", 1, nil)
+	source.Produce(t, "t", 0, "a", "b", "c")
+	commit(t, source.Admin(t), "reader", "t", 2)
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	copied := func() bool { return groupOf(t, standby, "reader", "t").Standby == 2 }
+	harness.Eventually(t, "the offset is copied", copied)
+
+	failover(t, standby, "t")
+	if _, err := standby.Admin(t).DeleteTopic(harness.Context(t), "t"); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, "the topic is copied again", func() bool {
+		partitions := status(t, standby).Partitions
+		return len(partitions) == 1 && partitions[0].Promotion == nil && partitions[0].End == 3
+	})
+	// Unchanged offsets are also written once a minute, which is too late.
+	await.Within(t, 30*time.Second, "the offset is copied again", copied)
+}
