@@ -42,6 +42,11 @@ type rule struct {
 	operation kadm.ACLOperation
 }
 
+func (acl rule) String() string {
+	return fmt.Sprintf("%s %v on the %s %s", map[bool]string{false: "allow", true: "deny"}[acl.deny], acl.operation,
+		map[bool]string{false: "topic", true: "group"}[acl.group], cmp.Or(acl.resource, "prefix"))
+}
+
 // access is the expected state of the application's user.
 type access struct {
 	rules  []rule
@@ -56,7 +61,7 @@ func (g *generator) changeAccess() bool {
 		if g.percent(25) {
 			acl.group, acl.resource, acl.operation = true, oneOf(g, "", plainGroup), kadm.OpRead
 		}
-		g.add(func(r *run) { r.toggleRule(acl) }, "add or remove the ACL %+v", acl)
+		g.add(func(r *run) { r.toggleRule(acl) }, "add or remove the ACL: %v", acl)
 	})
 	if g.percent(40) {
 		key, value := oneOf(g, "producer_byte_rate", "consumer_byte_rate"), float64(oneOf(g, 0, 1e6, 5e6))

@@ -21,10 +21,9 @@ const (
 	rollKey  = "roll"
 )
 
-// Prefixes of facts in run.history. A topic's short name follows.
+// Facts in run.history. A topic's short name follows hasMarkers.
 const (
 	hasMarkers     = "has markers: "
-	updatedHere    = "many updates at Tidemark: "
 	markersExpired = "markers expired at the standby"
 	abortedHere    = "aborted at Tidemark"
 )
@@ -127,6 +126,7 @@ func (r *run) awaitRetention(s *site) {
 	if !errors.Is(err, kerr.TopicAlreadyExists) {
 		r.must(err)
 	}
+	r.awaitLeaders(s, canary, 1)
 	for name, t := range s.ledger {
 		for n, p := range t.Partitions {
 			if expiresQuickly(t) && p.StableEnd() == p.End {

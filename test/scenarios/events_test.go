@@ -24,8 +24,11 @@ var outageKinds = []struct {
 // outage changes the source while the standby is away, often including what the standby has already copied.
 func (g *generator) outage() bool {
 	kind, topic := oneOf(g, outageKinds...), g.anyTopic()
+	if !g.topics[topic].compacted() {
+		topic = g.anyTopic() // compacted topics have more to miss
+	}
 	doomed := load{topic: topic, count: 2, keys: "gone", distinct: 2}
-	deletes := g.percent(50)
+	deletes := g.percent(70)
 	if deletes {
 		g.write(doomed)
 	}
@@ -53,7 +56,7 @@ func (g *generator) outage() bool {
 			g.endAllTransactions()
 			g.cleanUp()
 		}
-		if aborts && g.open[id] == nil && g.percent(60) {
+		if aborts && !g.open[id] && g.percent(60) {
 			g.begin(id, topic)
 			g.end(id, true)
 		}

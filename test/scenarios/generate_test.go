@@ -17,8 +17,6 @@ type scenario struct {
 	steps []step
 	// otherClusters are the Kafka clusters that the steps use besides the original.
 	otherClusters []kafkaRole
-	// shortTimeout makes Tidemark's requests to Kafka time out sooner than a throttle ends.
-	shortTimeout bool
 }
 
 type step struct {
@@ -35,9 +33,9 @@ type generator struct {
 	rand *rand.Rand
 	// emphasis multiplies the weight of each choice, so that scenarios differ in kind and not only in order.
 	emphasis map[string]int
-	// topics are those that the cluster being written to has, and open its open transactions' topics.
+	// topics are those that the cluster being written to has, and open its producers with an open transaction.
 	topics map[string]topicSpec
-	open   map[producerID][]string
+	open   map[producerID]bool
 	// kept are the topics that only the standby has.
 	kept    map[string]topicSpec
 	created int
@@ -87,7 +85,7 @@ var takeovers = []choice{
 // generate builds a scenario of one or two rounds from Kafka to Tidemark and back.
 func generate(seed uint64) *scenario {
 	g := &generator{scenario: &scenario{seed: seed}, rand: rand.New(rand.NewPCG(seed, 0)), emphasis: map[string]int{},
-		topics: map[string]topicSpec{}, kept: map[string]topicSpec{}, open: map[producerID][]string{}}
+		topics: map[string]topicSpec{}, kept: map[string]topicSpec{}, open: map[producerID]bool{}}
 	g.repeat(1, 3, func() { g.createTopic() })
 	g.changeAccess()
 	g.some(0, 3, workload)

@@ -45,9 +45,9 @@ func jaas(user string) string {
 }
 
 // properties writes a client properties file for a user and returns its path.
-func (r *run) properties(user string) string {
+func (r *run) properties(user string, more ...string) string {
 	path := filepath.Join(r.node.dir, user+".properties")
-	r.must(os.WriteFile(path, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+jaas(user)+";\n"), 0o600))
+	r.must(os.WriteFile(path, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+jaas(user)+";\n"+strings.Join(more, "\n")), 0o600))
 	return path
 }
 
@@ -60,9 +60,6 @@ func (r *run) startStandby() {
 		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
 	settings := append(slices.Clone(nodeSettings), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser),
 		fmt.Sprintf("listener.name.plaintext.plain.sasl.jaas.config=%s user_%s=%[3]q user_%[4]s=%[3]q;", jaas(admin), admin, password, r.name(appUser)))
-	if r.shortTimeout {
-		settings = append(settings, fmt.Sprint("mirror.request.timeout.ms=", shortRequestTimeout.Milliseconds()))
-	}
 	for _, s := range settings {
 		args = append(args, "--set", s)
 	}

@@ -101,7 +101,7 @@ func (s *site) refreshProducers() {
 type franzProducer struct{ *kgo.Client }
 
 func (r *run) newFranzProducer(s *site, id producerID, codec kgo.CompressionCodec) (producer, error) {
-	options := append(clientOptions(s.addr, admin), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing(), kgo.UnknownTopicRetries(300),
+	options := append(clientOptions(s.addr, admin), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing(),
 		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(batchBytes))
 	if id.slot > 0 {
 		options = append(options, kgo.TransactionalID(r.name(id.String())), kgo.TransactionTimeout(transactionTimeout))

@@ -19,7 +19,7 @@ const (
 	// throttledSeconds is how long a produce quota makes the copy take.
 	throttledSeconds = 16
 	// shortRequestTimeout is shorter than the throttle time of a batch that holds half of the backlog.
-	shortRequestTimeout = 3 * time.Second
+	shortRequestTimeout = "request.timeout.ms=3000"
 )
 
 // returnOptions are the operator's decisions.
@@ -34,6 +34,24 @@ type returnOptions struct {
 	quota              bool
 	// interruption is empty, or what happens after a first copy: "pause", "crash" or "abort".
 	interruption string
+}
+
+func (o returnOptions) String() string {
+	text := "as " + o.user
+	for _, name := range slices.Sorted(maps.Keys(o.choices)) {
+		if text += ", " + o.choices[name] + " " + name; !slices.Contains(o.forced, name) {
+			text += " if asked"
+		}
+	}
+	for _, option := range []struct {
+		set  bool
+		text string
+	}{{o.keepBrokerSettings, "keeping broker settings"}, {o.newCluster, "to a new cluster"}, {o.quota, "under a produce quota"}} {
+		if option.set {
+			text += ", " + option.text
+		}
+	}
+	return text
 }
 
 type returnPlan struct {
@@ -77,8 +95,10 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	}
 	// A slow return to another cluster would hold up those of other scenarios.
 	if o.quota = len(g.otherClusters) == 0 && g.percent(15); o.quota {
-		g.shortTimeout = true
-		g.transactions()
+		g.heavyTransactions()
+	}
+	if g.percent(15) {
+		g.boundedChangelog()
 	}
 	for _, name := range g.topicNames() {
 		if o.choices[name] = oneOf(g, "append", "rebuild"); g.percent(15) {
@@ -91,10 +111,10 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, announced: map[[2]string]string{}}
 	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
 	if o.interruption != "" {
-		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka, then %s: %+v", o.interruption, o)
+		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka %v; then %s", o, o.interruption)
 		g.nested(func() { g.some(1, 3, writes) })
 	}
-	g.add(func(*run) { ret.cutOver() }, "return: %+v", o)
+	g.add(func(*run) { ret.cutOver() }, "return %v", o)
 	clear(g.open)
 	g.some(0, 2, writes)
 	g.cleanUp()
@@ -102,7 +122,11 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 }
 
 func (r *returning) prepare() {
-	r.args = []string{"--admin-config", r.properties(r.name(r.user))}
+	var settings []string
+	if r.quota {
+		settings = append(settings, shortRequestTimeout)
+	}
+	r.args = []string{"--admin-config", r.properties(r.name(r.user), settings...)}
 	if r.keepBrokerSettings {
 		r.args = append(r.args, "--keep-broker-settings")
 	}

@@ -127,7 +127,7 @@ func (r *run) poll(what string, check func() error) {
 func clientOptions(addr, user string) []kgo.Opt {
 	return []kgo.Opt{kgo.SeedBrokers(addr), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()),
 		kgo.MetadataMinAge(50 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
-		kgo.RequestRetries(300), kgo.RetryTimeout(waitLimit), kgo.RequestTimeoutOverhead(waitLimit / 2), kgo.DisableClientMetrics()}
+		kgo.RequestRetries(300), kgo.UnknownTopicRetries(300), kgo.RetryTimeout(waitLimit), kgo.RequestTimeoutOverhead(waitLimit / 2), kgo.DisableClientMetrics()}
 }
 
 func (r *run) newSite(name, addr string) *site {

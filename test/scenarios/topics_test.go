@@ -24,6 +24,7 @@ const (
 	tightRetentionMs     = "3000"
 	tightRetentionBytes  = "80000"
 	shortDeleteRetention = "300"
+	smallMessageLimit    = "20000"
 )
 
 // eagerCleaning lets retention and compaction reach a record as soon as a later one is written.
@@ -47,7 +48,7 @@ var settingChoices = []struct {
 	{"retention.ms", 35, []string{"-1", tightRetentionMs, "86400000"}},
 	{"retention.bytes", 35, []string{tightRetentionBytes, tightRetentionBytes, "50000000"}},
 	{"message.timestamp.type", 30, []string{"LogAppendTime", "LogAppendTime", "CreateTime"}},
-	{"max.message.bytes", 15, []string{"20000", "3000000"}},
+	{"max.message.bytes", 15, []string{smallMessageLimit, "3000000"}},
 	{"compression.type", 10, []string{"gzip", "uncompressed"}},
 	{"message.timestamp.before.max.ms", 10, []string{"3600000"}},
 }
@@ -86,17 +87,39 @@ func (g *generator) alterTopic() bool {
 	if g.percent(40) {
 		c = settingChoices[0]
 	}
-	spec, value := g.topics[name], oneOf(g, c.values...)
-	spec.settings = maps.Clone(spec.settings)
-	if _, set := spec.settings[c.key]; set && g.percent(25) {
-		delete(spec.settings, c.key)
-		g.add(func(r *run) { r.alterTopic(r.name(name), c.key, nil) }, "alter %s: remove %s", name, c.key)
+	value := oneOf(g, c.values...)
+	if _, set := g.topics[name].settings[c.key]; set && g.percent(25) {
+		g.alter(name, c.key, nil)
 	} else {
-		spec.settings[c.key] = value
-		g.add(func(r *run) { r.alterTopic(r.name(name), c.key, &value) }, "alter %s: %s=%s", name, c.key, value)
+		g.alter(name, c.key, &value)
+	}
+	return true
+}
+
+// alter sets a topic setting, or removes it if value is nil.
+func (g *generator) alter(name, key string, value *string) {
+	spec, text := g.topics[name], "remove "+key
+	spec.settings = maps.Clone(spec.settings)
+	if delete(spec.settings, key); value != nil {
+		spec.settings[key], text = *value, key+"="+*value
 	}
 	g.topics[name] = spec
-	return true
+	g.add(func(r *run) { r.alterTopic(r.name(name), key, value) }, "alter %s: %s", name, text)
+}
+
+// boundedChangelog gives a topic compaction and a size limit, and updates that compaction keeps below it.
+func (g *generator) boundedChangelog() {
+	name := g.anyTopic()
+	if g.topics[name].settings["max.message.bytes"] == smallMessageLimit {
+		return
+	}
+	for _, setting := range [][2]string{{"cleanup.policy", "compact,delete"}, {"retention.bytes", tightRetentionBytes}} {
+		if g.topics[name].settings[setting[0]] != setting[1] {
+			g.alter(name, setting[0], &setting[1])
+		}
+	}
+	g.write(load{topic: name, count: 5, keys: "c", distinct: 5})
+	g.write(load{topic: name, count: manyUpdates, keys: "u", distinct: 3})
 }
 
 func (g *generator) addPartition() bool {

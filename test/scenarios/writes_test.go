@@ -67,7 +67,7 @@ func (g *generator) load(topic string) load {
 		l.tombstones, l.padding = true, 0
 	case kind < 4 && !spec.compacted():
 		l.keys = ""
-	case kind == 4 && spec.settings["max.message.bytes"] != "20000":
+	case kind == 4 && spec.settings["max.message.bytes"] != smallMessageLimit:
 		l.padding = oneOf(g, 2, 2, 6) * largeBatch / l.count
 	}
 	if g.percent(15) && spec.settings["message.timestamp.before.max.ms"] == "" {
@@ -89,7 +89,7 @@ func (g *generator) records() bool {
 // updates overwrites a few keys so often that compaction leaves a long gap.
 func (g *generator) updates() bool {
 	topic := g.anyTopic()
-	if g.topics[topic].settings["max.message.bytes"] == "20000" {
+	if g.topics[topic].settings["max.message.bytes"] == smallMessageLimit {
 		return false
 	}
 	g.write(load{topic: topic, count: manyUpdates, keys: "u", distinct: 3})
@@ -99,7 +99,7 @@ func (g *generator) updates() bool {
 // idleProducer returns a transactional producer without an open transaction.
 func (g *generator) idleProducer() (producerID, bool) {
 	id := producerID{oneOf(g, java, java, franzGo, franzGoV1), g.between(1, 2)}
-	return id, g.open[id] == nil
+	return id, !g.open[id]
 }
 
 // transactions runs a series by one producer, so that a marker in the wrong place decides another of them.
@@ -117,6 +117,22 @@ func (g *generator) transactions() bool {
 	return true
 }
 
+// heavyTransactions commits and then aborts a large batch. Under a quota, each is throttled before its marker.
+func (g *generator) heavyTransactions() {
+	id, idle := g.idleProducer()
+	if !idle {
+		g.end(id, true)
+	}
+	l := load{topic: g.anyTopic(), count: 10, keys: "h", distinct: 10, padding: 1500}
+	if g.topics[l.topic].settings["max.message.bytes"] != smallMessageLimit {
+		l.padding = 3 * largeBatch / l.count
+	}
+	for _, commit := range []bool{true, false} {
+		g.beginWith(id, l)
+		g.end(id, commit)
+	}
+}
+
 func (g *generator) openTransaction() bool {
 	id, idle := g.idleProducer()
 	if idle {
@@ -130,14 +146,16 @@ func (g *generator) begin(id producerID, topic string) {
 	if other := g.load(g.anyTopic()); g.percent(50) && (other.topic != topic || other.partition != loads[0].partition) {
 		loads = append(loads, other)
 	}
+	g.beginWith(id, loads...)
+}
+
+func (g *generator) beginWith(id producerID, loads ...load) {
 	text, input := fmt.Sprintf("%v begins a transaction: %v", id, loads), ""
 	if id.library == java && g.percent(50) {
 		input = g.anyTopic()
 		text += " and the group's offset in " + input
 	}
-	for _, l := range loads {
-		g.open[id] = append(g.open[id], l.topic)
-	}
+	g.open[id] = true
 	g.add(func(r *run) { r.begin(id, loads, input) }, "%s", text)
 }
 
@@ -181,7 +199,6 @@ func (g *generator) commitOffset() bool {
 type transaction struct {
 	serial int
 	loads  []load
-	input  string // the topic for which it commits an offset, if any
 }
 
 func (r *run) records(l load) []outgoing {
@@ -215,7 +232,7 @@ func (r *run) write(s *site, id producerID, loads ...load) {
 	}
 	for _, l := range loads {
 		records = append(records, r.records(l)...)
-		r.coverLoad(s, id, l)
+		r.coverLoad(id, l)
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, waitLimit)
 	defer cancel()
@@ -235,7 +252,7 @@ func (r *run) write(s *site, id producerID, loads ...load) {
 	}
 }
 
-func (r *run) coverLoad(s *site, id producerID, l load) {
+func (r *run) coverLoad(id producerID, l load) {
 	if l.keys == probeKey || l.keys == rollKey {
 		return
 	}
@@ -245,15 +262,12 @@ func (r *run) coverLoad(s *site, id producerID, l load) {
 	r.coverIf(l.age > 0, "records: old timestamps")
 	r.coverIf(l.count*l.padding > largeBatch, "records: large batch")
 	r.coverIf(l.count == manyUpdates, "records: many updates")
-	if l.count == manyUpdates && s == r.tidemark {
-		r.history[updatedHere+l.topic] = true
-	}
 }
 
 func (r *run) begin(id producerID, loads []load, input string) {
 	s, p := r.target, r.producer(r.target, id)
 	r.serial++
-	txn := &transaction{r.serial, loads, input}
+	txn := &transaction{r.serial, loads}
 	s.open[id] = txn
 	r.must(p.begin())
 	r.write(s, id, loads...)
