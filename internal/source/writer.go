@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -23,7 +24,7 @@ var writerVersions = map[kmsg.Key]int16{
 	kmsg.CreatePartitions: 3, kmsg.IncrementalAlterConfigs: 1, kmsg.DescribeCluster: 0, kmsg.DescribeTransactions: 0,
 }
 
-// sendWrite sends a request to a broker, or to any for types.NoBroker.
+// sendWrite sends a request to a broker, or to any for types.NoBroker, and waits out the throttle time.
 func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.BrokerID, req kmsg.Request) (resp R, err error) {
 	send := func(cn *conn) error {
 		version := writerVersions[kmsg.Key(req.Key())]
@@ -36,10 +37,13 @@ func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.Brok
 		}
 		req.SetVersion(version)
 		kr, err := cn.askAt(ctx, req, w.cfg.RequestTimeout)
-		if err == nil {
-			resp = kr.(R)
+		if err != nil {
+			cn.retire() // an unread response may have announced a throttle
+			return err
 		}
-		return err
+		resp = kr.(R)
+		w.awaitThrottle(ctx, cn, kr)
+		return nil
 	}
 	if err := ctx.Err(); err != nil {
 		return resp, err
@@ -53,6 +57,32 @@ func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.Brok
 		err = send(cn)
 	}
 	return resp, err
+}
+
+// loggedThrottle is the throttle time from which a wait is logged.
+const loggedThrottle = 5 * time.Second
+
+// awaitThrottle waits for a response's throttle time. Kafka does not read the connection until
+// then, so a request sent earlier could time out here and still be executed later.
+func (w Writer) awaitThrottle(ctx context.Context, cn *conn, resp kmsg.Response) {
+	throttled, ok := resp.(kmsg.ThrottleResponse)
+	if !ok {
+		return
+	}
+	ms, _ := throttled.Throttle()
+	pause := time.Duration(ms) * time.Millisecond
+	if pause <= 0 {
+		return
+	}
+	if pause >= loggedThrottle {
+		w.log.Warn("waiting for a Kafka quota; raise it for this user or client id", "broker", cn.address, "request", kmsg.NameForKey(resp.Key()), "throttle", pause)
+	}
+	select {
+	case <-time.After(pause):
+	case <-cn.ctx.Done():
+	case <-ctx.Done():
+		cn.retire()
+	}
 }
 
 // Rejection returns the error for a response's code, or nil.

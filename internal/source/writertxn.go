@@ -44,7 +44,12 @@ type Transactor struct {
 	Epoch int16
 	// State is Kafka's name, such as Ongoing or PrepareCommit.
 	State string
+	// TimeoutMs is the transaction timeout, and StartedAt the start of the open transaction.
+	TimeoutMs, StartedAt types.Millis
 }
+
+// IsOngoing reports whether the last description showed an undecided transaction.
+func (t *Transactor) IsOngoing() bool { return t.State == "Ongoing" }
 
 // FindTransactor finds a transactional id's coordinator. DescribeTransactor fills in the rest.
 func (w Writer) FindTransactor(ctx context.Context, name string) (*Transactor, error) {
@@ -70,12 +75,17 @@ func (w Writer) DescribeTransactor(ctx context.Context, t *Transactor) error {
 		return nil
 	}
 	t.ID, t.Epoch, t.State = types.ProducerID(s.ProducerID), s.ProducerEpoch, s.State
+	t.TimeoutMs, t.StartedAt = types.Millis(s.TimeoutMillis), types.Millis(s.StartTimestamp)
 	return Rejection("DescribeTransactions", Code(s.ErrorCode), nil)
 }
 
-// InitTransactor gets a producer id, with the longest of a few timeouts that Kafka accepts.
+// InitTransactor gets a producer id or raises its epoch, with the longest of a few timeouts that Kafka accepts.
 func (w Writer) InitTransactor(ctx context.Context, t *Transactor) (err error) {
+	err = Rejection("InitProducerId", errcode.InvalidTransactionTimeout, nil)
 	for _, minutes := range []int32{24 * 60, 60, 15, 5, 1} {
+		if t.TimeoutMs > 0 && types.Millis(minutes)*60_000 > t.TimeoutMs {
+			continue // rejected before
+		}
 		var resp *kmsg.InitProducerIDResponse
 		req := &kmsg.InitProducerIDRequest{TransactionalID: &t.Name, TransactionTimeoutMillis: minutes * 60_000, ProducerID: -1, ProducerEpoch: -1}
 		if resp, err = sendWrite[*kmsg.InitProducerIDResponse](ctx, w, t.Coordinator, req); err != nil {

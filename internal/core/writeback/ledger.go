@@ -30,13 +30,26 @@ type Entry struct {
 	Transactional bool
 }
 
+// ProducerState is what Kafka checks a producer's next batch or marker against.
+type ProducerState struct {
+	Epoch int16
+	// Sequence is the next sequence number in that epoch.
+	Sequence int32
+	// CoordinatorEpoch is that of the last marker.
+	CoordinatorEpoch int32
+}
+
+// LastEpoch is the highest epoch that a return gives a producer. Near the int16 limit, a
+// coordinator would replace the producer id.
+const LastEpoch = 32_000
+
 // Ledger is the state of a Kafka partition at an offset. It follows from the two logs alone,
 // so a copy resumes by reading them.
 type Ledger struct {
 	// Next is the next offset, and Clean the last one at which no transaction was open.
 	Next, Clean types.Offset
-	// Sequence holds the next sequence number of each producer in Kafka.
-	Sequence map[types.ProducerID]int32
+	// Producers holds what Kafka has seen of each producer.
+	Producers map[types.ProducerID]ProducerState
 	// Open maps each producer with an open transaction in Kafka to the local producer it stands
 	// in for, or to NoProducer if that transaction's records have been removed here.
 	Open map[types.ProducerID]types.ProducerID
@@ -44,12 +57,12 @@ type Ledger struct {
 
 // NewLedger returns the state before anything is written at an offset.
 func NewLedger(at types.Offset) Ledger {
-	return Ledger{Next: at, Clean: at, Sequence: map[types.ProducerID]int32{}, Open: map[types.ProducerID]types.ProducerID{}}
+	return Ledger{Next: at, Clean: at, Producers: map[types.ProducerID]ProducerState{}, Open: map[types.ProducerID]types.ProducerID{}}
 }
 
 // Clone returns an independent copy.
 func (l Ledger) Clone() Ledger {
-	l.Sequence, l.Open = maps.Clone(l.Sequence), maps.Clone(l.Open)
+	l.Producers, l.Open = maps.Clone(l.Producers), maps.Clone(l.Open)
 	return l
 }
 
@@ -57,6 +70,22 @@ func (l Ledger) Clone() Ledger {
 func (l *Ledger) Advance(to types.Offset) {
 	if l.Next = to; len(l.Open) == 0 {
 		l.Clean = to
+	}
+}
+
+// NextProducer returns a producer id and epoch for a new transaction. No two transactions share
+// both, so Kafka rejects a late marker instead of applying it to a later transaction.
+func (l *Ledger) NextProducer(p Producers) (types.ProducerID, int16) {
+	for n := 0; ; n++ {
+		id := p.StandIn(n)
+		state, used := l.Producers[id]
+		switch _, open := l.Open[id]; {
+		case open:
+		case !used:
+			return id, 0
+		case state.Epoch < LastEpoch:
+			return id, state.Epoch + 1
+		}
 	}
 }
 
@@ -126,7 +155,7 @@ func (p Producers) Plain() types.ProducerID { return types.ProducerID(p) }
 // Padding writes the records that raise a log start.
 func (p Producers) Padding() types.ProducerID { return types.ProducerID(p) + 1 }
 
-// StandIn writes the nth of the transactions that are open at once.
+// StandIn is the nth producer of transactions.
 func (p Producers) StandIn(n int) types.ProducerID {
 	return types.ProducerID(p) + 2 + types.ProducerID(n)
 }

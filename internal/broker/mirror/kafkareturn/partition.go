@@ -3,6 +3,7 @@ package kafkareturn
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
@@ -14,6 +15,9 @@ import (
 
 // mergedBytes bounds a batch that is merged from smaller ones.
 const mergedBytes = 512 << 10
+
+// attemptMs is the unit in which attempts are numbered by time. It is shorter than retryPause.
+const attemptMs = 250
 
 func newCopy(env *host.Env, ret *meta.Return, p part) *logcopy.Copy {
 	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID), BatchBytes: mergedBytes}
@@ -37,6 +41,7 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 		return errors.New("the topic at Kafka is not the one in the plan; if it was recreated, abort the return")
 	}
 	k := &target{visit: v, ret: ret, producers: c.Producers}
+	c.Attempt = int32(min(max(0, v.env.Node.Now()-ret.StartedAt)/attemptMs, math.MaxInt32))
 	c.Progress = func() {
 		r := &v.result
 		r.Copied, r.Verified, r.End, r.Records = max(c.Written.Next, c.Verified.Next), c.Verified.Clean, v.marks.HighWatermark+c.Plan.Map.Shift(), c.Records

@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
 
@@ -63,23 +64,29 @@ func (t *target) expectEnd(at types.Offset) error {
 	return err
 }
 
-func (t *target) beginCoordinated(at types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error) {
+// beginCoordinated gives an idle stand-in a new epoch, which fences a late EndTxn or marker of
+// its previous transaction, and adds the partition.
+func (t *target) beginCoordinated(l *writeback.Ledger) (types.ProducerID, int16, error) {
 	if err := t.loadStandIns(); err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	if !t.began { // a marker from before a crash may have landed since the log was read
-		if err := t.expectEnd(at); err != nil {
-			return 0, err
+		if err := t.expectEnd(l.Next); err != nil {
+			return 0, 0, err
 		}
 		t.began = true
 	}
-	s := t.standIns[slices.IndexFunc(t.standIns, func(s *source.Transactor) bool { _, busy := open[s.ID]; return !busy })]
-	if s.ID == types.NoProducer {
+	s := t.standIns[slices.IndexFunc(t.standIns, func(s *source.Transactor) bool {
+		_, busy := l.Open[s.ID]
+		return !busy && (s.Epoch < writeback.LastEpoch || s.IsOngoing())
+	})]
+	// A transaction that was begun before a crash is still empty. A new epoch would abort it with a marker.
+	if !s.IsOngoing() {
 		if err := t.client.InitTransactor(t.ctx, s); err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 	}
-	return s.ID, t.client.BeginTransaction(t.ctx, s, t.TopicPartition)
+	return s.ID, s.Epoch, t.client.BeginTransaction(t.ctx, s, t.TopicPartition)
 }
 
 func (t *target) endCoordinated(id types.ProducerID, commit bool) error {

@@ -64,36 +64,30 @@ func (t *target) Owns(id types.ProducerID) (bool, error) {
 	return s != nil, err
 }
 
-func (t *target) Begin(at types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error) {
+func (t *target) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
 	if !t.ret.Direct {
-		return t.beginCoordinated(at, open)
+		return t.beginCoordinated(l)
 	}
-	for n := 0; ; n++ {
-		if _, busy := open[t.producers.StandIn(n)]; !busy {
-			return t.producers.StandIn(n), nil
-		}
-	}
+	id, epoch := l.NextProducer(t.producers)
+	return id, epoch, nil
 }
 
-func (t *target) End(id types.ProducerID, commit bool) error {
+func (t *target) End(m batch.Marker) error {
 	if !t.ret.Direct {
-		return t.endCoordinated(id, commit)
-	}
-	m := batch.Marker{Kind: batch.Abort, ProducerID: id}
-	if commit {
-		m.Kind = batch.Commit
+		return t.endCoordinated(m.ProducerID, m.Kind == batch.Commit)
 	}
 	return t.appendMarkers([]batch.Marker{m})
 }
 
-func (t *target) Fill(at, n types.Offset, open map[types.ProducerID]types.ProducerID) (types.Offset, error) {
+func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error) {
 	if !t.ret.Markers { // an empty transaction leaves one marker
-		id, err := t.beginCoordinated(at, open)
+		id, _, err := t.beginCoordinated(l)
 		if err != nil {
 			return 0, err
 		}
 		return 1, t.endCoordinated(id, false)
 	}
+	at := l.Next
 	markers := make([]batch.Marker, min(n, fillersPerRequest))
 	for i := range markers {
 		markers[i].Kind = batch.Abort

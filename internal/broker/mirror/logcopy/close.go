@@ -5,7 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
 )
 
 // closingSteps bounds the search for an offset at which no transaction is open.
@@ -47,10 +49,11 @@ func (c *Copy) AbortOpen(k Kafka) error {
 	if err != nil {
 		return err
 	}
-	open := map[types.ProducerID]bool{}
+	open, states := map[types.ProducerID]bool{}, map[types.ProducerID]writeback.ProducerState{}
+	maps.Copy(states, c.Verified.Producers)
 	s := scan(kafka, max(c.Plan.Begin, c.Verified.Clean))
-	for ; s.batch(); s.pos = s.header.NextOffset() {
-		if s.header.IsControl() {
+	for ; s.next(); s.pos = s.header.NextOffset() {
+		if states[s.header.ProducerID] = s.after(states[s.header.ProducerID]); s.header.IsControl() {
 			delete(open, s.header.ProducerID)
 		} else if s.header.IsTransactional() {
 			open[s.header.ProducerID] = true
@@ -62,7 +65,7 @@ func (c *Copy) AbortOpen(k Kafka) error {
 	for _, id := range slices.Sorted(maps.Keys(open)) {
 		owned, err := k.Owns(id)
 		if owned {
-			err = k.End(id, false)
+			err = k.End(c.markerFor(id, states[id], batch.Abort))
 		}
 		if err != nil {
 			return err

@@ -31,12 +31,13 @@ type Kafka interface {
 	DeleteBefore(types.Offset) error
 	// Owns reports whether a producer belongs to this return.
 	Owns(types.ProducerID) (bool, error)
-	// Begin starts a transaction at the log end, with a producer that is not a key of open.
-	Begin(at types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error)
+	// Begin starts a transaction at the log end, with an idle producer and an epoch that no
+	// earlier transaction had.
+	Begin(*writeback.Ledger) (types.ProducerID, int16, error)
 	// End returns when a transaction's marker is in the log.
-	End(id types.ProducerID, commit bool) error
+	End(batch.Marker) error
 	// Fill uses up between one and n offsets at the log end, invisibly to consumers.
-	Fill(at, n types.Offset, open map[types.ProducerID]types.ProducerID) (types.Offset, error)
+	Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 }
 
 // Copy is the progress of one partition. Call Resume before Write, and again after any error.
@@ -47,6 +48,9 @@ type Copy struct {
 	Compacted bool
 	// BatchBytes bounds the batches that are merged from smaller ones.
 	BatchBytes int
+	// Attempt should rise with each attempt. It is the coordinator epoch of the markers, so a
+	// marker that is sent again fences its delayed original.
+	Attempt int32
 	// Progress is called after each step.
 	Progress func()
 
@@ -90,9 +94,7 @@ func (c *Copy) Verify(k Kafka, kafka, local Log) error {
 			if owned, err := k.Owns(h.ProducerID); err != nil || !owned {
 				return cmp.Or(err, foreign(h))
 			}
-			if checked = h.BaseOffset; !h.IsControl() {
-				v.Sequence[h.ProducerID] = batch.AddSequence(h.LastSequence(), 1)
-			}
+			checked, v.Producers[h.ProducerID] = h.BaseOffset, theirs.after(v.Producers[h.ProducerID])
 			c.Progress()
 		}
 		own := ours.at(v.Next - shift)
@@ -125,6 +127,11 @@ func (c *Copy) matches(theirs, ours *scanner, own writeback.Entry) bool {
 		c.Records++
 	}
 	return true
+}
+
+// markerFor returns the marker that ends a producer's open transaction.
+func (c *Copy) markerFor(id types.ProducerID, state writeback.ProducerState, kind batch.MarkerKind) batch.Marker {
+	return batch.Marker{Kind: kind, ProducerID: id, ProducerEpoch: state.Epoch, CoordinatorEpoch: max(state.CoordinatorEpoch, c.Attempt)}
 }
 
 func foreign(h *batch.Header) error {

@@ -105,7 +105,11 @@ func (k fakeKafka) DeleteBefore(o types.Offset) error      { return k.do(func() 
 func (k fakeKafka) Produce(raw []byte) (base types.Offset, err error) {
 	h, sequence := headerOf(raw), int32(0)
 	for _, stored := range k.batches {
-		if s := headerOf(stored); s.ProducerID == h.ProducerID && !s.IsControl() {
+		switch s := headerOf(stored); {
+		case s.ProducerID != h.ProducerID:
+		case s.ProducerEpoch > h.ProducerEpoch:
+			k.t.Fatalf("Kafka would fence %+v", h)
+		case s.ProducerEpoch == h.ProducerEpoch && !s.IsControl():
 			sequence += s.RecordsCount
 		}
 	}
@@ -116,19 +120,32 @@ func (k fakeKafka) Produce(raw []byte) (base types.Offset, err error) {
 	return base, err
 }
 
-func (k fakeKafka) Begin(_ types.Offset, open map[types.ProducerID]types.ProducerID) (types.ProducerID, error) {
-	id := producers.StandIn(0)
-	for open[id] != 0 {
-		id++
+func (k fakeKafka) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+	id, epoch := l.NextProducer(producers)
+	return id, epoch, nil
+}
+
+func (k fakeKafka) End(m batch.Marker) error {
+	return k.do(func() {
+		if !k.accept(m) {
+			k.t.Fatalf("Kafka would fence %+v", m)
+		}
+	})
+}
+
+// accept appends a marker unless its producer epoch or coordinator epoch is stale.
+func (m *memoryLog) accept(marker batch.Marker) bool {
+	for _, raw := range m.batches {
+		earlier, _ := batch.ParseMarker(raw)
+		if h := headerOf(raw); h.ProducerID == marker.ProducerID && (h.ProducerEpoch > marker.ProducerEpoch || earlier.CoordinatorEpoch > marker.CoordinatorEpoch) {
+			return false
+		}
 	}
-	return id, nil
+	m.add(batch.NewMarker(marker.Kind, marker.ProducerID, marker.ProducerEpoch, marker.CoordinatorEpoch, 0))
+	return true
 }
 
-func (k fakeKafka) End(id types.ProducerID, commit bool) error {
-	return k.do(func() { k.marker(id, map[bool]batch.MarkerKind{true: batch.Commit}[commit]) })
-}
-
-func (k fakeKafka) Fill(at, _ types.Offset, _ map[types.ProducerID]types.ProducerID) (types.Offset, error) {
-	id, stamp := producers.Filler(at)
+func (k fakeKafka) Fill(l *writeback.Ledger, _ types.Offset) (types.Offset, error) {
+	id, stamp := producers.Filler(l.Next)
 	return 1, k.do(func() { k.add(batch.NewMarker(batch.Abort, id, 0, stamp, 0)) })
 }

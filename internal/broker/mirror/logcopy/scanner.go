@@ -100,6 +100,19 @@ func (s *scanner) entry() writeback.Entry {
 	return e
 }
 
+// after returns a producer's state once the batch that next found has been appended.
+func (s *scanner) after(p writeback.ProducerState) writeback.ProducerState {
+	if s.header.ProducerEpoch != p.Epoch {
+		p.Epoch, p.Sequence = s.header.ProducerEpoch, 0
+	}
+	if s.header.IsControl() {
+		p.CoordinatorEpoch = s.marker.CoordinatorEpoch
+	} else {
+		p.Sequence = batch.AddSequence(s.header.LastSequence(), 1)
+	}
+	return p
+}
+
 // at returns the entry at an offset. Successive offsets must not fall.
 func (s *scanner) at(o types.Offset) writeback.Entry {
 	if s.pos = max(s.pos, o); s.next() && s.offset() == o {

@@ -56,7 +56,7 @@ func (w *writer) step(at types.Offset) error {
 	case w.header.IsControl():
 		id, _ := w.Written.StandIn(w.header.ProducerID)
 		w.consume()
-		return w.end(id, w.marker.Kind == batch.Commit)
+		return w.end(id, w.marker.Kind)
 	}
 	return w.merge(at)
 }
@@ -101,26 +101,46 @@ func sizeOf(r *batch.Record) int {
 func (w *writer) send(raw []byte, original batch.Header, records int32) (err error) {
 	l, id := &w.Written, w.Producers.Plain()
 	if original.IsTransactional() {
-		var open bool
-		if id, open = l.StandIn(original.ProducerID); !open {
-			if id, err = w.kafka.Begin(l.Next, l.Open); err != nil {
-				return err
-			}
-			l.Open[id] = original.ProducerID
+		if id, err = w.standIn(original.ProducerID); err != nil {
+			return err
 		}
 	}
-	if err := produceAt(w.kafka, l.Next, raw, batch.Producer{ID: id, BaseSequence: l.Sequence[id]}); err != nil {
+	state := l.Producers[id]
+	if err := produceAt(w.kafka, l.Next, raw, batch.Producer{ID: id, Epoch: state.Epoch, BaseSequence: state.Sequence}); err != nil {
 		return err
 	}
-	l.Sequence[id] = batch.AddSequence(l.Sequence[id], records)
+	state.Sequence = batch.AddSequence(state.Sequence, records)
+	l.Producers[id] = state
 	l.Advance(l.Next + types.Offset(records))
 	return nil
 }
 
-func (w *writer) end(id types.ProducerID, commit bool) error {
-	if err := w.kafka.End(id, commit); err != nil {
+// standIn returns the Kafka producer of a local producer's open transaction, and begins one if needed.
+func (w *writer) standIn(local types.ProducerID) (types.ProducerID, error) {
+	l := &w.Written
+	if id, open := l.StandIn(local); open {
+		return id, nil
+	}
+	id, epoch, err := w.kafka.Begin(l)
+	if err != nil {
+		return 0, err
+	}
+	state := l.Producers[id]
+	if state.Epoch != epoch {
+		state.Epoch, state.Sequence = epoch, 0
+	}
+	l.Open[id], l.Producers[id] = local, state
+	return id, nil
+}
+
+func (w *writer) end(id types.ProducerID, kind batch.MarkerKind) error {
+	state := w.Written.Producers[id]
+	m := w.markerFor(id, state, kind)
+	if err := w.kafka.End(m); err != nil {
 		return err
 	}
+	state.CoordinatorEpoch = m.CoordinatorEpoch
+	w.Written.Producers[id] = state
 	delete(w.Written.Open, id)
 	w.Written.Advance(w.Written.Next + 1)
 	return nil
@@ -129,9 +149,9 @@ func (w *writer) end(id types.ProducerID, commit bool) error {
 // fill uses up some of n blank offsets, first by aborting transactions whose records are gone here.
 func (w *writer) fill(n types.Offset) error {
 	if id, ok := w.Written.StandIn(types.NoProducer); ok {
-		return w.end(id, false)
+		return w.end(id, batch.Abort)
 	}
-	filled, err := w.kafka.Fill(w.Written.Next, n, w.Written.Open)
+	filled, err := w.kafka.Fill(&w.Written, n)
 	if err == nil {
 		w.Written.Advance(w.Written.Next + filled)
 	}
