@@ -22,6 +22,8 @@ type CreateTopicRequest struct {
 	ReplicationFactor int
 	// Assignment lists the replicas of each partition, nil to place them.
 	Assignment [][]types.BrokerID
+	// SourceRetention is for the record of a mirrored topic.
+	SourceRetention map[string]string
 	// Configs are validated settings, MinISR their min.insync.replicas (1 if 0).
 	Configs  map[string]string
 	MinISR   int
@@ -45,6 +47,9 @@ func CreateTopic(image *meta.Image, r CreateTopicRequest, me Me, limits Limits) 
 	}
 	keys := image.Keys()
 	topic := meta.TopicRecord{ID: r.ID, Name: r.Name, Partitions: r.Partitions, Configs: r.Configs, Internal: r.Internal}
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
+		topic.SourceRetention = r.SourceRetention
+	}
 	visible := meta.Plan{
 		Why: fmt.Sprintf("create topic %s", r.Name),
 		If:  []meta.Compare{me.compare(image), meta.Absent(keys.Name(r.Name)), meta.Absent(keys.Topic(r.ID))},

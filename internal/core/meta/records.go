@@ -126,6 +126,9 @@ type TopicRecord struct {
 	Partitions int32         `json:"partitions"`
 	// Configs are the topic's own settings, by Kafka's names; what is not here has its default.
 	Configs map[string]string `json:"configs,omitempty"`
+	// SourceRetention holds the source's last retention.ms and retention.bytes where a standby
+	// overrides them, so that a return can restore them.
+	SourceRetention map[string]string `json:"sourceRetention,omitempty" level:"6"`
 	// Internal marks a topic of the broker's own, such as __consumer_offsets.
 	Internal bool `json:"internal,omitempty"`
 	// GrownTo is the number of replicas that the controller has given each partition of

@@ -319,6 +319,7 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	req := control.CreateTopicRequest{
 		Name: t.Name, ID: id, Partitions: int32(len(t.Partitions)),
 		Configs: set, MinISR: int(syncer.link.Config.Topic(set).MinInsyncReplicas), TimelineID: syncer.link.IDs.Fresh(),
+		SourceRetention: syncer.link.ConfigPolicy().Resolve(configs.at, nil).SourceRetention,
 	}
 	err := syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		req.ReplicationFactor = host.Replicas(image, syncer.link.Settings())

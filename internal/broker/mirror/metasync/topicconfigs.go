@@ -69,6 +69,9 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, topics []string) error {
 		if err == nil {
 			result, err = syncer.setConfigs(ctx, name, at, round.removals[name])
 		}
+		if err == nil {
+			err = syncer.rememberRetention(ctx, name, result.SourceRetention)
+		}
 		if err != nil {
 			faults = append(faults, fmt.Errorf("topic %s: %w", name, err))
 			return

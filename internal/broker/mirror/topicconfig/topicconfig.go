@@ -41,6 +41,8 @@ type Result struct {
 	Configs map[string]string
 	// Differences name each setting that is not in force here as it is at the source.
 	Differences []Difference
+	// SourceRetention holds the source's retention limits that are overridden here, or is nil.
+	SourceRetention map[string]string
 	// Shorter is set if the chosen retention may delete records before the source does.
 	Shorter bool
 }
@@ -89,6 +91,12 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 			(explicit || p.KeepsHistory()) && IsRetention(key):
 			r.Configs[key] = value
 		}
+		if cause != "" && IsRetention(key) {
+			if r.SourceRetention == nil {
+				r.SourceRetention = map[string]string{}
+			}
+			r.SourceRetention[key] = value
+		}
 		here := p.Node.TopicText(r.Configs, key)
 		if cause != "" && here != value {
 			r.Differences = append(r.Differences, Difference{key, fmt.Sprintf("%s is %q here and %q at the source because of %s", key, here, value, cause)})
@@ -124,6 +132,15 @@ func (p Policy) Enforces(key string, configs map[string]string) bool {
 		return configs[key] == value // until it is stored, the log would apply the previous one
 	}
 	return stored && p.KeepsHistory() || slices.Contains(p.Mirror.ConfigExclude, key) || !stored && p.Node.SetsTopicDefault(key)
+}
+
+// Overrides reports whether a topic's retention limit is the standby's own, as opposed to one
+// that was copied or set after a failover. remembered is the last Result.SourceRetention.
+func (p Policy) Overrides(key string, configs, remembered map[string]string) bool {
+	value, stored := configs[key]
+	_, overridden := remembered[key]
+	choice, chosen := p.chosen(key)
+	return slices.Contains(p.Mirror.ConfigExclude, key) || chosen && (!stored || value == choice) || overridden && !stored
 }
 
 // KeepsHistory reports whether the mirror has its own retention, and so keeps records

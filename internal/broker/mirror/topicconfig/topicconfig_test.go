@@ -79,3 +79,16 @@ func TestNodesWithDifferentRetentionAgree(t *testing.T) {
 		t.Errorf("got %v and %v", a.Configs, b.Configs)
 	}
 }
+
+func TestOverriddenRetentionIsRemembered(t *testing.T) {
+	for node, overridden := range map[string]bool{"": false, "mirror.retention.ms=-1": true, "log.retention.ms=-1": true, "mirror.config.exclude=retention.ms": true} {
+		p := policy(t, node)
+		r := p.Resolve(source.TopicConfigs{Inherited: pairs("retention.ms=5 retention.bytes=7")}, nil)
+		if got := r.SourceRetention; maps.Equal(got, pairs("retention.ms=5")) != overridden || len(got) > 1 || p.Overrides(RetentionMs, r.Configs, got) != overridden {
+			t.Errorf("%q: remembered %v", node, got)
+		}
+	}
+	if policy(t, "mirror.retention.ms=-1").Overrides(RetentionMs, pairs("retention.ms=9"), pairs("retention.ms=5")) {
+		t.Error("a value set after the failover counts as the standby's")
+	}
+}
