@@ -49,14 +49,19 @@ func TestAFetcherEndsWithItsBroker(t *testing.T) {
 		r.fetch(c, core.Fetch{Ticket: 1}, 1)
 		fails <- errors.New("connection refused")
 		synctest.Wait()
-		if list := r.link.Health.List(); len(r.fetchers) != 1 || len(list) != 1 || list[0].Error == "" {
-			t.Fatalf("%d fetchers, %+v", len(r.fetchers), list)
+		fetchers := func() int {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			return len(r.fetchers)
+		}
+		if list := r.link.Health.List(); fetchers() != 1 || len(list) != 1 || list[0].Error == "" {
+			t.Fatalf("%d fetchers, %+v", fetchers(), list)
 		}
 		first := c.fetcher.Load()
 		time.Sleep(2 * fetcherIdle) // the bubble's clock
 		synctest.Wait()
-		if list := r.link.Health.List(); len(r.fetchers) != 0 || len(list) != 0 {
-			t.Errorf("%d fetchers are left, and %+v", len(r.fetchers), list)
+		if list := r.link.Health.List(); fetchers() != 0 || len(list) != 0 {
+			t.Errorf("%d fetchers are left, and %+v", fetchers(), list)
 		}
 		if first.put(&want{c: c, seq: 2}) {
 			t.Error("a fetcher that has ended takes a wish")
@@ -64,7 +69,7 @@ func TestAFetcherEndsWithItsBroker(t *testing.T) {
 		r.stopFetching(c, 3)
 		r.fetch(c, core.Fetch{Ticket: 2}, 4)
 		synctest.Wait()
-		if f := c.fetcher.Load(); f == first || len(r.fetchers) != 1 {
+		if f := c.fetcher.Load(); f == first || fetchers() != 1 {
 			t.Error("the broker is back, and nobody fetches from it")
 		}
 	})
