@@ -254,3 +254,8 @@ func SetChecksum(raw []byte) { binary.BigEndian.PutUint32(raw[posCRC:], Checksum
 func be16(b []byte, at int) int16 { return int16(binary.BigEndian.Uint16(b[at:])) }
 func be32(b []byte, at int) int32 { return int32(binary.BigEndian.Uint32(b[at:])) }
 func be64(b []byte, at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
+
+// IsCompacted reports whether a cleaner has rewritten the batch: it lacks records, or has a delete horizon.
+func (h *Header) IsCompacted() bool {
+	return h.RecordsCount <= h.LastOffsetDelta || h.HasDeleteHorizon()
+}

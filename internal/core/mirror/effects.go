@@ -227,6 +227,10 @@ const (
 	CorruptSource   Reason = "SOURCE_CORRUPT"
 	DiskFull        Reason = "DISK_FULL"
 	LogOffline      Reason = "LOG_OFFLINE"
+	// UncheckedGaps: the log has copied compaction gaps and is being compared with the source (R31).
+	UncheckedGaps Reason = "UNCHECKED_GAPS"
+	// LocalError: a request failed on this node, for a cause other than the source.
+	LocalError Reason = "LOCAL_ERROR"
 
 	TopicIDMismatch      Reason = "TOPIC_ID_MISMATCH"
 	OtherCluster         Reason = "OTHER_CLUSTER"

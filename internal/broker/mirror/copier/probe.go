@@ -3,6 +3,7 @@ package copier
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 
 	"tidemark/internal/batch"
@@ -26,6 +27,10 @@ func (set *Set) vouch(c *Copier, e core.AskVouch) {
 // probe compares the last own batch below an offset with the source's (R26).
 func (set *Set) probe(c *Copier, e core.Probe) {
 	result, err := set.compareLast(set.link.Ctx, c, e)
+	if errors.Is(err, errOwnLog) {
+		c.step(core.SourceFailed{Ticket: e.Ticket, Reason: core.LogOffline, Detail: err.Error()}, nil)
+		return
+	}
 	if err != nil {
 		c.step(failure(e.Ticket, err), nil)
 		return
@@ -34,10 +39,15 @@ func (set *Set) probe(c *Copier, e core.Probe) {
 	c.step(result, nil)
 }
 
+var errOwnLog = errors.New("cannot read the local log")
+
 func (set *Set) compareLast(ctx context.Context, c *Copier, e core.Probe) (core.Probed, error) {
 	own, h, ok, err := logread.LastBatchBelow(c.part.Log(), e.Below)
-	if err != nil || !ok {
-		return core.Probed{Result: core.ProbeMissing}, err
+	if err != nil {
+		return core.Probed{}, fmt.Errorf("%w: %w", errOwnLog, err)
+	}
+	if !ok {
+		return core.Probed{Result: core.ProbeMissing}, nil
 	}
 	leader := c.leader.Load()
 	if leader == nil || set.link.Client == nil {
@@ -61,7 +71,9 @@ func (set *Set) compareLast(ctx context.Context, c *Copier, e core.Probe) (core.
 	case p.Code != 0:
 		return core.Probed{}, fmt.Errorf("the source returned %s", p.Code)
 	}
-	byRecord := set.isCompacted(c) || p.IsConverted(h.BaseOffset)
+	// Either batch may have been compacted under an earlier cleanup.policy.
+	theirs, err := batch.ParseHeader(p.Records)
+	byRecord := set.isCompacted(c) || p.IsConverted(h.BaseOffset) || h.IsCompacted() || err == nil && theirs.IsCompacted()
 	out.Result, err = compareWith(own, h, p.Records, byRecord)
 	return out, err
 }
@@ -103,7 +115,7 @@ func compareWith(own []byte, h batch.Header, theirs []byte, compacted bool) (cor
 func compareRecords(own []byte, h batch.Header, theirs []byte) (core.ProbeResult, error) {
 	mine, others := map[types.Offset]batch.Record{}, map[types.Offset]batch.Record{}
 	if err := logread.RecordsOf(own, mine); err != nil {
-		return 0, err
+		return 0, fmt.Errorf("%w: %w", errOwnLog, err)
 	}
 	if err := logread.RecordsOf(theirs, others); err != nil {
 		return 0, err

@@ -142,7 +142,9 @@ func (s *txnScan) read(ctx context.Context, l *log.Log) error {
 		next := at
 		for it := batch.Iterate(raw); it.Next(); {
 			next = it.Header.NextOffset()
-			if it.Header.IsTransactional() && it.Header.LastOffset() >= s.facts.From {
+			// A marker that compaction has emptied ends a transaction of which no record is left.
+			emptied := it.Header.IsControl() && it.Header.RecordsCount == 0
+			if it.Header.IsTransactional() && !emptied && it.Header.LastOffset() >= s.facts.From {
 				if err := s.take(&it.Header, it.Raw); err != nil {
 					return err
 				}

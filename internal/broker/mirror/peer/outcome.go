@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/log"
+	"tidemark/internal/source"
 )
 
 // Outcome is what became of one partition.
@@ -28,6 +29,8 @@ type Outcome struct {
 	Open []OpenTxn `json:"open,omitempty"`
 	// Stalled, in the same part, reports that the leader is not fetching from the source.
 	Stalled bool `json:"stalled,omitempty"`
+	// Unchecked, in the same part, reports a log that has not been compared with the source since it copied a gap.
+	Unchecked bool `json:"unchecked,omitempty"`
 	// Point and Restored belong to a consistent failover, and to no partition.
 	Point    *Point         `json:"point,omitempty"`
 	Restored *RestoredGroup `json:"restored,omitempty"`
@@ -65,7 +68,10 @@ func RefusedOutcome(tp types.TopicPartition, err error) Outcome {
 	if errors.As(err, &r) {
 		return Outcome{TopicPartition: tp, Reason: r.Reason, Detail: r.Detail}
 	}
-	return Outcome{TopicPartition: tp, Reason: host.ReasonOf(err), Detail: err.Error()}
+	if errors.As(err, new(*source.Error)) {
+		return Outcome{TopicPartition: tp, Reason: host.ReasonOf(err), Detail: err.Error()}
+	}
+	return Outcome{TopicPartition: tp, Reason: core.LocalError, Detail: err.Error()}
 }
 
 // TxnLook is one leader's facts, and when it gave them by its own clock.
