@@ -39,7 +39,7 @@ type verification struct {
 }
 
 // Verify fetches both sides and compares them batch by batch: offsets, epoch, CRC,
-// size, bytes; on a compacted topic record by record. It proves what both held
+// size, bytes; on a compacted topic record by record, and by the last value of each key. It proves what both held
 // when it began, or, on a mirror that was failed over, what was mirrored.
 // progress is called now and then from the same goroutine. A difference is no error.
 func (verifier *Verifier) Verify(ctx context.Context, name string, progress func(status.Verify)) (status.Verify, error) {
@@ -108,11 +108,14 @@ type verified struct {
 	part    host.Partition
 	startID string
 	state   *meta.MirrorState
-	compact bool
-	want    types.Offset // exclusive: how far it is to be compared; -1: as far as both sides go
-	to      types.Offset // exclusive: how far it can be
-	short   string       // why that is less, in words; "" if it isn't
-	digest  hash.Hash    // of the own bytes found equal
+	compact bool // the topic is compacted, or was once
+	// promoted is set after a failover; repeated once a difference of keys is being confirmed.
+	promoted, repeated bool
+	keys               *keyComparison
+	want               types.Offset // exclusive: how far it is to be compared; -1: as far as both sides go
+	to                 types.Offset // exclusive: how far it can be
+	short              string       // why that is less, in words; "" if it isn't
+	digest             hash.Hash    // of the own bytes found equal
 
 	leader source.Partition
 	topic  types.TopicID
@@ -144,10 +147,11 @@ func (v *verification) partitions(image *meta.Image, name string) []*verified {
 			compact: v.verifier.env.Config.Topic(t.Record.Configs).Compact,
 		}
 		if n := len(p.Record.Promotions); p.Record.Writable && n > 0 {
-			one.want = p.Record.Promotions[n-1].LogEnd
+			one.want, one.promoted = p.Record.Promotions[n-1].LogEnd, true
 		}
 		if view, open := part.View(); open {
 			v.result.TotalBytes += view.Size
+			one.compact = one.compact || part.Log().Cleaned() > view.LogStart
 		}
 		list = append(list, one)
 	}
@@ -213,6 +217,7 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 	out := &v.result.Partitions[len(v.result.Partitions)-1]
 	from := types.NoOffset
 	p.digest = sha256.New()
+	defer func() { p.keys = nil }()
 	again := v.background
 	for try := 1; ; try++ {
 		err := v.find(ctx, p)
@@ -297,6 +302,9 @@ func (v *verification) walkBatches(ctx context.Context, p *verified, out *status
 			return nil
 		}
 		if out.Difference = p.compareBatches(a, b, out); out.Difference != "" {
+			if p.compact = wasCompacted(b, *from); p.compact { // under an earlier cleanup.policy
+				return errLookAgain
+			}
 			return nil
 		}
 		h := mustHeader(a)
