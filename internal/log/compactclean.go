@@ -102,7 +102,7 @@ func (cl *cleaner) seal() error {
 // verdict is what becomes of one batch.
 type verdict struct {
 	dropRecords bool // none of its records survives
-	keepEmpty   bool // without records it stays, as its producer's last batch
+	keepEmpty   bool // without records it stays, as the last batch of its producer or of the range
 	needHorizon bool // a marker of an empty transaction: its time starts now
 }
 
@@ -119,7 +119,8 @@ func (cl *cleaner) batch(h *batch.Header, raw []byte) error {
 // judge decides what the batch's transaction and producer ask for. Kafka parity:
 // Cleaner.checkBatchRetention.
 func (cl *cleaner) judge(h *batch.Header, raw []byte) (v verdict) {
-	v.keepEmpty = cl.isLastOfProducer(h)
+	// The last batch stays, as in Kafka, so that a reader can advance to the end of the cleaned range.
+	v.keepEmpty = cl.isLastOfProducer(h) || h.NextOffset() == cl.c.end
 	if !h.IsControl() {
 		v.dropRecords = cl.txns.isAborted(h) && h.LastOffset() <= cl.keys.latest
 		return v

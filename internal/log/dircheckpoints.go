@@ -186,6 +186,11 @@ func (c *DirCheckpoints) write() error {
 		}
 		c.content[i] = contents[i]
 	}
+	for i := range c.rows {
+		if r := &c.rows[i]; r.log != nil {
+			r.log.storedStart.Store(int64(r.marks.LogStart))
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, tp := range gone {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"tidemark/internal/assert"
 	"tidemark/internal/batch"
@@ -53,6 +54,11 @@ type Log struct {
 	timelinesSynced bool
 	// startSynced is the log start that is known to be in its checkpoint, on the disk.
 	startSynced types.Offset
+	gaps        int // counts the calls of MarkUnchecked
+
+	unchecked atomic.Bool
+	// storedStart is the log start in the last checkpoint that was written, by any goroutine.
+	storedStart atomic.Int64
 
 	mu sync.Mutex // guards the following; the owner alone changes them, and reads them without it
 

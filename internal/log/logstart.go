@@ -99,8 +99,8 @@ func (l *Log) raise(o types.Offset) error {
 
 // DeleteRecords (W) moves the log start up to before, which lies at or below
 // the high watermark (-1: the high watermark itself), and gives the log start
-// afterwards. ErrOutOfRange above the mark. Kafka parity: the deletion is as
-// durable as the next write of the log-start checkpoint.
+// afterwards. ErrOutOfRange above the mark. The deletion is durable once
+// StoredStart has reached it.
 func (l *Log) DeleteRecords(before types.Offset) (types.Offset, error) {
 	if err := l.usable(); err != nil {
 		return l.marks.start, err
@@ -120,3 +120,6 @@ func (l *Log) DeleteRecords(before types.Offset) (types.Offset, error) {
 	l.log.Debug("records deleted", "partition", l.o.TopicPartition.String(), "log_start", int64(before))
 	return before, nil
 }
+
+// StoredStart (R) is the log start in the directory's checkpoint file.
+func (l *Log) StoredStart() types.Offset { return types.Offset(l.storedStart.Load()) }

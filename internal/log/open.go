@@ -33,6 +33,7 @@ func Open(o Options) (*Log, Recovery, error) {
 	}
 	noting := newOpenFS(o.FS)
 	l := &Log{fs: noting, dir: o.Dir, o: o, cfg: o.Config.withDefaults(), log: o.Logger, history: &epoch.History{}}
+	l.storedStart.Store(int64(o.LogStart))
 	p := opening{l: l, r: Recovery{Clean: o.CleanShutdown}}
 	if err := p.run(); err != nil {
 		for _, s := range l.segs {
@@ -104,6 +105,7 @@ func (p *opening) run() error {
 		return err
 	}
 	l.cleaned, l.evidence, l.startSynced = l.o.Cleaned, l.o.Evidence, l.o.LogStart
+	l.unchecked.Store(slices.Contains(names, UncheckedFile))
 	l.marks = marks{start: max(l.o.LogStart, l.segs[0].base), end: l.active().next, recovery: l.o.RecoveryPoint, high: l.o.HighWatermark}
 	if reached := max(l.cleaned, l.evidence); reached > l.marks.end && l.marks.end > l.marks.start {
 		l.beyond = reached

@@ -1,12 +1,14 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 )
 
@@ -32,6 +34,9 @@ type Refetch struct {
 	copy    *Log // nil before the first batch
 	last    batch.Header
 	sealed  bool
+	gaps    bool // the copy has compaction gaps
+	// producers replaces the log's producer state; nil keeps it.
+	producers *txn.State
 }
 
 // StartRefetch (W) begins a copy from an offset below the log start. The caller must call
@@ -66,6 +71,7 @@ func (r *Refetch) Append(batches []byte) error {
 			return err
 		}
 	}
+	r.gaps = r.gaps || r.copy.hasGaps(batches)
 	a, err := r.copy.AppendAsFollower(batches, 1<<31-1)
 	return errors.Join(err, a.StoppedBy)
 }
@@ -108,6 +114,11 @@ func (l *Log) FinishRefetch(r *Refetch) error {
 	}
 	if err := l.syncAll(); err != nil {
 		return err
+	}
+	if r.gaps {
+		if err := l.MarkUnchecked(); err != nil {
+			return err
+		}
 	}
 	// The copy is uncompacted. The checkpoints also keep the old log start until the swap is durable.
 	l.reachesCleaned(0, max(l.cleaned, l.evidence))
@@ -237,7 +248,7 @@ func (l *Log) installRefetch(r *Refetch, fresh []*segment, history *epoch.Histor
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
-	l.marks.start, l.history = r.From, history
+	l.marks.start, l.history, l.producers = r.From, history, cmp.Or(r.producers, l.producers)
 	l.settle()
 	return nil
 }

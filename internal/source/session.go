@@ -33,6 +33,8 @@ type FetchPartition struct {
 	LogStart types.Offset
 	// Tail is the end of the asker's log, if it is to be compared; said only by a replica's session.
 	Tail types.Tail
+	// Check is sent in a tagged field, which Kafka ignores.
+	Check types.Check
 	// MaxBytes is the soft limit for this partition; the first batch comes whole.
 	MaxBytes int32
 }
@@ -461,6 +463,9 @@ func (s *Session) request(version int16, lim FetchLimits) (*kmsg.FetchRequest, [
 			p.LastFetchedEpoch = int32(types.NoLeaderEpoch)
 		}
 		p.LogStartOffset, p.PartitionMaxBytes = -1, w.MaxBytes
+		if w.Check != types.CheckNone {
+			p.UnknownTags.Set(wire.FetchCheckTag, []byte{byte(w.Check)})
+		}
 		if s.replica != nil {
 			p.LogStartOffset = int64(w.LogStart)
 			if w.Tail.Known {

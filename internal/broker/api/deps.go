@@ -288,6 +288,8 @@ type ReadRequest struct {
 	ReplicaStart types.Offset
 	// ReplicaTail is the end of the follower's log, where it asks to have it compared.
 	ReplicaTail types.Tail
+	// Check says how the read relates to a comparison of logs.
+	Check types.Check
 	// AnyReplica lets a consumer read here although another broker leads (KIP-392).
 	// A follower never tells of a divergence: what it doesn't know to agree is out
 	// of its range, and the consumer asks the leader.

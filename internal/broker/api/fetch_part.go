@@ -23,6 +23,7 @@ type fetchPart struct {
 	lastEpoch    types.LeaderEpoch
 	logStart     types.Offset // a replica's own
 	tail         types.Tail   // a replica's own
+	check        types.Check
 	maxBytes     int32
 	asked        bool // in a request that has not looked at the partition yet
 

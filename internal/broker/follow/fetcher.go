@@ -63,12 +63,12 @@ func newFetcher(f *Fetchers, leader types.BrokerID) *fetcher {
 		f: f, leader: leader, wake: make(chan struct{}, 1), pending: make(map[types.TopicPartition]*Want),
 		wanted: make(map[types.TopicPartition]*wanted), later: make(map[types.TopicPartition]*wanted),
 	}
-	one.session = f.o.Client.NewSession(leader, source.SessionOptions{Replica: &source.Replica{ID: f.o.Node.NodeID(), Epoch: one.brokerEpoch}})
+	one.session = f.o.Client.NewSession(leader, source.SessionOptions{Replica: &source.Replica{ID: f.o.Node.NodeID(), Epoch: f.brokerEpoch}})
 	return one
 }
 
-func (f *fetcher) brokerEpoch() types.BrokerEpoch {
-	e, ok := f.f.o.Node.BrokerEpoch()
+func (f *Fetchers) brokerEpoch() types.BrokerEpoch {
+	e, ok := f.o.Node.BrokerEpoch()
 	if !ok {
 		return types.NoBrokerEpoch
 	}
@@ -267,7 +267,7 @@ func (f *fetcher) join(tp types.TopicPartition, w *wanted) {
 func (w *wanted) ask() source.FetchPartition {
 	return source.FetchPartition{
 		TopicPartition: w.TopicPartition, TopicID: w.TopicID, Offset: w.Request.Offset,
-		CurrentEpoch: w.Request.LeaderEpoch, LastEpoch: w.Request.LastEpoch, LogStart: w.LogStart, Tail: w.Tail, MaxBytes: w.bytesMax,
+		CurrentEpoch: w.Request.LeaderEpoch, LastEpoch: w.Request.LastEpoch, LogStart: w.LogStart, Tail: w.Tail, Check: w.Check, MaxBytes: w.bytesMax,
 	}
 }
 

@@ -36,6 +36,8 @@ type Want struct {
 	LogStart types.Offset
 	// Tail is the end of the follower's log, for the leader to compare; not known where it needn't.
 	Tail types.Tail
+	// Check tells the leader if the log must be compared before it joins the ISR.
+	Check types.Check
 	// Later: not at once, something failed.
 	Later bool
 	// Throttle says whether the node's throttle is about the partition.
@@ -145,6 +147,8 @@ type Fetchers struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	work   sync.WaitGroup
+	// checkSessions belong to the caller of FetchAt.
+	checkSessions map[types.BrokerID]Session
 
 	mu sync.Mutex // guards the following
 	// byLeader is nil once they are closed.
@@ -158,7 +162,7 @@ func New(o Options) *Fetchers {
 		parent = context.Background()
 	}
 	ctx, cancel := context.WithCancel(parent)
-	return &Fetchers{o: o, ctx: ctx, cancel: cancel, byLeader: make(map[types.BrokerID]*fetcher)}
+	return &Fetchers{o: o, ctx: ctx, cancel: cancel, byLeader: make(map[types.BrokerID]*fetcher), checkSessions: map[types.BrokerID]Session{}}
 }
 
 // Want asks for a fetch. It never blocks.

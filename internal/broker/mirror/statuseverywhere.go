@@ -107,7 +107,7 @@ func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
 		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() {
 			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: m.copiersOf(p.Mirror).IsStalled(l.ID)}
 			if at := l.Partition.Log(); at != nil {
-				o.Open = peer.OpenOf(at)
+				o.Open, o.Unchecked = peer.OpenOf(at), at.Unchecked()
 			}
 			list = append(list, o)
 		}

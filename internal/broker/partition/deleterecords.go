@@ -22,7 +22,7 @@ type deleteOp struct {
 }
 
 // DeleteRecords implements api.Partition: it raises the log start, and waits until
-// every in-sync replica has (KIP-107). The context's end leaves the records deleted
+// every in-sync replica has stored it (KIP-107). The context's end leaves the records deleted
 // here, and on the others as they hear of it.
 func (p *Partition) DeleteRecords(ctx context.Context, before types.Offset) (types.Offset, error) {
 	op := &deleteOp{done: make(chan struct{})}
@@ -80,7 +80,7 @@ func (p *Partition) settleDeletes() {
 	if len(p.deletes) == 0 || !p.leads() {
 		return
 	}
-	own := p.log.View().LogStart
+	own := p.durableStart(p.log.View())
 	low := p.leader.LowWatermark(own)
 	if p.env.rules.DeleteAtOnce {
 		low = own

@@ -7,14 +7,16 @@ import (
 	"tidemark/internal/assert"
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/follow"
+	"tidemark/internal/broker/repair"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 )
 
-// Fetching fetches for partitions that follow a leader of this cluster. Neither
-// method may block.
+// Fetching fetches for partitions that follow a leader of this cluster. Want and
+// Stop must not block.
 type Fetching interface {
+	repair.Client
 	Want(follow.Want)
 	Stop(leader types.BrokerID, tp types.TopicPartition)
 }
@@ -78,8 +80,8 @@ func (p *Partition) want(later bool) {
 	v := p.log.View()
 	own := p.followerLog(v)
 	p.env.fetching.Want(follow.Want{
-		TopicPartition: p.tp, TopicID: p.id, Leader: p.followed, Request: p.follower.Next(&own), LogStart: v.LogStart, Tail: p.ownTail(v), Later: later, Taker: p,
-		Throttle: p.followThrottle(),
+		TopicPartition: p.tp, TopicID: p.id, Leader: p.followed, Request: p.follower.Next(&own), LogStart: p.durableStart(v), Tail: p.ownTail(v), Later: later, Taker: p,
+		Throttle: p.followThrottle(), Check: p.checkState(),
 	})
 }
 
@@ -170,7 +172,7 @@ func (p *Partition) received(a follow.Answer) {
 			break
 		}
 		if err = p.accept(a, v); err == nil {
-			p.agreed = s.Generation
+			p.agreed, p.leaderHighWatermark = s.Generation, a.Reply.HighWatermark
 		}
 	case replica.VerdictCut:
 		p.agreed = 0
@@ -238,6 +240,9 @@ func (p *Partition) copyBatches(a follow.Answer, v replica.Verdict) error {
 			return err
 		}
 		size += h.Size()
+	}
+	if err := p.log.NoteGaps(a.Records[:size], p.record.IsOwn()); err != nil {
+		return p.storageFault(err)
 	}
 	done, err := p.log.AppendAsFollower(a.Records[:size], v.MaxEpoch)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -51,6 +52,8 @@ type environment struct {
 	readFromRack bool
 	// fetching fetches for those who follow; nil follows nobody.
 	fetching Fetching
+	// repairs compares unchecked followers with their leaders.
+	repairs *repair.Queue
 	// peer is what the metadata says of another broker.
 	peer func(types.BrokerID) replica.BrokerView
 	// changeISR commits a leader's proposal, and returns once the outcome is
@@ -128,6 +131,10 @@ type Partition struct {
 	full        bool // the disk was full at the last append here, and the log was told
 	trail       cutTrail
 	holed       bool // opening found records missing inside the log: it is copied anew
+
+	leaderHighWatermark types.Offset // in the last accepted response
+	storingStart        bool         // a checkpoint of the log start is being written
+	checkFailure        string       // logged last; belongs to the repair queue
 }
 
 // serving is what this node may do for a partition right now. It never changes.

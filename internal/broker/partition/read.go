@@ -33,6 +33,9 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	if err := p.mayRead(s, req); err != nil {
 		return err
 	}
+	if req.Check == types.CheckRead && s.log.Unchecked() {
+		return errUnchecked
+	}
 	v := s.log.View()
 	out.HighWatermark, out.LastStable, out.LogStart = v.HighWatermark, v.LastStable, v.LogStart
 	r := replicaLog(v)
@@ -58,17 +61,20 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	}
 	to := v.HighWatermark
 	switch {
+	case req.Replica != types.NoBroker && req.Check == types.CheckRead:
+		to = v.LogEnd
 	case req.Replica != types.NoBroker:
 		to = v.LogEnd
 		out.ReplicaEnd = v.LogEnd
 		// Only now: a fetch answered with an error or a divergence proves nothing (KAFKA-13141).
 		p.noteFetch(replica.FollowerFetch{
 			Replica: req.Replica, BrokerEpoch: req.ReplicaEpoch, Offset: from, LogStart: req.ReplicaStart, LeaderEpoch: s.epoch, Now: p.env.ticks(),
+			Unchecked: req.Check == types.CheckPending,
 		})
 	case req.Committed:
 		to = v.LastStable
 	}
-	if from >= to || req.MaxBytes <= 0 || req.Replica != types.NoBroker && p.holdsBack(req.Replica) {
+	if from >= to || req.MaxBytes <= 0 || req.Replica != types.NoBroker && req.Check != types.CheckRead && p.holdsBack(req.Replica) {
 		return nil
 	}
 	err := p.readRecords(s.log, from, to, req, out)

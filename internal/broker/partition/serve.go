@@ -80,6 +80,9 @@ func (p *Partition) prepare() error {
 	if err := p.refuseTwice(); err != nil {
 		return err
 	}
+	if err := p.acceptUnchecked(); err != nil {
+		return p.storageFault(err)
+	}
 	p.entered = int32(p.record.LeaderEpoch)
 	if err := p.log.AssignEpoch(p.record.LeaderEpoch); err != nil {
 		return p.storageFault(err)
@@ -184,6 +187,8 @@ func (p *Partition) refresh() {
 	p.asks.Store(p.attention())
 	p.abandonLapsed()
 	p.settle(v.HighWatermark)
+	p.storeLogStart(v)
+	p.queueCheck()
 	p.settleDeletes()
 	if republished || v.HighWatermark != p.view.HighWatermark || v.LastStable != p.view.LastStable || v.LogStart != p.view.LogStart || v.LogEnd != p.view.LogEnd {
 		p.view = v

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/metadata"
+	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -76,6 +77,7 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, fetching Fetc
 	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
 	env.image = session.Image
 	env.keeper, env.fetching = vault, fetching
+	env.repairs = repair.NewQueue(env.ctx, func(f func()) { clock.Go(env.ctx, env.background, f) })
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
 		env.keeper = wrap(vault)
 	}

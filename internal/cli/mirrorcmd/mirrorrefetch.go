@@ -14,8 +14,9 @@ import (
 
 type mirrorRefetchCmd struct {
 	named
-	Topic  []string `help:"Only this topic; repeatable. Default: all mirrored topics."`
-	DryRun bool     `help:"List the missing offsets without fetching them."`
+	Topic     []string `help:"Only this topic; repeatable. Default: all mirrored topics."`
+	DryRun    bool     `help:"List the missing offsets without fetching them."`
+	Compacted bool     `help:"Instead, compare compacted topics with the source and repair those that differ."`
 }
 
 func (c *mirrorRefetchCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -27,7 +28,7 @@ func (c *mirrorRefetchCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	for _, followers := range []bool{false, true} {
 		left := len(cluster.Brokers)
 		err := c.EachNode(ctx, s, func(_ types.BrokerID, cl *console.Client) error {
-			done, err := cl.Refetch(ctx, c.Name, refetch.Request{Topics: c.Topic, Followers: followers, DryRun: c.DryRun})
+			done, err := cl.Refetch(ctx, c.Name, refetch.Request{Topics: c.Topic, Followers: followers, DryRun: c.DryRun, Compacted: c.Compacted})
 			if err == nil {
 				all.Replicas, left = append(all.Replicas, done.Replicas...), left-1
 			}
@@ -39,7 +40,12 @@ func (c *mirrorRefetchCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		unreached = max(unreached, left)
 	}
 	out, failed, result := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "NODE", "FROM", "TO", "FETCHED", "RESULT"}}, 0, "restored"
-	if c.DryRun {
+	switch {
+	case c.Compacted && c.DryRun:
+		result = "would be compared"
+	case c.Compacted:
+		result = "comparison started"
+	case c.DryRun:
 		result = "missing"
 	}
 	for _, r := range all.Replicas {
@@ -54,7 +60,12 @@ func (c *mirrorRefetchCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if failed+unreached > 0 {
 		return fmt.Errorf("%w: %s failed and %s did not respond; their logs are unchanged: run the command again", cmdenv.ErrUnmet, verdict.Count(failed, "replica"), verdict.Count(unreached, "node"))
 	}
-	if len(all.Replicas) == 0 {
+	switch {
+	case c.Compacted && len(all.Replicas) == 0:
+		fmt.Fprintln(s.Err, "No selected topic is compacted and has records.")
+	case c.Compacted && !c.DryRun:
+		fmt.Fprintf(s.Err, "The comparisons run in the background. To wait for them, run: tidemark mirror wait %s\n", c.Name)
+	case len(all.Replicas) == 0:
 		fmt.Fprintln(s.Err, "No replica on a running node is missing records below its log start.")
 	}
 	return nil

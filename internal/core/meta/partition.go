@@ -229,6 +229,8 @@ type Coverage struct {
 	Omitted    int64 `json:"omitted,omitempty"`
 	// SourceDeleted is set if the source has deleted the topic.
 	SourceDeleted bool `json:"sourceDeleted,omitempty"`
+	// Unchecked is set if the log may have missed tombstones or transaction markers (R31).
+	Unchecked bool `json:"unchecked,omitempty" level:"6"`
 }
 
 // Clone copies the record so that no slice or pointer is shared. Whoever wants

@@ -37,3 +37,11 @@ func (p *Partition) Status(now types.Millis, own *Own) Status {
 	}
 	return s
 }
+
+// IsCopying reports whether the source's leader in an epoch has confirmed the log's history, and
+// is being fetched from.
+func (p *Partition) IsCopying(sourceEpoch types.LeaderEpoch) bool {
+	s, following := p.follower.Session()
+	steady := p.phase == fetching || p.phase == vouching || p.phase == proposing && p.proposed != ForRealign
+	return following && s.LeaderEpoch == sourceEpoch && p.follower.HasAccepted() && steady
+}

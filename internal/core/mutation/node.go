@@ -13,6 +13,8 @@ type Node[K any] struct {
 	UnknownIsRefused bool
 	// DeleteAtOnce (KIP-107): a deletion of records is done once the leader has made it.
 	DeleteAtOnce bool
+	// VolatileLogStart (R32): a deletion of records is acknowledged before the log start is checkpointed.
+	VolatileLogStart bool
 	// TrustOldMetadata (R19): a node starts on metadata older than what its folders have followed.
 	TrustOldMetadata bool
 	// TrustEpochs (R26): a follower's last batch isn't compared with its leader's.

@@ -11,6 +11,8 @@ type Log struct {
 	EpochUnsynced bool
 	// RetainAboveMark: retention doesn't stop at the high watermark.
 	RetainAboveMark bool
+	// IgnoreGaps (R31): a log that copies a compaction gap is not marked as unchecked.
+	IgnoreGaps bool
 	// CompactNewest: compaction drops the newest record of a key with the others.
 	CompactNewest bool
 	// CompactAborted (KIP-98): a record of an aborted transaction counts as the newest of its key.

@@ -43,6 +43,7 @@ type LeaderRules = mutation.Leader
 type progress struct {
 	logEnd      types.Offset      // last fetch offset, -1 if none yet
 	logStart    types.Offset      // as that fetch said, -1 if it didn't
+	unchecked   bool              // as that fetch said
 	provedIn    types.LeaderEpoch // leader epoch of that fetch
 	caughtUpAt  types.Millis
 	fetchedAt   types.Millis
@@ -248,6 +249,8 @@ type FollowerFetch struct {
 	LeaderEpoch types.LeaderEpoch // -1 if it doesn't say
 	// Diverging: it was answered with a divergence or an error, so it proves nothing (KAFKA-13141).
 	Diverging bool
+	// Unchecked: its log may have missed a tombstone or a marker, so it must not join the ISR (R31).
+	Unchecked bool
 	Now       types.Millis
 }
 
@@ -294,7 +297,7 @@ func (p *progress) fetched(f FollowerFetch, leaderEnd types.Offset, epoch types.
 		p.caughtUpAt = max(p.caughtUpAt, p.fetchedAt)
 	}
 	p.logEnd, p.logStart, p.provedIn, p.brokerEpoch = f.Offset, f.LogStart, epoch, f.BrokerEpoch
-	p.fetchedAt, p.leaderEndAt, p.rechecked = f.Now, leaderEnd, false
+	p.fetchedAt, p.leaderEndAt, p.rechecked, p.unchecked = f.Now, leaderEnd, false, f.Unchecked
 }
 
 // moveHighWatermark is R14: the smallest position proved in this leader epoch
@@ -380,7 +383,7 @@ func (l *Leader) proposeJoin(id types.BrokerID) *ISRChange {
 		in = view.Epoch
 	}
 	switch {
-	case l.pending != nil, l.isCommitted(id), p.provedIn != l.epoch, p.logEnd < reach:
+	case l.pending != nil, l.isCommitted(id), p.provedIn != l.epoch, p.logEnd < reach, p.unchecked:
 		return nil
 	case p.logStart != types.NoOffset && p.logStart < l.logStart && !l.Rules.JoinBelowLogStart:
 		return nil
@@ -418,7 +421,7 @@ func (l *Leader) Shrink(now types.Millis) *ISRChange {
 func (l *Leader) NeedsRecheck(now types.Millis) bool {
 	needed := false
 	for _, p := range l.followers {
-		behind := p.logEnd < l.logEnd || p.logStart != types.NoOffset && p.logStart < l.logStart
+		behind := p.logEnd < l.logEnd || p.unchecked || p.logStart != types.NoOffset && p.logStart < l.logStart
 		if behind && p.provedIn == l.epoch && !p.rechecked && now-p.fetchedAt > l.lagMax/4 {
 			p.rechecked, needed = true, true
 		}

@@ -15,6 +15,8 @@ type Partition struct {
 	Unavailable, Doubt string
 	// Recreated is set if the source has a new topic of this name, which is not copied.
 	Recreated bool
+	// Unchecked is set if the log may have missed tombstones or transaction markers.
+	Unchecked bool
 	// SeenAt is when the source's offsets were last confirmed, -1 if never; Age is how long
 	// that was before the assessment, or before the partition's failover.
 	SeenAt, Age types.Millis
@@ -41,7 +43,7 @@ func (t *tally) add(applies bool, name string, records int64, why string) {
 
 // data assesses the partitions, and returns the time of the oldest evidence.
 func (e Evidence) data() (notes []Note, asOf types.Millis) {
-	var unavailable, recreated, below, behind, doubted, stale, omitted tally
+	var unavailable, recreated, below, behind, doubted, unchecked, stale, omitted tally
 	var lag, age types.Millis
 	asOf = e.At
 	for _, p := range e.Partitions {
@@ -54,6 +56,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 		below.add(p.BelowStart > 0, p.Name, p.BelowStart, "")
 		behind.add(p.Behind > 0, p.Name, p.Behind, "")
 		doubted.add(serves && p.Doubt != "", p.Name, 0, p.Doubt)
+		unchecked.add(serves && p.Unchecked, p.Name, 0, "")
 		stale.add(serves && p.Doubt == "" && p.Age > e.MaxAge, p.Name, 0, "")
 		omitted.add(p.Omitted > 0, p.Name, p.Omitted, "")
 		asOf, lag, age = min(asOf, p.SeenAt), max(lag, p.BehindMs), max(age, p.Age)
@@ -72,6 +75,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", Count(below.records, "record"))
 	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", Count(behind.records, "record"), Span(lag), Span(e.RPO))
 	say(doubted, Fail, Unproven, status, "%s", doubted.why)
+	say(unchecked, Fail, Unproven, status, "may hold deleted keys or aborted records, because the source compacted offsets before they were mirrored; not compared with the source since")
 	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", Span(age))
 	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", Count(omitted.records, "older record"))
 	if len(e.Partitions) == 0 && e.Kept > 0 {

@@ -68,7 +68,6 @@ type ledger struct {
 	compacted bool // cleanup.policy of its topic
 	starts    logStarts
 	again     again
-	missed    map[missedMarker]bool
 }
 
 // place is where a batch stands; one leader writes there once.
@@ -217,9 +216,6 @@ func (j *Judge) reread(m *Machine, h *Held, v log.View) bool {
 		if j.c.Kernel.Failure != nil {
 			return false
 		}
-	}
-	if old.Known {
-		j.noteMissedMarkers(m, h, l, old.End)
 	}
 	switch {
 	case !old.Known:

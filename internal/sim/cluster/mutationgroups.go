@@ -27,6 +27,11 @@ func serviceMutations() []*kernel.Mutation {
 				o.Compacted, o.Unclean, o.SlowMessage = false, false, 0.2
 				o.Rates = map[string]float64{"write": 300, "delete-records": 40, "elect-preferred": 30, "restart-cleanly": 6, "cut-link": 6}
 			}}},
+		{Name: "delete-unstored", Rule: "R32: a deletion of records is acknowledged before the log start is checkpointed", Finds: []string{"DeletedIsGone"},
+			Change: &Mutation{Rules: broker.VirtualRules{VolatileLogStart: true}, adjust: func(o *Options) {
+				o.Compacted, o.Unclean = false, false
+				o.Rates = map[string]float64{"write": 300, "delete-records": 40, "elect-preferred": 30, "crash": 12}
+			}}},
 		{Name: "retain-above-mark", Rule: "retention doesn't stop at the high watermark", Finds: []string{"LogStartLegal", "ISRHoldsHW", "AckedIsKept", "PANIC"},
 			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{RetainAboveMark: true}}, adjust: func(o *Options) {
 				o.Compacted, o.SegmentBytes, o.RetentionBytes, o.MinISR, o.LagMax = false, 900, 1000, 2, 10*time.Second

@@ -56,6 +56,8 @@ func txnMutations() []*kernel.Mutation {
 			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{CompactAborted: true}}}},
 		{Name: "txn-markers-dropped", Rule: "KIP-98: compaction drops markers while records of their transactions are left", Profile: "cluster-txn-compacted", Finds: append([]string{"PANIC", "AckedIsKept"}, whole...),
 			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{DropMarkers: true}}}},
+		{Name: "gaps-unchecked", Rule: "R31: a replica that copies a compaction gap is not compared with its leader", Profile: "cluster-txn-compacted", Finds: whole,
+			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{IgnoreGaps: true}}, adjust: replicasStayAway}},
 		{Name: "txn-offsets-at-once", Rule: "KIP-98: a transaction's offsets are the group's before it has ended", Profile: "cluster-txn-offsets", Finds: append([]string{"CommitKept"}, whole...),
 			Change: &Mutation{Rules: broker.VirtualRules{Groups: coordinator.Rules{OffsetsAtOnce: true}}}},
 		{Name: "txn-offsets-forgotten", Rule: "KIP-98: a group's new coordinator forgets offsets whose transactions are open", Profile: "cluster-txn-offsets", Finds: append([]string{"CommitKept"}, whole...),
@@ -63,6 +65,12 @@ func txnMutations() []*kernel.Mutation {
 		{Name: "txn-offsets-unguarded", Rule: "KIP-890: an offset that comes late opens a transaction", Profile: "cluster-txn-offsets", Finds: whole, FirstSeed: 7,
 			Change: &Mutation{Rules: broker.VirtualRules{NoTxnGuards: true}, slowAnswers: int16(wire.KeyAddPartitionsToTxn), adjust: offsetsMove}},
 	}
+}
+
+// replicasStayAway cuts replicas off while markers expire at their leader.
+func replicasStayAway(o *Options) {
+	o.DeleteRetention, o.Unclean, o.MinISR, o.LagMax = time.Millisecond, false, 1, 2*time.Second
+	o.Rates["cut-link"], o.Rates["crash"] = 10, 6
 }
 
 // offsetsMove has coordinators of groups move while transactions commit offsets.

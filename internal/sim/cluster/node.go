@@ -42,8 +42,7 @@ type Machine struct {
 	image   *meta.Image // at the last look
 	Parts   []*Held
 	leaving []*Held // not this broker's any more, with a log that is still open
-	// bootedAt is when it began; lateKept are removals that a mutation still holds back.
-	bootedAt time.Duration
+	// lateKept are removals that a mutation still holds back.
 	lateKept int
 	// followedTo is how far the folder had followed the metadata before the start.
 	followedTo meta.Revision
@@ -106,7 +105,7 @@ func (m *Machine) boot() {
 		return
 	}
 	m.Life++
-	m.bootedAt, m.lateKept = m.Kernel.Now, 0
+	m.lateKept = 0
 	m.noteFollowed()
 	m.noteHistories()
 	m.closing, m.waiting, m.image, m.Parts, m.leaving = false, false, nil, nil, nil

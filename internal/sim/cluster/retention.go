@@ -63,13 +63,12 @@ func (j *Judge) startMoved(m *Machine, h *Held, v log.View, start, end types.Off
 }
 
 // staysDeleted demands of a new leader that what was deleted everywhere is gone
-// (DeletedIsGone), if it was in sync when that was said. A process that ended since
-// may have lost it: a deletion is as durable as the next checkpoint of the log
-// starts (Kafka parity). Each answer is judged by its own moment: one that comes
+// (DeletedIsGone), if it was in sync when that was said. That holds across
+// crashes. Each answer is judged by its own moment: one that comes
 // after an unclean election, and promises less, doesn't renew what that one took.
 func (j *Judge) staysDeleted(m *Machine, h *Held, l *ledger) {
 	for _, d := range l.starts.deleted {
-		if h.Start < d.low && slices.Contains(d.by, m.ID) && m.bootedAt <= d.at && l.unclean < d.at {
+		if h.Start < d.low && slices.Contains(d.by, m.ID) && l.unclean < d.at {
 			j.fail("DeletedIsGone", "%s %s: leads with log start %d; records below %d were deleted on every in-sync replica", m.Name, h.Part.Name(), h.Start, d.low)
 			return
 		}

@@ -123,10 +123,6 @@ func (j *txnJudge) markersKept(m *Machine, h *Held, l *ledger) {
 			j.fail("TxnWhole", "%s partition %d: records of %v are left, and their marker isn't: %s of %v comes next", m.Name, h.ID.Number, other, h.Batches[i], t)
 			return
 		}
-		if l.missedMarkerOf(m.ID, &hd) {
-			j.w.k.Probe("known limit: a replica missed an expired transaction marker")
-			continue
-		}
 		running[hd.ProducerID] = t
 	}
 	for _, pid := range slices.Sorted(maps.Keys(running)) {

@@ -176,7 +176,7 @@ func readFor(m *cluster.Machine, asked []src.FetchPartition) (list []src.Fetched
 		if err == nil {
 			err = part.Read(p.Offset, api.ReadRequest{
 				CurrentLeaderEpoch: p.CurrentEpoch, LastFetchedEpoch: p.LastEpoch, MaxBytes: int(p.MaxBytes), MinOne: true,
-				Replica: types.NoBroker, ReplicaEpoch: types.NoBrokerEpoch, ReplicaStart: types.NoOffset,
+				Replica: types.NoBroker, ReplicaEpoch: types.NoBrokerEpoch, ReplicaStart: types.NoOffset, Check: p.Check,
 			}, &out)
 		}
 		if err != nil {

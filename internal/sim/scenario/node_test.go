@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/follow"
+	"tidemark/internal/broker/repair"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
@@ -136,7 +137,7 @@ func (n *node) newPartition() {
 	n.in = broker.NewInline(broker.InlineOptions{
 		Node: n.id, FS: n.disk, LogDir: logDir, ID: n.c.topic, Name: types.TopicPartition{Topic: topicName}, Clean: n.clean,
 		Checkpoints: n.checkpoints, Keeper: n.keeper, Now: n.c.w.clock, Logger: n.logger, Metrics: metrics,
-		Rules: nodeRules(n.c.w.mutation), FirstCut: &n.firstCut, Fetching: fetching{n},
+		Rules: nodeRules(n.c.w.mutation), FirstCut: &n.firstCut, Fetching: fetching{n: n},
 		DirFailed: func(err error) { panic(fmt.Sprintf("%s: log dir offline: %v", n.name, err)) },
 		Context:   clock.With(background, nodeClock{n}),
 		Peer:      n.peer, ChangeISR: n.changeISR,
@@ -292,7 +293,10 @@ func (c nodeClock) WithTimeout(ctx context.Context, _ time.Duration) (context.Co
 }
 
 // fetching keeps what the partition wants of its leader until it is replicated.
-type fetching struct{ n *node }
+type fetching struct {
+	repair.Client // not called: these nodes have no metadata image, and so compare no logs
+	n             *node
+}
 
 func (f fetching) Want(w follow.Want) { f.n.want = &w }
 

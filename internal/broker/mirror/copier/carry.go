@@ -186,6 +186,10 @@ func (c *Copier) append(o host.Owned, e core.Append, data []byte) error {
 	if err != nil {
 		return err
 	}
+	leader := c.leader.Load()
+	if err := o.Log().NoteGaps(data[:size], leader != nil && !leader.isMirror); err != nil {
+		return err
+	}
 	a, err := o.Log().AppendAsFollower(data[:size], e.MaxEpoch)
 	mt := c.link.Metrics.Mirror
 	mt.Bytes.WithLabelValues(c.link.Name, c.tp.Topic).Add(float64(a.Bytes))

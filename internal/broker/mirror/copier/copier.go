@@ -49,6 +49,8 @@ type Copier struct {
 	// shard doesn't get on, as with a disk that hangs, has one of each waiting, and not all of them.
 	showing, refreshing, ticking host.Duty
 	refreshed                    atomic.Pointer[core.Source]
+	// checkFailure is why the last comparison of an unchecked log failed.
+	checkFailure atomic.Pointer[error]
 	// gone counts the looks at the source in a row that did not show the topic; the look-up's alone.
 	gone int
 
@@ -286,6 +288,7 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 		c.feed(o, ev, data)
 	}
 	c.release(o)
+	c.queueCheck(o)
 	own := c.own(o)
 	c.status.Store(&shown{Status: c.machine.Status(c.now(), &own), at: c.now()})
 	return c.deferred

@@ -39,6 +39,9 @@ func (c *Copier) Describe(p *status.PartitionStatus) {
 			p.Reason += ": " + s.Detail
 		}
 	}
+	if p.Reason == "" && c.isUnchecked() {
+		p.Reason = c.uncheckedReason()
+	}
 	f := s.Facts
 	p.SrcEpoch = max(p.SrcEpoch, f.LeaderEpoch)
 	if f.SeenAt < 0 {
@@ -63,7 +66,7 @@ func (c *Copier) Describe(p *status.PartitionStatus) {
 // stored source offsets can be older than the log.
 func (c *Copier) Coverage(state *meta.MirrorState, logStart types.Offset) (cov meta.Coverage) {
 	reason, _ := core.ReasonOf(state.Reason)
-	cov.SourceDeleted = reason == core.SourceTopicGone
+	cov.SourceDeleted, cov.Unchecked = reason == core.SourceTopicGone, c.isUnchecked()
 	if seen := c.seen.Load(); seen != nil && seen.start >= 0 && seen.start < logStart && !cov.SourceDeleted {
 		wanted := max(c.link.WantedFrom(c.tp.Topic, state, logStart), seen.start)
 		cov.BelowStart, cov.Omitted = int64(logStart-wanted), int64(wanted-seen.start)

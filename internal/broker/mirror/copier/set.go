@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/repair"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -40,6 +41,7 @@ type Set struct {
 	promotions *Promotions
 	hooks      Hooks
 	looks      *lookups
+	repairs    *repair.Queue
 	promoting  chan struct{} // one token; see LockPromotion
 	lanes      sync.Map      // *lanes by source broker
 
@@ -54,7 +56,8 @@ type Set struct {
 func NewSet(link *host.Link, promotions *Promotions, hooks Hooks) *Set {
 	set := &Set{
 		link: link, promotions: promotions, hooks: hooks, promoting: make(chan struct{}, 1),
-		looks: newLookups(link), copiers: map[meta.PartitionID]*Copier{}, fetchers: map[fetcherKey]*fetcher{},
+		repairs: repair.NewQueue(link.Ctx, func(f func()) { link.Spawn(f) }),
+		looks:   newLookups(link), copiers: map[meta.PartitionID]*Copier{}, fetchers: map[fetcherKey]*fetcher{},
 	}
 	set.promoting <- struct{}{}
 	return set

@@ -46,6 +46,7 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 	if client, ok := c.link.Client.(inspect.Client); ok {
 		e.Notes = append(e.Notes, inspect.Listeners(o.Config, client.Config())...)
 	}
+	e.Notes = append(e.Notes, uncheckedFollowers(o.Node, c.link.Name)...)
 	if o.Storage != nil {
 		e.Notes = append(e.Notes, inspect.Disks(o.Node.NodeID(), o.Storage.Disks(), backlog)...)
 	}
@@ -151,11 +152,12 @@ func partitionEvidence(p *status.PartitionStatus, at types.Millis) verdict.Parti
 		return e
 	case p.NotWritable != "":
 		e.Unavailable = p.NotWritable
-	case p.Promotion != nil || reason == core.SourceThrottled: // the source's offsets are dated either way
+	case p.Promotion != nil || reason == core.SourceThrottled || reason == core.UncheckedGaps: // the source's offsets are dated either way
 	case p.Reason != "" || p.State != meta.MirrorMirroring && p.State != meta.MirrorEpochFencing:
 		e.Doubt = strings.TrimSpace(p.State + " " + p.Reason)
 	}
 	l := p.Loss
+	e.Unchecked = l != nil && l.Unchecked
 	if e.Recreated = l != nil && l.MadeAgain; l == nil || !l.Known {
 		return e
 	}

@@ -47,3 +47,28 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 	}
 	return notes
 }
+
+// uncheckedFollowers reports this node's followers that may have missed tombstones or markers.
+func uncheckedFollowers(node host.Node, mirror string) []verdict.Note {
+	var names []string
+	image := node.Image()
+	for p := range image.Partitions() {
+		if p.Record == nil || p.Record.Mirror == nil || p.Record.Mirror.Name != mirror || p.Record.Leader == node.NodeID() {
+			continue
+		}
+		if part, held := node.Partition(p.ID.Topic, p.ID.Number); held {
+			if l := part.Log(); l != nil && l.Unchecked() {
+				names = append(names, part.Name().String())
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	note := verdict.Note{Area: verdict.Replication, Level: verdict.Warn, Fix: "wait; that node's log has the cause if this persists",
+		Detail: fmt.Sprintf("%s: the replica on node %d has copied compaction gaps and has not been compared with its leader yet", verdict.Names(names), node.NodeID())}
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
+		note.Fix = "tidemark cluster upgrade"
+	}
+	return []verdict.Note{note}
+}

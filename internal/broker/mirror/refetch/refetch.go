@@ -21,6 +21,8 @@ type Request struct {
 	Topics    []string `json:"topics,omitempty"`
 	Followers bool     `json:"followers,omitempty"`
 	DryRun    bool     `json:"dryRun,omitempty"`
+	// Compacted asks for a comparison and repair of compacted topics instead. It runs in the background.
+	Compacted bool `json:"compacted,omitempty"`
 }
 
 // Result is one replica that was missing records, or could not be examined.
@@ -28,7 +30,7 @@ type Result struct {
 	Topic     string         `json:"topic"`
 	Partition int32          `json:"partition"`
 	Node      types.BrokerID `json:"node"`
-	// From and To (exclusive) are the offsets that were missing.
+	// From and To (exclusive) are the offsets that were missing, or that will be compared.
 	From  types.Offset `json:"from"`
 	To    types.Offset `json:"to"`
 	Bytes int64        `json:"bytes"`

@@ -35,6 +35,9 @@ type Loss struct {
 	Omitted    int64 `json:"omitted,omitempty"`
 	// SourceDeleted is set if the source has deleted the topic.
 	SourceDeleted bool `json:"sourceDeleted,omitempty"`
+	// Unchecked is set if the log has copied compaction gaps and has not been compared with the
+	// source since. It may hold deleted keys and aborted records.
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // LossSum is the loss of all partitions of a mirror.
@@ -52,6 +55,8 @@ type LossSum struct {
 	BelowStart    int64 `json:"belowStart,omitempty"`
 	Omitted       int64 `json:"omitted,omitempty"`
 	SourceDeleted int   `json:"sourceDeleted,omitempty"`
+	// Unchecked counts the partitions that may hold deleted keys and aborted records.
+	Unchecked int `json:"unchecked,omitempty"`
 	// Statement says it in words.
 	Statement string `json:"statement"`
 }
@@ -101,6 +106,9 @@ func SumLoss(list []PartitionStatus) *LossSum {
 			continue
 		}
 		said++
+		if l.Unchecked {
+			sum.Unchecked++
+		}
 		if l.SourceDeleted {
 			sum.SourceDeleted++
 			continue
@@ -147,6 +155,7 @@ func (s *LossSum) words(partitions int) string {
 	say(s.Records > 0, "Writes to the source after %s are not counted.", UTC(s.SeenAt))
 	say(known > 0 && s.Records == 0, "%s caught up as of %s (%s earlier); a failover can lose later writes.", verdict.Count(known, "mirrored partition"), UTC(s.SeenAt), SpanText(s.Ms))
 	say(s.Omitted > 0, "Up to %d older records are left out by the chosen start position or retention.", s.Omitted)
+	say(s.Unchecked > 0, "%s may hold deleted keys or aborted records: the source compacted offsets before they were mirrored.", verdict.Count(s.Unchecked, "partition"))
 	say(s.SourceDeleted > 0, "The source deleted the topics of %s; their copies are kept.", verdict.Count(s.SourceDeleted, "partition"))
 	return strings.Join(out, " ")
 }
@@ -160,6 +169,8 @@ func LossLine(name types.TopicPartition, end types.Offset, l *Loss) string {
 		return fmt.Sprintf("%s: the source recreated the topic; writes to the new topic are not here", name)
 	case !l.Known:
 		return fmt.Sprintf("%s: nothing was fetched since mirroring started; the loss is not known", name)
+	case l.Unchecked && l.Records == 0:
+		return fmt.Sprintf("%s: may hold deleted keys or aborted records; the source compacted offsets before they were mirrored", name)
 	case l.BelowStart > 0:
 		return fmt.Sprintf("%s: at most %d records are missing, %d of them below the log start", name, l.Records, l.BelowStart)
 	case l.Records > 0:
@@ -171,7 +182,7 @@ func LossLine(name types.TopicPartition, end types.Offset, l *Loss) string {
 
 // Covering adds a partition's coverage to its loss.
 func (l *Loss) Covering(cov meta.Coverage) *Loss {
-	l.SourceDeleted = cov.SourceDeleted
+	l.SourceDeleted, l.Unchecked = cov.SourceDeleted, cov.Unchecked
 	if l.Known {
 		l.Records, l.BelowStart, l.Omitted = l.Records+cov.BelowStart, cov.BelowStart, cov.Omitted
 	}

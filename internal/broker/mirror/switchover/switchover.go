@@ -339,36 +339,46 @@ func (s *sides) complete(ends map[types.TopicPartition]types.Offset) error {
 	return nil
 }
 
-// behind names a partition that doesn't have all of its source, or in which a
-// transaction is open; "" if there is none.
+// behind names a partition that lacks records of its source, is unchecked, or has an open
+// transaction. It returns "" if there is none.
 func (s *sides) behind(ends map[types.TopicPartition]types.Offset) string {
-	have, open := s.ends()
+	have := s.ends()
 	for _, p := range s.list {
-		if have[p.tp] < ends[p.tp] {
-			return fmt.Sprintf("%s is at %d of %d", p.tp, have[p.tp], ends[p.tp])
+		if have[p.tp].end < ends[p.tp] {
+			return fmt.Sprintf("%s is at %d of %d", p.tp, have[p.tp].end, ends[p.tp])
+		}
+		if have[p.tp].unchecked {
+			return fmt.Sprintf("%s has copied compaction gaps and is still being compared with the source", p.tp)
 		}
 	}
 	// Invariant I-271: a switchover promotes no copy in which a transaction is open. The
 	// copies end where their source does, and that is final: what none of them has open stays so.
 	for _, p := range s.list {
-		if list := open[p.tp]; len(list) > 0 && !s.svc.env.Rules.SwitchesOpen {
+		if list := have[p.tp].open; len(list) > 0 && !s.svc.env.Rules.SwitchesOpen {
 			return openWords(p.tp, list)
 		}
 	}
 	return ""
 }
 
-// ends are the committed ends here, of leaders wherever they are, and the transactions
-// open there. Brokers that don't answer may lead nothing of the mirror; what they lead is missing.
-func (s *sides) ends() (map[types.TopicPartition]types.Offset, map[types.TopicPartition][]peer.OpenTxn) {
-	out, open := map[types.TopicPartition]types.Offset{}, map[types.TopicPartition][]peer.OpenTxn{}
+// ends returns the state of each copy here, as its leader reports it. The partitions of a broker
+// that does not respond are missing.
+func (s *sides) ends() map[types.TopicPartition]copyState {
+	out := map[types.TopicPartition]copyState{}
 	list, _ := s.svc.peers.Everywhere(s.link.Ctx, peer.OpEnds, peer.Request{Mirror: s.name}, peer.QueryTimeout)
 	for _, o := range list {
 		if o.Plan != nil {
-			out[o.TopicPartition], open[o.TopicPartition] = o.Plan.LogEnd, o.Open
+			out[o.TopicPartition] = copyState{end: o.Plan.LogEnd, open: o.Open, unchecked: o.Unchecked}
 		}
 	}
-	return out, open
+	return out
+}
+
+// copyState is a mirrored partition's high watermark and open transactions.
+type copyState struct {
+	end       types.Offset
+	open      []peer.OpenTxn
+	unchecked bool
 }
 
 // awaitStill waits until the source's ends stand still and are reached here.
@@ -399,8 +409,11 @@ func (s *sides) awaitStill(ctx context.Context) (map[types.TopicPartition]types.
 // unstill says why a source that can't be fenced was given up.
 func (s *sides) unstill(ends map[types.TopicPartition]types.Offset) error {
 	behind := s.behind(ends)
-	why := "stop its producers first"
-	if _, open := s.ends(); slices.ContainsFunc(s.list, func(p switched) bool { return len(open[p.tp]) > 0 }) {
+	why, have := "stop its producers first", s.ends()
+	if slices.ContainsFunc(s.list, func(p switched) bool { return have[p.tp].unchecked }) {
+		why = "run tidemark mirror wait " + s.name + " first"
+	}
+	if slices.ContainsFunc(s.list, func(p switched) bool { return len(have[p.tp].open) > 0 }) {
 		why += ", including transactional ones: an open transaction ends after transaction.timeout.ms, or with kafka-transactions abort there"
 	}
 	return fmt.Errorf("the source's end offsets are still advancing, or the mirror has not reached them, after %s: %s (%s)", s.timeout, why, behind)

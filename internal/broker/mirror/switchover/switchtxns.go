@@ -85,10 +85,10 @@ func (s *sides) endTransactions(ctx context.Context) error {
 
 // openAsKnown says, for a dry run, what is open in the copies.
 func (s *sides) openAsKnown() []string {
-	_, open := s.ends()
+	have := s.ends()
 	producers := map[types.ProducerID]bool{}
 	for _, p := range s.list {
-		for _, t := range open[p.tp] {
+		for _, t := range have[p.tp].open {
 			producers[t.Producer] = true
 		}
 	}

@@ -1,0 +1,77 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/broker/repair"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/log"
+)
+
+// queueCheck has an unchecked log compared with the source (R31). It runs on the shard.
+func (c *Copier) queueCheck(o host.Owned) {
+	if !o.Log().Unchecked() || c.link.Ctx == nil || c.link.Client == nil {
+		return
+	}
+	if _, copying := c.upstream(o); copying {
+		c.set.repairs.Add(c, func() repair.Replica {
+			return repair.Replica{Client: c.link.Client, Own: c.ownAsMirror, Pace: c.paceCheck, Report: c.reportCheck}
+		})
+	}
+}
+
+// upstream returns the source's leader while this node copies from it. It runs on the shard.
+func (c *Copier) upstream(o host.Owned) (repair.Upstream, bool) {
+	leader := c.leader.Load()
+	if leader == nil || c.machine == nil || c.halted.Load() || !o.Leading() || !c.machine.IsCopying(leader.epoch) {
+		return repair.Upstream{}, false
+	}
+	return repair.Upstream{Broker: leader.broker, Epoch: leader.epoch, TopicID: leader.topic, End: c.machine.Facts().End}, true
+}
+
+func (c *Copier) ownAsMirror(f func(*log.Log, repair.Upstream) error) error {
+	return c.part.Do(c.link.Detached(), func(o host.Owned) error {
+		up, copying := c.upstream(o)
+		if !copying {
+			return repair.ErrNoUpstream
+		}
+		return f(o.Log(), up)
+	})
+}
+
+func (c *Copier) paceCheck(ctx context.Context, bytes int) {
+	c.link.Throttle.Take(int64(bytes))
+	c.link.Throttle.Wait(ctx)
+}
+
+func (c *Copier) reportCheck(r repair.Result, err error) {
+	if err != nil && !errors.Is(err, log.ErrCheckOvertaken) {
+		c.checkFailure.Store(&err)
+		return
+	}
+	c.checkFailure.Store(nil)
+	if r.Repaired {
+		c.link.Emit(status.Event{
+			At: c.now(), Mirror: c.link.Name, Kind: "REPAIRED", Topic: c.tp.Topic, Partition: c.tp.Partition, From: r.From, To: r.To,
+			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed tombstones or transaction markers before they were mirrored", c.tp, r.From, r.To-1),
+		})
+	}
+}
+
+// isUnchecked reports whether the log waits for a comparison with the source.
+func (c *Copier) isUnchecked() bool {
+	l := c.part.Log()
+	return l != nil && l.Unchecked()
+}
+
+// uncheckedReason is the status reason of an unchecked log.
+func (c *Copier) uncheckedReason() string {
+	if err := c.checkFailure.Load(); err != nil {
+		return fmt.Sprintf("%s: the comparison with the source failed and will be retried: %v", core.UncheckedGaps, *err)
+	}
+	return string(core.UncheckedGaps) + ": comparing the log with the source, because it has copied compaction gaps"
+}

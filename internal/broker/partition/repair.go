@@ -1,0 +1,96 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"tidemark/internal/broker/follow"
+	"tidemark/internal/broker/repair"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/wire"
+)
+
+// errUnchecked rejects a comparison with a log that may be wrong itself.
+var errUnchecked = wire.Errorf(wire.ErrLeaderNotAvailable, "the leader's log has not been compared with its own source yet")
+
+// needsCheck reports whether this follower must be compared with its leader (R31). Leaders of
+// older versions would take the comparison's fetches for the follower's position.
+func (p *Partition) needsCheck() bool {
+	return p.log.Unchecked() && p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
+}
+
+// checkState is what a follower's fetches say about its log. The followers of a mirror may
+// join the ISR while unchecked: their leader needs them to copy, and so to be checked itself.
+func (p *Partition) checkState() types.Check {
+	if p.needsCheck() && !p.record.IsMirror() {
+		return types.CheckPending
+	}
+	return types.CheckNone
+}
+
+// queueCheck has an unchecked follower compared with its leader.
+func (p *Partition) queueCheck() {
+	if !p.needsCheck() || !p.agreesWithLeader() {
+		return
+	}
+	p.env.repairs.Add(p, func() repair.Replica {
+		return repair.Replica{Client: p.env.fetching, Own: p.ownAsFollower, Pace: p.paceCheck, Report: p.reportCheck}
+	})
+}
+
+func (p *Partition) agreesWithLeader() bool {
+	s, following := p.follower.Session()
+	return following && p.agreed == s.Generation
+}
+
+func (p *Partition) ownAsFollower(f func(*log.Log, repair.Upstream) error) error {
+	return p.Do(context.WithoutCancel(p.env.ctx), func(*Owned) error {
+		if !p.agreesWithLeader() {
+			return repair.ErrNoUpstream
+		}
+		s, _ := p.follower.Session()
+		unchecked := p.log.Unchecked()
+		err := f(p.log, repair.Upstream{Broker: p.followed, Epoch: s.LeaderEpoch, TopicID: p.id, End: p.leaderHighWatermark, Local: true})
+		if unchecked && !p.log.Unchecked() {
+			p.want(false)
+		}
+		return err
+	})
+}
+
+// paceCheck applies the replication throttle to a comparison.
+func (p *Partition) paceCheck(ctx context.Context, bytes int) {
+	if p.followThrottle() == follow.Unthrottled {
+		return
+	}
+	p.env.followerThrottle.Take(bytes)
+	for p.followThrottle() == follow.HeldBack && p.env.followerThrottle.IsSpent() {
+		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
+			return
+		}
+	}
+}
+
+func (p *Partition) reportCheck(r repair.Result, err error) {
+	switch {
+	case err == nil && r.Repaired:
+		p.env.logger.Info("replaced a log that had copied compaction gaps with the leader's", "partition", p.tp.String(), "from", r.From, "to", r.To, "bytes", r.Bytes)
+	case err != nil && err.Error() != p.checkFailure:
+		p.checkFailure = err.Error()
+		p.env.logger.Warn("cannot yet compare a log that has copied compaction gaps with the leader's; retrying", "partition", p.tp.String(), "err", err)
+	}
+}
+
+// acceptUnchecked makes an unchecked log the reference for its followers. It is about to
+// lead a writable partition, so there is no other log to compare it with.
+func (p *Partition) acceptUnchecked() error {
+	if !p.log.Unchecked() {
+		return nil
+	}
+	p.env.logger.Warn("leading with a log that may have missed tombstones or transaction markers: deleted keys or aborted records may be visible",
+		"partition", p.tp.String())
+	return p.log.MarkChecked(p.log.BeginCheck())
+}

@@ -1,0 +1,236 @@
+// Package repair compares an unchecked log with the log that it copies from, its upstream, and
+// replaces it if they differ (R31). The upstream is the leader for a follower, and the source for
+// the leader of a mirrored partition.
+//
+// A cleaner removes a tombstone or a marker only after the records that it applies to. So a log
+// is right if, read after the gaps were copied, the upstream still has all its batches. For the
+// same reason a repair downloads from the newest offset to the oldest: a copy made in the other
+// direction could take a record and then miss its tombstone again.
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/source"
+)
+
+// Client reads from upstream brokers.
+type Client interface {
+	ListOffsets(ctx context.Context, broker types.BrokerID, queries []source.OffsetQuery) (map[types.TopicPartition]source.OffsetAnswer, error)
+	FetchAt(ctx context.Context, broker types.BrokerID, p source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error)
+}
+
+// Upstream is a leader whose epoch history the log is known to share.
+type Upstream struct {
+	Broker  types.BrokerID
+	Epoch   types.LeaderEpoch
+	TopicID types.TopicID
+	// End is its last known high watermark.
+	End types.Offset
+	// Local is set for a leader in this cluster. It withholds nothing from a replica, so an
+	// empty response means that no batch follows.
+	Local bool
+}
+
+// ErrNoUpstream is returned by Replica.Own while the replica copies from nobody.
+var ErrNoUpstream = errors.New("the replica is not copying from a leader")
+
+// Replica is one local log.
+type Replica struct {
+	Client Client
+	// Own runs f as the log's owner, and must not return while f runs.
+	Own func(f func(l *log.Log, up Upstream) error) error
+	// Pace waits until a throttle allows more, after bytes were fetched.
+	Pace func(ctx context.Context, bytes int)
+	// Report receives the outcome of each attempt.
+	Report func(Result, error)
+}
+
+// Result describes a finished comparison.
+type Result struct {
+	// From and To (exclusive) are the offsets that were compared.
+	From, To types.Offset
+	// Repaired is set if they differed and were replaced.
+	Repaired bool
+	// Bytes were fetched.
+	Bytes int64
+}
+
+const (
+	fetchBytes = 4 << 20
+	// catchUpTimeout bounds how long a finished download waits for the log to catch up.
+	catchUpTimeout = time.Minute
+	catchUpPoll    = 50 * time.Millisecond
+)
+
+// job is one attempt to compare a log, and to repair it.
+type job struct {
+	Replica
+	Result
+	log   *log.Log
+	up    Upstream
+	check log.Check
+	// high and stable are the highest marks that the upstream has reported.
+	high, stable types.Offset
+}
+
+// own is Replica.Own for as long as the upstream and the log stay the same.
+func (j *job) own(f func() error) error {
+	return j.Own(func(l *log.Log, up Upstream) error {
+		if l != j.log || up.Broker != j.up.Broker || up.Epoch != j.up.Epoch || l.Overtakes(j.check) {
+			return log.ErrCheckOvertaken
+		}
+		return f()
+	})
+}
+
+func (j *job) run(ctx context.Context) error {
+	j.From, j.To = j.log.View().LogStart, j.check.End
+	starts, equal, err := j.compare(ctx)
+	if err != nil {
+		return err
+	}
+	// The marker of a transaction whose records are gone upstream may be gone too.
+	if open := j.log.OpenTransactions(); equal && (len(open) == 0 || open[0].FirstOffset >= j.From) {
+		return j.own(func() error { return j.log.MarkChecked(j.check) })
+	}
+	var staged *log.Repair
+	err = j.own(func() (err error) {
+		staged, err = j.log.StartRepair(j.check)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer staged.Discard()
+	if err := j.download(ctx, starts, staged); err != nil {
+		return err
+	}
+	if err := staged.Assemble(j.From); err != nil {
+		return err
+	}
+	if err := j.awaitHighWatermark(ctx); err != nil {
+		return err
+	}
+	if err := staged.CatchUp(); err != nil {
+		return err
+	}
+	err = j.own(func() error { return j.log.FinishRepair(staged, j.stable) })
+	j.Repaired = err == nil
+	return err
+}
+
+// compare reads the upstream in ascending order, and returns the offset of each fetch.
+func (j *job) compare(ctx context.Context) (starts []types.Offset, equal bool, err error) {
+	own := ownBatches{log: j.log}
+	equal = true
+	for at := j.From; at < j.To; {
+		batches, next, err := j.fetch(ctx, at, j.To)
+		if err != nil {
+			return nil, false, err
+		}
+		if j.From <= at {
+			same, err := own.match(batches, at, min(next, j.To))
+			if err != nil {
+				return nil, false, err
+			}
+			starts, equal = append(starts, at), equal && same
+		}
+		at = next
+	}
+	return starts, equal, nil
+}
+
+// download stores the upstream's batches, newest first. Each stored range comes from one
+// fetch, which reads one segment and so cannot overlap a change by the cleaner.
+func (j *job) download(ctx context.Context, starts []types.Offset, staged *log.Repair) error {
+	for end := j.To; end > j.From && len(starts) > 0; {
+		at := max(starts[len(starts)-1], j.From)
+		batches, next, err := j.fetch(ctx, at, end)
+		switch {
+		case err != nil:
+			return err
+		case j.From > at: // the upstream's log start has moved
+		case next < end:
+			starts = append(starts, next)
+		default:
+			if err := staged.Prepend(batches); err != nil {
+				return err
+			}
+			starts, end = starts[:len(starts)-1], at
+		}
+	}
+	return nil
+}
+
+// fetch returns the upstream's batches that hold offsets from at on and begin below end, as far as
+// one response reaches, and the offset that follows the response. If the upstream no longer has
+// offset at, it raises From instead.
+func (j *job) fetch(ctx context.Context, at, end types.Offset) (batches []byte, next types.Offset, err error) {
+	tp := j.log.TopicPartition()
+	p, response, err := j.Client.FetchAt(ctx, j.up.Broker, source.FetchPartition{
+		TopicPartition: tp, TopicID: j.up.TopicID, Offset: at, CurrentEpoch: j.up.Epoch, LastEpoch: types.NoLeaderEpoch,
+		LogStart: types.NoOffset, MaxBytes: fetchBytes, Check: types.CheckRead,
+	})
+	if err != nil {
+		return nil, at, err
+	}
+	next, err, code, size := at, p.Err, p.Code, len(p.Records)
+	for it := batch.Iterate(p.Records); it.Next(); {
+		if it.Header.NextOffset() > at && it.Header.BaseOffset < end {
+			batches = append(batches, it.Raw...)
+		}
+		next = max(next, it.Header.NextOffset())
+	}
+	j.high, j.stable, j.Bytes = max(j.high, p.HighWatermark), max(j.stable, p.LastStable), j.Bytes+int64(size)
+	response.Release()
+	j.Pace(ctx, size)
+	switch {
+	case err != nil:
+		return nil, at, err
+	case code == source.CodeOffsetOutOfRange:
+		err = j.skipDeleted(ctx, at)
+		return nil, j.From, err
+	case code != source.CodeNone:
+		return nil, at, fmt.Errorf("broker %d rejected the fetch at offset %d: %s", j.up.Broker, at, code)
+	case next > at:
+		return batches, next, nil
+	case j.up.Local && size == 0:
+		return nil, end, nil
+	}
+	return nil, at, fmt.Errorf("broker %d returned no complete batch at offset %d", j.up.Broker, at)
+}
+
+// skipDeleted raises From to the upstream's log start, which must be above the offset.
+func (j *job) skipDeleted(ctx context.Context, at types.Offset) error {
+	tp := j.log.TopicPartition()
+	offsets, err := j.Client.ListOffsets(ctx, j.up.Broker, []source.OffsetQuery{{TopicPartition: tp, CurrentEpoch: j.up.Epoch, Timestamp: source.Earliest}})
+	if err != nil {
+		return err
+	}
+	if start := offsets[tp]; start.Code == source.CodeNone && start.Offset > at {
+		j.From = start.Offset
+		return nil
+	}
+	return fmt.Errorf("offset %d is out of range at broker %d", at, j.up.Broker)
+}
+
+// awaitHighWatermark waits until the log has the records that replaced those which the download lacks.
+func (j *job) awaitHighWatermark(ctx context.Context) error {
+	for began := clock.Now(ctx); j.log.View().HighWatermark < j.high; {
+		if clock.Since(ctx, began) > catchUpTimeout {
+			return fmt.Errorf("the log did not reach offset %d within %s", j.high, catchUpTimeout)
+		}
+		if err := errors.Join(j.own(func() error { return nil }), clock.Sleep(ctx, catchUpPoll)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package repair
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/logread"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+)
+
+// ErrOtherRecords means that both logs hold a record at one offset and the two differ.
+// Compaction cannot explain that, so nothing is replaced.
+var ErrOtherRecords = errors.New("the logs hold different records")
+
+// ownBatches compares ranges of the local log with the upstream's.
+type ownBatches struct{ log *log.Log }
+
+// match reports whether the log's batches in [from, to) are exactly theirs.
+func (o ownBatches) match(theirs []byte, from, to types.Offset) (bool, error) {
+	same, their := true, batch.Iterate(theirs)
+	more := their.Next()
+	for from < to {
+		raw, err := logread.Read(o.log, from, o.log.View().LogEnd, logread.ScanBytes)
+		if err != nil {
+			return false, err
+		}
+		if len(raw) == 0 {
+			break
+		}
+		for own := batch.Iterate(raw); from < to && own.Next(); {
+			if from = own.Header.NextOffset(); own.Header.BaseOffset >= to {
+				break
+			}
+			for more && their.Header.NextOffset() <= own.Header.BaseOffset {
+				same, more = false, their.Next()
+			}
+			if !more || their.Header.BaseOffset >= from {
+				same = false
+				continue
+			}
+			if !bytes.Equal(own.Raw, their.Raw) {
+				if err := sameRecords(own.Raw, their.Raw); err != nil {
+					return false, err
+				}
+				same = false
+			}
+			more = their.Next()
+		}
+	}
+	return same && !more, nil
+}
+
+// sameRecords checks that two versions of a batch agree on the records that both have.
+func sameRecords(own, their []byte) error {
+	a, b := map[types.Offset]batch.Record{}, map[types.Offset]batch.Record{}
+	if err := errors.Join(logread.RecordsOf(own, a), logread.RecordsOf(their, b)); err != nil {
+		return err
+	}
+	first := types.NoOffset
+	for offset, x := range a {
+		if y, both := b[offset]; both && !logread.SameRecord(&x, &y) && (first < 0 || offset < first) {
+			first = offset
+		}
+	}
+	if first >= 0 {
+		return fmt.Errorf("%w at offset %d", ErrOtherRecords, first)
+	}
+	return nil
+}
