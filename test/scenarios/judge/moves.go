@@ -141,13 +141,14 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 	old.age(now)
 	old.Grow(len(t.Partitions))
 	p, kafka := t.Partitions[partition], old.Partitions[partition]
-	from := kafka.End
+	shared := kafka.End
 	if len(shifts) > 0 {
-		from = shifts[0].From
+		shared = min(shared, shifts[0].Above)
 	}
 	merged := slices.Clone(kafka.entries)
 	for _, e := range p.entries {
-		if e.Offset < from && (len(shifts) == 0 || e.Offset < shifts[0].Above || e.expired) {
+		skipped := slices.ContainsFunc(shifts, func(s Shift) bool { return s.Above <= e.Offset && e.Offset < s.From })
+		if e.Offset < shared || skipped && e.expired {
 			continue
 		}
 		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.Value == nil
