@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -96,10 +97,11 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicP
 // isMirrored reports whether what the log of a partition held a moment ago was the
 // source's: a promoted one may go on with records of its own, and a source's offset
 // that was read before the promotion, and comes late, would pass these. A log has none
-// of them before this node's image shows the promotion.
+// of them before this node's image shows the promotion. A log that a failback has
+// yet to truncate also still has records of its own.
 func (c *Coordinator) isMirrored(id types.TopicID, partition int32) bool {
 	rec, _ := c.o.Image().Partition(id, partition)
-	return rec == nil || !rec.Writable
+	return rec == nil || !rec.Writable && (rec.Mirror == nil || rec.Mirror.State != meta.MirrorStarting)
 }
 
 // Cut says that a partition's log was cut and now ends at Offset.

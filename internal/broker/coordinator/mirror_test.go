@@ -44,6 +44,26 @@ func TestSyncOffsets(t *testing.T) {
 	}
 }
 
+// Until a failback has truncated the log, its end says nothing about the source's records. An offset
+// written now would be lowered by the truncation, and the source's offset would be lost.
+func TestSyncOffsetsWaitForAFailbacksTruncation(t *testing.T) {
+	n, ctx := newFakeNode(2), testContext(t)
+	c := n.start(t)
+	n.lead(t, c)
+	n.starting = true
+	n.setTopics(true)
+	n.setLogEnd(0, 30)
+	offsets := []OffsetAndMeta{sourceOffset(0, 25)}
+	if r, err := c.SyncOffsets(ctx, "g", offsets); err != nil || len(r.Pending) != 1 {
+		t.Fatalf("before the truncation: %+v, %v", r, err)
+	}
+	n.starting = false
+	n.setTopics(true)
+	if r, err := c.SyncOffsets(ctx, "g", offsets); err != nil || len(r.Applied) != 1 {
+		t.Fatalf("while mirroring: %+v, %v", r, err)
+	}
+}
+
 // What a source had committed before a promotion, and comes after it, doesn't pass the
 // records that are the promoted log's own: it waits, or takes what the failover took.
 func TestSyncOffsetsAfterAPromotion(t *testing.T) {
