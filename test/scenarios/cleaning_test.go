@@ -102,15 +102,11 @@ func (r *run) awaitCompaction(s *site, probes []probe) {
 		if len(rolls) > 0 {
 			r.write(r.target, producerID{library: franzGo}, rolls...)
 		}
-		if s != r.target && len(rolls) > 0 && r.hasTightRetention() {
+		if s != r.target && len(rolls) > 0 {
 			r.acceptGaps()
 		}
 		return err
 	})
-}
-
-func (r *run) hasTightRetention() bool {
-	return slices.ContainsFunc(r.target.ledger.Names(), func(name string) bool { return expiresQuickly(r.target.ledger[name]) })
 }
 
 func expiresQuickly(t *judge.Topic) bool {

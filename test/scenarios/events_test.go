@@ -153,7 +153,7 @@ func (g *generator) recreateTopic() bool {
 func (r *run) recopy(topic string) {
 	r.poll("the standby reports the recreated topic", func() error {
 		var status mirrorStatus
-		r.mirror(&status, "status")
+		r.must(r.get("", &status))
 		return errorUnless(status.Verdict.State == "incomplete" && slices.ContainsFunc(status.Partitions, func(p partitionStatus) bool {
 			return p.Topic == topic && strings.Contains(p.Reason, "TOPIC_ID_MISMATCH")
 		}), "%+v", status)
@@ -170,7 +170,7 @@ func (r *run) comeBackEmpty(role kafkaRole) *site {
 	since := time.Now().Add(time.Second).UnixMilli() // a sync that ends by then may have begun earlier
 	r.poll("the mirror syncs with the empty source", func() error {
 		var status mirrorStatus
-		if r.mirror(&status, "status"); status.Reason != "" && !strings.Contains(status.Reason, "SOURCE_UNREACHABLE") {
+		if r.must(r.get("", &status)); status.Reason != "" && !strings.Contains(status.Reason, "SOURCE_UNREACHABLE") {
 			return nil // the whole mirror has stopped
 		}
 		var described struct {
@@ -179,7 +179,7 @@ func (r *run) comeBackEmpty(role kafkaRole) *site {
 				LastSuccess int64
 			}
 		}
-		err := r.mirror(&described, "describe").err()
+		err := r.get("/describe", &described)
 		for _, sync := range described.Syncs {
 			if name := strings.ToLower(sync.Name); err == nil && sync.Error == "" && sync.LastSuccess < since && !strings.Contains(name, "scram") && !strings.Contains(name, "user") {
 				err = fmt.Errorf("%+v", sync)

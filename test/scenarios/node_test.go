@@ -4,10 +4,12 @@ package scenarios
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -113,6 +115,17 @@ func (r *run) command(result any, args ...string) output {
 func (r *run) mirror(result any, operation string, args ...string) output {
 	r.t.Helper()
 	return r.command(result, append([]string{"mirror", operation, "standby"}, args...)...)
+}
+
+// get reads a route of the mirror in the HTTP API, which costs far less than a command when polling.
+func (r *run) get(route string, result any) error {
+	response, err := (&http.Client{Timeout: waitLimit}).Get("http://" + r.node.http + "/api/v1/mirrors/standby" + route)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	return cmp.Or(err, errorUnless(response.StatusCode == http.StatusOK, "%s: %s", response.Status, body), json.Unmarshal(body, result))
 }
 
 // evidence returns what helps to diagnose a failure.

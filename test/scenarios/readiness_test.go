@@ -3,7 +3,6 @@
 package scenarios
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -48,15 +47,13 @@ func (r *run) awaitReady() (check checkResult) {
 	since := time.Now().UnixMilli()
 	r.poll("mirror check passes", func() error {
 		check = checkResult{}
-		out := r.mirror(&check, "check")
-		if out.code == 0 && check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
+		err := r.get("/check", &check)
+		if err == nil && check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
 			return r.noOffsetWaits()
 		}
-		if bytes.Contains(out.stdout, []byte("SOURCE_GAP")) {
-			r.acceptGaps()
-		}
+		r.acceptGaps()
 		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
-		return cmp.Or(errorUnless(len(failed) == 0, "%+v", failed), out.err(), fmt.Errorf("%+v", check.Verdict))
+		return cmp.Or(err, errorUnless(len(failed) == 0, "%+v", failed), fmt.Errorf("%+v", check.Verdict))
 	})
 	r.standbyLedger().Confirm()
 	return check
@@ -64,14 +61,22 @@ func (r *run) awaitReady() (check checkResult) {
 
 // noOffsetWaits returns an error while the standby says that it has yet to store an offset which it read before the records.
 func (r *run) noOffsetWaits() error {
-	out := r.mirror(nil, "groups", "--problems")
-	return cmp.Or(out.err(), errorUnless(!bytes.Contains(out.stdout, []byte(`"PENDING"`)), "%s", out.stdout))
+	var synced struct {
+		Groups []struct{ Group, Topic, Reason string }
+	}
+	err := r.get("/groups", &synced)
+	for _, o := range synced.Groups {
+		err = cmp.Or(err, errorUnless(o.Reason != "PENDING", "%+v", o))
+	}
+	return err
 }
 
 // acceptGaps applies the manual's remedy where the source has deleted records that were not yet copied.
 func (r *run) acceptGaps() {
 	var status mirrorStatus
-	r.mirror(&status, "status")
+	if r.get("", &status) != nil {
+		return // the caller polls
+	}
 	for _, p := range status.Partitions {
 		if !strings.Contains(p.Reason, "SOURCE_GAP") {
 			continue
@@ -87,6 +92,7 @@ func (r *run) acceptGaps() {
 func (r *run) confirmStandby() checkResult {
 	check := r.awaitReady()
 	r.check(r.tidemark, r.standbyLedger(), "although check passes and the verdict is complete")
+	r.must(r.mirror(nil, "check").err())
 	r.recordDecisions()
 	r.poll("the standby has Kafka's ACLs and quotas", func() error { return r.compareAccess(r.tidemark) })
 	return check
