@@ -27,6 +27,9 @@ type Options struct {
 	Budget *Budget
 	// ClusterID, if not empty, is the only cluster that is talked to (R26); see Client.Pin.
 	ClusterID string
+	// Remembered, if not nil, returns addresses that the cluster advertised to earlier clients.
+	// They are tried when no other address is reachable.
+	Remembered func(clusterID string) []string
 }
 
 // budgetBytes is the default budget of one client.
@@ -40,6 +43,8 @@ type Client struct {
 	budget *Budget
 	agent  string
 	sharer fetchSharer
+	// remembered is Options.Remembered.
+	remembered func(clusterID string) []string
 	// over, if not nil, takes the place of connections: the simulator's network.
 	over func(types.BrokerID) Exchange
 
@@ -85,7 +90,7 @@ func Open(cfg *Config, o Options) *Client {
 	c := &Client{
 		cfg: cfg, log: o.Logger, budget: o.Budget, clusterID: o.ClusterID, agent: cleanVersion(o.SoftwareVersion),
 		brokers: map[types.BrokerID]Broker{}, links: map[linkKey]*link{}, coordinators: map[string]types.BrokerID{},
-		listed: map[types.BrokerID][]GroupListing{},
+		listed: map[types.BrokerID][]GroupListing{}, remembered: o.Remembered,
 	}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
@@ -279,10 +284,13 @@ func (c *Client) anyBroker(ctx context.Context, f func(*conn) error) error {
 func (c *Client) anyBrokerFor(ctx context.Context, p purpose, f func(*conn) error) error {
 	var failures []string
 	var last error
-	for _, address := range c.candidates() {
+	candidates := c.candidates()
+	for i, address := range append(candidates, c.fallbacks(candidates)...) {
 		cn, err := c.connection(ctx, address, p)
 		if err == nil {
 			err = f(cn)
+		} else if i >= len(candidates) && errors.Is(err, ErrOtherCluster) {
+			continue // the address has been reused since
 		}
 		if err == nil || ctx.Err() != nil || !(errors.Is(err, ErrUnreachable) || errors.Is(err, ErrTimeout)) {
 			return err

@@ -287,3 +287,55 @@ func TestEmptySourceRemovesNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestDropKeptCommand(t *testing.T) {
+	t.Parallel()
+	_, standby := withKeptCopy(t)
+	run := terminal(t, standby)
+	run(0, "", "mirror", "wait", "m", "--timeout", harness.Patience.String())
+	requireText(t, run(0, "", "mirror", "status", "m"), "KEPT", "mirror drop-kept m")
+	requireText(t, run(0, "", "mirror", "verify", "m"), "has deleted their topics: gone")
+	run(0, "", "mirror", "refetch", "m")
+	requireText(t, run(0, "", "mirror", "accept-removals", "m", "--yes"), "nothing to remove")
+	requireText(t, run(2, "", "mirror", "drop-kept", "m"), "add --yes")
+	requireText(t, run(0, "", "mirror", "drop-kept", "m", "--dry-run"), "gone", "nothing was changed")
+	requireText(t, run(1, "no", "mirror", "drop-kept", "m"), "not confirmed")
+	if len(status(t, standby).Partitions) != 2 {
+		t.Fatal("a copy was dropped without confirmation")
+	}
+	requireText(t, run(0, "m", "mirror", "drop-kept", "m"), "done: 1 item")
+	if st := status(t, standby); len(st.Partitions) != 1 || st.Partitions[0].Topic != "live" {
+		t.Errorf("partitions: %+v", st.Partitions)
+	}
+}
+
+func TestConsistentFailoverAfterTheSourceCameBackEmpty(t *testing.T) {
+	t.Parallel()
+	standby := startStandby(t, fewOffsets)
+	src := laggingOutput(t, standby)
+	id := src.ClusterID()
+	src.Stop(t)
+	empty, _ := newKfake(t, kfake.NumBrokers(1), kfake.ClusterID(id))
+	if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Bootstrap: empty.ListenAddrs()}); err != nil {
+		t.Fatal(err)
+	}
+	awaitNote(t, standby, verdict.Fail, "appears to have lost its state")
+	awaitReason(t, standby, "in", 0, core.SourceTopicGone)
+	awaitReason(t, standby, "out", 0, core.SourceTopicGone)
+	requireOffsetsMatchOutput(t, standby)
+}
+
+func TestRetiredBootstrapAddress(t *testing.T) {
+	t.Parallel()
+	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
+	front, standby := newProxy(t, k.ListenAddrs()[0]), startStandby(t)
+	produceTo(t, c, "t", 0, "0")
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{front.ln.Addr().String()}})
+	awaitEnd(t, standby, "t", 0, 1)
+	front.ln.Close()
+	awaitNote(t, standby, verdict.Warn, "no configured address of the source responds")
+	checkVerify(t, standby)
+	standby = standby.Restart(t)
+	produceTo(t, c, "t", 0, "1")
+	awaitEnd(t, standby, "t", 0, 2)
+}

@@ -87,7 +87,9 @@ func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 		}
 	}
 	if r := m.run(p.Mirror); r != nil {
-		list = append(list, peer.Outcome{Evidence: r.evidence.NodeEvidence(backlog)})
+		evidence := r.evidence.NodeEvidence(backlog)
+		evidence.Transactional = r.history.TransactionalGroups()
+		list = append(list, peer.Outcome{Evidence: evidence})
 	}
 	if e, ok := image.Mirror(p.Mirror); ok {
 		if s := m.switchovers.Status(image, e.Record); s != nil && s.Error != "" {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/verdict"
@@ -18,8 +20,9 @@ type mirrorFailoverCmd struct {
 	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
 	DryRun bool     `help:"Report potential data loss without failing over."`
 
-	Consistent bool   `help:"Promote at a point where every transaction is whole. Later records move to the vault."`
-	Plan       string `help:"With --consistent: require this plan id from a preview."`
+	Consistent   bool   `xor:"point" help:"Promote at a point where every transaction is whole. Later records move to the vault. The prompt proposes this if any group commits offsets in transactions."`
+	NoConsistent bool   `xor:"point" help:"Promote at the log ends without proposing a consistent failover. --yes alone does the same."`
+	Plan         string `help:"With --consistent: require this plan id from a preview."`
 }
 
 func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -27,7 +30,6 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	warning := fmt.Sprintf("This makes the topics of mirror %s writable here and stops mirroring them. Make sure that nobody writes to the source any more.", c.Name)
 	if c.Plan != "" && !c.Consistent {
 		return fmt.Errorf("%w: --plan applies only to a consistent failover: add --consistent", cmdenv.ErrUsage)
 	}
@@ -45,24 +47,11 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if c.DryRun || !c.Yes {
-		// What it would cost is said before it is asked for.
-		printVerdict(s.Err, st.Verdict, st.Readiness)
-		for _, n := range st.Readiness {
-			if n.Area == verdict.ExactlyOnce && !c.Consistent { // names the groups that need --consistent
-				printNote(s.Err, "note", n)
-			}
-		}
-		tellLoss(s, st, c.Topic)
-		if c.Consistent {
-			if err := c.preview(ctx, s, cl); err != nil || c.DryRun {
-				return err
-			}
-		}
-		if c.DryRun {
-			return c.Print(s.Out, st, func() cmdenv.Table { return lossTable(st, c.Topic) })
+		if err := c.explain(ctx, s, cl, st); err != nil || c.DryRun {
+			return err
 		}
 	}
-	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+	if err := cmdenv.Confirm(s, c.Yes, c.warning(st), c.Name); err != nil {
 		return err
 	}
 	begin := time.Now()
@@ -102,13 +91,65 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, order
 	return all, nil
 }
 
-// preview says what a consistent failover would leave behind.
-func (c *mirrorFailoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
-	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Failover: true})
-	if err != nil {
-		return err
+// explain shows what the failover would lose, and proposes a consistent one where groups need it.
+func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st mirror.Status) error {
+	printVerdict(s.Err, st.Verdict, st.Readiness)
+	for _, n := range st.Readiness {
+		if n.Area == verdict.ExactlyOnce && !c.Consistent {
+			printNote(s.Err, "note", n)
+		}
 	}
+	tellLoss(s, st, c.Topic)
+	propose := len(c.groupsAtRisk(st)) > 0 && !c.Consistent && !c.NoConsistent && st.State != status.StateStopping
+	if propose {
+		fmt.Fprintf(s.Err, "These groups commit offsets in transactions and need a consistent failover: %s\n", strings.Join(c.groupsAtRisk(st), ", "))
+	}
+	switch {
+	case c.DryRun && !c.Consistent:
+		if propose {
+			fmt.Fprintln(s.Err, "Add --consistent to preview it. The prompt proposes it, but --yes without --consistent is a plain failover.")
+		}
+		return c.Print(s.Out, st, func() cmdenv.Table { return lossTable(st, c.Topic) })
+	case !c.Consistent && !propose:
+		return nil
+	}
+	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Failover: true})
+	switch {
+	case err != nil && propose && ctx.Err() == nil:
+		fmt.Fprintf(s.Err, "A consistent failover is not possible now: %v\n", err)
+		return nil
+	case err != nil:
+		return err
+	case propose && p.PlanNeeded: // a live source moves the point, so the plan is quoted only where it is required
+		c.Plan = p.Plan
+	}
+	c.Consistent = true
 	return c.printPreview(s, p, false)
+}
+
+// groupsAtRisk names the transactional groups of the selected topics, until those have failed over.
+func (c *mirrorFailoverCmd) groupsAtRisk(st mirror.Status) (names []string) {
+	if !slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool {
+		return p.Promotion == nil && (len(c.Topic) == 0 || slices.Contains(c.Topic, p.Topic))
+	}) {
+		return nil
+	}
+	for _, name := range status.GroupsOn(st.TransactionalGroups, c.Topic) {
+		names = append(names, verdict.Names([]string{name}))
+	}
+	return names
+}
+
+// warning says which kind of failover is being confirmed.
+func (c *mirrorFailoverCmd) warning(st mirror.Status) string {
+	text := fmt.Sprintf("This makes the topics of mirror %s writable here and stops mirroring them. Make sure that nobody writes to the source any more.", c.Name)
+	switch groups := c.groupsAtRisk(st); {
+	case c.Consistent:
+		return "This is a consistent failover; for a plain one, cancel and use --no-consistent.\n" + text
+	case len(groups) > 0:
+		return "This is a plain failover, and --consistent cannot be added afterwards. These groups may repeat or skip records: " + strings.Join(groups, ", ") + "\n" + text
+	}
+	return text
 }
 
 // unpromoted counts the partitions of the topics (all if none are named) that aren't writable.

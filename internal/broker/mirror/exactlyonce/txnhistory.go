@@ -16,7 +16,6 @@ import (
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/offsetlog"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
 )
 
 // syncTransactions names the offsets-log reader in the health book.
@@ -93,7 +92,7 @@ func (h *History) current() *offsetlog.Reader {
 	if h.generation = generation; generation == "" {
 		return nil
 	}
-	client := source.Open(r.Client.Config(), source.Options{Logger: r.Logger, SoftwareVersion: r.Version, ClusterID: rec.SourceClusterID})
+	client := r.Open(r.Client.Config(), rec.SourceClusterID)
 	reader := offsetlog.Open(offsetlog.Options{Mirror: h, Client: client, FS: r.FS, File: h.file(), Generation: generation})
 	h.stop = reader.Start(r.Ctx)
 	h.reader.Store(reader)
@@ -153,6 +152,9 @@ func (h *History) Partitions() []types.TopicPartition {
 	}
 	return list
 }
+
+// HasOffsets implements offsetlog.Mirror.
+func (h *History) HasOffsets() bool { return len(h.groups.WithOffsets()) > 0 }
 
 // MayHaveTransactions implements offsetlog.Mirror for the replicas on this node.
 func (h *History) MayHaveTransactions() bool {

@@ -3,13 +3,13 @@ package exactlyonce
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/offsetlog"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
@@ -41,7 +41,7 @@ func (h *History) report(s offsetlog.State) {
 		h.link.Health.Forget(syncTransactions)
 		return
 	}
-	notes := []verdict.Note{h.coverage(s)}
+	notes := []verdict.Note{h.coverage(s, h.Now())}
 	if notes[0].Level == verdict.Pass {
 		h.link.Health.OK(syncTransactions)
 	}
@@ -52,22 +52,25 @@ func (h *History) report(s offsetlog.State) {
 	h.link.Health.Note(syncTransactions, notes)
 }
 
-func (h *History) coverage(s offsetlog.State) verdict.Note {
+// coverage reports what a consistent failover would do for offsets, and always names the groups that need one.
+func (h *History) coverage(s offsetlog.State, now types.Millis) verdict.Note {
 	n := verdict.Note{Area: verdict.ExactlyOnce, Level: verdict.Warn}
-	switch why, lag := h.uncovered(s), h.Now()-s.ReadUntil; {
+	switch why, lag := h.uncovered(s), now-s.ReadUntil; {
 	case why != nil:
 		n.Detail, n.Fix = "consumer offsets are not covered by a consistent failover: "+why.Error(), h.fixFor(why)
 	case s.ReadUntil >= 0 && lag > offsetsLogLag:
-		n.Detail = fmt.Sprintf("the source's %s was last read to its end %s ago; a consistent failover drops the transactions since", txnhistory.OffsetsTopic, mirrorconfig.Duration(lag).Round(time.Second))
-		n.Fix = "check that the mirror runs, that the topic's leaders are reachable, and the mirror user's fetch quota"
+		n.Detail = fmt.Sprintf("the source's %s was last read to its end %s ago; a consistent failover keeps the transactions and offsets committed until then", txnhistory.OffsetsTopic, mirrorconfig.Duration(lag).Round(time.Second))
+		if down, _ := h.link.Health.Last(host.SyncMetadata); down == "" && h.link.SourceLoss() == nil {
+			n.Fix = "check that the mirror runs, that the topic's leaders are reachable, and the mirror user's fetch quota"
+		}
 	case s.OutOfReach:
 		n.Detail = "the mirror lags further than the transaction history goes back, so a consistent failover may be rejected"
 		n.Fix = "tidemark mirror wait " + h.link.Name
 	default:
 		n.Level, n.Detail = verdict.Pass, "a consistent failover covers consumer offsets"
-		if groups := h.transactionalGroups(s, nil); len(groups) > 0 {
-			n.Detail += "; these groups commit in transactions and need --consistent: " + verdict.Names(groups)
-		}
+	}
+	if groups := status.GroupsOn(h.TransactionalGroups(), nil); len(groups) > 0 {
+		n.Detail += "; these groups commit in transactions and need --consistent: " + verdict.Names(groups)
 	}
 	return n
 }
@@ -84,15 +87,21 @@ func (h *History) fixFor(why error) string {
 	return ""
 }
 
-// transactionalGroups lists the mirrored groups that commit offsets of the topics in transactions.
-func (h *History) transactionalGroups(s offsetlog.State, topics []string) []string {
-	f, groups := h.link.Filter(), map[string]bool{}
-	for _, key := range s.Keys {
-		if !groups[key.Group] && f.Group(key.Group) && f.Topic(key.Topic) && host.Selects(topics, key.Topic) {
-			groups[key.Group] = true
+// TransactionalGroups lists the mirrored groups that commit offsets in transactions, with their
+// mirrored topics. It needs no source.
+func (h *History) TransactionalGroups() []status.TransactionalGroup {
+	reader := h.current()
+	if reader == nil {
+		return nil
+	}
+	var groups []status.TransactionalGroup
+	f, image := h.link.Filter(), h.link.Node.Image()
+	for _, key := range reader.Keys() {
+		if _, rec := host.PartitionByName(image, key.TopicPartition); f.Group(key.Group) && rec != nil && rec.Mirror != nil && rec.Mirror.Name == h.link.Name {
+			groups = append(groups, status.TransactionalGroup{Group: key.Group, Topics: []string{key.Topic}})
 		}
 	}
-	return slices.Sorted(maps.Keys(groups))
+	return status.MergeGroups(groups)
 }
 
 // uncoveredWarning is for a failover that cannot determine which groups use transactions.
@@ -109,12 +118,11 @@ func (h *History) PlainFailoverWarnings(topics []string) []string {
 	if !h.supported() {
 		return nil
 	}
-	s := h.state()
-	if s.Uncovered != nil {
-		return []string{h.uncoveredWarning(s.Uncovered)}
-	}
 	var lines []string
-	for groups := range slices.Chunk(h.transactionalGroups(s, topics), groupsPerLine) {
+	if why := h.state().Uncovered; why != nil {
+		lines = []string{h.uncoveredWarning(why)}
+	}
+	for groups := range slices.Chunk(status.GroupsOn(h.TransactionalGroups(), topics), groupsPerLine) {
 		lines = append(lines, "Groups at risk: "+verdict.Names(groups)+". They commit offsets in transactions, and without --consistent they may repeat or skip records.")
 	}
 	return lines

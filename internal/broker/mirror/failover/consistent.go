@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,15 +43,21 @@ type consistent struct {
 
 // PreviewConsistent finds the cut of a consistent failover of the topics, all if none are
 // named, and what it would leave behind. It changes nothing.
-func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics []string) (status.Preview, error) {
-	c, err := svc.underWay(name, topics)
-	if err == nil && c == nil {
-		c, err = svc.findCut(ctx, name, topics)
+func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics []string) (p status.Preview, err error) {
+	if err := svc.rejectLate(name, topics); err != nil {
+		return p, err
 	}
-	if err != nil {
-		return status.Preview{}, err
-	}
-	return svc.previewCut(ctx, name, topics, c)
+	err = afterElections(ctx, func() error {
+		c, err := svc.underWay(name, topics)
+		if err == nil && c == nil {
+			c, err = svc.findCut(ctx, name, topics)
+		}
+		if err == nil {
+			p, err = svc.previewCut(ctx, name, topics, c)
+		}
+		return err
+	})
+	return p, err
 }
 
 // FailoverConsistent is Failover at a consistent cut. A plan that is quoted must
@@ -61,7 +68,7 @@ func (svc *Service) FailoverConsistent(ctx context.Context, name string, topics 
 
 func (svc *Service) failoverConsistent(ctx context.Context, name string, order status.FailoverOrder) (status.Status, error) {
 	topics, plan := order.Topics, order.Plan
-	if err := svc.mayFailOver(name, order); err != nil {
+	if err := cmp.Or(svc.mayFailOver(name, order), svc.rejectLate(name, topics)); err != nil {
 		return status.Status{}, err
 	}
 	start := svc.env.StartOf(name)
@@ -76,7 +83,11 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	}
 	var groups meta.CutGroups
 	if len(left) > 0 {
-		c, err := svc.orderCut(ctx, name, topics, start, plan)
+		var c *consistent
+		err := afterElections(ctx, func() (err error) {
+			c, err = svc.orderCut(ctx, name, topics, start, plan)
+			return err
+		})
 		if err != nil {
 			return status.Status{}, err
 		}
@@ -202,13 +213,17 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 func (svc *Service) askTxns(ctx context.Context, p peer.Request) ([]peer.TxnLook, error) {
 	list, err := svc.peers.Everywhere(ctx, peer.OpTxns, p, peer.OperationTimeout)
 	if err != nil {
-		return nil, fmt.Errorf("mirror %s: %w; a consistent failover needs every leader: try again, select topics with --topic, or fail over without --consistent", p.Mirror, err)
+		return nil, electionPending{fmt.Errorf("mirror %s: %w", p.Mirror, err)}
 	}
 	told := map[types.TopicPartition]bool{}
 	var looks []peer.TxnLook
 	for _, o := range list {
 		if o.Reason != "" || o.Detail != "" {
-			return nil, fmt.Errorf("mirror %s: %s: %w", p.Mirror, o.Sentence(), status.ErrState)
+			err := fmt.Errorf("mirror %s: %s: %w", p.Mirror, o.Sentence(), status.ErrState)
+			if o.Reason == status.NoLeader {
+				return nil, electionPending{err}
+			}
+			return nil, err
 		}
 		if o.Txns != nil {
 			told[o.TopicPartition] = true
@@ -217,7 +232,7 @@ func (svc *Service) askTxns(ctx context.Context, p peer.Request) ([]peer.TxnLook
 	}
 	for _, tp := range svc.env.UnpromotedOf(p.Mirror, p.Topics) {
 		if !told[tp] {
-			return nil, fmt.Errorf("mirror %s: %s has no leader: try again, leave its topic out, or fail over without --consistent: %w", p.Mirror, tp, status.ErrState)
+			return nil, electionPending{fmt.Errorf("mirror %s: %s has no leader: %w", p.Mirror, tp, status.ErrState)}
 		}
 	}
 	return looks, nil
@@ -305,6 +320,9 @@ func (svc *Service) writeCut(ctx context.Context, name string, topics []string, 
 				return fmt.Errorf("mirror %s added %s after the consistent point was chosen: try again: %w", name, tp, status.ErrState)
 			}
 		}
+		if err := svc.rejectLate(name, topics); err != nil {
+			return err // a plain failover began meanwhile
+		}
 		if rec.Cut != nil && rec.Cut.StartID == rec.StartID {
 			if other, err := svc.underWay(name, topics); other != nil || err != nil {
 				return fmt.Errorf("mirror %s: another consistent failover has started, at point %s: try again: %w", name, rec.Cut.ID, status.ErrState)
@@ -335,7 +353,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	}
 	list, err := svc.peers.Everywhere(ctx, peer.OpCutSurvey, peer.Request{Mirror: name, Topics: topics, Cut: at}, peer.OperationTimeout)
 	if err != nil {
-		return out, fmt.Errorf("mirror %s: %w", name, err)
+		return out, electionPending{fmt.Errorf("mirror %s: %w", name, err)}
 	}
 	cut := 0
 	for _, o := range list {
@@ -352,7 +370,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 		out.Partitions = append(out.Partitions, *o.Plan)
 	}
 	if err := preview.AddPast(ctx, svc.peers, &out); err != nil {
-		return out, err
+		return out, electionPending{err}
 	}
 	head := fmt.Sprintf("%d partitions would be promoted without truncation: no transaction is partly mirrored.", len(list))
 	if cut > 0 {

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -83,11 +84,22 @@ func (svc *Service) txnsHere(ctx context.Context, p peer.Request) ([]peer.Outcom
 	return out, peer.InParallel(ctx, svc.env.Logger, list, out, func(i int, l host.LedPartition) {
 		f, err := copiers.TxnFacts(ctx, l, p.StartID, p.Since)
 		if err != nil {
-			out[i] = peer.RefusedOutcome(l.Name, err)
+			if out[i] = peer.RefusedOutcome(l.Name, err); !isLeading(ctx, l) {
+				out[i].Reason = status.NoLeader
+			}
 			return
 		}
 		out[i] = peer.Outcome{TopicPartition: l.Name, Txns: &peer.TxnLook{TxnFacts: *f, Node: svc.env.Node.NodeID(), Now: svc.env.Node.Now()}}
 	})
+}
+
+// isLeading is false while a broker is still taking a partition over, or has just lost it.
+func isLeading(ctx context.Context, l host.LedPartition) (leading bool) {
+	err := l.Partition.Do(ctx, func(o host.Owned) error {
+		leading = o.Log() != nil && o.Leading()
+		return nil
+	})
+	return err == nil && leading
 }
 
 // groupsMessage says what a consistent failover does, or did, to consumer offsets.

@@ -35,7 +35,9 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 				return err
 			}
 			start = rec.StartID
-			rec.Cut = nil // of a consistent failover that could not be finished: this one takes what is there
+			if rec.Want != meta.WantStopped || len(svc.env.UnpromotedOf(name, nil)) > 0 {
+				rec.Cut = nil // of a consistent failover that could not be finished: this one takes what is there
+			}
 			if len(o.Topics) == 0 {
 				rec.Want = meta.WantStopped
 			}

@@ -252,6 +252,9 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting) (*host.A
 		if err != nil || done.Outcome == core.AlreadyPromoted {
 			return err
 		}
+		if n := len(done.Record.Promotions); n > 0 && pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
+			done.Record.Promotions[n-1].Consistent = req.At != nil
+		}
 		cov := c.Coverage(rec.Mirror, o.Log().View().LogStart)
 		cov.SourceDeleted = sourceloss.IsKept(pr.link.SourceLoss(), p.tp.Topic, rec)
 		pr.keepCoverage(p.id, &done.Record, cov)

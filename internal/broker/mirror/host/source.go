@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
@@ -57,7 +58,20 @@ func (env *Env) Dial(cfg *source.Config, clusterID string) Source {
 	if env.Connect != nil {
 		return env.Connect(cfg, clusterID)
 	}
-	return KafkaSource{source.Open(cfg, source.Options{Logger: env.Logger, SoftwareVersion: env.Version, ClusterID: clusterID})}
+	return KafkaSource{env.Open(cfg, clusterID)}
+}
+
+// Open returns a Kafka client that falls back on the brokers that mirrors remember.
+func (env *Env) Open(cfg *source.Config, clusterID string) *source.Client {
+	remembered := func(clusterID string) []string {
+		for e := range env.Node.Image().Mirrors() {
+			if b := e.Record.SourceBrokers; b != nil && e.Record.SourceClusterID == clusterID && slices.Equal(b.Bootstrap, cfg.Bootstrap) {
+				return b.Addresses
+			}
+		}
+		return nil
+	}
+	return source.Open(cfg, source.Options{Logger: env.Logger, SoftwareVersion: env.Version, ClusterID: clusterID, Remembered: remembered})
 }
 
 // ClientOf gives a client of its own to a mirror's source, which done closes: the

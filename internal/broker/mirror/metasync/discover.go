@@ -40,6 +40,7 @@ func (syncer *Syncer) discover() {
 			continue
 		}
 		fails = 0
+		syncer.warnUnsaved(syncer.rememberBrokers(syncer.link.Ctx, m))
 		topics := syncer.takeTopics(syncer.link.Ctx, m)
 		syncer.refreshed(m)
 		if asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs) {

@@ -36,7 +36,7 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			continue
 		}
 		wait, fails = inspectInterval, 0
-		syncer.link.Health.Note(SyncInspect, notes)
+		syncer.link.Health.Note(SyncInspect, append(notes, syncer.bootstrapNotes()...))
 		syncer.link.Health.OK(SyncInspect)
 	}
 }

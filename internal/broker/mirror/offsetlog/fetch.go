@@ -125,7 +125,10 @@ func (r *Reader) apply(ctx context.Context, leader types.BrokerID, p *source.Fet
 	}
 	r.deniedAt = time.Time{}
 	end := max(p.HighWatermark, r.sourceEnds[p.TopicPartition]) // a session omits an unchanged one
-	l.Append(batches, end)
+	keys := len(l.LastTxn)
+	if l.Append(batches, end); len(l.LastTxn) > keys {
+		r.checkpointSoon()
+	}
 	return l.End > p.Asked.Offset && l.End < end, nil
 }
 
@@ -142,6 +145,7 @@ func (r *Reader) reload(ctx context.Context, leader types.BrokerID, p *source.Fe
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if int(p.Partition) < len(r.history.Logs) {
+		r.keepKeys(r.history.Logs[p.Partition])
 		r.history.Logs[p.Partition] = txnhistory.NewLog(start.Offset)
 		r.history.Samples.Forget(p.TopicPartition)
 	}

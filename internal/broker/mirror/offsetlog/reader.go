@@ -6,6 +6,8 @@ package offsetlog
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +29,8 @@ type Mirror interface {
 	Partitions() []types.TopicPartition
 	// SourceIntact confirms that the source has not lost its state.
 	SourceIntact(ctx context.Context) bool
+	// HasOffsets reports whether polling has found committed offsets at the source.
+	HasOffsets() bool
 	// MayHaveTransactions is false if no mirrored partition has an open transaction.
 	MayHaveTransactions() bool
 	// Ends returns the standby's log ends, NoOffset where a leader did not respond.
@@ -49,16 +53,21 @@ type Options struct {
 // The reasons why offsets are not covered, other than a failed request.
 var (
 	ErrDenied  = errors.New("the mirror's user may not read " + txnhistory.OffsetsTopic)
+	ErrHidden  = errors.New("the source has committed offsets but hides " + txnhistory.OffsetsTopic)
 	ErrLoading = errors.New("this node has not finished reading the source's " + txnhistory.OffsetsTopic)
 )
 
 // maintainEvery is the time between trimming and checkpointing the history.
 const maintainEvery = 10 * time.Second
 
+// earlyCheckpointPause spaces the checkpoints that new transactional groups cause.
+const earlyCheckpointPause = time.Second
+
 // Reader owns one mirror's transaction history on one node. It is safe for concurrent use.
 type Reader struct {
 	o       Options
 	sampled chan struct{} // wakes the fetch loop
+	changed chan struct{} // asks for an early checkpoint
 
 	mu sync.Mutex
 	// guards the following
@@ -67,6 +76,9 @@ type Reader struct {
 	sourceEnds    map[types.TopicPartition]types.Offset
 	transactional bool // once set, the mirrored partitions are sampled too
 	deniedAt      time.Time
+	hidden        bool
+	// former are the transactional offsets of logs that were discarded.
+	former        map[txnhistory.Key]bool
 	fetchErr      error
 	checkpointErr error
 	outOfReach    bool
@@ -74,7 +86,7 @@ type Reader struct {
 
 // Open returns a reader with the history of its checkpoint, if there is a valid one.
 func Open(o Options) *Reader {
-	r := &Reader{o: o, sampled: make(chan struct{}, 1)}
+	r := &Reader{o: o, sampled: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 	r.history, r.checkpointErr = readCheckpoint(o.FS, o.File, o.Generation)
 	r.transactional = len(r.history.Samples.Columns) > len(r.history.Logs)
 	return r
@@ -97,11 +109,21 @@ func (r *Reader) run(ctx context.Context) {
 	clock.Go(ctx, &work, func() { (&sampler{Reader: r}).loop(ctx) })
 	clock.Go(ctx, &work, func() { r.fetchLoop(ctx) })
 	saved := types.Millis(-1)
-	for clock.Sleep(ctx, maintainEvery) == nil {
+	for ctx.Err() == nil {
+		early, err := clock.Wait(ctx, maintainEvery, r.changed)
+		if err != nil {
+			break
+		}
+		if early {
+			saved = -1
+		}
 		if r.o.Mirror.Interval() > 0 {
 			r.trim(ctx)
 		}
 		saved = r.checkpoint(saved)
+		if early {
+			_ = clock.Sleep(ctx, earlyCheckpointPause) // the loop checks the context
+		}
 	}
 	clock.Join(ctx, &work)
 	r.checkpoint(-1)
@@ -131,8 +153,6 @@ type State struct {
 	OutOfReach bool
 	// CheckpointErr is the last failure to read or write the checkpoint.
 	CheckpointErr error
-	// Keys are the offsets that are known to be committed in transactions.
-	Keys []txnhistory.Key
 }
 
 // State returns the reader's present condition.
@@ -143,17 +163,26 @@ func (r *Reader) State() State {
 }
 
 func (r *Reader) state() State {
-	s := State{ReadUntil: r.history.ReadUntil(), OutOfReach: r.outOfReach, CheckpointErr: r.checkpointErr, Keys: r.history.Keys()}
+	s := State{ReadUntil: r.history.ReadUntil(), OutOfReach: r.outOfReach, CheckpointErr: r.checkpointErr}
 	switch {
 	case r.history.Covered():
 	case !r.deniedAt.IsZero():
 		s.Uncovered = ErrDenied
+	case r.hidden:
+		s.Uncovered = ErrHidden
 	case r.fetchErr != nil:
 		s.Uncovered = r.fetchErr
 	default:
 		s.Uncovered = ErrLoading
 	}
 	return s
+}
+
+// Keys lists the offsets that are known to be committed in transactions. Some may be listed twice.
+func (r *Reader) Keys() []txnhistory.Key {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.AppendSeq(r.history.Keys(), maps.Keys(r.former))
 }
 
 // Point finds the consistent failover point of the partitions, and the state it was found in.
@@ -176,5 +205,26 @@ func (r *Reader) LogStart(tp types.TopicPartition, start types.Offset) types.Off
 // deny discards the logs, which would otherwise hold the failover point back forever.
 // The caller holds mu.
 func (r *Reader) deny(now time.Time) {
+	r.keepKeys(r.history.Logs...)
 	r.deniedAt, r.history.Logs, r.topic = now, nil, source.Topic{}
+}
+
+// keepKeys remembers the transactional offsets of logs that are about to be discarded. The caller holds mu.
+func (r *Reader) keepKeys(logs ...*txnhistory.Log) {
+	if r.former == nil {
+		r.former = map[txnhistory.Key]bool{}
+	}
+	for _, l := range logs {
+		for key := range l.LastTxn {
+			r.former[key] = true
+		}
+	}
+}
+
+// checkpointSoon saves a change that a crash must not undo while the source is down.
+func (r *Reader) checkpointSoon() {
+	select {
+	case r.changed <- struct{}{}:
+	default:
+	}
 }

@@ -131,6 +131,7 @@ func (s *sampler) findLeaders(ctx context.Context, mirrored []types.TopicPartiti
 }
 
 // findOffsetsTopic returns the offsets topic, or reports that the source has just said it has none.
+// A source that has committed offsets without the topic is hiding it.
 func (s *sampler) findOffsetsTopic(ctx context.Context, refresh bool) (topic source.Topic, absent bool) {
 	s.mu.Lock()
 	topic, deniedAt := s.topic, s.deniedAt
@@ -140,6 +141,7 @@ func (s *sampler) findOffsetsTopic(ctx context.Context, refresh bool) (topic sou
 	}
 	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	polled := s.o.Mirror.HasOffsets() // before the request: Kafka creates the topic ahead of the first commit
 	md, err := s.o.Client.Metadata(ctx, []string{txnhistory.OffsetsTopic})
 	if err != nil || len(md.Topics) != 1 || md.Topics[0].Name != txnhistory.OffsetsTopic {
 		return topic, false
@@ -150,9 +152,14 @@ func (s *sampler) findOffsetsTopic(ctx context.Context, refresh bool) (topic sou
 	case source.CodeTopicAuthorizationFailed:
 		s.deny(clock.Now(ctx))
 	case source.CodeUnknownTopicOrPartition:
-		absent = s.history.SetAbsent()
+		if absent = s.history.SetAbsent(); absent && (polled || s.hidden) {
+			if !s.hidden {
+				s.checkpointSoon()
+			}
+			absent, s.hidden, s.history.Logs = false, true, nil
+		}
 	case source.CodeNone:
-		s.topic = t
+		s.topic, s.hidden = t, false
 		s.history.SetPartitions(len(t.Partitions))
 	}
 	return s.topic, absent

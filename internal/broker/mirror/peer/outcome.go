@@ -99,6 +99,8 @@ type RestoredGroup struct {
 type NodeEvidence struct {
 	Syncs []verdict.Sync `json:"syncs"`
 	Notes []verdict.Note `json:"notes"`
+	// Transactional are the groups that this node has seen commit offsets in transactions.
+	Transactional []status.TransactionalGroup `json:"transactional,omitempty"`
 }
 
 // OpenTxn is a transaction that has no marker in a log yet.

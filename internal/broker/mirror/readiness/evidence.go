@@ -120,6 +120,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	}
 	for _, n := range nodes {
 		e.Syncs, e.Notes = append(e.Syncs, n.Syncs...), append(e.Notes, n.Notes...)
+		st.TransactionalGroups = status.MergeGroups(append(st.TransactionalGroups, n.Transactional...))
 	}
 	silent := -len(nodes)
 	for range image.Brokers() {

@@ -45,12 +45,6 @@ type Status struct {
 	TransactionalGroups []TransactionalGroup `json:"transactionalGroups,omitempty"`
 }
 
-// TransactionalGroup is a group that commits its offsets of some mirrored topics in transactions.
-type TransactionalGroup struct {
-	Group  string   `json:"group"`
-	Topics []string `json:"topics"`
-}
-
 // PartitionStatus is one mirrored partition. Offsets are -1 where unknown.
 type PartitionStatus struct {
 	Topic     string `json:"topic"`

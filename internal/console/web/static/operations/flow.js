@@ -10,7 +10,8 @@ import { Ago, bound, button, card, el, focus, form, notice } from '../ui/widgets
 /** @typedef {{ ok: boolean, headline: string, details?: Children }} Result */
 /** @typedef {(text: string, fraction?: number) => void} Report */
 /** @typedef {{ details: Children, blocked?: string | false, confirm: string, warning: string, run: (report: Report) => Promise<Result> }} Plan */
-/** @typedef {{ title: string, about: string, action: string, fields: Field[], preview: (values: Record<string, string>) => Promise<Plan> }} Operation */
+/** @typedef {{ values: Record<string, string>, reason: string }} Proposal Field values that suit the mirror's state. */
+/** @typedef {{ title: string, about: string, action: string, fields: Field[], propose?: () => Promise<Proposal | undefined>, preview: (values: Record<string, string>) => Promise<Plan> }} Operation */
 
 const steps = ['Options', 'Preview and confirm', 'Progress', 'Result'];
 
@@ -55,6 +56,13 @@ export function Flow({ operation, onEnd }) {
   const [values, setValues] = useState(() => Object.fromEntries(operation.fields.map((f) => [f.name, f.initial ?? ''])));
   const [{ busy, error, plan, progress, result }, setState] = useState(
     /** @type {{ busy?: boolean, error?: string, plan?: Plan, progress?: { text: string, fraction?: number }, result?: Result }} */ ({}));
+  const [{ proposing, reason }, setProposal] = useState(/** @type {{ proposing?: boolean, reason?: string }} */ ({ proposing: Boolean(operation.propose) }));
+  useEffect(() => {
+    operation.propose?.().then((proposal) => {
+      setValues((v) => ({ ...v, ...proposal?.values }));
+      setProposal({ reason: proposal?.reason });
+    }, (e) => setProposal({ reason: `No options could be proposed: ${visible(messageOf(e))}` }));
+  }, []);
   const preview = () => {
     setState({ busy: true });
     operation.preview(values).then((plan) => setState({ plan }), (e) => setState({ error: messageOf(e) }));
@@ -68,7 +76,8 @@ export function Flow({ operation, onEnd }) {
   return card(operation.title, el('p.muted', operation.about),
     el('ol.steps', steps.map((name, i) => h('li', { 'aria-current': i === step ? 'step' : undefined }, name))),
     step === 0 && form(preview,
-      h('fieldset', { class: 'stack', disabled: busy }, operation.fields.map((f) => input(f, values[f.name], (value) => setValues((v) => ({ ...v, [f.name]: value })))),
+      h('fieldset', { class: 'stack', disabled: busy || proposing }, reason && notice('warn', reason),
+        operation.fields.map((f) => input(f, values[f.name], (value) => setValues((v) => ({ ...v, [f.name]: value })))),
         error && notice('fail', visible(error)), el('.row', el('button.primary', busy ? 'Previewing…' : 'Preview')))),
     plan && h(Confirmation, { plan, action: operation.action, onRun: () => run(plan), onBack: () => setState({}) }),
     progress && h(Progress, progress),

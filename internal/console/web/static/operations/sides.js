@@ -3,7 +3,7 @@ import { get, send, url } from '../api.js';
 import { count, number, visible } from '../format.js';
 import { checkList, historyLink, partitionName, partitionTable } from '../ui/mirrorparts.js';
 import { table } from '../ui/table.js';
-import { el, link, paragraphs } from '../ui/widgets.js';
+import { el, link, notice, paragraphs } from '../ui/widgets.js';
 import { watching } from './flow.js';
 /** @import { Preview, Status, Summary } from 'api' */
 /** @import { Operation, Report, Result } from './flow.js' */
@@ -32,18 +32,27 @@ async function promotion(mirror, work, report) {
   };
 }
 
+/** The groups that need a consistent failover, until one has begun. @param {Status} status */
+const transactionalGroups = (status) => (status.state.startsWith('STOP') ? '' : visible((status.transactionalGroups ?? []).map((g) => g.group).join(', ')));
+
 /** @param {string} mirror @returns {Operation} */
 export const failover = (mirror) => ({
   title: 'Failover', action: 'Fail over', about: 'The source is lost. Make the mirrored topics writable here; writes that were not copied stay behind.',
   fields: [{ name: 'consistent', kind: 'checkbox', label: 'Consistent: keep only whole transactions, with their consumer offsets (for exactly-once applications)' }],
+  async propose() {
+    const groups = transactionalGroups((await summaryOf(mirror)).status);
+    return groups ? { values: { consistent: 'on' }, reason: `These groups commit offsets in transactions and need a consistent failover: ${groups}` } : undefined;
+  },
   async preview({ consistent }) {
     const { status, partitions, writable } = await summaryOf(mirror);
     /** @type {Preview | undefined} */
     const point = consistent ? await send(url`mirrors/${mirror}/preview`, { failover: true }) : undefined;
     // A live source moves the point, so the plan is quoted only where the node requires it.
     const order = { startId: status.startId, consistent: Boolean(point), plan: point?.planNeeded ? point.plan : undefined };
+    const atRisk = !point && transactionalGroups(status);
     return {
-      details: [el('strong', status.loss?.statement), checkList(status.readiness?.filter((n) => n.level !== 'pass' || n.area === 'exactly-once') ?? []), point && planDetails(point)],
+      details: [atRisk && notice('fail', `This is a plain failover, and it cannot be made consistent afterwards. These groups may repeat or skip records: ${atRisk}`),
+        el('strong', status.loss?.statement), checkList(status.readiness?.filter((n) => n.level !== 'pass' || n.area === 'exactly-once') ?? []), point && planDetails(point)],
       blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report),
