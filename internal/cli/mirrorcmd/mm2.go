@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/properties"
 	"tidemark/internal/source"
 )
@@ -133,8 +135,17 @@ func (f *mm2File) defaults() {
 		})
 	}
 	if !has("topics.exclude", "topics.blacklist") {
-		f.spec.Exclude = `.*[\-.]internal|.*\.replica`
-		tell("topics.exclude", mm2Carried, "MirrorMaker leaves out *.internal, *-internal and *.replica by default; topics beginning with __ are never mirrored")
+		f.spec.Exclude = `.*[\-.]internal|.*\.replica|__.*|\..*`
+		tell("topics.exclude", mm2Carried, "MirrorMaker leaves out *.internal, *-internal, *.replica and names that begin with __ or a dot by default, and so does this mirror")
+	}
+	if f.excludeInternal() {
+		tell("internal topics", mm2Carried, "MirrorMaker never copies its own topics or names that begin with __ or a dot, whatever topics.exclude says, so this mirror excludes them too")
+	}
+	if !has("sync.group.offsets.enabled") && !f.connector {
+		tell("sync.group.offsets.enabled", mm2Needless, "MirrorMaker copies no group offsets by default; a mirror copies those that --groups selects")
+	}
+	if !has("use.defaults.from") {
+		tell("use.defaults.from", mm2Needless, mm2TargetDefaults)
 	}
 	if !has("groups.exclude", "groups.blacklist") {
 		tell("groups.exclude", mm2Lost, "MirrorMaker excludes console-consumer-*, connect-* and __* by default; a mirror has no group exclude list and copies their offsets too")
@@ -143,8 +154,26 @@ func (f *mm2File) defaults() {
 		tell("replication.policy.class", mm2Lost, "MirrorMaker renames topics to "+f.from+".TOPIC by default; a mirror keeps names, ids and offsets")
 	}
 	if !has("sync.topic.acls.enabled") {
-		tell("sync.topic.acls.enabled", mm2Carried, "ACLs are copied by default, including group ACLs")
+		tell("sync.topic.acls.enabled", mm2Carried, "ACLs are copied by default, including group and WRITE ACLs; so are client quotas")
 	}
+}
+
+// mm2Internal matches the topics that MirrorMaker's replication policies treat as internal.
+const mm2Internal = `__.*|\..*|mm2.*\.internal|.*\.checkpoints\.internal`
+
+// excludeInternal adds MirrorMaker's internal topics to the exclusions, and reports whether the
+// filters would have selected any.
+func (f *mm2File) excludeInternal() bool {
+	filter, err := mirrorconfig.NewFilter(&meta.MirrorRecord{Topics: f.spec.Topics, Exclude: f.spec.Exclude})
+	examples := []string{"__canary", ".hidden", "mm2-offset-syncs." + f.to + ".internal", f.to + ".checkpoints.internal"}
+	if err != nil || !slices.ContainsFunc(examples, filter.Topic) { // Spec.Check reports the error
+		return false
+	}
+	if f.spec.Exclude != "" {
+		f.spec.Exclude = "(?:" + f.spec.Exclude + ")|"
+	}
+	f.spec.Exclude += mm2Internal
+	return true
 }
 
 // expression joins MirrorMaker's list of Java expressions into one in RE2.

@@ -3,8 +3,13 @@ package mirrorcmd
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
 )
 
 const mm2Example = `# two clusters
@@ -122,5 +127,42 @@ func TestImportMM2Defaults(t *testing.T) {
 	}
 	if lost != 2 || imp.lost() != 2 || imp.Spec.Exclude == "" {
 		t.Errorf("%+v", imp)
+	}
+}
+
+func TestImportMM2Settings(t *testing.T) {
+	f := func(lines, key, fate, setting, want string) *mm2Import {
+		t.Helper()
+		imp, err := importText(t, "clusters = a, b\na.bootstrap.servers = x:1\n"+lines, "a->b")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := imp.Spec.Check(config.Default().Mirror); err != nil {
+			t.Errorf("%q: %v", lines, err)
+		}
+		if !slices.ContainsFunc(imp.Lines, func(l mm2Line) bool { return l.Key == key && l.Fate == fate }) {
+			t.Errorf("%q: %s is not %s: %+v", lines, key, fate, imp.Lines)
+		}
+		if got := imp.Spec.Settings[setting]; !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Errorf("%q: %s is %q, want %q", lines, setting, got, want)
+		}
+		return imp
+	}
+	const start, acls = "mirror.start.position", "mirror.acl.sync.ms"
+	f("consumer.auto.offset.reset = latest", "consumer.auto.offset.reset", mm2Carried, start, "latest")
+	f("a.consumer.auto.offset.reset = earliest\nconsumer.auto.offset.reset = latest", "consumer.auto.offset.reset", mm2Other, start, "earliest")
+	f("a.consumer.auto.offset.reset = by_duration:PT1H", "a.consumer.auto.offset.reset", mm2Lost, start, "")
+	f("a.auto.offset.reset = latest", "a.auto.offset.reset", mm2Needless, start, "")
+	f("sync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Carried, acls, "60000")
+	f("sync.topic.acls.enabled = false\nsync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Needless, acls, "-1")
+	f(`config.properties.exclude = retention\\..*`, "config.properties.exclude", mm2Carried, "mirror.config.exclude", "retention.bytes,retention.ms,follower")
+	f("use.defaults.from = source", "use.defaults.from", mm2Carried, start, "")
+	f("refresh.topics.enabled = true", "refresh.topics.enabled", mm2Carried, start, "")
+	for _, lines := range []string{"", "topics.exclude = tmp", "topics.exclude ="} {
+		spec := f(lines, "topics.exclude", mm2Carried, start, "").Spec
+		filter, err := mirrorconfig.NewFilter(&meta.MirrorRecord{Topics: spec.Topics, Exclude: spec.Exclude})
+		if err != nil || filter.Topic("__canary") || filter.Topic("mm2-offsets.b.internal") || !filter.Topic("_schemas") {
+			t.Errorf("%q excludes %q: %v", lines, spec.Exclude, err)
+		}
 	}
 }

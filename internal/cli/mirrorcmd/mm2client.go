@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/config"
 	"tidemark/internal/properties"
 	"tidemark/internal/source"
 )
@@ -66,6 +67,21 @@ func (p *mm2Line) precedence() int {
 	return map[string]int{"admin.": 2, "consumer.": 4}[role] + min(1, len(prefix)-len(role))
 }
 
+// startPosition carries the consumer's auto.offset.reset over.
+func (f *mm2File) startPosition(p *mm2Line) (fate, why string) {
+	switch {
+	case !strings.HasSuffix(p.Key, "consumer."+p.clientKey):
+		return mm2Needless, "MirrorMaker reads it only with the consumer. prefix"
+	case p.value == "earliest":
+		fate, why = f.setting(config.StartPositionKey, p.value)
+		return fate, why + "; unlike MirrorMaker, a mirror stops where records were deleted before it copied them, unless gap.policy=continue"
+	case p.value == "latest":
+		fate, why = f.setting(config.StartPositionKey, p.value)
+		return fate, why + ": records that the source has now are not copied, and topics that appear later are copied whole; --start-from overrides it"
+	}
+	return mm2Lost, "no start position matches it: pass earliest, latest or a time with --start-from"
+}
+
 // resolveClient builds the source's client properties. Provider references on lines that are
 // not carried over, such as the target's secrets, need not resolve.
 func (f *mm2File) resolveClient(file string) (*source.ClientFile, error) {
@@ -85,6 +101,15 @@ func (f *mm2File) resolveClient(file string) (*source.ClientFile, error) {
 		switch {
 		case slices.ContainsFunc(lines[i+1:], func(q *mm2Line) bool { return q.clientKey == p.clientKey }):
 			p.Fate, p.Why = mm2Other, "overridden by a later or more specific setting"
+		case p.clientKey == "auto.offset.reset":
+			p.Fate, p.Why = f.startPosition(p)
+			if p.unresolved != nil {
+				err = errors.Join(err, fmt.Errorf("%s:%d: %s: %w", file, p.Line, p.Key, p.unresolved))
+			}
+		case p.clientKey == "isolation.level":
+			p.Fate, p.Why = mm2Lost, "a mirror copies transactions with their markers, aborted ones too; set isolation.level on the consumers here"
+		case p.clientKey == "client.rack":
+			p.Fate, p.Why = mm2Lost, "a mirror always fetches from partition leaders"
 		case len(source.NewClientFile(file, props[i:], f.providers).Warnings) > 0:
 			p.Fate, p.Why = mm2Lost, "the mirror's client has no such property"
 		}

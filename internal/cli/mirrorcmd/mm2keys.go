@@ -1,9 +1,11 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -66,6 +68,8 @@ var mm2Seconds = map[string]string{
 	"sync.topic.configs.interval.seconds": "mirror.config.sync.ms",
 }
 
+const mm2TargetDefaults = "MirrorMaker leaves unset topic configs to the target's defaults; a mirror copies the values in force at the source, except those in mirror.config.exclude"
+
 // mm2Prefixes are properties that mean nothing to a mirror, by how they begin.
 var mm2Prefixes = []struct{ prefix, fate, why string }{
 	{"emit.heartbeats", mm2Needless, "no heartbeats: lag and health are in mirror status and metrics"},
@@ -76,12 +80,13 @@ var mm2Prefixes = []struct{ prefix, fate, why string }{
 	{"offset.lag.max", mm2Needless, "offsets are the same on both sides: nothing is translated"},
 	{"emit.offset-syncs", mm2Needless, "offsets are the same on both sides: nothing is translated"},
 	{"refresh.groups", mm2Needless, "groups are discovered on every offset sync"},
-	{"refresh.topics.enabled", mm2Lost, "a mirror always discovers new topics and partitions"},
+	{"admin.timeout.ms", mm2Needless, "each request is bounded by mirror.request.timeout.ms, and failed syncs are retried"},
+	{"consumer.poll.timeout.ms", mm2Needless, "the closest setting is mirror.fetch.max.wait.ms"},
 	{"replication.policy.separator", mm2Needless, "names stay as they are"},
 	{"replication.policy.internal", mm2Needless, "names stay as they are"},
 	{"tasks.max", mm2Needless, "every node copies the partitions that it leads; the closest setting is mirror.fetchers.per.source.broker"},
 	{"dedicated.mode", mm2Needless, "Kafka Connect is not used"},
-	{"exactly.once", mm2Needless, "batches are copied as they are, once"},
+	{"exactly.once", mm2Needless, "batches are copied as they are, once; fail over with --consistent to keep transactions whole"},
 	{"header.converter", mm2Needless, "records aren't converted"},
 	{"key.converter", mm2Needless, "records aren't converted"},
 	{"value.converter", mm2Needless, "records aren't converted"},
@@ -124,28 +129,15 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 		}
 		return f.setting("mirror.replication.factor", p.value)
 	case "config.properties.exclude", "config.properties.blacklist":
-		return f.setting("mirror.config.exclude", strings.Join(append(properties.List(p.value), config.Default().Mirror.ConfigExclude...), ","))
+		return f.excludedConfigs(p)
 	case "replication.policy.class":
 		if strings.HasSuffix(p.value, "IdentityReplicationPolicy") {
 			return mm2Carried, "names stay as they are"
 		}
 		return mm2Lost, "topics aren't renamed: a mirror keeps names, ids and offsets, so these names must be unused on the target"
-	case "sync.group.offsets.enabled":
-		if strings.EqualFold(p.value, "false") {
-			f.spec.Groups = `[^\s\S]`
-			return mm2Carried, "no group's offsets are copied"
-		}
-		return mm2Carried, "group offsets are copied into groups without members here"
-	case "sync.topic.configs.enabled":
-		if strings.EqualFold(p.value, "false") {
-			return mm2Lost, "topic configs are always copied; mirror.config.exclude leaves some out"
-		}
-		return mm2Carried, "topic configs are copied"
-	case "sync.topic.acls.enabled":
-		if strings.EqualFold(p.value, "false") {
-			return f.setting("mirror.acl.sync.ms", "-1")
-		}
-		return mm2Carried, "ACLs are copied, including group and WRITE ACLs: mirrored topics are read-only until the failover"
+	}
+	if fate, why := f.syncKey(p, key); fate != "" {
+		return fate, why
 	}
 	for _, known := range mm2Prefixes {
 		if strings.HasPrefix(key, known.prefix) {
@@ -164,6 +156,65 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 		return f.clientKey(p, key)
 	}
 	return mm2Lost, "no equivalent in a mirror"
+}
+
+// syncKey is a property that turns one of MirrorMaker's syncs on or off. For any other, fate is empty.
+func (f *mm2File) syncKey(p *mm2Line, key string) (fate, why string) {
+	off := strings.EqualFold(p.value, "false")
+	switch key {
+	case "refresh.topics.enabled":
+		if off {
+			return mm2Lost, "a mirror always discovers new topics and partitions"
+		}
+		return mm2Carried, "new topics and partitions are discovered"
+	case "sync.group.offsets.enabled":
+		if off {
+			f.spec.Groups = `[^\s\S]`
+			return mm2Carried, "no group's offsets are copied"
+		}
+		return mm2Carried, "group offsets are copied into groups without members here"
+	case "sync.topic.configs.enabled":
+		if off {
+			return mm2Lost, "topic configs are always copied; mirror.config.exclude leaves some out"
+		}
+		return mm2Carried, "topic configs are copied"
+	case "use.defaults.from":
+		if p.value == "source" {
+			return mm2Carried, "topics get the values in force at the source"
+		}
+		return mm2Lost, mm2TargetDefaults
+	case "sync.topic.acls.enabled":
+		if off {
+			return f.setting("mirror.acl.sync.ms", "-1")
+		}
+		return mm2Carried, "ACLs are copied, including group and WRITE ACLs: mirrored topics are read-only until the failover"
+	case "sync.topic.acls.interval.seconds":
+		if enabled := "sync.topic.acls.enabled"; strings.EqualFold(cmp.Or(f.value(f.from+"->"+f.to+"."+enabled), f.value(enabled)), "false") {
+			return mm2Needless, "no ACLs are copied"
+		}
+		if n, err := strconv.ParseInt(p.value, 10, 64); err == nil && n < 0 {
+			return f.setting("mirror.acl.sync.ms", "-1")
+		}
+		return f.seconds(p, "mirror.acl.sync.ms")
+	}
+	return "", ""
+}
+
+// excludedConfigs turns MirrorMaker's expressions into the names that mirror.config.exclude takes.
+func (f *mm2File) excludedConfigs(p *mm2Line) (fate, why string) {
+	expr, err := f.expression(p)
+	match, joinErr := regexp.Compile("^(?:" + expr + ")$")
+	if err != nil || joinErr != nil {
+		return mm2Lost, "not valid RE2 expressions: list the names in mirror.config.exclude"
+	}
+	node := config.Default()
+	var names []string
+	for _, e := range node.DescribeTopic(nil) {
+		if match.MatchString(e.Name) && !slices.Contains(node.Mirror.ConfigExclude, e.Name) {
+			names = append(names, e.Name)
+		}
+	}
+	return f.setting("mirror.config.exclude", strings.Join(append(names, node.Mirror.ConfigExclude...), ","))
 }
 
 func (f *mm2File) expressionKey(p *mm2Line, to *string) (fate, why string) {
@@ -197,15 +248,16 @@ func (f *mm2File) seconds(p *mm2Line, to string) (fate, why string) {
 
 type mirrorImportMM2Cmd struct {
 	cmdenv.Target
-	File    string  `arg:"" help:"MirrorMaker 2's properties file (connect-mirror-maker.properties), or a MirrorSourceConnector's JSON." type:"existingfile"`
-	Flow    string  `help:"Flow that targets this cluster. Default: the only enabled flow." placeholder:"A->B"`
-	Name    string  `help:"The mirror's name; default: the source's alias." placeholder:"NAME"`
-	Topics  *string `help:"Override the file's topics." placeholder:"RE"`
-	Exclude *string `help:"Override the file's topics.exclude." placeholder:"RE"`
-	Groups  *string `help:"Override the file's groups." placeholder:"RE"`
-	Start   bool    `help:"Start the mirror too."`
-	DryRun  bool    `help:"Show the resulting mirror and unsupported properties, without creating it."`
-	Yes     bool    `short:"y" help:"Do not ask for confirmation."`
+	File      string  `arg:"" help:"MirrorMaker 2's properties file (connect-mirror-maker.properties), or a MirrorSourceConnector's JSON." type:"existingfile"`
+	Flow      string  `help:"Flow that targets this cluster. Default: the only enabled flow." placeholder:"A->B"`
+	Name      string  `help:"The mirror's name; default: the source's alias." placeholder:"NAME"`
+	Topics    *string `help:"Override the file's topics." placeholder:"RE"`
+	Exclude   *string `help:"Override the file's topics.exclude." placeholder:"RE"`
+	Groups    *string `help:"Override the file's groups." placeholder:"RE"`
+	StartFrom string  `help:"Override the file's auto.offset.reset: earliest, earliest-local, latest, or a time such as 2026-03-01T08:00:00Z." placeholder:"POSITION"`
+	Start     bool    `help:"Start the mirror too."`
+	DryRun    bool    `help:"Show the resulting mirror and unsupported properties, without creating it."`
+	Yes       bool    `short:"y" help:"Do not ask for confirmation."`
 }
 
 // Run shows what becomes of each line, and makes the mirror.
@@ -225,14 +277,17 @@ func (c *mirrorImportMM2Cmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			*o.to = *o.given
 		}
 	}
+	if c.StartFrom != "" {
+		imp.Spec.Settings[config.StartPositionKey] = c.StartFrom
+	}
 	shown := *imp
 	shown.Spec.ClientConfig = source.Redact(imp.Spec.ClientConfig)
 	if err := c.Print(s.Out, shown, func() cmdenv.Table { return mm2Table(imp) }); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Err, "flow %s becomes mirror %s: source %s, topics %s, exclude %s, groups %s, %d settings, %d client properties; %d lines can't carry over\n",
+	fmt.Fprintf(s.Err, "flow %s becomes mirror %s: source %s, topics %s, exclude %s, groups %s, start position %s, %d settings, %d client properties; %d lines can't carry over\n",
 		imp.Flow, imp.Spec.Name, strings.Join(imp.Spec.Bootstrap, ","), cmdenv.OrDash(imp.Spec.Topics), cmdenv.OrDash(imp.Spec.Exclude), cmdenv.OrDash(imp.Spec.Groups),
-		len(imp.Spec.Settings), len(imp.Spec.ClientConfig), imp.lost())
+		cmp.Or(imp.Spec.Settings[config.StartPositionKey], "default"), len(imp.Spec.Settings), len(imp.Spec.ClientConfig), imp.lost())
 	if _, err := imp.client.Config(imp.Spec.Bootstrap); err != nil {
 		return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 	}
