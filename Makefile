@@ -2,8 +2,11 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := bin/tidemark
-RELEASE := da068ea
-RELEASE_BIN := .cache/tidemark-$(RELEASE)
+# The released commits, oldest first.
+RELEASES := da068ea 8d165e7
+RELEASE_BINS := $(RELEASES:%=.cache/tidemark-%)
+FIRST_RELEASE_BIN := $(firstword $(RELEASE_BINS))
+RELEASE_BIN := $(lastword $(RELEASE_BINS))
 T ?= 60s
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 # One set of build flags for binary and tests, so that nothing is compiled twice: static, no paths of the machine.
@@ -102,8 +105,8 @@ bench-cpu: $(BIN) ## broker CPU as ratios to a warmed-up Apache Kafka (needs kca
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench 'BrokerCPU/$(F)' -benchtime 1x -timeout 30m ./test/kafka/
 
 .PHONY: bench-recovery
-bench-recovery: $(BIN) $(RELEASE_BIN) ## failover, failback, switchover, startup and shutdown against the disk and the last release; F selects cases, F=. all
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+bench-recovery: $(BIN) $(FIRST_RELEASE_BIN) ## failover, failback, switchover, startup and shutdown against the disk and the first release; F selects cases, F=. all
+	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -count=1 -v -timeout 2h -run '^TestRecovery$$/($(or $(F),Sides-2000|Failback|Shutdown))/$(BUILD)' ./test/perf/
 
 kafka: $(BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
@@ -121,8 +124,8 @@ suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; 
 	TIDEMARK_SUITES=$(or $(ON),Tidemark) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -count=1 -v -timeout 60m -run '^TestClientSuites$$' ./test/kafka/
 
-OLD ?= $(RELEASE_BIN)
-bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the last release)
+OLD ?= $(FIRST_RELEASE_BIN)
+bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the first release)
 	TIDEMARK_OLD_BIN=$(abspath $(OLD)) TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench ClientCPU -benchtime 50s ./test/kafka/
 
 V ?= 2.1 2.8 3.9
@@ -141,21 +144,23 @@ bench-return: $(BIN) ## speed, memory and write pause of a return to Kafka
 	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -run '^$$' -bench '^BenchmarkReturn$$' -benchtime 1x -timeout 30m ./test/kafka/
 
-kafka-versions: $(BIN) $(RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
+kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
-	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	TIDEMARK_OLD_BIN=$(CURDIR)/$(FIRST_RELEASE_BIN) TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka,versions -p 1 -count=1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
 
-$(RELEASE_BIN):
-	@git cat-file -e '$(RELEASE)^{commit}' || { echo "commit $(RELEASE) is not in this clone: run git fetch --unshallow"; exit 1; }
+$(RELEASE_BINS): .cache/tidemark-%:
+	@git cat-file -e '$*^{commit}' || { echo "commit $* is not in this clone: run git fetch --unshallow"; exit 1; }
 	rm -rf $@.src && mkdir -p $@.src
-	git archive $(RELEASE) | tar -x -C $@.src
-	$(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$(RELEASE)' -o $(CURDIR)/$@ ./cmd/tidemark
+	git archive $* | tar -x -C $@.src
+	$(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
 	rm -rf $@.src
 
-upgrade: $(BIN) $(RELEASE_BIN) ## open data written by the last release, and roll a three-node cluster forward from it under load
-	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags upgrade -count=1 -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/
+upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward from it under load
+	for old in $(RELEASE_BINS); do echo "upgrading from $$old"; \
+	  TIDEMARK_OLD_BIN=$(CURDIR)/$$old TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	    $(GO) test -tags upgrade -count=1 -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/ || exit 1; \
+	done
 
 limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
 	TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags limits -count=1 -v ./test/limits/ $(ARGS)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -270,6 +271,16 @@ func gates() []gate {
 			u.command(u.nodes[0], 1, "needs feature level 5", "mirror", "alter", "m", "-c", "mirror.rpo.ms=60000", "--yes")
 		}, within: func(u *upgrade) {
 			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.rpo.ms=60000", "--yes")
+		}},
+		{level: meta.LevelRepair, below: func(u *upgrade) {
+			u.checkForms(u.nodes[0], meta.LevelRepair-1)
+		}, within: func(u *upgrade) {
+			harness.Eventually(u.t, "the source's brokers are remembered", func() bool {
+				taken, err := u.nodes[0].API().Backup(harness.Context(u.t), io.Discard)
+				return err == nil && slices.ContainsFunc(taken.KVs, func(kv meta.KV) bool {
+					return strings.Contains(above(kv, meta.LevelRepair-1), "sourceBrokers")
+				})
+			})
 		}},
 	}
 }

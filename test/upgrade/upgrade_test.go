@@ -1,7 +1,7 @@
 //go:build upgrade
 
-// Package upgrade checks that the current binary opens what the last release wrote.
-// `make upgrade` builds both and runs it.
+// Package upgrade checks that the current binary opens what a release wrote.
+// `make upgrade` builds the binaries and runs it for each release.
 package upgrade
 
 import (
