@@ -67,6 +67,21 @@ test('a newcomer clicks through the demo', async (t) => {
     await page.setViewportSize({ width: 1360, height: 860 });
   });
 
+  await t.test('transactional groups preset the consistent failover', async () => {
+    await page.route('**/summary', async (route) => {
+      const json = await (await route.fetch()).json();
+      json.status.transactionalGroups = [{ group: '<b>ledger</b>', topics: ['orders'] }];
+      await route.fulfill({ json });
+    });
+    await page.view('operations?op=failover');
+    await page.see('need a consistent failover: <b>ledger</b>');
+    assert.ok(await page.getByLabel('Consistent').isChecked());
+    await page.getByLabel('Consistent').uncheck();
+    await page.push('Preview');
+    await page.see('may repeat or skip records: <b>ledger</b>');
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
   await t.test('failover, failback and switchover', async () => {
     await page.view('operations?op=failover');
     await page.getByLabel('Consistent').check();
