@@ -66,8 +66,7 @@ func (j *Judge) leadsOn(m *Machine, h *Held, l *ledger, e types.LeaderEpoch) {
 		j.promiseEndsSince(l, a.since)
 	}
 	if s, ok := a.served[e]; ok {
-		j.c.Kernel.Probe("restore: a leader epoch is given out again")
-		if knew := m.knew[h.Part.Name().String()]; knew >= e {
+		if knew := m.knew[h.Part.Name().String()]; !j.c.Kernel.Exempts(kernel.LeaderEpochReused, knew < e) {
 			j.fail("OneLeader", "%s %s: serves in epoch %d, in which broker %d (registration %d, life %d) served before the store was put back; its folder knew epoch %d",
 				m.Name, h.Part.Name(), e, s.ID, s.Epoch, s.Life, knew)
 		}

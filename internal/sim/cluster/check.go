@@ -328,8 +328,8 @@ func (j *Judge) below(s *shadowLog, _ *ledger, _ *writtenBatch) string {
 // wrote judges a batch that nobody held before: the leader of its epoch wrote it (OneWriter).
 func (j *Judge) wrote(m *Machine, h *Held, l *ledger, w *writtenBatch) {
 	e, err := h.Part.LeaderEpoch()
-	if by, served := l.servers[w.Epoch]; served && by.ID == m.ID && by.Life < m.Life && m.kept[h.ID] != nil {
-		return // the process that led wrote it and ended, in the middle of the append: a marker's, into two files
+	if j.wroteBeforeCrash(m, l, w.Epoch) {
+		return
 	}
 	if err != nil || e != w.Epoch {
 		j.fail("OneWriter", "%s %s: %s is new, and this broker doesn't lead in its epoch (%d, %v)", m.Name, h.Part.Name(), w.Batch, e, err)
@@ -343,8 +343,8 @@ func (j *Judge) once(by map[types.LeaderEpoch]Server, e types.LeaderEpoch, m *Ma
 	epoch, registered := m.Node.Broker().BrokerEpoch()
 	now := Server{m.ID, epoch, m.Life}
 	before, known := by[e]
-	if known && !registered && before.ID == m.ID && before.Life == m.Life {
-		return // its registration has just gone, and its shards haven't heard of it: still the one that led
+	if known && JustExpired(j.c.Kernel, before, now, registered) {
+		return
 	}
 	if !known {
 		by[e] = now
@@ -401,7 +401,7 @@ func (j *Judge) keeps(l *ledger, s *shadowLog, w *writtenBatch) bool {
 			found = slices.ContainsFunc(keysOf(s.Batches[i].Raw), func(k string) bool { return k == key })
 		}
 		if !found {
-			return l.isAborted(w) // compaction keeps nothing of it
+			return j.c.Kernel.Exempts(kernel.RemovedByCompaction, l.isAborted(w)) // compaction keeps nothing of it
 		}
 	}
 	return true
@@ -438,7 +438,7 @@ func (j *Judge) exposed(m *Machine, h *Held, v log.View) {
 
 // promise takes note that a batch must be kept: a leader of the epoch in has promised it.
 func (j *Judge) promise(l *ledger, w *writtenBatch, how string, in types.LeaderEpoch) {
-	if w == nil || l.isPast(max(in, w.Epoch)) {
+	if w == nil || j.isDeposed(l, max(in, w.Epoch)) {
 		return
 	}
 	if l.committed[w.Base] == w {
@@ -472,7 +472,7 @@ func (j *Judge) Acked(m *Machine, id meta.PartitionID, base types.Offset, raw []
 	}
 	i := h.Index(base)
 	if i >= len(h.Batches) || h.Batches[i].Base != base || !workload.SameBatch(raw, h.Batches[i].Raw) {
-		if !l.compacted && base >= h.Start {
+		if base >= h.Start && !j.c.Kernel.Exempts(kernel.RemovedByCompaction, l.compacted) {
 			j.fail("AckedIsKept", "%s %s: acknowledged a batch at %d that its log doesn't hold", m.Name, h.Part.Name(), base)
 		}
 		return

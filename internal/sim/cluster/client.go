@@ -217,7 +217,7 @@ func (r *reader) answered(m *Machine, out api.ReadResult, raw []byte, err error)
 	}
 	switch {
 	case out.HasDiverging || isOutOfRange(err):
-		if l.unclean < 0 && !r.c.Options.Compacted && r.at >= l.starts.legal {
+		if !r.k.Exempts(kernel.PositionInvalidated, l.unclean >= 0 || r.c.Options.Compacted || r.at < l.starts.legal) {
 			r.c.Check.fail("ConsumerSeesStable", "%s at %d (last epoch %d) is told by %s that its log differs (%v, %v), and no unclean election came", r.who(), r.at, r.last, m.Name, out.Diverging, err)
 		}
 		r.k.Probe("consumer: truncated")

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 )
 
 // What groups of the new protocol are judged by. A member's partitions are its own from when
@@ -162,7 +163,7 @@ func (j *Judge) noteRejoin(b beat, id string, epoch int32) {
 	gone, fenced := l.gone[id]
 	lostRecords := j.ledger(j.c.offsetsPartition(b.g.group)).unclean >= 0
 	if fenced && lostRecords && b.epoch == consumer.JoinEpoch && gone.said <= b.came && epoch <= gone.epoch {
-		j.c.Kernel.Probe("consumer member: rejoins in a reused epoch")
+		j.c.Kernel.Probe(kernel.MemberEpochReused.Probe())
 		l.gone[id] = goneMember{epoch - 1, gone.said}
 	}
 }
@@ -278,5 +279,5 @@ func (j *Judge) judgeCommit(m *Machine, c *memberCommit, codes []errcode.Code) {
 // mayReset reports whether a member may have been told to begin a partition elsewhere.
 func (j *Judge) mayReset(topic types.TopicID, number int32) bool {
 	l := j.ledger(meta.PartitionID{Topic: topic, Number: number})
-	return l.unclean >= 0 || l.deleted || l.starts.legal > 0
+	return j.c.Kernel.Exempts(kernel.PositionInvalidated, l.unclean >= 0 || l.deleted || l.starts.legal > 0)
 }

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 )
 
 // groupLedger is what the checkers know of one group.
@@ -69,7 +70,7 @@ func (j *Judge) forgetGroups(id meta.PartitionID) {
 // owner in a generation (OneOwner).
 func (j *Judge) assigned(m *Machine, groupID string, generation int32, id string, parts []int32) {
 	g := j.group(groupID)
-	if in, ok := j.coordinates(m, groupID, "assigns"); !ok || j.ledger(j.c.offsetsPartition(groupID)).isPast(in) {
+	if in, ok := j.coordinates(m, groupID, "assigns"); !ok || j.isDeposed(j.ledger(j.c.offsetsPartition(groupID)), in) {
 		return
 	}
 	owners := g.owners[generation]
@@ -113,7 +114,7 @@ func (j *Judge) commitArrives(groupID string, offsets []group.CommitOffset) (don
 func (j *Judge) offsetsCommitted(m *Machine, groupID string, offsets []group.CommitOffset, codes []errcode.Code) {
 	g := j.group(groupID)
 	epoch, ok := j.coordinates(m, groupID, "acknowledges a commit")
-	if !ok || j.ledger(j.c.offsetsPartition(groupID)).isPast(epoch) {
+	if !ok || j.isDeposed(j.ledger(j.c.offsetsPartition(groupID)), epoch) {
 		return
 	}
 	for i, o := range offsets {
@@ -178,14 +179,14 @@ func (j *Judge) foundIn(groupID string, e group.OffsetEntry, now types.TopicID) 
 // notAhead demands that a committed offset lies within what consumers could read.
 func (j *Judge) notAhead(m *Machine, groupID string, c *groupCommit) {
 	l := j.ledger(meta.PartitionID{Topic: c.of, Number: c.partition})
-	if c.of != j.c.Topic || l.unclean >= 0 || l.deleted {
+	if c.of != j.c.Topic || l.deleted {
 		return
 	}
 	end := types.Offset(0)
 	if l.top != nil {
 		end = l.top.Next
 	}
-	if c.offset > end {
+	if c.offset > end && !j.c.Kernel.Exempts(kernel.PositionInvalidated, l.unclean >= 0) {
 		j.fail("GroupNotAhead", "%s tells %v for %s; partition %d was never readable beyond %d", m.Name, c, groupID, c.partition, end)
 	}
 }

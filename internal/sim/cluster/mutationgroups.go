@@ -27,7 +27,7 @@ func serviceMutations() []*kernel.Mutation {
 				o.Compacted, o.Unclean, o.SlowMessage = false, false, 0.2
 				o.Rates = map[string]float64{"write": 300, "delete-records": 40, "elect-preferred": 30, "restart-cleanly": 6, "cut-link": 6}
 			}}},
-		{Name: "delete-unstored", Rule: "R32: a deletion of records is acknowledged before the log start is checkpointed", Finds: []string{"DeletedIsGone"},
+		{Name: "delete-unstored", Rule: "R32: a deletion of records is acknowledged before the log start is checkpointed", Finds: []string{"DeletedIsGone"}, FirstSeed: 50,
 			Change: &Mutation{Rules: broker.VirtualRules{VolatileLogStart: true}, adjust: func(o *Options) {
 				o.Compacted, o.Unclean = false, false
 				o.Rates = map[string]float64{"write": 300, "delete-records": 40, "elect-preferred": 30, "crash": 12}

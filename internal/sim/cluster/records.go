@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 )
 
 // Stored looks at what the store holds after a call to it; false if nothing has changed.
@@ -135,7 +136,7 @@ func (j *Judge) elected(l *ledger, old, rec *meta.PartitionRecord) {
 	}
 	if old.Restored && !old.UncleanOnce {
 		j.c.Kernel.Probe("election: after a restore")
-		if !j.keepsOne(l.before) { // whoever held it all has lost bytes: the best log that is left leads
+		if j.c.Kernel.Exempts(kernel.LostInRestore, !j.keepsOne(l.before)) { // whoever held it all has lost bytes: the best log that is left leads
 			j.promiseEnds(l, rec)
 		}
 		return // all replicas have told what they hold: the best of them leads
@@ -153,7 +154,7 @@ func (j *Judge) elected(l *ledger, old, rec *meta.PartitionRecord) {
 		j.fail("UncleanNotAllowed", "partition %d: broker %d (registration %d) is elected in epoch %d; in sync were %v, eligible %v", l.id.Number, rec.Leader, rec.LeaderBrokerEpoch, rec.LeaderEpoch, old.ISR, old.ELR)
 		return
 	}
-	j.c.Kernel.Probe("election: unclean")
+	j.c.Kernel.Probe(kernel.UncleanElection.Probe())
 	j.promiseEnds(l, rec)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
+	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
 )
 
@@ -27,7 +28,7 @@ func (j *Judge) allReturned(old *meta.PartitionRecord) bool {
 func (j *Judge) recovered(l *ledger, old, rec *meta.PartitionRecord) {
 	j.c.Kernel.Probe("election: recovery after a crash")
 	leader := j.logOf(l, meta.ISRMember{ID: rec.Leader})
-	if leader == nil || j.lives[rec.LeaderBrokerEpoch].n != j.c.Machine(rec.Leader).Life {
+	if j.c.Kernel.Exempts(kernel.LostInCrash, leader == nil || j.lives[rec.LeaderBrokerEpoch].n != j.c.Machine(rec.Leader).Life) {
 		j.promiseEnds(l, rec) // it crashed again after its report
 		return
 	}
@@ -45,7 +46,7 @@ func (j *Judge) recovered(l *ledger, old, rec *meta.PartitionRecord) {
 			}
 		}
 	}
-	if lost {
+	if j.c.Kernel.Exempts(kernel.LostInCrash, lost) {
 		j.promiseEnds(l, rec)
 	}
 }

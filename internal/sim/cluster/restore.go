@@ -209,8 +209,7 @@ func (c *Cluster) deleteAll() error {
 // folders are set aside and told.
 func (j *Judge) metadataBack(b *metadataBackup) {
 	for id, l := range j.ledgers {
-		if b != nil && l.record != nil && !sameReplicas(b.replicas[id], l.record) {
-			j.c.Kernel.Probe("restore: other replicas than in the backup")
+		if j.c.Kernel.Exempts(kernel.LostInRestore, b != nil && l.record != nil && !sameReplicas(b.replicas[id], l.record)) {
 			clear(l.committed)
 			l.top = nil
 			l.unclean = j.c.Kernel.Now
@@ -255,6 +254,11 @@ func (j *Judge) started(m *Machine) {
 		return
 	}
 	m.toldBack = true
+	j.startedAfterRollback(m)
+}
+
+// startedAfterRollback fails unless the node had no means to detect the rollback.
+func (j *Judge) startedAfterRollback(m *Machine) {
 	switch {
 	case m.followedTo <= j.c.restores.to:
 		j.c.Kernel.Probe("restore: a node starts that knew nothing newer")
@@ -266,7 +270,9 @@ func (j *Judge) started(m *Machine) {
 	default:
 		j.fail("MetadataWentBack", "%s serves on metadata that was put back to revision %d, and was at %d when it read it; its folder had followed it to %d",
 			m.Name, j.c.restores.to, m.bootedOn, m.followedTo)
+		return
 	}
+	j.c.Kernel.Probe(kernel.RollbackUndetected.Probe())
 }
 
 // followedNotes are the files in which a folder notes how far it has followed the metadata:

@@ -46,7 +46,7 @@ func (j *Judge) startMoved(m *Machine, h *Held, v log.View, start, end types.Off
 		}
 	case v.LogStart < start:
 		// An empty log goes down to the batch that the leader's log start lies in.
-		if v.LogEnd > start && start < end && l.unclean < 0 {
+		if v.LogEnd > start && start < end && !j.c.Kernel.Exempts(kernel.LogStartLowered, l.unclean >= 0) {
 			bad("it falls")
 		}
 	case h.Part.IsFollowing() && v.LogStart <= l.starts.legal:
@@ -68,7 +68,7 @@ func (j *Judge) startMoved(m *Machine, h *Held, v log.View, start, end types.Off
 // after an unclean election, and promises less, doesn't renew what that one took.
 func (j *Judge) staysDeleted(m *Machine, h *Held, l *ledger) {
 	for _, d := range l.starts.deleted {
-		if h.Start < d.low && slices.Contains(d.by, m.ID) && l.unclean < d.at {
+		if h.Start < d.low && slices.Contains(d.by, m.ID) && !j.c.Kernel.Exempts(kernel.LogStartLowered, l.unclean >= d.at) {
 			j.fail("DeletedIsGone", "%s %s: leads with log start %d; records below %d were deleted on every in-sync replica", m.Name, h.Part.Name(), h.Start, d.low)
 			return
 		}

@@ -68,7 +68,7 @@ var knownClusterProbes = []string{
 	"member: coordinator loads", "member: illegal generation", "member: out of range", "member: timed out",
 	"operator: metadata recovered in place", "operator: metadata restored from a file", "operator: records deleted on every in-sync replica",
 	"restore: a node starts that knew nothing newer", "restore: a node starts again on metadata that it found when it knew nothing newer", "vault: full, uncommitted records dropped",
-	"election: unclean", "end: replicas are equal", "follower: divergence", "network: message lost", "network: request timed out",
+	kernel.UncleanElection.Probe(), "end: replicas are equal", "follower: divergence", "network: message lost", "network: request timed out",
 	"operator: topic made again", "election: recovery after a crash", "producer: begins anew", "producer: timed out",
 	"producer: NOT_ENOUGH_REPLICAS", "producer: KAFKA_STORAGE_ERROR",
 	"store: late transaction applied", "store: outcome unknown", "store: watch compacted", "store: watch lags",

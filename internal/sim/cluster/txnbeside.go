@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 )
 
 // Transactions beside what takes records away or back: retention and DeleteRecords,
@@ -45,7 +46,7 @@ func (j *txnJudge) keptWhole() {
 	for _, m := range j.w.Cluster.Machines {
 		for _, h := range m.Parts {
 			l := j.w.Cluster.Check.ledger(h.ID)
-			if h.ID.Topic != j.w.Cluster.Topic || l.unclean >= 0 {
+			if h.ID.Topic != j.w.Cluster.Topic || j.w.k.Exempts(kernel.TransactionLost, l.unclean >= 0) {
 				continue
 			}
 			j.keysKept(m, h, j.newestOf(l))

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 	"tidemark/internal/wire"
 )
 
@@ -153,7 +154,7 @@ func (j *txnJudge) Initialised(m *Machine, x *TxnClient, r *kmsg.InitProducerIDR
 	}
 	pid := types.ProducerID(r.ProducerID)
 	key := ProducerEpoch{pid, r.ProducerEpoch}
-	if other := j.given[key]; other != nil && other != x && j.isOwn(x, key) {
+	if other := j.given[key]; other != nil && other != x && !j.w.k.Exempts(kernel.ProducerEpochReused, !j.isOwn(x, key)) {
 		j.fail("ProducerFenced", "%s gives %s epoch %d of producer %d, which %s was given before", m.Name, x.Who(), r.ProducerEpoch, pid, other.Who())
 		return
 	}
@@ -167,7 +168,7 @@ func (j *txnJudge) Initialised(m *Machine, x *TxnClient, r *kmsg.InitProducerIDR
 func (j *txnJudge) Acknowledged(m *Machine, t *TransactionRun, p int32, base types.Offset, raw []byte) {
 	id := meta.PartitionID{Topic: j.w.Cluster.wantTopic, Number: p}
 	if j.isLost(t.ID) && isRepeated(m.Held(id), base, raw, func(other []byte) bool { return j.runOf(other) != t }) {
-		j.w.k.Probe("transaction: a producer's epoch was given again after an unclean election")
+		j.w.k.Probe(kernel.ProducerEpochReused.Probe())
 		return
 	}
 	j.w.Cluster.Check.Acked(m, id, base, raw)
@@ -260,7 +261,7 @@ func (j *txnJudge) wrote(w *writtenBatch) {
 	if h.IsControl() {
 		return
 	}
-	if e := j.epochs[h.ProducerID]; e != nil && h.ProducerEpoch < e.epoch && !j.isLost(e.to.ID) {
+	if e := j.epochs[h.ProducerID]; e != nil && h.ProducerEpoch < e.epoch && !j.w.k.Exempts(kernel.ProducerEpochReused, j.isLost(e.to.ID)) {
 		j.fenced[w] = fmt.Sprintf("producer %d wrote in epoch %d at %v; %s had been given epoch %d at %v",
 			h.ProducerID, h.ProducerEpoch, j.w.k.Now.Round(time.Millisecond), e.to.Who(), e.epoch, e.at.Round(time.Millisecond))
 	}
@@ -293,7 +294,7 @@ func (j *txnJudge) readable(l *ledger) {
 
 // joins judges a batch of a transaction.
 func (j *txnJudge) joins(l *ledger, part *txnPart, w *writtenBatch, pid types.ProducerID) {
-	if why, ok := j.fenced[w]; ok && l.unclean < 0 { // an unclean election may have taken what fenced it
+	if why, ok := j.fenced[w]; ok && !j.w.k.Exempts(kernel.TransactionLost, l.unclean >= 0) { // an unclean election may have taken what fenced it
 		j.fail("ProducerFenced", "%s: %s is readable: %s", j.w.Cluster.Check.nameOf(l.id), w.Batch, why)
 		return
 	}
@@ -377,8 +378,7 @@ func (j *txnJudge) openEnds(image *meta.Image) string {
 				continue
 			}
 			why := fmt.Sprintf("%s of broker %d is stable up to %d, readable up to %d", c.Check.nameOf(p.ID), id, v.LastStable, v.HighWatermark)
-			if len(j.lost) > 0 || c.Check.ledger(p.ID).unclean >= 0 {
-				j.w.k.Probe("transaction: open for ever after an unclean election")
+			if j.mayStayOpen(c.Check.ledger(p.ID)) {
 				continue
 			}
 			return j.endsInTime(why)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 )
 
 // What still holds of transactions where an unclean election has taken records.
@@ -74,11 +75,13 @@ func (j *txnJudge) isOwn(x *TxnClient, e ProducerEpoch) bool {
 }
 
 // isSound reports whether the coordinator knows all of a transaction.
-func (j *txnJudge) isSound(t *TransactionRun) bool { return j.isOwn(t.By, t.In) }
+func (j *txnJudge) isSound(t *TransactionRun) bool {
+	return !j.w.k.Exempts(kernel.TransactionLost, !j.isOwn(t.By, t.In))
+}
 
 // isWhole reports whether nothing of a transaction was lost, in a partition or by its coordinator.
 func (j *txnJudge) isWhole(l *ledger, t *TransactionRun) bool {
-	return j.isSound(t) && t.Began > l.unclean
+	return j.isSound(t) && !j.w.k.Exempts(kernel.TransactionLost, t.Began <= l.unclean)
 }
 
 // committedFrom is the first promised batch from an offset on, nil if there is none.

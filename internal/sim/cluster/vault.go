@@ -56,8 +56,7 @@ func (j *Judge) opened(m *Machine, h *Held, l *ledger) {
 	}
 	for i := range old.batches {
 		b := &old.batches[i]
-		durable := !old.lostPower || b.Next <= old.synced
-		if !durable || b.Next <= max(h.Start, l.starts.legal) && h.Start <= old.end || h.Has(b) {
+		if b.Next <= max(h.Start, l.starts.legal) && h.Start <= old.end || h.Has(b) || j.lostUnsynced(old, b) {
 			continue
 		}
 		j.mustBeKept(m, h, b, fmt.Sprintf("it was durable (log [%d, %d), synced to %d) when the process ended", old.start, old.end, old.synced))
@@ -124,11 +123,11 @@ func (j *Judge) mustBeKept(m *Machine, h *Held, b *workload.Batch, why string) {
 
 // droppedRightly demands that a record which anybody was promised is never dropped unkept (R29).
 func (j *Judge) droppedRightly(m *Machine, h *Held, b *workload.Batch) {
-	w := j.ledger(h.ID).committed[b.Base]
-	if w == nil || w.Epoch != b.Epoch || j.inVault(m, m.Node.Broker().Vault(), h.ID, b.Raw) {
+	l := j.ledger(h.ID)
+	if j.mayDrop(l, b) || j.inVault(m, m.Node.Broker().Vault(), h.ID, b.Raw) {
 		return
 	}
-	j.fail("VaultComplete", "%s %s: %s was %s and is dropped unkept by a full vault (R29)", m.Name, h.Part.Name(), b, w.how)
+	j.fail("VaultComplete", "%s %s: %s was %s and is dropped unkept by a full vault (R29)", m.Name, h.Part.Name(), b, l.committed[b.Base].how)
 }
 
 // inVault looks for a batch in a machine's vault.

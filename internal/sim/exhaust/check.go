@@ -302,15 +302,18 @@ func (x *step) checkAcked() {
 			x.problemf("AckedIsKept", "no log and no vault has %s, which was acknowledged", printed([]modellog.Record{a.Record}))
 			return
 		}
-		if a.excused {
-			continue
-		}
 		k := &x.s.c[a.cluster]
 		l := k.leaderIndex()
 		if l < 0 || k.nodes[l].rev != k.rev || !k.nodes[l].serves() {
 			continue
 		}
 		if n := k.nodes[l]; a.Offset >= n.log.Start && !n.holds(a.Record) {
+			if a.excused {
+				if x.w.exempted != nil {
+					x.w.exempted.Add(1)
+				}
+				continue
+			}
 			x.problemf("AckedIsKept", "%s serves without %s, which was acknowledged", name(a.cluster, l), printed([]modellog.Record{a.Record}))
 			return
 		}

@@ -50,8 +50,10 @@ type Result struct {
 	Beyond   int64
 	// Exhausted: no state has a successor that was not seen.
 	Exhausted bool
-	Took      time.Duration
-	Story     *Story // the shortest counterexample, nil if there is none
+	// Exempted counts the checks in which a leader rightly lacked an acknowledged record.
+	Exempted int64
+	Took     time.Duration
+	Story    *Story // the shortest counterexample, nil if there is none
 }
 
 // entry is one state in the tree of steps: the step that leads to it, and how
@@ -119,6 +121,7 @@ func look(s Search, w *world) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.exempted = new(atomic.Int64)
 	x := &searcher{Search: s, w: w, began: time.Now(), first: first, branches: []*branch{{}}}
 	x.Jobs = max(x.Jobs, 1)
 	x.visited.add(fingerprintOf(newEncoder().encode(first)))
@@ -147,7 +150,7 @@ func (x *searcher) run() *Result {
 		}
 		x.split()
 	}
-	out.Took = time.Since(x.began)
+	out.Took, out.Exempted = time.Since(x.began), x.w.exempted.Load()
 	if x.story != nil {
 		out.Story = x.story
 		out.Story.tell(x.w, x.first)

@@ -100,5 +100,6 @@ func (r *Result) Summary() string {
 	case r.Partial:
 		s += fmt.Sprintf(" (%d of them of the next depth, which was not finished)", r.Beyond)
 	}
+	s += fmt.Sprintf("; %d exemptions for records that an unclean election or a role change gave up", r.Exempted)
 	return s + fmt.Sprintf("; %v, %.0f states/s, chance of a missed state below %.1e", r.Took.Round(100*time.Millisecond), float64(seen)/r.Took.Seconds(), CollisionChance(seen))
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
@@ -24,6 +25,8 @@ type world struct {
 
 	rules rules
 	mute  map[string]bool
+	// exempted is Result.Exempted; nil outside a search.
+	exempted *atomic.Int64
 }
 
 // The beginnings of worlds.

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/sim/cluster"
+	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
 )
 
@@ -244,9 +245,7 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 					break
 				}
 				g.committed |= 1 << s.c.Number
-				if e < s.givenUp[g] {
-					// A former leader that has not seen the adoption cannot renew the promise.
-					s.a.w.k.Probe("former leader serves records that an adoption gave up")
+				if s.isGivenUp(g, e) {
 					continue
 				}
 				s.promise(h.ID, g)
@@ -269,7 +268,7 @@ func (s *siteJudge) marks(m *cluster.Machine, h *cluster.Held, l *siteLog, v log
 }
 
 func (s *siteJudge) promise(id meta.PartitionID, g *grain) {
-	if s.isAboveCut(id, g) {
+	if s.a.w.k.Exempts(kernel.AboveFailoverPoint, s.isAboveCut(id, g)) {
 		return // who leads until it hears of the promotion may show it still
 	}
 	p := s.promised[id]
@@ -294,7 +293,7 @@ func (s *siteJudge) Acked(m *cluster.Machine, id meta.PartitionID, base types.Of
 		}
 	}
 	// A duplicate's offset may lie below what compaction or the log start have left.
-	if base >= l.start && !s.a.w.o.Compacted {
+	if base >= l.start && !s.a.w.k.Exempts(kernel.RemovedByCompaction, s.a.w.o.Compacted) {
 		s.a.fail("AckedIsKept", "%s %s: acknowledged a batch at %d that its log doesn't hold", m.Name, h.Part.Name(), base)
 	}
 }
@@ -416,19 +415,19 @@ func (s *siteJudge) unseen(m *cluster.Machine, h *cluster.Held, g *grain) bool {
 	if hd, err := batch.ParseHeader(g.raw); err == nil && hd.IsControl() && s.a.w.authors != nil {
 		if rec := s.records[h.ID]; rec != nil && len(rec.Promotions) > 0 {
 			g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
-			s.a.w.k.Probe("marker found after a crash")
+			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
 			return true
 		}
 	}
 	if hd, err := batch.ParseHeader(g.raw); err == nil && s.a.w.crossings != nil && isEnd(&hd, g.parent) {
 		g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
-		s.a.w.k.Probe("marker found after a crash")
+		s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
 		return true
 	}
 	for _, at := range s.a.attempts[bodySum(g.raw)] {
 		if at.m == m && at.part == h.ID {
 			g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
-			s.a.w.k.Probe("write found after a crash")
+			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
 			return true
 		}
 	}
@@ -443,8 +442,7 @@ func (s *siteJudge) oneWriter(m *cluster.Machine, h *cluster.Held, g *grain) {
 	switch {
 	case !known:
 		s.a.writers[key] = now
-	case known && !registered && before.site == now.site && before.ID == m.ID && before.Life == m.Life:
-		// its registration has just gone, and its shards haven't heard of it
+	case before.site == now.site && cluster.JustExpired(s.a.w.k, before.Server, now.Server, registered):
 	case before != now:
 		s.a.fail("OneWriter", "%s: broker %d of site %d (registration %d, life %d) and %s (registration %d, life %d) both write in epoch %d on timeline %s",
 			h.Part.Name(), before.ID, before.site, before.Epoch, before.Life, m.Name, now.Epoch, now.Life, g.epoch, g.timeline)
@@ -466,8 +464,8 @@ func (s *siteJudge) copied(m *cluster.Machine, h *cluster.Held, l *siteLog, g *g
 	if far == nil || g.isCommitted(far) {
 		return
 	}
-	if len(rec.Mirror.Before) > 0 && g.next <= rec.Mirror.EndBefore {
-		return // read back from the vault by an abandon
+	if s.isRestored(rec.Mirror, g) {
+		return
 	}
 	s.a.fail("MirrorPrefix", "%s %s: %s was never committed at %s (log: %v)", m.Name, h.Part.Name(), g, far.clusterID(), tail(l.seq))
 }
@@ -551,7 +549,7 @@ func (s *siteJudge) gone(m *cluster.Machine, h *cluster.Held, l *siteLog, old []
 		return
 	}
 	if first {
-		if b := s.before[logKey(m, h.ID)]; b == nil || b.lostPower {
+		if b := s.before[logKey(m, h.ID)]; s.a.w.k.Exempts(kernel.UnsyncedAtPowerLoss, b == nil || b.lostPower) {
 			return // what was not synced may be gone
 		}
 	}
@@ -575,7 +573,7 @@ func (s *siteJudge) jumped(m *cluster.Machine, h *cluster.Held, l *siteLog, oldE
 	if rec == nil || rec.Leader != m.ID || rec.Mirror == nil || rec.Writable || s.a.w.o.ContinueOverGap || oldEnd == 0 || l.start <= oldEnd {
 		return
 	}
-	if s.adoptedAt[h.ID] >= l.grewAt || s.a.accepted[s.c.ID+rec.Mirror.Name] >= l.grewAt {
+	if s.a.w.k.Exempts(kernel.GapAccepted, s.adoptedAt[h.ID] >= l.grewAt || s.a.accepted[s.c.ID+rec.Mirror.Name] >= l.grewAt) {
 		return
 	}
 	s.a.fail("NoSilentGap", "%s %s: the log ended at %d and begins at %d (R28)", m.Name, h.Part.Name(), oldEnd, l.start)
@@ -646,13 +644,13 @@ func (s *siteJudge) release(m *cluster.Machine, h *cluster.Held, l *siteLog, cut
 func (s *siteJudge) sourceShrank(id meta.PartitionID, rec *meta.PartitionRecord) bool {
 	f, ok := s.a.w.farOf(rec.Mirror.SourceClusterID).(tideFar)
 	if !ok {
-		return true
+		return s.a.w.k.Exempts(kernel.TruncatedLikeItsSource, true)
 	}
 	since := s.a.begun[s.c.ID+rec.Mirror.StartID]
 	if at, known := s.copies[id]; known {
 		since = min(since, at)
 	}
-	return f.c.judge.shrunk >= since
+	return s.a.w.k.Exempts(kernel.TruncatedLikeItsSource, f.c.judge.shrunk >= since)
 }
 
 // epochs is EpochHistory: an epoch begins at the log end at which its first batch

@@ -167,7 +167,7 @@ func (s *siteJudge) elected(id meta.PartitionID, old, rec *meta.PartitionRecord)
 			return
 		}
 	}
-	s.a.w.k.Probe("election: unclean")
+	s.a.w.k.Probe(kernel.UncleanElection.Probe())
 	s.a.w.k.Note(s.c.Prefix+"store", "partition %d: an unclean election ends what was promised", id.Number)
 	s.shrunk, s.uncleanly[id] = s.a.w.k.Now, true
 	delete(s.promised, id)
@@ -260,11 +260,8 @@ func (s *siteJudge) vaulted(m *cluster.Machine, h *cluster.Held, cut []*grain) {
 		if kept[keptKey(g.base, g.raw)] || s.a.w.o.Compacted && kept[fmt.Sprint(g.base)] {
 			continue
 		}
-		if s.a.w.o.VaultBytes >= 0 && g.committed == 0 {
-			continue // a full vault may drop what was never committed (R29)
-		}
-		if s.a.w.o.VaultBytes >= 0 && h.Part.IsFollowing() && s.keptElsewhere(m, h, g) {
-			continue // or what its leader has cut and kept: it lies above the leader's high watermark then
+		if s.mayDrop(g, func() bool { return h.Part.IsFollowing() && s.keptElsewhere(m, h, g) }) {
+			continue
 		}
 		s.a.fail("VaultComplete", "%s %s: %s was cut and is in no vault entry that survives a loss of power", m.Name, h.Part.Name(), g)
 		return
@@ -364,7 +361,7 @@ func (a *arbiter) compareGroup(c *site, m *cluster.Machine, name string) {
 // mirroredEnd is the log end of a partition that mirrors, or was promoted, and answers clients.
 func (a *arbiter) mirroredEnd(c *site, id meta.PartitionID) (types.Offset, bool) {
 	r := c.record(id)
-	if s := c.judge; r == nil || r.Mirror == nil || s.shrunk >= 0 && r.Writable || s.uncleanly[id] {
+	if s := c.judge; r == nil || r.Mirror == nil || a.w.k.Exempts(kernel.PositionInvalidated, s.shrunk >= 0 && r.Writable || s.uncleanly[id]) {
 		return 0, false
 	}
 	m := c.Machine(r.Leader)

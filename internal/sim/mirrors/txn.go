@@ -264,7 +264,7 @@ func (s *siteJudge) isAboveCut(id meta.PartitionID, g *grain) bool {
 func (s *siteJudge) wholeAt(topic types.TopicID, start string) {
 	fates := map[int]map[int32]cluster.Fate{}
 	for _, c := range s.a.w.sites {
-		if len(c.judge.uncleanly) > 0 {
+		if s.a.w.k.Exempts(kernel.TransactionLost, len(c.judge.uncleanly) > 0) {
 			return // what was lost may have been half of a transaction
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/follow"
-	"tidemark/internal/broker/repair"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"

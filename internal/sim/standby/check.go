@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/sim/kafkamodel"
+	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
 	"tidemark/internal/vault"
 )
@@ -252,7 +253,7 @@ func (k *checker) leftTheSource(c *copyPart, b *workload.Batch) bool {
 
 // mustBeKept asks the vault for a removed batch (VaultComplete).
 func (k *checker) mustBeKept(c *copyPart, s *shadow, b *workload.Batch, rec *meta.PartitionRecord, ev core.Event) {
-	if k.laterKept > 0 || k.w.node.vault.Usage().DroppedRecords > 0 {
+	if k.laterKept > 0 || k.w.k.Exempts(kernel.DroppedByFullVault, k.w.node.vault.Usage().DroppedRecords > 0) {
 		return // R29 let some go, and they are counted; the mutation's turn comes when it crashes
 	}
 	if !k.inVault(c, b.Raw) {

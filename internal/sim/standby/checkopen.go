@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"tidemark/internal/log"
+	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
 )
 
@@ -54,8 +55,8 @@ func (k *checker) opened(c *copyPart) {
 	s.served = 0
 	for i := range old {
 		b := &old[i]
-		durable := !lost || b.Next <= s.synced
-		if !durable || b.Next <= s.Start || s.Has(b) || k.w.node.vault.Usage().DroppedRecords > 0 {
+		if b.Next <= s.Start || s.Has(b) || k.w.k.Exempts(kernel.UnsyncedAtPowerLoss, lost && b.Next > s.synced) ||
+			k.w.k.Exempts(kernel.DroppedByFullVault, k.w.node.vault.Usage().DroppedRecords > 0) {
 			continue
 		}
 		if !k.inVault(c, b.Raw) {

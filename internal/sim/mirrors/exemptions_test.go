@@ -1,0 +1,92 @@
+package mirrors
+
+import (
+	"testing"
+	"time"
+
+	"tidemark/internal/broker"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/timeline"
+	"tidemark/internal/core/types"
+	"tidemark/internal/sim/cluster"
+	"tidemark/internal/sim/kernel"
+)
+
+// scene is one site's checker, with a batch at offset 0 of a partition on its first broker.
+type scene struct {
+	*siteJudge
+	m *cluster.Machine
+	h *cluster.Held
+	g *grain
+}
+
+func pick[T any](first bool, a, b T) T {
+	if first {
+		return a
+	}
+	return b
+}
+
+// exemptionCases report whether the checker lets something pass, within an exemption or just outside it.
+var exemptionCases = []struct {
+	exemption kernel.Exemption
+	passes    func(s scene, within bool) bool
+}{
+	{kernel.UncleanElection, func(s scene, within bool) bool {
+		s.promise(s.h.ID, s.g)
+		old := &meta.PartitionRecord{Leader: 2, ISR: []meta.ISRMember{{ID: pick[types.BrokerID](within, 2, 1), BrokerEpoch: 5}}}
+		s.elected(s.h.ID, old, &meta.PartitionRecord{Leader: 1, LeaderBrokerEpoch: 5})
+		s.keepsPromised(s.m, s.h, &siteLog{}, 1)
+		return true
+	}},
+	{kernel.AboveFailoverPoint, func(s scene, within bool) bool {
+		point := meta.PromotionRecord{EndBefore: 2, LogEnd: pick[types.Offset](within, 0, 1), PromotedEpoch: 1}
+		s.records[s.h.ID] = &meta.PartitionRecord{Promotions: []meta.PromotionRecord{point}}
+		s.promise(s.h.ID, s.g)
+		s.keepsPromised(s.m, s.h, &siteLog{}, 1)
+		return true
+	}},
+	{kernel.GapAccepted, func(s scene, within bool) bool {
+		s.records[s.h.ID] = &meta.PartitionRecord{Leader: s.m.ID, Mirror: &meta.MirrorState{Name: "m"}}
+		s.a.accepted[s.c.ID+"m"] = 5
+		s.jumped(s.m, s.h, &siteLog{start: 9, grewAt: pick(within, s.a.accepted[s.c.ID+"m"], 6)}, 1)
+		return true
+	}},
+	{kernel.DeposedLeader, func(s scene, within bool) bool {
+		s.givenUp[s.g] = 4
+		return s.isGivenUp(s.g, pick[types.LeaderEpoch](within, 3, 4))
+	}},
+	{kernel.WrittenBeforeCrash, func(s scene, within bool) bool {
+		s.a.attempts[bodySum(s.g.raw)] = []attempt{{m: pick(within, s.m, nil), part: s.h.ID}}
+		return s.unseen(s.m, s.h, s.g)
+	}},
+	{kernel.RestoredFromVault, func(s scene, within bool) bool {
+		state := &meta.MirrorState{EndBefore: pick[types.Offset](within, 1, 0)}
+		state.Before = append(state.Before, timeline.Entry{})
+		return s.isRestored(state, s.g)
+	}},
+	{kernel.DroppedByFullVault, func(s scene, within bool) bool {
+		s.a.w.o.VaultBytes, s.g.committed = 100, 1
+		return s.mayDrop(s.g, func() bool { return within })
+	}},
+	{kernel.TruncatedLikeItsSource, func(s scene, within bool) bool {
+		source := s.a.w.sites[1]
+		s.a.begun[s.c.ID+"start"], source.judge.shrunk = 5, pick[time.Duration](within, 5, 4)
+		return s.sourceShrank(s.h.ID, &meta.PartitionRecord{Mirror: &meta.MirrorState{SourceClusterID: source.ID, StartID: "start"}})
+	}},
+}
+
+func TestExemptionsAreCountedAndEndWhereTheyShould(t *testing.T) {
+	for _, c := range exemptionCases {
+		for _, within := range []bool{true, false} {
+			x, run := aCrossing(t)
+			x.w.o.Compacted, x.w.o.ContinueOverGap = false, false
+			site := x.w.sites[0]
+			s := scene{site.judge, site.Machines[0], &cluster.Held{Part: &broker.Partition{}}, &grain{next: 1, raw: batchOf(t, run)}}
+			passed := c.passes(s, within) && x.w.k.Failure == nil
+			if counted := x.w.k.Probes[c.exemption.Probe()] > 0; passed != within || counted != within {
+				t.Errorf("%s, within %v: passed %v, counted %v", c.exemption, within, passed, counted)
+			}
+		}
+	}
+}
