@@ -22,7 +22,15 @@ func (o Operations) Allows(operation int8) bool { return o == math.MinInt32 || o
 // TopicAccess is what the client may do with a topic, which need not exist.
 type TopicAccess struct {
 	Operations
+	// Replicas is the first partition's replication factor, and InSync the size of each ISR.
 	Replicas int16
+	InSync   []ReplicaCount
+}
+
+// ReplicaCount is the size of a partition's ISR and replica set.
+type ReplicaCount struct {
+	Partition        int32
+	InSync, Replicas int
 }
 
 // TopicAccess asks for the client's permissions on topics.
@@ -43,6 +51,9 @@ func (w Writer) TopicAccess(ctx context.Context, topics []string) (map[string]To
 		}
 		if len(t.Partitions) > 0 {
 			a.Replicas = int16(len(t.Partitions[0].Replicas))
+		}
+		for _, p := range t.Partitions {
+			a.InSync = append(a.InSync, ReplicaCount{p.Partition, len(p.ISR), len(p.Replicas)})
 		}
 		out[text(t.Topic)] = a
 	}

@@ -14,31 +14,38 @@ type NewTopic struct {
 	Name       string
 	Partitions int32
 	Replicas   int16
-	Configs    map[string]string
+	// Configs leaves out nil values.
+	Configs map[string]*string
 }
 
-// CreateTopic creates a topic, or only validates it. It returns the configs and replication factor in force.
-func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (NewTopic, error) {
+// TopicDefaults is what is in force for a new topic.
+type TopicDefaults struct {
+	Replicas int16
+	Configs  map[string]string
+}
+
+// CreateTopic creates a topic, or only validates it.
+func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (d TopicDefaults, err error) {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas}
 	for key, value := range t.Configs {
-		if value != "" {
-			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+		if value != nil {
+			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: value})
 		}
 	}
 	resp, err := sendWrite[*kmsg.CreateTopicsResponse](ctx, w, controller,
 		&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: w.brokerTimeout(), ValidateOnly: validateOnly})
 	if err != nil {
-		return t, err
+		return d, err
 	}
 	if len(resp.Topics) != 1 {
-		return t, incomplete("CreateTopics")
+		return d, incomplete("CreateTopics")
 	}
 	r := resp.Topics[0]
-	t.Replicas, t.Configs = r.ReplicationFactor, map[string]string{}
+	d.Replicas, d.Configs = r.ReplicationFactor, map[string]string{}
 	for _, c := range r.Configs {
-		t.Configs[c.Name] = text(c.Value)
+		d.Configs[c.Name] = text(c.Value)
 	}
-	return t, Rejection("create topic "+t.Name, Code(r.ErrorCode), r.ErrorMessage)
+	return d, Rejection("create topic "+t.Name, Code(r.ErrorCode), r.ErrorMessage)
 }
 
 // DeleteTopic deletes a topic by id, so that a repeat cannot hit its successor.
@@ -67,8 +74,8 @@ func (w Writer) GrowTopic(ctx context.Context, controller types.BrokerID, topic 
 	return Rejection("add partitions to "+topic, Code(resp.Topics[0].ErrorCode), resp.Topics[0].ErrorMessage)
 }
 
-// ConfigValues holds configs by topic, or under AllBrokers. An empty value means not set.
-type ConfigValues map[string]map[string]string
+// ConfigValues holds configs by topic, or under AllBrokers. A nil value means not set.
+type ConfigValues map[string]map[string]*string
 
 // AllBrokers stands for the cluster-wide dynamic broker configs.
 const AllBrokers = ""
@@ -90,9 +97,9 @@ func (w Writer) AlterConfigs(ctx context.Context, values ConfigValues, validateO
 		kind, _, _ := configResource(name)
 		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
 		for key, value := range configs {
-			c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value}
-			if value == "" {
-				c.Op, c.Value = kmsg.IncrementalAlterConfigOpDelete, nil
+			c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: value}
+			if value == nil {
+				c.Op = kmsg.IncrementalAlterConfigOpDelete
 			}
 			r.Configs = append(r.Configs, c)
 		}
@@ -130,10 +137,10 @@ func (w Writer) ConfigsAt(ctx context.Context, broker types.BrokerID, asked Conf
 		if r.ErrorCode != 0 {
 			return nil, Rejection("describe "+what, Code(r.ErrorCode), r.ErrorMessage)
 		}
-		out[r.ResourceName] = map[string]string{}
+		out[r.ResourceName] = map[string]*string{}
 		for _, c := range r.Configs {
 			if c.Source == own {
-				out[r.ResourceName][c.Name] = text(c.Value)
+				out[r.ResourceName][c.Name] = new(text(c.Value))
 			}
 		}
 	}

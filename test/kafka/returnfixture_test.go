@@ -31,6 +31,10 @@ type roundTrip struct {
 }
 
 func newRoundTrip(t testing.TB, kafka string, nodes int) *roundTrip {
+	return newRoundTripOf(t, binary(t), kafka, nodes)
+}
+
+func newRoundTripOf(t testing.TB, bin, kafka string, nodes int) *roundTrip {
 	r := &roundTrip{t: t, ctx: testContext(t, 30*time.Minute), kafka: kafka}
 	var addresses []string
 	for id := 1; id <= nodes; id++ {
@@ -42,7 +46,10 @@ func newRoundTrip(t testing.TB, kafka string, nodes int) *roundTrip {
 		if id > 1 {
 			args = append(args, "--join", r.nodes[0].http)
 		}
-		r.nodes = append(r.nodes, startNode(t, "serve", args...))
+		n := newNode(t, "serve", args...)
+		n.Bin, r.nodes = bin, append(r.nodes, n)
+		n.start()
+		n.waitReady()
 		addresses = append(addresses, r.nodes[id-1].kafka)
 	}
 	var err error

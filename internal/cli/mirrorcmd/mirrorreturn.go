@@ -46,6 +46,7 @@ type mirrorReturnCmd struct {
 	Topic              []string      `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
 	Append             []string      `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string      `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
+	AllowExpiry        []string      `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string      `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
 	SourceConfig       string        `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
 	ReplicationFactor  int16         `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
@@ -61,7 +62,7 @@ type mirrorReturnCmd struct {
 }
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
-	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, To: c.To, ReplicationFactor: c.ReplicationFactor,
+	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, To: c.To, ReplicationFactor: c.ReplicationFactor,
 		KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
 )
 
 func printLines(s cmdenv.Streams, prefix string, lines ...string) {
@@ -19,13 +20,13 @@ func printLines(s cmdenv.Streams, prefix string, lines ...string) {
 
 // printPlan uses standard output only if the plan is the command's result.
 func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, p status.ReturnPlan) (err error) {
-	topics := cmdenv.Table{Columns: []string{"TOPIC", "MODE", "PARTITIONS", "RECORDS", "BYTES", "GAPS", "KAFKA-TAIL"}}
+	topics := cmdenv.Table{Columns: []string{"TOPIC", "MODE", "PARTITIONS", "RECORDS", "BYTES", "GAPS", "KAFKA-TAIL", "DUE"}}
 	if p.Resumes {
 		topics.WideFrom = 3 // the backlog is not measured again
 	}
 	for _, t := range p.Topics {
 		topics.Rows = append(topics.Rows, []string{t.Topic, cmp.Or(t.Mode, "CHOOSE"), fmt.Sprint(t.Partitions), fmt.Sprint(t.Records),
-			cmdenv.BytesText(t.Bytes), fmt.Sprint(t.Gaps), fmt.Sprint(t.TailRecords)})
+			cmdenv.BytesText(t.Bytes), fmt.Sprint(t.Gaps), fmt.Sprint(t.TailRecords), fmt.Sprint(t.DueRecords)})
 	}
 	if c.DryRun || len(p.Blockers) > 0 {
 		err = c.Print(s.Out, p, func() cmdenv.Table { return topics })
@@ -50,7 +51,7 @@ func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
 	where := map[meta.ReturnSetting][]string{}
 	for _, t := range append([]status.ReturnTopicPlan{{Topic: "all brokers", Settings: p.Settings}}, p.Topics...) {
 		for _, s := range t.Settings {
-			if where[s] == nil && (s.Before != s.During || s.Before != s.After) {
+			if where[s] == nil && writeback.Changes(s) {
 				order = append(order, s)
 			}
 			where[s] = append(where[s], t.Topic)
@@ -58,7 +59,7 @@ func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
 	}
 	out := cmdenv.Table{Columns: []string{"KAFKA-SETTING", "NOW", "DURING", "AFTER", "ON"}}
 	for _, s := range order {
-		out.Rows = append(out.Rows, []string{s.Key, cmp.Or(s.Before, "default"), cmp.Or(s.During, "default"), cmp.Or(s.After, "default"), verdict.Names(where[s])})
+		out.Rows = append(out.Rows, []string{s.Key, writeback.Text(s, writeback.Before), writeback.Text(s, writeback.During), writeback.Text(s, writeback.After), verdict.Names(where[s])})
 	}
 	return out
 }

@@ -69,12 +69,17 @@ type Return struct {
 	Notes     []string     `json:"notes,omitempty"`
 }
 
-// ReturnSetting is a Kafka config before, during and after a return. Empty means not set.
+// ReturnSetting is a Kafka config before, during and after a return. An empty value means not
+// set, unless its flag says that the config is set to the empty string.
 type ReturnSetting struct {
 	Key    string `json:"key"`
 	Before string `json:"before,omitempty"`
 	During string `json:"during,omitempty"`
 	After  string `json:"after,omitempty"`
+
+	EmptyBefore bool `json:"emptyBefore,omitempty" level:"6"`
+	EmptyDuring bool `json:"emptyDuring,omitempty" level:"6"`
+	EmptyAfter  bool `json:"emptyAfter,omitempty" level:"6"`
 }
 
 // ReturnTopic is the plan for one topic.
@@ -87,6 +92,8 @@ type ReturnTopic struct {
 	Promotions int    `json:"promotions,omitempty"`
 	Mode       string `json:"mode"`
 	Replicas   int16  `json:"replicas,omitempty"`
+	// MayExpire is set if the operator accepted that Kafka deletes records which this cluster would keep.
+	MayExpire bool `json:"mayExpire,omitempty" level:"6"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
@@ -103,6 +110,8 @@ type ReturnPartition struct {
 	Trim  types.Offset `json:"trim,omitempty"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
+	// Room, if positive, is how many bytes may follow Goal before retention.bytes deletes live keys.
+	Room int64 `json:"room,omitempty" level:"6"`
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`

@@ -25,20 +25,22 @@ type Survey struct {
 	// TailRecords and TailBytes measure what only Kafka has.
 	TailRecords, TailBytes int64
 	Backlog                Backlog
+	// Forecast is nil if none was requested.
+	Forecast *Forecast
 	// LogBytes is the size of the local log.
 	LogBytes int64
 }
 
 // Backlog measures the records to be written.
 type Backlog struct {
-	Records, Bytes, Gaps, LargestBatch int64
-	Transactional                      bool
+	Records, Bytes, Gaps int64
+	Transactional        bool
 }
 
 // Add includes another backlog.
 func (b *Backlog) Add(o Backlog) {
 	b.Records, b.Bytes, b.Gaps = b.Records+o.Records, b.Bytes+o.Bytes, b.Gaps+o.Gaps
-	b.LargestBatch, b.Transactional = max(b.LargestBatch, o.LargestBatch), b.Transactional || o.Transactional
+	b.Transactional = b.Transactional || o.Transactional
 }
 
 // Shared is the local offset up to which the logs agree.
@@ -51,7 +53,7 @@ var (
 )
 
 // Mode decides how a topic is returned. chosen is the operator's choice, if any. tombstonesExpire
-// is set for a compacted topic that has been written here for longer than delete.retention.ms.
+// is set for a topic that has been written here for longer than delete.retention.ms.
 func Mode(exists bool, chosen string, partitions []Survey, tombstonesExpire bool) (string, error) {
 	switch {
 	case !exists:
@@ -93,9 +95,9 @@ func Place(mode string, s Survey) (p meta.ReturnPartition, recopy bool) {
 // PlanID identifies what a return does to Kafka. It leaves out local offsets, which clients keep moving.
 func PlanID(r *meta.Return) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "%q %t %t %t %q\n", r.ClusterID, r.Markers, r.Direct, r.LiftFence, r.Settings)
+	fmt.Fprintf(h, "%q %t %t %t %#v\n", r.ClusterID, r.Markers, r.Direct, r.LiftFence, r.Settings)
 	for _, t := range r.Topics {
-		fmt.Fprintf(h, "%q %s %s %q %d %q\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)
+		fmt.Fprintf(h, "%q %s %s %q %d %#v\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)
 		for _, p := range t.Partitions {
 			fmt.Fprintln(h, p.Tail, p.End, p.Trim > p.Begin && p.Begin > 0)
 		}

@@ -2,7 +2,6 @@ package writeback
 
 import (
 	"errors"
-	"slices"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -44,18 +43,6 @@ func TestPlanIDFollowsKafkaOnly(t *testing.T) {
 	}
 	if base := id(Survey{KafkaEnd: 5, End: 9}); base != id(Survey{KafkaEnd: 5, Start: 2, End: 99}) || base == id(Survey{KafkaEnd: 6, End: 9}) {
 		t.Error("the id must change with Kafka's log and not with the local one")
-	}
-}
-
-func TestSettings(t *testing.T) {
-	got, unknown := Settings(Configs{
-		Set:       map[string]string{"retention.ms": "5", "flush.ms": "7", "min.cleanable.dirty.ratio": "0.1"},
-		Inherited: map[string]string{"retention.bytes": "-1", TimestampType: "LogAppendTime"},
-		Wanted:    map[string]string{"retention.ms": "6", "flush.ms": "", "min.cleanable.dirty.ratio": "0.10", "newer": "1"},
-	})
-	want := []meta.ReturnSetting{{Key: "flush.ms", Before: "7"}, {Key: TimestampType, During: "CreateTime"}, {Key: "retention.ms", Before: "5", During: "-1", After: "6"}}
-	if !slices.Equal(got, want) || !slices.Equal(unknown, []string{"newer"}) {
-		t.Errorf("got %+v, unknown %v", got, unknown)
 	}
 }
 

@@ -1,8 +1,8 @@
 package writeback
 
 import (
-	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,10 +12,15 @@ import (
 
 // Kafka's configs that callers treat specially.
 const (
-	CleanupPolicy = "cleanup.policy"
-	TimestampType = "message.timestamp.type"
-	MaxBytes      = "max.message.bytes"
-	Verification  = "transaction.partition.verification.enable"
+	CleanupPolicy  = "cleanup.policy"
+	RetentionMs    = "retention.ms"
+	RetentionBytes = "retention.bytes"
+	CompactionLag  = "min.compaction.lag.ms"
+	TimestampType  = "message.timestamp.type"
+	MaxBytes       = "max.message.bytes"
+	SegmentBytes   = "segment.bytes"
+	MinISR         = "min.insync.replicas"
+	Verification   = "transaction.partition.verification.enable"
 )
 
 const unlimited = "9223372036854775807"
@@ -24,53 +29,120 @@ const unlimited = "9223372036854775807"
 type Configs struct {
 	// Set and Inherited are Kafka's values. Keys in neither are unknown to that Kafka.
 	Set, Inherited map[string]string
-	// Wanted are the values to carry over; an empty one is removed from the topic.
-	Wanted map[string]string
-	// BatchBytes is the largest batch that may have to be written.
-	BatchBytes int64
-	// Trims is set if DeleteRecords is needed, and Recreated if the return creates the topic.
-	Trims, Recreated bool
+	// Wanted are the values to carry over, and Removed the keys to take off the topic.
+	Wanted  map[string]string
+	Removed []string
+	// Recreated is set if the return creates the topic.
+	Recreated bool
 }
 
-// Settings decides a topic's settings. During the copy Kafka must accept each record unchanged
-// and keep it until it is verified. unknown lists wanted keys that Kafka does not have.
-func Settings(c Configs) (list []meta.ReturnSetting, unknown []string) {
-	known := map[string]string{}
-	maps.Copy(known, c.Inherited)
-	maps.Copy(known, c.Set)
-	final := func(key string) string { return cmp.Or(c.Wanted[key], known[key]) }
-	during := map[string]string{
-		"retention.ms": "-1", "retention.bytes": "-1", TimestampType: "CreateTime", "message.timestamp.before.max.ms": unlimited,
+// Needs is what the copy asks of a topic.
+type Needs struct {
+	// BatchBytes is the largest batch that may have to be written.
+	BatchBytes int64
+	Replicas   int16
+	// Trims is set if DeleteRecords is needed, and Keyless if records without a key are written.
+	Trims, Keyless bool
+}
+
+func (c Configs) present(key string) (value string, known bool) {
+	if value, known = c.Set[key]; !known {
+		value, known = c.Inherited[key]
+	}
+	return value, known
+}
+
+// Final returns the value in force after the return. For a removed key, whose default Kafka
+// does not report, it returns the present value.
+func (c Configs) Final(key string) string {
+	value, known := c.present(key)
+	if want, ok := c.Wanted[key]; ok && known {
+		return want
+	}
+	return value
+}
+
+// Number is Final for a numeric config, or -1.
+func (c Configs) Number(key string) int64 {
+	n, err := strconv.ParseInt(c.Final(key), 10, 64)
+	if err != nil {
+		return -1
+	}
+	return n
+}
+
+// during returns the values with which Kafka accepts each batch unchanged and keeps it until it is verified.
+func (c Configs) during(n Needs) map[string]string {
+	atLeast := func(key string) string { return strconv.FormatInt(max(c.Number(key), n.BatchBytes), 10) }
+	values := map[string]string{
+		RetentionMs: "-1", RetentionBytes: "-1", TimestampType: "CreateTime", "message.timestamp.before.max.ms": unlimited,
 		"message.timestamp.after.max.ms": unlimited, "message.timestamp.difference.max.ms": unlimited,
+		"compression.type": "producer", "max.decompressed.message.bytes": strconv.Itoa(math.MaxInt32 - 8),
+		MaxBytes: atLeast(MaxBytes), SegmentBytes: atLeast(SegmentBytes),
 	}
-	if strings.Contains(final(CleanupPolicy), "compact") {
-		during["min.compaction.lag.ms"], during["max.compaction.lag.ms"] = unlimited, unlimited
-		if c.Trims && !strings.Contains(final(CleanupPolicy), "delete") {
-			during[CleanupPolicy] = "compact,delete"
-		}
+	policy := c.Final(CleanupPolicy)
+	compact := strings.Contains(policy, "compact")
+	if compact {
+		values[CompactionLag], values["max.compaction.lag.ms"] = unlimited, unlimited
 	}
-	if limit, err := strconv.ParseInt(final(MaxBytes), 10, 64); err == nil && limit < c.BatchBytes {
-		during[MaxBytes] = strconv.FormatInt(c.BatchBytes, 10)
+	switch trims := n.Trims && !strings.Contains(policy, "delete"); {
+	case compact && n.Keyless, trims && !compact:
+		values[CleanupPolicy] = "delete"
+	case trims:
+		values[CleanupPolicy] = "compact,delete"
 	}
-	for _, key := range slices.Sorted(maps.Keys(known)) {
-		s := meta.ReturnSetting{Key: key, Before: c.Set[key], After: c.Set[key]}
-		if want, ok := c.Wanted[key]; ok && !SameValue(want, known[key]) {
-			s.After = want
+	if n.Replicas > 0 && c.Number(MinISR) > int64(n.Replicas) { // older releases of Kafka do not cap it
+		values[MinISR] = strconv.Itoa(int(n.Replicas))
+	}
+	return values
+}
+
+// Settings decides a topic's settings. unknown lists wanted keys that Kafka does not have.
+func Settings(c Configs, n Needs) (list []meta.ReturnSetting, unknown []string) {
+	needed := c.during(n)
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(c.Set)), maps.Keys(c.Inherited))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		var before *string
+		present, _ := c.present(key)
+		if _, set := c.Set[key]; set {
+			before = &present
 		}
-		s.During = s.After
-		if value, ok := during[key]; ok && value != cmp.Or(s.After, c.Inherited[key]) {
-			s.During = value
+		after, removed := before, slices.Contains(c.Removed, key)
+		if removed {
+			after = nil
+		} else if final := c.Final(key); !SameValue(final, present) {
+			after = &final
 		}
-		if s.Before != s.During || s.Before != s.After || c.Recreated && s.Before != "" {
+		during := after
+		if value, ok := needed[key]; ok && (removed || value != c.Final(key)) {
+			during = &value
+		}
+		if s := NewSetting(key, before, during, after); Changes(s) || c.Recreated && before != nil {
 			list = append(list, s)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.Wanted)) {
-		if _, ok := known[key]; !ok {
+		if _, known := c.present(key); !known {
 			unknown = append(unknown, key)
 		}
 	}
 	return list, unknown
+}
+
+// NewSetting returns a setting from its values, which are nil where it is not set.
+func NewSetting(key string, before, during, after *string) meta.ReturnSetting {
+	split := func(value *string) (text string, empty bool) {
+		if value == nil {
+			return "", false
+		}
+		return *value, *value == ""
+	}
+	s := meta.ReturnSetting{Key: key}
+	s.Before, s.EmptyBefore = split(before)
+	s.During, s.EmptyDuring = split(during)
+	s.After, s.EmptyAfter = split(after)
+	return s
 }
 
 // Stage selects one value of each setting.
@@ -83,13 +155,44 @@ const (
 	After
 )
 
-// Values returns the settings at a stage. An empty value means not set.
-func Values(settings []meta.ReturnSetting, at Stage) map[string]string {
-	values := make(map[string]string, len(settings))
+// Value returns a setting's value at a stage, or nil if it is not set then.
+func Value(s meta.ReturnSetting, at Stage) *string {
+	value := [...]string{s.Before, s.During, s.After}[at]
+	if value == "" && ![...]bool{s.EmptyBefore, s.EmptyDuring, s.EmptyAfter}[at] {
+		return nil
+	}
+	return &value
+}
+
+// Values returns the settings at a stage, by key.
+func Values(settings []meta.ReturnSetting, at Stage) map[string]*string {
+	values := make(map[string]*string, len(settings))
 	for _, s := range settings {
-		values[s.Key] = [...]string{s.Before, s.During, s.After}[at]
+		values[s.Key] = Value(s, at)
 	}
 	return values
+}
+
+// Text shows a setting's value at a stage.
+func Text(s meta.ReturnSetting, at Stage) string {
+	switch value := Value(s, at); {
+	case value == nil:
+		return "default"
+	case *value == "":
+		return `""`
+	default:
+		return *value
+	}
+}
+
+// Changes reports whether a setting has more than one value.
+func Changes(s meta.ReturnSetting) bool {
+	return s.Before != s.During || s.Before != s.After || s.EmptyBefore != s.EmptyDuring || s.EmptyBefore != s.EmptyAfter
+}
+
+// IsApplied reports whether Kafka's own value of a config is the wanted one. nil means not set.
+func IsApplied(have, want *string) bool {
+	return have == nil && want == nil || have != nil && want != nil && SameValue(*have, *want)
 }
 
 // SameValue compares config values, which Kafka reports in its own notation.

@@ -181,7 +181,8 @@ func (d *driver) copy(ctx context.Context) error {
 func (d *driver) follow(ctx context.Context) error {
 	for previous := time.Duration(0); ; {
 		began := time.Now()
-		if _, err := d.run(ctx, taskVerify, d.parts); err != nil {
+		verified, err := d.run(ctx, taskVerify, d.parts)
+		if err = cmp.Or(err, checkRoom(d.ret, verified)); err != nil {
 			return err
 		}
 		took := time.Since(began)

@@ -17,6 +17,8 @@ const (
 	noteRebuild         = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
 		"The topic gets a new id, groups unknown here lose their offsets, and an abort does not bring the old topic back"
 	noteOlderRecords    = "Kafka has records below this cluster's log start. They are saved in the vault and DELETED at Kafka, unless you choose --append"
+	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
+	noteDue             = "Retention has already passed the oldest records (see DUE). Kafka may delete them as soon as its settings are restored"
 	noteRecopy          = "Afterwards the local logs move to the vault and are mirrored again in full"
 	noteGaps            = "Each offset that compaction has emptied takes a 78-byte marker at Kafka, which consumers do not see"
 	noteAppendTime      = "Returned records keep their append time, but its type becomes CreateTime"

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/vault"
@@ -22,10 +23,14 @@ const attemptMs = 250
 func newCopy(env *host.Env, ret *meta.Return, p part) *logcopy.Copy {
 	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID), BatchBytes: mergedBytes}
 	if t, ok := env.Node.Image().Topic(p.ID); ok {
-		config := env.Config.Topic(t.Record.Configs)
-		c.Compacted, c.BatchBytes = config.Compact, min(mergedBytes, int(config.MaxMessageBytes)/2, int(config.SegmentBytes)/2)
+		settings := env.Config.Topic(t.Record.Configs)
+		c.Compacted, c.BatchBytes = settings.Compact, batchBytes(settings)
 	}
 	return c
+}
+
+func batchBytes(t config.Topic) int {
+	return min(mergedBytes, int(t.MaxMessageBytes)/2, int(t.SegmentBytes)/2)
 }
 
 // perform does a driver's task for one partition.
@@ -45,6 +50,7 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	c.Progress = func() {
 		r := &v.result
 		r.Copied, r.Verified, r.End, r.Records = max(c.Written.Next, c.Verified.Next), c.Verified.Clean, v.marks.HighWatermark+c.Plan.Map.Shift(), c.Records
+		r.Added = c.Added
 		v.publish()
 	}
 	if kind == taskDrain {

@@ -102,7 +102,7 @@ func (p *planner) planDirect(ctx context.Context) error {
 	if p.ret.Direct = !verifies; p.ret.Direct || p.request.KeepBrokerSettings {
 		return nil
 	}
-	off := source.ConfigValues{source.AllBrokers: {writeback.Verification: "false"}}
+	off := source.ConfigValues{source.AllBrokers: {writeback.Verification: new("false")}}
 	if err := p.kafka.AlterConfigs(ctx, off, true); source.CodeOf(err) != source.CodeNone {
 		return nil
 	} else if err != nil {
@@ -110,7 +110,7 @@ func (p *planner) planDirect(ctx context.Context) error {
 	}
 	now, err := p.kafka.ConfigsAt(ctx, p.view.Controller, off)
 	before := now[source.AllBrokers][writeback.Verification]
-	p.ret.Direct, p.ret.Settings = true, []meta.ReturnSetting{{Key: writeback.Verification, Before: before, During: "false", After: before}}
+	p.ret.Direct, p.ret.Settings = true, []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, before, new("false"), before)}
 	p.notes.add(noteDirect)
 	return err
 }

@@ -36,6 +36,7 @@ type planner struct {
 
 	access    map[string]source.TopicAccess
 	cluster   source.Operations
+	drafts    map[string]*draft // by topic; absent if Kafka denies or rejects its settings
 	backlog   writeback.Backlog
 	vaultNeed map[types.BrokerID]int64
 
@@ -127,8 +128,8 @@ func (p *planner) selectTopics() error {
 	}
 	r := p.request
 	p.topics = slices.DeleteFunc(topics, func(t string) bool { return !host.Selects(r.Topics, t) })
-	appended := slices.DeleteFunc(slices.Clone(r.Append), func(t string) bool { return t == allTopics })
-	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild) {
+	appended := named(r.Append)
+	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, named(r.AllowExpiry)) {
 		if !slices.Contains(p.topics, name) {
 			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s", mirrorconfig.ErrSpec, name, p.rec.Name)
 		}
@@ -143,6 +144,21 @@ func (p *planner) selectTopics() error {
 		p.notes.about(noteSkippedTopics, skipped...)
 	}
 	return nil
+}
+
+// named drops the wildcard from a list of topics.
+func named(topics []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return t == allTopics })
+}
+
+// covers reports whether a list names a topic or has the wildcard.
+func covers(topics []string, name string) bool {
+	return slices.Contains(topics, name) || slices.Contains(topics, allTopics)
+}
+
+// storesSafeguards reports whether the fields of feature level 6 may be written.
+func storesSafeguards(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
 }
 
 func (p *planner) promotions(id types.TopicID) int {
@@ -163,9 +179,6 @@ func (p *planner) earlier(name string) *meta.ReturnTopic {
 
 // survey has the leaders compare their partitions with Kafka's. The results are in order.
 func (p *planner) survey(ctx context.Context, kind string) (found report, err error) {
-	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
-		return found, err
-	}
 	p.ret.Earlier = slices.DeleteFunc(slices.Clone(writeback.Written(p.rec.Return)), func(t meta.ReturnTopic) bool {
 		_, exists := p.image.Topic(t.ID)
 		return !exists || t.Promotions != p.promotions(t.ID)
@@ -176,6 +189,9 @@ func (p *planner) survey(ctx context.Context, kind string) (found report, err er
 		earlier := p.earlier(name)
 		for n := range local.Record.Partitions {
 			next := part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID, Rebuild: slices.Contains(p.request.Rebuild, name)}
+			if d := p.drafts[name]; d != nil {
+				next.Final = new(d.configs.Retention())
+			}
 			if earlier != nil && int(n) < len(earlier.Partitions) {
 				next.Earlier = &earlier.Partitions[n]
 			}

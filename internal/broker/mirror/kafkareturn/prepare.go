@@ -106,7 +106,7 @@ func (d *driver) createTopic(ctx context.Context, view kafkaView, t meta.ReturnT
 
 // configure sets configs and waits until every live broker reports them.
 func (d *driver) configure(ctx context.Context, view kafkaView, values source.ConfigValues) error {
-	maps.DeleteFunc(values, func(_ string, configs map[string]string) bool { return len(configs) == 0 })
+	maps.DeleteFunc(values, func(_ string, configs map[string]*string) bool { return len(configs) == 0 })
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(values)), topicsPerRequest) {
 		chunk := source.ConfigValues{}
 		for _, name := range names {
@@ -121,8 +121,8 @@ func (d *driver) configure(ctx context.Context, view kafkaView, values source.Co
 			have, err := d.kafka.ConfigsAt(ctx, b.ID, values)
 			for name, configs := range values {
 				for key, value := range configs {
-					if !writeback.SameValue(have[name][key], value) {
-						return cmp.Or(err, fmt.Errorf("broker %d of Kafka has not applied %s=%q to %s", b.ID, key, value, cmp.Or(name, "itself")))
+					if !writeback.IsApplied(have[name][key], value) {
+						return cmp.Or(err, fmt.Errorf("broker %d of Kafka has not applied the new %s to %s", b.ID, key, cmp.Or(name, "itself")))
 					}
 				}
 			}

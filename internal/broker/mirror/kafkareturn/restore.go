@@ -1,7 +1,6 @@
 package kafkareturn
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -51,8 +50,11 @@ func (d *driver) restoreSettings(ctx context.Context) error {
 			stage = writeback.After
 		}
 		values[t.Name] = writeback.Values(t.Settings, stage)
+		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && stage == writeback.After && recreates(t.Mode) && d.hasEmptyPolicy(t) {
+			values[t.Name][writeback.CleanupPolicy] = new("")
+		}
 		if policy, ok := values[t.Name][writeback.CleanupPolicy]; ok {
-			policies[t.Name] = map[string]string{writeback.CleanupPolicy: policy}
+			policies[t.Name] = map[string]*string{writeback.CleanupPolicy: policy}
 		}
 	}
 	// Retention must not come back while a compacted topic still has the policy delete.
@@ -60,6 +62,13 @@ func (d *driver) restoreSettings(ctx context.Context) error {
 		return err
 	}
 	return d.configure(ctx, view, values)
+}
+
+// hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which plans made
+// before feature level 6 left out.
+func (d *driver) hasEmptyPolicy(t meta.ReturnTopic) bool {
+	local, ok := d.env.Node.Image().Topic(t.ID)
+	return ok && d.env.Config.TopicText(local.Record.Configs, writeback.CleanupPolicy) == ""
 }
 
 // abort reopens this cluster first, which needs no Kafka. With restored metadata it writes no records.
@@ -107,12 +116,12 @@ func leftovers(ret *meta.Return) []string {
 	lines := []string{"Kafka was not contacted. If it comes back, check it with kafka-transactions.sh find-hanging, and restore the following."}
 	add := func(where string, settings []meta.ReturnSetting, created bool) {
 		for _, s := range settings {
-			want := s.Before
+			stage := writeback.Before
 			if created {
-				want = s.After
+				stage = writeback.After
 			}
-			if want != s.During {
-				lines = append(lines, fmt.Sprintf("%s: %s to %s", where, s.Key, cmp.Or(want, "its default")))
+			if want := writeback.Text(s, stage); want != writeback.Text(s, writeback.During) {
+				lines = append(lines, fmt.Sprintf("%s: %s to %s", where, s.Key, want))
 			}
 		}
 	}

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/log"
 	"tidemark/internal/vault"
 )
@@ -32,7 +30,10 @@ func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTail
 	if r.DryRun {
 		kind = taskSurvey
 	}
-	found, err := p.survey(ctx, kind)
+	var found report
+	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err == nil {
+		found, err = p.survey(ctx, kind)
+	}
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", name, err)
 	}
@@ -58,53 +59,6 @@ func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTail
 	}
 	out.Message = append(out.Message, fmt.Sprintf("%d of %d partitions have an unmirrored tail.", len(out.Tails), len(found.Results)))
 	return out, nil
-}
-
-// survey compares the two logs, and then either saves Kafka's tail or measures the backlog.
-func (v *visit) survey(save bool) error {
-	local, err := v.openLocal()
-	if err != nil {
-		return err
-	}
-	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.marks.Size}
-	if b := v.bounds; b != nil {
-		s.KafkaStart, s.KafkaEnd, s.Undecided = b.Start, b.High, b.Stable < b.End
-		kafka := v.kafkaLog(b.Start, b.High)
-		if s.Tail, err = logcopy.FindTail(kafka, local, v.history(s)); err != nil {
-			return err
-		}
-		tail, err := logcopy.Measure(kafka, s.Tail)
-		if err != nil {
-			return err
-		}
-		s.TailRecords, s.TailBytes = tail.Records, tail.Bytes
-	}
-	switch {
-	case save:
-		err = v.keep(vault.CauseSourceTail, v.kafkaLog(max(s.Tail, s.KafkaStart), s.KafkaEnd), logcopy.Log{})
-	case v.Rebuild:
-		s.Backlog, err = logcopy.Measure(local, local.Start)
-	default:
-		s.Backlog, err = logcopy.Measure(local, s.Shared())
-	}
-	v.result.Survey = s
-	return err
-}
-
-// history says how far the logs are known to have agreed, by the failover or an aborted return.
-func (v *visit) history(s *writeback.Survey) logcopy.History {
-	image := v.env.Node.Image()
-	rec, _ := image.Partition(v.ID, v.Partition)
-	if rec != nil && len(rec.Promotions) > 0 && host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.topics[v.Topic].ID) {
-		if last := rec.Promotions[len(rec.Promotions)-1]; last.SourceClusterID == v.view.ClusterID {
-			s.Mirrored = last.LogEnd
-		}
-	}
-	if e := v.Earlier; e != nil && e.Begin <= s.KafkaEnd {
-		s.Map = e.Map
-		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift()}
-	}
-	return logcopy.History{Trusted: s.Mirrored}
 }
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there

@@ -138,6 +138,7 @@ func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status
 			return stalePlan(rec.Name, r.Plan)
 		}
 		ret.Halted, ret.CopyOnly, ret.TimeoutMs = "", r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
+		ret.Topics = allowExpiry(ret.Topics, r.AllowExpiry)
 		return checkResume(now, r)
 	})
 }
@@ -154,7 +155,7 @@ func checkResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	switch {
 	case ret.Phase == meta.ReturnAborting:
 		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
-	case differs(r.Topics, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
+	case differs(r.Topics, "") || differs(r.AllowExpiry, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
 		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
 		r.KeepBrokerSettings && len(ret.Settings) > 0:
 		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)

@@ -72,6 +72,8 @@ type part struct {
 	ID      types.TopicID
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
+	// Final is Kafka's retention after the return, if a survey is to include a forecast.
+	Final *writeback.Retention `json:",omitempty"`
 }
 
 type poll struct {
@@ -98,6 +100,7 @@ type result struct {
 	Entries               []string          `json:",omitempty"`
 	Copied, Verified, End types.Offset
 	Records               int64
+	Added                 int64 `json:",omitempty"`
 }
 
 // permanentError needs an operator. Every other error is retried.

@@ -23,14 +23,19 @@ type Stop struct{ Reason, Detail string }
 
 func (s *Stop) Error() string { return s.Reason + ": " + s.Detail }
 
-// Kafka is the partition that is written. After an error, a write may or may not have happened.
+// Kafka is the partition that is written.
 type Kafka interface {
+	Appender
 	// Log returns the partition once everything in it is replicated.
 	Log() (Log, error)
-	Produce(raw []byte) (types.Offset, error)
 	DeleteBefore(types.Offset) error
 	// Owns reports whether a producer belongs to this return.
 	Owns(types.ProducerID) (bool, error)
+}
+
+// Appender extends a log. After an error, a write may or may not have happened.
+type Appender interface {
+	Produce(raw []byte) (types.Offset, error)
 	// Begin starts a transaction at the log end, with an idle producer and an epoch that no
 	// earlier transaction had.
 	Begin(*writeback.Ledger) (types.ProducerID, int16, error)
@@ -57,7 +62,9 @@ type Copy struct {
 	Written, Verified writeback.Ledger
 	// Records counts the records that were found equal.
 	Records int64
-	inStep  bool // Written describes Kafka's log
+	// Added is the size of the verified batches beyond the plan's goal.
+	Added  int64
+	inStep bool // Written describes Kafka's log
 }
 
 // Resume finds out where Kafka's log stands. kafka is its present range.
@@ -71,7 +78,7 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 		return &Stop{Interference, fmt.Sprintf("Kafka's log was truncated from offset %d to %d", c.Plan.Begin, kafka.End)}
 	}
 	if c.Verified.Open == nil || kafka.End < c.Verified.Next {
-		c.Verified, c.Records = writeback.NewLedger(first), 0
+		c.Verified, c.Records, c.Added = writeback.NewLedger(first), 0, 0
 	}
 	if first > c.Plan.Begin && kafka.Start < first {
 		if err := c.pad(k, kafka); err != nil {
@@ -95,6 +102,9 @@ func (c *Copy) Verify(k Kafka, kafka, local Log) error {
 				return cmp.Or(err, foreign(h))
 			}
 			checked, v.Producers[h.ProducerID] = h.BaseOffset, theirs.after(v.Producers[h.ProducerID])
+			if h.NextOffset() > c.Plan.Goal {
+				c.Added += int64(len(theirs.raw)) * int64(h.NextOffset()-max(h.BaseOffset, c.Plan.Goal)) / int64(h.LastOffsetDelta+1)
+			}
 			c.Progress()
 		}
 		own := ours.at(v.Next - shift)
@@ -141,7 +151,7 @@ func foreign(h *batch.Header) error {
 // errMisplaced makes the caller resume, which finds and names the cause.
 var errMisplaced = errors.New("a batch was not stored at the expected offset")
 
-func produceAt(k Kafka, at types.Offset, raw []byte, p batch.Producer) error {
+func produceAt(k Appender, at types.Offset, raw []byte, p batch.Producer) error {
 	batch.Stamp(raw, 0, types.NoLeaderEpoch)
 	batch.SetProducer(raw, p)
 	got, err := k.Produce(raw)

@@ -75,7 +75,7 @@ func Measure(l Log, from types.Offset) (writeback.Backlog, error) {
 	b := writeback.Backlog{Gaps: max(0, int64(l.End-s.pos))}
 	for ; s.batch(); s.pos = s.header.NextOffset() {
 		n, size := min(int64(s.header.RecordsCount), int64(s.header.NextOffset()-s.pos)), int64(len(s.raw))
-		b.Add(writeback.Backlog{Bytes: size, LargestBatch: size, Gaps: -n, Transactional: s.header.IsTransactional()})
+		b.Add(writeback.Backlog{Bytes: size, Gaps: -n, Transactional: s.header.IsTransactional()})
 		if !s.header.IsControl() {
 			b.Records += n
 		}

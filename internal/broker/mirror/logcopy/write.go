@@ -11,11 +11,11 @@ import (
 const wholeBytes = 64 << 10
 
 // Write copies the local log up to local.End, below which every transaction must be decided.
-func (c *Copy) Write(k Kafka, local Log) error {
+func (c *Copy) Write(k Appender, local Log) error {
 	return c.writeWhile(k, local, func() bool { return true })
 }
 
-func (c *Copy) writeWhile(k Kafka, local Log, more func() bool) error {
+func (c *Copy) writeWhile(k Appender, local Log, more func() bool) error {
 	shift := c.Plan.Map.Shift()
 	w := writer{Copy: c, kafka: k, scanner: scan(local, c.Written.Next-shift)}
 	for c.Written.Next-shift < local.End && more() {
@@ -31,7 +31,7 @@ func (c *Copy) writeWhile(k Kafka, local Log, more func() bool) error {
 type writer struct {
 	*Copy
 	*scanner
-	kafka   Kafka
+	kafka   Appender
 	builder batch.Builder
 }
 

@@ -13,6 +13,8 @@ type ReturnRequest struct {
 	Append []string `json:"append,omitempty"`
 	// Rebuild names topics to delete and recreate at Kafka.
 	Rebuild []string `json:"rebuild,omitempty"`
+	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.
+	AllowExpiry []string `json:"allowExpiry,omitempty"`
 	// To holds the bootstrap addresses of a Kafka cluster that replaces the mirror's source.
 	To []string `json:"to,omitempty"`
 	// AdminConfig holds client properties for writing. Empty: the mirror's.
@@ -62,8 +64,10 @@ type ReturnTopicPlan struct {
 	// Gaps counts the offsets that compaction has emptied.
 	Gaps int64 `json:"gaps"`
 	// TailRecords counts the records that only Kafka has.
-	TailRecords int64                `json:"tailRecords"`
-	Settings    []meta.ReturnSetting `json:"settings,omitempty"`
+	TailRecords int64 `json:"tailRecords"`
+	// DueRecords counts the records that retention has already passed, and that Kafka may delete at once.
+	DueRecords int64                `json:"dueRecords,omitempty"`
+	Settings   []meta.ReturnSetting `json:"settings,omitempty"`
 }
 
 // ReturnStatus is the progress or result of a mirror's newest return.

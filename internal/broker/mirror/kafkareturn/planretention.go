@@ -1,0 +1,97 @@
+package kafkareturn
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+)
+
+// checkRetention blocks if Kafka would delete records that this cluster keeps, and states what
+// expires anyway. It returns the counts summed over the partitions, and the largest sizes.
+func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final writeback.Configs, surveys []writeback.Survey) (all writeback.Forecast) {
+	here, kafka := p.env.Config.Topic(local.Record.Configs), final.Retention()
+	headless := false // Kafka's log starts above records that are kept here
+	for n, s := range surveys {
+		f := s.Forecast
+		if f == nil {
+			p.blockers.add("A broker runs an older Tidemark that cannot check what Kafka would keep. Finish the rolling upgrade first.")
+			return all
+		}
+		all.Due, all.TooOld, all.Keyless, all.LargestBatch = all.Due+f.Due, all.TooOld+f.TooOld, all.Keyless+f.Keyless, max(all.LargestBatch, f.LargestBatch)
+		headless = headless || !recreates(t.Mode) && f.Kept < s.Shared() && s.Map.Position(f.Kept) < s.KafkaStart
+		if f.Bytes > all.Bytes {
+			all.Bytes, all.Fillers = f.Bytes, f.Fillers
+		}
+		if storesSafeguards(p.image) && !covers(p.request.AllowExpiry, t.Name) {
+			t.Partitions[n].Room = f.Room(kafka)
+		}
+	}
+	if all.Outgrows(kafka) {
+		p.wouldLose(t, fmt.Sprintf("a partition needs %d bytes there, of which %d fill compacted offsets, and retention.bytes is %d", all.Bytes, all.Fillers, kafka.Bytes),
+			"Raise retention.bytes of the topic here well above that")
+	} else if kafka.Bytes >= 0 && all.Fillers > 0 {
+		p.notes.add(fmt.Sprintf("Topic %s: up to %d bytes of a partition fill compacted offsets. They count against retention.bytes=%d at Kafka until its cleaner removes them.", t.Name, all.Fillers, kafka.Bytes))
+	}
+	if headless && here.Compact {
+		p.wouldLose(t, "its log already starts above live keys", "Choose --rebuild")
+	}
+	if all.TooOld > 0 {
+		p.wouldLose(t, fmt.Sprintf("%d records are older than its retention.ms of %d", all.TooOld, kafka.Ms), "Set a longer retention.ms on the topic here")
+	}
+	if lag := final.Number(writeback.CompactionLag); kafka.Compact && !here.Compact {
+		p.wouldLose(t, "it compacts the topic, and this cluster does not", "Set the same cleanup.policy on both clusters")
+	} else if kafka.Compact && lag < int64(here.MinCompactionLagMs) {
+		p.wouldLose(t, fmt.Sprintf("its min.compaction.lag.ms is %d, and %d here", lag, here.MinCompactionLagMs), "Set the same value on both clusters")
+	}
+	if all.Keyless > 0 {
+		p.notes.add(fmt.Sprintf("Topic %s: %d records have no key. They are copied, and compaction then removes them.", t.Name, all.Keyless))
+	}
+	if all.Due > 0 {
+		p.notes.about(noteDue, t.Name)
+	}
+	return all
+}
+
+// wouldLose blocks the plan, unless the operator has accepted the loss.
+func (p *planner) wouldLose(t *meta.ReturnTopic, why, remedy string) {
+	loss := fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
+	switch {
+	case !covers(p.request.AllowExpiry, t.Name):
+		p.blockers.add(fmt.Sprintf("%s %s, or accept the loss with --allow-expiry %s.", loss, remedy, t.Name))
+	case !storesSafeguards(p.image):
+		p.blockers.add("Run `tidemark cluster upgrade`; --allow-expiry needs feature level 6.")
+	default:
+		t.MayExpire = true
+		p.notes.add(loss + " You accepted this with --allow-expiry.")
+	}
+}
+
+// checkRoom fails if a compacted topic has outgrown its size limit since the preview.
+func checkRoom(ret *meta.Return, verified report) error {
+	var full []string
+	for _, r := range verified.Results {
+		t := ret.Topic(r.Topic)
+		if room := t.Partitions[r.Partition].Room; room > 0 && r.Added > room && !t.MayExpire {
+			full = append(full, r.Topic)
+		}
+	}
+	if len(full) == 0 {
+		return nil
+	}
+	return permanentf("Kafka would delete live keys of %s: the logs outgrew retention.bytes while compaction was suspended; raise it on the topics here, "+
+		"abort the return and start a new one, or accept the loss with --allow-expiry", verdict.Names(full))
+}
+
+// allowExpiry returns the topics of a return in progress, with the loss accepted where checkRoom applies.
+func allowExpiry(topics []meta.ReturnTopic, allowed []string) []meta.ReturnTopic {
+	topics = slices.Clone(topics)
+	for i, t := range topics {
+		if covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Room > 0 }) {
+			topics[i].MayExpire = true
+		}
+	}
+	return topics
+}

@@ -1,0 +1,156 @@
+package logcopy
+
+import (
+	"tidemark/internal/batch"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// markerBytes is the size of a transaction marker in Kafka's log.
+const markerBytes = 78
+
+// Outlook describes a planned copy.
+type Outlook struct {
+	// Here is the local retention, and Kafka the final one there.
+	Here, Kafka writeback.Retention
+	Now         types.Millis
+	// From is the first local offset to be written, and Map translates those below it.
+	From types.Offset
+	Map  meta.OffsetMap
+	// Identical is the offset below which the local batches were fetched from Kafka. It is zero
+	// if Kafka has anything else before the copy.
+	Identical  types.Offset
+	BatchBytes int
+}
+
+// Forecast rehearses a copy without writing, and compares the result with Kafka's retention.
+// kafka is the part of Kafka's log that stays.
+//
+// Brokers delete whole segments, oldest first, and the two clusters roll theirs at different
+// offsets. So the forecast goes by batches, which is the most that either may delete.
+func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
+	here, err := expiredBelow(local, o.Here, o.Now)
+	if err != nil {
+		return f, err
+	}
+	// Records that Kafka has already may expire there as they would without a return.
+	usual := here
+	if o.Kafka != o.Here {
+		if usual, err = expiredBelow(local, o.Kafka, o.Now); err != nil {
+			return f, err
+		}
+	}
+	if f.Kept, err = firstRecord(local, max(here, min(usual, o.From))); err != nil {
+		return f, err
+	}
+	if o.Kafka.Limited() {
+		due, err := Measure(local.below(f.Kept), local.Start)
+		if f.Due = due.Records; err != nil {
+			return f, err
+		}
+	}
+	tooOld, err := expiredBelow(local, writeback.Retention{Ms: o.Kafka.Ms, Bytes: -1}, o.Now)
+	if err != nil {
+		return f, err
+	}
+	lost, err := Measure(local.below(tooOld), max(f.Kept, o.From))
+	if f.TooOld = lost.Records; err != nil {
+		return f, err
+	}
+	if err := rehearse(local, o, &f); err != nil || o.Kafka.Bytes < 0 || f.Kept >= o.From {
+		return f, err
+	}
+	held, err := Measure(local.below(o.From), f.Kept)
+	if err == nil && (held.Gaps > 0 || o.Kafka.Compact || o.From > o.Identical) {
+		held, err = Measure(kafka, o.Map.Position(f.Kept))
+	}
+	f.Bytes += held.Bytes
+	return f, err
+}
+
+// below returns the part of a log below an offset.
+func (l Log) below(end types.Offset) Log {
+	l.End = min(l.End, end)
+	return l
+}
+
+// firstRecord returns the offset of the first record at or above from, or the log end.
+func firstRecord(l Log, from types.Offset) (types.Offset, error) {
+	s := scan(l, from)
+	for ; s.next(); s.consume() {
+		if !s.header.IsControl() {
+			return s.offset(), nil
+		}
+	}
+	return l.End, s.err
+}
+
+// expiredBelow returns the offset of the first batch of records that a retention keeps.
+func expiredBelow(l Log, r writeback.Retention, now types.Millis) (types.Offset, error) {
+	var excess int64
+	if r.Bytes >= 0 {
+		all, err := Measure(l, l.Start)
+		if err != nil {
+			return 0, err
+		}
+		excess = all.Bytes - r.KeptBytes(all.Bytes)
+	}
+	s := scan(l, l.Start)
+	for ; s.batch(); s.pos = s.header.NextOffset() {
+		if h := &s.header; excess <= 0 && !h.IsControl() && h.RecordsCount > 0 && !r.IsTooOld(h.MaxTimestamp, now) {
+			return max(s.pos, h.BaseOffset), nil
+		}
+		excess -= int64(len(s.raw))
+	}
+	return l.End, s.err
+}
+
+// rehearse runs the writer against a Kafka that only measures.
+func rehearse(local Log, o Outlook, f *writeback.Forecast) error {
+	k := &rehearsal{Forecast: f, keys: o.Kafka.Compact}
+	c := Copy{BatchBytes: o.BatchBytes, Written: writeback.NewLedger(o.From), Progress: func() {}}
+	k.written = &c.Written
+	if err := c.Write(k, local.below(f.Kept)); err != nil {
+		return err
+	}
+	f.Bytes, f.Fillers = 0, 0
+	return c.Write(k, local)
+}
+
+// rehearsal is an Appender that adds what it is given to a forecast.
+type rehearsal struct {
+	*writeback.Forecast
+	written *writeback.Ledger
+	keys    bool
+	scratch batch.Scratch
+}
+
+func (k *rehearsal) Produce(raw []byte) (types.Offset, error) {
+	k.Bytes, k.LargestBatch = k.Bytes+int64(len(raw)), max(k.LargestBatch, int64(len(raw)))
+	if !k.keys {
+		return k.written.Next, nil
+	}
+	it := batch.Records(raw, &k.scratch)
+	for it.Next() {
+		if it.Record.Key == nil {
+			k.Keyless++
+		}
+	}
+	return k.written.Next, it.Err()
+}
+
+func (k *rehearsal) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+	id, epoch := l.NextProducer(0)
+	return id, epoch, nil
+}
+
+func (k *rehearsal) End(batch.Marker) error {
+	k.Bytes += markerBytes
+	return nil
+}
+
+func (k *rehearsal) Fill(_ *writeback.Ledger, n types.Offset) (types.Offset, error) {
+	k.Bytes, k.Fillers = k.Bytes+int64(n)*markerBytes, k.Fillers+int64(n)*markerBytes
+	return n, nil
+}
