@@ -29,6 +29,8 @@ var returnSchemas = []any{
 	status.SavedTails{},
 	status.SavedTail{},
 	status.UnfenceRequest{},
+	status.ReturnWait{},
+	meta.GroupEffect{},
 	meta.ReturnSetting{},
 	meta.OffsetShift{},
 }

@@ -93,6 +93,9 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 	if err != nil {
 		return result, fmt.Errorf("%w (%d records were written; repeat the replay to resume)", err, result.Replayed)
 	}
+	if !result.IsLasting() {
+		return result, nil
+	}
 	done := vault.Replay{Topic: req.Topic, TopicID: log.TopicID(), Partition: req.Partition, Records: result.Replayed + result.Present, At: types.Millis(time.Now().UnixMilli())}
 	if err := from.VaultReplayed(ctx, id, done); err != nil {
 		return result, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)

@@ -25,7 +25,8 @@ type Log interface {
 
 // destination is where a replay writes: a partition behind a client, or a Log.
 type destination interface {
-	present(ctx context.Context, from types.Offset) (map[origin]bool, error)
+	// scan visits the partition from an offset on, and returns the first and last offset covered.
+	scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error)
 	write(ctx context.Context, r *kgo.Record) error
 	flush(ctx context.Context) error
 }
@@ -50,36 +51,32 @@ type localWriter struct {
 	pending *batch.Builder
 }
 
-func (w *localWriter) present(ctx context.Context, from types.Offset) (map[origin]bool, error) {
-	found := map[origin]bool{}
+func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {
 	start, committed, end := w.log.Bounds()
-	note := func(rec *batch.Record) error {
-		var headers []kgo.RecordHeader
-		for _, h := range rec.Headers() {
-			headers = append(headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
-		}
-		id, replayed := originOf(headers)
-		if replayed && rec.Offset >= committed {
-			return errors.New("records of an earlier replay are not replicated yet: try again")
-		}
-		if replayed {
-			found[id] = true
-		}
-		return nil
-	}
-	for at, before := max(from, start), types.NoOffset; before < at && at < end; {
+	first = max(from, start)
+	for at, before := first, types.NoOffset; before < at && at < end; {
 		raw, err := w.log.Read(at, end)
 		if err := errors.Join(err, ctx.Err()); err != nil {
-			return nil, err
+			return 0, 0, err
 		}
 		before = at
 		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
-			if err := eachRecord(it.Raw, note); err != nil {
-				return nil, err
+			err := eachRecord(it.Raw, func(rec *batch.Record) error {
+				s := stored{asClientRecord(rec), it.Header.IsTransactional(), it.Header.IsControl()}
+				if _, replayed := originOf(s.Headers); replayed && rec.Offset >= committed {
+					return errors.New("records of an earlier replay are not replicated yet: try again")
+				}
+				if s.ProducerID = int64(it.Header.ProducerID); rec.Offset >= first && rec.Offset < committed {
+					visit(s)
+				}
+				return nil
+			})
+			if err != nil {
+				return 0, 0, err
 			}
 		}
 	}
-	return found, nil
+	return first, committed - 1, nil
 }
 
 func (w *localWriter) write(ctx context.Context, r *kgo.Record) error {

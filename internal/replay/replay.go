@@ -67,9 +67,11 @@ type Result struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	DryRun    bool   `json:"dryRun"`
-	// Replayed were written now; Present were there from an earlier replay.
+	// Replayed were written now; Present were there already.
 	Replayed int64 `json:"replayed"`
 	Present  int64 `json:"present"`
+	// InPlace counts the present records that the topic never lost, as opposed to replayed ones.
+	InPlace int64 `json:"inPlace,omitempty"`
 	// Control, Aborted and Open records were left out.
 	Control int64 `json:"control"`
 	Aborted int64 `json:"aborted"`
@@ -88,7 +90,7 @@ type origin struct {
 	timeline  string
 }
 
-// Run replays an entry.
+// Run writes the entry's records that the destination does not have.
 func Run(ctx context.Context, r Request) (Result, error) {
 	if r.Topic == "" {
 		r.Topic = r.Entry.Topic
@@ -110,9 +112,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		return out, err
 	}
 	defer release()
-	present, err := w.present(ctx, r.from())
+	present, err := findPresent(ctx, &r, w, func(h *batch.Header) bool { return !new(Result).leftOut(h, fates[h.BaseOffset], r.OpenTransactions) })
 	if err != nil {
-		return out, fmt.Errorf("find previously replayed records: %w", err)
+		return out, fmt.Errorf("find the records that the topic already has: %w", err)
 	}
 	n := int64(0)
 	err = walk(ctx, &r, func(h *batch.Header, raw []byte) error {
@@ -129,8 +131,10 @@ func Run(ctx context.Context, r Request) (Result, error) {
 			}
 			id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}
 			switch {
-			case present[id]:
+			case present.replayed[id]:
 				out.Present++
+			case present.isInPlace(r.Entry.KafkaOffset(rec.Offset)):
+				out.Present, out.InPlace = out.Present+1, out.InPlace+1
 			case r.DryRun:
 				out.Replayed++
 			default:
@@ -142,14 +146,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	return out, errors.Join(err, w.flush(ctx))
 }
 
-// from is the first target offset that may hold something replayed: into the
-// topic it came from that can only lie at the cut or above it.
-func (r *Request) from() types.Offset {
-	if r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition {
-		return r.Entry.From
-	}
-	return 0
-}
+// IsLasting reports whether the vault should record the replay. Records that were only found in
+// place do not count, because a rebuild deletes them there.
+func (out *Result) IsLasting() bool { return !out.DryRun && (out.Replayed > 0 || out.InPlace == 0) }
 
 // leftOut counts a record that isn't to be replayed.
 func (out *Result) leftOut(h *batch.Header, f fate, open bool) bool {
@@ -197,10 +196,8 @@ func (n names) nameOf(epoch types.LeaderEpoch) string {
 
 // record is what is written for a kept record.
 func record(r *Request, id origin, rec *batch.Record) *kgo.Record {
-	out := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: rec.Key, Value: rec.Value, Timestamp: timeOf(rec.Timestamp)}
-	for _, h := range rec.Headers() {
-		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
-	}
+	out := asClientRecord(rec)
+	out.Topic, out.Partition = r.Topic, r.Partition
 	for _, h := range [][2]string{{HeaderTopic, id.topic}, {HeaderPartition, id.partition}, {HeaderOffset, id.offset}, {HeaderEpoch, id.epoch}, {HeaderTimeline, id.timeline}, {HeaderEntry, r.Entry.ID}} {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 	}

@@ -63,13 +63,10 @@ func (t *target) findEnds(ctx context.Context) error {
 	return nil
 }
 
-// present reads the partition from an offset to its end and gives the records
-// there that a replay wrote.
-func (t *target) present(ctx context.Context, from types.Offset) (map[origin]bool, error) {
-	found := map[origin]bool{}
+func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {
 	from = max(from, t.start)
 	if from >= t.end {
-		return found, nil
+		return from, t.end - 1, nil
 	}
 	t.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{t.topic: {t.partition: kgo.NewOffset().At(int64(from))}})
 	defer t.client.RemoveConsumePartitions(map[string][]int32{t.topic: {t.partition}})
@@ -79,28 +76,26 @@ func (t *target) present(ctx context.Context, from types.Offset) (map[origin]boo
 		fetches := t.client.PollFetches(poll)
 		cancel()
 		if err := ctx.Err(); err != nil {
-			return nil, err
+			return 0, 0, err
 		}
 		for _, e := range fetches.Errors() {
 			if !errors.Is(e.Err, context.DeadlineExceeded) {
-				return nil, e.Err
+				return 0, 0, e.Err
 			}
 		}
 		before := at
 		fetches.EachRecord(func(r *kgo.Record) {
 			at = types.Offset(r.Offset) + 1
-			if id, ok := originOf(r.Headers); ok {
-				found[id] = true
-			}
+			visit(stored{r, r.Attrs.IsTransactional(), r.Attrs.IsControl()})
 		})
 		if at > before {
 			idle = time.Now()
 		} else if time.Since(idle) > presentPatience {
 			// Going on without knowing what is there could write it twice.
-			return nil, fmt.Errorf("cannot read %s-%d from offset %d; it ends at %d", t.topic, t.partition, at, t.end)
+			return 0, 0, fmt.Errorf("cannot read %s-%d from offset %d; it ends at %d", t.topic, t.partition, at, t.end)
 		}
 	}
-	return found, nil
+	return from, t.end - 1, nil
 }
 
 // presentPatience is how long a look for earlier replays waits for the next record.

@@ -21,7 +21,7 @@ var writerVersions = map[kmsg.Key]int16{
 	kmsg.Produce: 9, kmsg.ListOffsets: 6, kmsg.Metadata: 11, kmsg.OffsetCommit: 8, kmsg.FindCoordinator: 3, kmsg.Heartbeat: 4,
 	kmsg.CreateTopics: 7, kmsg.DeleteTopics: 6, kmsg.DeleteRecords: 2, kmsg.InitProducerID: 4, kmsg.AddPartitionsToTxn: 3,
 	kmsg.EndTxn: 3, kmsg.WriteTxnMarkers: 1, kmsg.DescribeACLs: 2, kmsg.CreateACLs: 2, kmsg.DeleteACLs: 2, kmsg.DescribeConfigs: 4,
-	kmsg.CreatePartitions: 3, kmsg.IncrementalAlterConfigs: 1, kmsg.DescribeCluster: 0, kmsg.DescribeTransactions: 0,
+	kmsg.CreatePartitions: 3, kmsg.IncrementalAlterConfigs: 1, kmsg.DescribeCluster: 0, kmsg.DescribeTransactions: 0, kmsg.ListTransactions: 0,
 }
 
 // sendWrite sends a request to a broker, or to any for types.NoBroker, and waits out the throttle time.

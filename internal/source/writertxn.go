@@ -46,6 +46,8 @@ type Transactor struct {
 	State string
 	// TimeoutMs is the transaction timeout, and StartedAt the start of the open transaction.
 	TimeoutMs, StartedAt types.Millis
+	// Topics are those in the open transaction.
+	Topics []string
 }
 
 // IsOngoing reports whether the last description showed an undecided transaction.
@@ -76,7 +78,29 @@ func (w Writer) DescribeTransactor(ctx context.Context, t *Transactor) error {
 	}
 	t.ID, t.Epoch, t.State = types.ProducerID(s.ProducerID), s.ProducerEpoch, s.State
 	t.TimeoutMs, t.StartedAt = types.Millis(s.TimeoutMillis), types.Millis(s.StartTimestamp)
+	t.Topics = nil
+	for _, topic := range s.Topics {
+		t.Topics = append(t.Topics, topic.Topic)
+	}
 	return Rejection("DescribeTransactions", Code(s.ErrorCode), nil)
+}
+
+// OpenTransactions describes a coordinator's undecided transactions, as far as the user may see them.
+func (w Writer) OpenTransactions(ctx context.Context, coordinator types.BrokerID) (open []*Transactor, err error) {
+	resp, err := sendWrite[*kmsg.ListTransactionsResponse](ctx, w, coordinator, &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range resp.TransactionStates {
+		t := &Transactor{Name: s.TransactionalID, Coordinator: coordinator}
+		if err := w.DescribeTransactor(ctx, t); err != nil {
+			return open, err
+		}
+		if t.IsOngoing() {
+			open = append(open, t)
+		}
+	}
+	return open, Rejection("ListTransactions", Code(resp.ErrorCode), nil)
 }
 
 // InitTransactor gets a producer id or raises its epoch, with the longest of a few timeouts that Kafka accepts.

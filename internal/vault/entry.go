@@ -58,6 +58,8 @@ type Entry struct {
 	View *EntryView `json:"view,omitempty"`
 	// Replays are where the records were written again; they aren't in the manifest.
 	Replays []Replay `json:"replays,omitempty"`
+	// AtKafka is set for entries of a return or a saved tail. It is not in the manifest.
+	AtKafka *AtKafka `json:"atKafka,omitempty"`
 	// Damaged says what is wrong with an entry that can't be read; it isn't in the manifest.
 	Damaged string `json:"damaged,omitempty"`
 
@@ -118,5 +120,6 @@ func (v *Vault) readEntry(folder, id string) *Entry {
 	}
 	e.Damaged, e.Replays, e.dir = "", nil, path.Dir(name)
 	v.readReplays(&e)
+	v.readAtKafka(&e)
 	return &e
 }

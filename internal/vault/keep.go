@@ -165,7 +165,7 @@ func (v *Vault) renew(id string, at types.Millis) (still bool, err error) {
 		return still, nil
 	}
 	next := *kept
-	next.At, next.Replays = at, nil // replays aren't in the manifest
+	next.At, next.Replays, next.AtKafka = at, nil, nil // the last two have their own files
 	if err := v.writeManifest(next.dir, &next); err != nil {
 		return true, fmt.Errorf("vault: entry %s, which holds the removed records already: %w", id, err)
 	}

@@ -3,7 +3,6 @@ package vault
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path"
 	"slices"
@@ -27,37 +26,12 @@ type Replay struct {
 // NoteReplay writes down a replay that is complete. A later one into the same
 // partition replaces it.
 func (v *Vault) NoteReplay(id string, r Replay) error {
-	if v.opts.ReadOnly {
-		return ErrReadOnly
-	}
-	v.noting.Lock()
-	defer v.noting.Unlock()
-	e, err := v.Show(id)
-	if err != nil {
-		return err
-	}
-	if e.Damaged != "" {
-		return fmt.Errorf("%s: %s", id, e.Damaged)
-	}
-	list := slices.DeleteFunc(slices.Clone(e.Replays), func(o Replay) bool {
-		return o.Topic == r.Topic && o.TopicID == r.TopicID && o.Partition == r.Partition
+	return v.annotate(id, replaysFile, func(e Entry) (any, func(*Entry)) {
+		list := append(slices.DeleteFunc(slices.Clone(e.Replays), func(o Replay) bool {
+			return o.Topic == r.Topic && o.TopicID == r.TopicID && o.Partition == r.Partition
+		}), r)
+		return list, func(e *Entry) { e.Replays = list }
 	})
-	list = append(list, r)
-	data, err := json.MarshalIndent(list, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := vfs.WriteAtomic(v.opts.FS, path.Join(e.dir, replaysFile), append(data, '\n')); err != nil {
-		return err
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if kept, ok := v.entries[id]; ok {
-		next := *kept
-		next.Replays = list
-		v.putLocked(&next)
-	}
-	return nil
 }
 
 // readReplays reads the notes; what can't be read is told and counts as none.

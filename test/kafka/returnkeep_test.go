@@ -168,7 +168,6 @@ func (r returnCase) keeping() {
 	r.produce(r.kafka, weekly, 10, kilobyte)
 	r.mirror("create", "--source", r.secured, "--source-config", r.properties("mirror"), "--topics", r.name+".*", "--config", "mirror.retention.ms=31536000000")
 	r.awaitStandby(r.kafka, archive, weekly)
-	r.mirror("failover", "--yes")
 	adm := r.admin(r.kafka)
 	deleted, err := adm.DeleteTopics(r.ctx, archive, weekly)
 	r.must(err, deleted.Error())
@@ -176,6 +175,16 @@ func (r returnCase) keeping() {
 		_, err := adm.CreateTopic(r.ctx, 1, 1, nil, archive)
 		return err
 	})
+	eventually(r.t, time.Minute, "the standby has noticed", func() error {
+		st, err := r.api.Status(r.ctx, "standby")
+		for _, p := range st.Partitions {
+			if p.State == "MIRRORING" {
+				err = fmt.Errorf("%s is still mirrored", p.Topic)
+			}
+		}
+		return err
+	})
+	r.mirror("failover", "--topic", archive, "--topic", weekly, "--yes")
 	r.requireKept([]string{archive}, r.as("admin"), "--topic", archive)
 	r.requireSettings(archive, "retention.ms=-1")
 
@@ -184,6 +193,7 @@ func (r returnCase) keeping() {
 	r.goBack(1, "5 records are older than its retention.ms of 604800000", r.as("admin"), "--topic", weekly)
 	r.goBack(0, "You accepted this", r.as("admin"), "--topic", weekly, "--allow-expiry", weekly)
 	r.requireSettings(weekly)
+	r.expect(1, "may be the only copy", "vault", "purge", "--topic", weekly, "--yes")
 }
 
 // quota returns transactions while Kafka throttles for longer than the request timeout.

@@ -43,22 +43,23 @@ func optionalProperties(flag, path string) (map[string]string, error) {
 type mirrorReturnCmd struct {
 	named
 	adminFlag
-	Topic              []string      `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
-	Append             []string      `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
-	Rebuild            []string      `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
-	AllowExpiry        []string      `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
-	To                 []string      `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
-	SourceConfig       string        `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
-	ReplicationFactor  int16         `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
-	KeepBrokerSettings bool          `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
-	CopyOnly           bool          `help:"Copy and keep up, but do not cut over until the command is repeated without this."`
-	Timeout            time.Duration `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
-	Plan               string        `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
-	DryRun             bool          `help:"Show the plan without changing anything." xor:"action"`
-	Status             bool          `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
-	Abort              bool          `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
-	Force              bool          `help:"With --abort: do not contact Kafka, and list what is left to restore."`
-	Yes                bool          `short:"y" help:"Do not ask for confirmation."`
+	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
+	Append             []string       `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
+	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
+	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
+	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
+	SourceConfig       string         `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
+	ReplicationFactor  int16          `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
+	KeepBrokerSettings bool           `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
+	CopyOnly           bool           `help:"Copy and keep up, but do not cut over until the command is repeated without this."`
+	Timeout            time.Duration  `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
+	Wait               *time.Duration `help:"How long to wait for group members and open transactions that a crash left at Kafka (default: until they should have timed out)." placeholder:"DURATION"`
+	Plan               string         `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
+	DryRun             bool           `help:"Show the plan without changing anything." xor:"action"`
+	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
+	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
+	Force              bool           `help:"With --abort: do not contact Kafka, and list what is left to restore."`
+	Yes                bool           `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
@@ -70,7 +71,9 @@ func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	switch {
 	case c.Force && !c.Abort:
 		return r, fmt.Errorf("%w: --force applies only with --abort", cmdenv.ErrUsage)
-	case (c.Abort || c.Status) && !reflect.ValueOf(r).IsZero():
+	case c.Wait != nil && *c.Wait < 0:
+		return r, fmt.Errorf("%w: --wait cannot be negative", cmdenv.ErrUsage)
+	case (c.Abort || c.Status) && (!reflect.ValueOf(r).IsZero() || c.Wait != nil):
 		return r, fmt.Errorf("%w: --abort and --status apply to the whole return and take none of its options", cmdenv.ErrUsage)
 	}
 	r.AdminConfig, err = c.adminProperties()
@@ -103,8 +106,41 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return c.follow(ctx, s, cl)
 }
 
+const (
+	waitPoll = 2 * time.Second
+	// leastWait also applies if Kafka does not say how long to wait; it exceeds the default transaction timeout.
+	leastWait  = 75 * time.Second
+	waitMargin = 15 * time.Second
+)
+
+// previewSettled repeats the preview, with a countdown, while its only blockers time out at Kafka.
+// A dry run waits only with --wait.
+func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (p status.ReturnPlan, err error) {
+	var deadline time.Time
+	err = cmdenv.Watch(ctx, waitPoll, func() (done bool, err error) {
+		if p, err = cl.PreviewReturn(ctx, c.Name, r); err != nil || len(p.Waits) == 0 || len(p.Waits) < len(p.Blockers) || c.DryRun && c.Wait == nil {
+			return true, err
+		}
+		limit, what := leastWait, []string(nil)
+		for _, w := range p.Waits {
+			limit, what = max(limit, time.Duration(w.ExpectedMs)*time.Millisecond+waitMargin), append(what, w.For)
+		}
+		if deadline.IsZero() {
+			if deadline = time.Now().Add(*cmp.Or(c.Wait, &limit)); time.Until(deadline) > 0 {
+				printLines(s, "", p.Blockers...)
+			}
+		}
+		left := time.Until(deadline)
+		if left > 0 {
+			printLines(s, "", fmt.Sprintf("waiting up to %s for Kafka to end %s", left.Round(time.Second), strings.Join(what, " and ")))
+		}
+		return left <= 0, nil
+	})
+	return p, cmp.Or(err, ctx.Err())
+}
+
 func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (string, error) {
-	p, err := cl.PreviewReturn(ctx, c.Name, r)
+	p, err := c.previewSettled(ctx, s, cl, r)
 	if err == nil {
 		err = c.printPlan(s, p)
 	}

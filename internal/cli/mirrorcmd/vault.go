@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 	"tidemark/internal/vault"
 )
 
@@ -48,7 +49,25 @@ func vaultEntries(ctx context.Context, t cmdenv.Target, s cmdenv.Streams) ([]nod
 		return nil
 	})
 	slices.SortStableFunc(list, func(a, b nodeEntry) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
+	shareReplays(list)
 	return list, usage, err
+}
+
+// shareReplays gives each copy of an entry the replays of all. A replay is recorded on one node only.
+func shareReplays(list []nodeEntry) {
+	all := map[string][]vault.Replay{}
+	for _, e := range list {
+		for _, r := range e.Replays {
+			if !slices.ContainsFunc(all[e.ID], func(o vault.Replay) bool {
+				return o.Topic == r.Topic && o.TopicID == r.TopicID && o.Partition == r.Partition
+			}) {
+				all[e.ID] = append(all[e.ID], r)
+			}
+		}
+	}
+	for i := range list {
+		list[i].Replays = all[list[i].ID]
+	}
 }
 
 func usageText(id types.BrokerID, u vault.Usage) string {
@@ -100,14 +119,18 @@ func (c *vaultListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 func vaultTable(entries []nodeEntry) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"ID", "TOPIC", "PARTITION", "CAUSE", "FROM", "TO", "RECORDS", "BYTES", "AT", "NODE", "REPLAYED-TO", "ORDERED-BY", "BELOW-HW", "NOTE", "DAMAGED"}, WideFrom: 12}
+	out := cmdenv.Table{Columns: []string{"ID", "TOPIC", "PARTITION", "CAUSE", "FROM", "TO", "RECORDS", "BYTES", "AT", "NODE", "REPLAYED-TO", "ORDERED-BY", "PROTECTED", "BELOW-HW", "NOTE", "DAMAGED"}, WideFrom: 13}
 	for _, e := range entries {
 		var to []string
 		for _, r := range e.Replays {
 			to = append(to, fmt.Sprintf("%s-%d", r.Topic, r.Partition))
 		}
+		protected := "-"
+		if e.IsProtected() {
+			protected = "yes"
+		}
 		out.Rows = append(out.Rows, []string{e.ID, e.Topic, fmt.Sprint(e.Partition), string(e.Cause), fmt.Sprint(e.From), fmt.Sprint(e.To), fmt.Sprint(e.Records), cmdenv.BytesText(e.Bytes),
-			cmdenv.MillisText(int64(e.At)), fmt.Sprint(e.Node), cmdenv.OrDash(strings.Join(to, ",")), cmdenv.OrDash(string(e.OrderedBy)), fmt.Sprint(e.BelowHighWatermark), cmdenv.OrDash(e.Note), cmdenv.OrDash(e.Damaged)})
+			cmdenv.MillisText(int64(e.At)), fmt.Sprint(e.Node), cmdenv.OrDash(strings.Join(to, ",")), cmdenv.OrDash(string(e.OrderedBy)), protected, fmt.Sprint(e.BelowHighWatermark), cmdenv.OrDash(e.Note), cmdenv.OrDash(e.Damaged)})
 	}
 	return out
 }
@@ -154,6 +177,8 @@ type vaultPurgeCmd struct {
 	ID        []string      `arg:"" optional:"" help:"The entries' ids, as vault list prints them."`
 	Topic     string        `help:"All entries of this topic." placeholder:"NAME"`
 	OlderThan time.Duration `help:"Only entries older than this." placeholder:"DURATION"`
+	Replayed  bool          `help:"Only entries that have been replayed or returned."`
+	Force     bool          `help:"Also delete protected entries, which may be the only copy of records from a return or a saved tail."`
 	DryRun    bool          `help:"Show what would be deleted, without deleting it."`
 	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
 }
@@ -162,8 +187,8 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	if len(c.ID) == 0 && c.Topic == "" && c.OlderThan == 0 {
-		return fmt.Errorf("%w: name entries, or choose them with --topic or --older-than", cmdenv.ErrUsage)
+	if len(c.ID) == 0 && c.Topic == "" && c.OlderThan == 0 && !c.Replayed {
+		return fmt.Errorf("%w: name entries, or choose them with --topic, --older-than or --replayed", cmdenv.ErrUsage)
 	}
 	all, _, err := vaultEntries(ctx, c.Target, s)
 	if err != nil {
@@ -171,6 +196,11 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	list, err := c.chosen(all)
 	if err != nil {
+		return err
+	}
+	if err := c.checkProtected(list); err != nil && c.DryRun {
+		fmt.Fprintln(s.Err, "the purge would be rejected:", err)
+	} else if err != nil {
 		return err
 	}
 	var bytes int64
@@ -189,7 +219,10 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if len(list) == 1 {
 		word = list[0].ID
 	}
-	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault: their records exist nowhere else in this cluster.", len(list), cmdenv.BytesText(bytes))
+	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault.", len(list), cmdenv.BytesText(bytes))
+	if slices.ContainsFunc(list, func(e nodeEntry) bool { return len(e.Replays) == 0 }) {
+		warning += " Records that have not been replayed may exist nowhere else."
+	}
 	if err := cmdenv.Confirm(s, c.Yes, warning, word); err != nil {
 		return err
 	}
@@ -202,6 +235,20 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return nil
 }
 
+// checkProtected rejects a purge of protected entries without --force.
+func (c *vaultPurgeCmd) checkProtected(list []nodeEntry) error {
+	var names []string
+	for _, e := range list {
+		if e.IsProtected() && !c.Force {
+			names = append(names, fmt.Sprintf("%s (%s-%d, %s)", e.ID, e.Topic, e.Partition, e.Cause))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these entries may be the only copy of their records: %s; replay them, leave them out with --replayed, or delete them with --force", verdict.Names(names))
+}
+
 // chosen are the entries to purge; an id that isn't there is an error.
 func (c *vaultPurgeCmd) chosen(all []nodeEntry) ([]nodeEntry, error) {
 	var missing []error
@@ -212,7 +259,8 @@ func (c *vaultPurgeCmd) chosen(all []nodeEntry) ([]nodeEntry, error) {
 	}
 	before := types.Millis(time.Now().Add(-c.OlderThan).UnixMilli())
 	list := slices.DeleteFunc(all, func(e nodeEntry) bool {
-		return (len(c.ID) > 0 && !slices.Contains(c.ID, e.ID)) || (c.Topic != "" && e.Topic != c.Topic) || (c.OlderThan > 0 && e.At >= before)
+		return (len(c.ID) > 0 && !slices.Contains(c.ID, e.ID)) || (c.Topic != "" && e.Topic != c.Topic) || (c.OlderThan > 0 && e.At >= before) ||
+			(c.Replayed && len(e.Replays) == 0)
 	})
 	return list, errors.Join(missing...)
 }

@@ -70,7 +70,10 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
 	}
-	if !c.DryRun {
+	if out.InPlace > 0 {
+		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
+	}
+	if out.IsLasting() {
 		done := vault.Replay{Topic: c.Topic, TopicID: topicID, Partition: c.Partition, Records: out.Replayed + out.Present}
 		if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
 			return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)

@@ -60,6 +60,8 @@ type Return struct {
 	// Topics are sorted by name. Earlier are the topics that aborted returns wrote to.
 	Topics  []ReturnTopic `json:"topics"`
 	Earlier []ReturnTopic `json:"earlier,omitempty"`
+	// GroupEffects are those of the preview, up to a limit.
+	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
 
 	StartedAt types.Millis `json:"startedAt"`
 	FencedAt  types.Millis `json:"fencedAt,omitempty"`
@@ -115,6 +117,18 @@ type ReturnPartition struct {
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`
+}
+
+// GroupEffect is what a return does to a group on one partition.
+type GroupEffect struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// KafkaOffset is the offset that the group had at Kafka before the return, or -1.
+	KafkaOffset types.Offset `json:"kafkaOffset"`
+	// Skips counts the committed records that it never reads, and Repeats those it reads again.
+	Skips   int64 `json:"skips"`
+	Repeats int64 `json:"repeats"`
 }
 
 // OffsetMap translates local offsets to Kafka's. It is empty if they are equal.

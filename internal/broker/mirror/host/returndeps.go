@@ -14,6 +14,7 @@ import (
 type Archive interface {
 	Import(r log.Removal, fill func(io.Writer) error) (id string, err error)
 	NoteReplay(id string, r vault.Replay) error
+	NoteAtKafka(id string, at vault.AtKafka) error
 	Usage() vault.Usage
 }
 

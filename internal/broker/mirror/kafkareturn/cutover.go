@@ -85,6 +85,9 @@ func (d *driver) cutOver(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		r.Phase, r.Groups = meta.ReturnRestoring, len(groups.moving)
 		recordResults(r, final)
+		if len(groups.expiring) > 0 {
+			r.Notes = append(r.Notes, noteOffsetExpiry+": "+verdict.Names(groups.expiring)+".")
+		}
 		if len(d.aborted) > 0 {
 			r.Notes = append(r.Notes, "Transactions that were open at the fence were aborted: "+verdict.Names(d.aborted)+".")
 		}

@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 )
 
@@ -152,22 +151,6 @@ func (d *driver) checkTopics() error {
 		}
 	}
 	return nil
-}
-
-func (d *driver) save(ctx context.Context) error {
-	saved, err := d.run(ctx, taskSave, d.parts)
-	if err != nil {
-		return err
-	}
-	var entries []string
-	for _, r := range saved.Results {
-		entries = append(entries, r.Entries...)
-	}
-	return d.update(ctx, func(r *meta.Return) {
-		if r.Phase = meta.ReturnPreparing; len(entries) > 0 {
-			r.Notes = append(r.Notes, "Records that only Kafka had are in the vault: "+verdict.Names(entries)+".")
-		}
-	})
 }
 
 func (d *driver) copy(ctx context.Context) error {

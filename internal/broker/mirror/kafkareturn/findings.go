@@ -12,13 +12,14 @@ import (
 // The consequences that a preview states. Those without a full stop are followed by names.
 const (
 	noteAppend = "Append deletes nothing. Kafka's tail stays, and the records written here follow it at shifted offsets. Groups move by the offset map: " +
-		"those past the failover point skip the tail, and the others read it. Offsets stored outside Kafka need the map, and exactly-once applications may count the tail twice"
+		"those past the failover point skip the tail, and the others read it. Offsets stored outside Kafka need the map, and exactly-once applications may miss the tail or count it twice"
 	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, and a key whose tombstone has expired here comes back"
 	noteRebuild         = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
 		"The topic gets a new id, groups unknown here lose their offsets, and an abort does not bring the old topic back"
 	noteOlderRecords    = "Kafka has records below this cluster's log start. They are saved in the vault and DELETED at Kafka, unless you choose --append"
 	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
-	noteDue             = "Retention has already passed the oldest records (see DUE). Kafka may delete them as soon as its settings are restored"
+	noteOlderAtKafka    = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
+	noteDue             = "The oldest records are already due to expire under retention.ms or retention.bytes. Kafka may delete them as soon as its settings are restored"
 	noteRecopy          = "Afterwards the local logs move to the vault and are mirrored again in full"
 	noteGaps            = "Each offset that compaction has emptied takes a 78-byte marker at Kafka, which consumers do not see"
 	noteAppendTime      = "Returned records keep their append time, but its type becomes CreateTime"
@@ -28,7 +29,9 @@ const (
 	noteDirect          = writeback.Verification + " is turned off on ALL Kafka brokers until the return ends. Other transactional producers there lose " +
 		"that protection against hanging transactions meanwhile. --keep-broker-settings avoids this."
 	noteCoordinated = "Transactions are replayed through Kafka's coordinators. A Kafka leader election, or an interruption longer than transaction.max.timeout.ms, can then add a marker " +
-		"that halts the return and calls for a rebuild. A user with ClusterAction and AlterConfigs on the cluster avoids this, unless you pass --keep-broker-settings."
+		"that halts the return and calls for a rebuild. The reason is that "
+	noteOffsetExpiry = "Kafka counts offsets.retention.minutes (7 days by default) from when a group last had members there, and the return does not reset that. " +
+		"The offsets can expire right after the cutover, so start these groups at once"
 	noteClients  = "Keep all clients away from these topics at Kafka until the return says otherwise. Consumers must then RESTART there: one that keeps running loses its position."
 	noteSecurity = "ACLs, users, quotas and topic deletions are not copied to Kafka."
 )
@@ -65,6 +68,17 @@ func (f *findings) lines() (lines []string) {
 		lines = append(lines, s)
 	}
 	return lines
+}
+
+// linesShown bounds a list of sentences that has one for each topic or group.
+const linesShown = 20
+
+// firstLines shortens a list of sentences. more is the format that counts the rest.
+func firstLines(lines []string, more string) []string {
+	if len(lines) <= linesShown {
+		return lines
+	}
+	return append(lines[:linesShown:linesShown], fmt.Sprintf(more, len(lines)-linesShown))
 }
 
 // explain states what a topic's mode means. Until one is chosen, it states both.

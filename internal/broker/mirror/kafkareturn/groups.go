@@ -56,6 +56,9 @@ func groupsHere(ctx context.Context, env *host.Env, t *task) (groups []localGrou
 type groupSet struct {
 	moving                                     []localGroup
 	names, filtered, activeHere, activeAtKafka []string
+	// atKafka are all of Kafka's groups, and expiring the moving ones whose offsets expire by
+	// the time at which they became empty.
+	atKafka, expiring []string
 }
 
 func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string) (set groupSet, err error) {
@@ -86,8 +89,15 @@ func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafk
 	}
 	listed, err := kafka.Groups(ctx)
 	for _, l := range listed {
-		if _, moves := slices.BinarySearch(set.names, l.ID); moves && !strings.EqualFold(l.State, "Empty") && !strings.EqualFold(l.State, "Dead") {
+		set.atKafka = append(set.atKafka, l.ID)
+		if _, moves := slices.BinarySearch(set.names, l.ID); !moves {
+			continue
+		}
+		if !strings.EqualFold(l.State, "Empty") && !strings.EqualFold(l.State, "Dead") {
 			set.activeAtKafka = append(set.activeAtKafka, l.ID)
+		}
+		if l.ProtocolType != "" && (l.Type == "" || strings.EqualFold(l.Type, "classic")) {
+			set.expiring = append(set.expiring, l.ID)
 		}
 	}
 	return set, err
@@ -99,7 +109,7 @@ func (set groupSet) idle() error {
 		return fmt.Errorf("stop the consumers of these groups on Tidemark: %s", verdict.Names(set.activeHere))
 	}
 	if len(set.activeAtKafka) > 0 {
-		return fmt.Errorf("stop the consumers of these groups on Kafka: %s", verdict.Names(set.activeAtKafka))
+		return fmt.Errorf("stop the consumers of these groups on Kafka, or wait for their sessions to time out: %s", verdict.Names(set.activeAtKafka))
 	}
 	return nil
 }

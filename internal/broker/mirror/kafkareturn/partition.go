@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/vault"
 )
 
 // mergedBytes bounds a batch that is merged from smaller ones.
@@ -67,7 +66,7 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	case kind == taskSave:
 		return v.save(topic.Mode, c.Plan, local)
 	case kind == taskArchive:
-		return v.keep(vault.CauseReturned, local, logcopy.Log{})
+		return v.archive(topic, c.Plan, local)
 	}
 	defer c.Progress()
 	return v.copy(kind, k, c, local)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
@@ -77,68 +79,64 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	if !allowed {
 		p.blockers.add(p.lacks(acl.Write, "transactional ids with the prefix "+transactionalPrefix))
 	}
-	if p.ret.Markers && p.cluster.Allows(int8(acl.DescribeConfigs)) {
-		if err := p.planDirect(ctx); err != nil {
-			return err
-		}
+	obstacle, err := p.planDirect(ctx)
+	if p.ret.Direct = obstacle == ""; !p.ret.Direct {
+		p.notes.add(noteCoordinated + obstacle + ".")
 	}
-	if !p.ret.Direct {
-		p.notes.add(noteCoordinated)
-	}
-	return nil
+	return err
 }
 
 // planDirect has the return write markers itself, if Kafka can be made to accept transactional
 // records that no coordinator knows of. A coordinator may write a marker twice after an election.
-func (p *planner) planDirect(ctx context.Context) error {
-	verifies := false
-	for _, b := range p.view.Brokers {
-		value, pinned, err := p.kafka.BrokerConfig(ctx, b.ID, writeback.Verification)
-		if err != nil || pinned && value == "true" {
-			return err
-		}
-		verifies = verifies || value == "true"
+// It tries each permission, because Kafka lists them only to users with Describe on the cluster.
+func (p *planner) planDirect(ctx context.Context) (obstacle string, err error) {
+	var missing []string
+	if !p.ret.Markers {
+		missing = append(missing, "ClusterAction")
 	}
-	if p.ret.Direct = !verifies; p.ret.Direct || p.request.KeepBrokerSettings {
-		return nil
+	verifies, pinned, err := p.verification(ctx)
+	if source.CodeOf(err) == errcode.ClusterAuthorizationFailed {
+		missing, verifies = append(missing, "DescribeConfigs"), true
+	} else if err != nil {
+		return "", err
 	}
 	off := source.ConfigValues{source.AllBrokers: {writeback.Verification: new("false")}}
-	if err := p.kafka.AlterConfigs(ctx, off, true); source.CodeOf(err) != source.CodeNone {
-		return nil
-	} else if err != nil {
-		return err
+	var rejected error
+	if verifies && !p.request.KeepBrokerSettings {
+		rejected = p.kafka.AlterConfigs(ctx, off, true)
+	}
+	if source.CodeOf(rejected) == errcode.ClusterAuthorizationFailed {
+		missing = append(missing, "AlterConfigs")
+	}
+	switch {
+	case verifies && p.request.KeepBrokerSettings:
+		return "you passed --keep-broker-settings", nil
+	case len(missing) > 0:
+		return fmt.Sprintf("%s (see --admin-config) lacks %s on the cluster", p.kafka.Config().Principal(), strings.Join(missing, ", ")), nil
+	case pinned:
+		return "a broker has its own " + writeback.Verification + "=true", nil
+	case source.CodeOf(rejected) != source.CodeNone:
+		return fmt.Sprintf("Kafka rejects the broker setting: %v", rejected), nil
+	case rejected != nil || !verifies:
+		return "", rejected
 	}
 	now, err := p.kafka.ConfigsAt(ctx, p.view.Controller, off)
 	before := now[source.AllBrokers][writeback.Verification]
-	p.ret.Direct, p.ret.Settings = true, []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, before, new("false"), before)}
+	p.ret.Settings = []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, before, new("false"), before)}
 	p.notes.add(noteDirect)
-	return err
+	return "", err
 }
 
-func (p *planner) planGroups(ctx context.Context) error {
-	var groups groupSet
-	err := propagated(ctx, func() (err error) {
-		groups, err = p.findGroups(ctx, p.rec, p.kafka, p.topics)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	for _, name := range groups.names {
-		allowed, err := p.kafka.MayCommit(ctx, name)
+// verification reports whether any broker verifies transactions, and whether one would ignore a cluster-wide setting.
+func (p *planner) verification(ctx context.Context) (verifies, pinned bool, err error) {
+	for _, b := range p.view.Brokers {
+		value, own, err := p.kafka.BrokerConfig(ctx, b.ID, writeback.Verification)
 		if err != nil {
-			return err
+			return false, false, err
 		}
-		if !allowed {
-			p.blockers.about(p.lacks(acl.Read, "groups"), name)
-		}
+		verifies, pinned = verifies || value == "true", pinned || own && value == "true"
 	}
-	p.shown.Groups = groups.names
-	p.blockers.about("Stop the consumers that these groups have on Kafka", groups.activeAtKafka...)
-	p.notes.about("Offsets at Kafka are replaced for these groups", groups.names...)
-	p.notes.about("The copy starts now, but the cutover waits until you stop the consumers of", groups.activeHere...)
-	p.notes.about("These groups are outside the mirror's filter, so their offsets stay here", groups.filtered...)
-	return nil
+	return verifies, pinned, nil
 }
 
 // checkMirror checks that this cluster can become the standby afterwards.

@@ -37,6 +37,8 @@ type planner struct {
 	access    map[string]source.TopicAccess
 	cluster   source.Operations
 	drafts    map[string]*draft // by topic; absent if Kafka denies or rejects its settings
+	surveys   map[string][]writeback.Survey
+	undecided []string // topics with open transactions at Kafka
 	backlog   writeback.Backlog
 	vaultNeed map[types.BrokerID]int64
 
@@ -114,6 +116,10 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 	return p, nil
 }
 
+func (p *planner) connection() connection {
+	return connection{p.ret.ClusterID, p.ret.Bootstrap, p.ret.ClientConfig}
+}
+
 func (p *planner) mirrorConfig() map[string]string {
 	if len(p.request.SourceConfig) > 0 {
 		return p.request.SourceConfig
@@ -183,7 +189,7 @@ func (p *planner) survey(ctx context.Context, kind string) (found report, err er
 		_, exists := p.image.Topic(t.ID)
 		return !exists || t.Promotions != p.promotions(t.ID)
 	})
-	t := task{Kind: kind, Kafka: connection{p.ret.ClusterID, p.ret.Bootstrap, p.ret.ClientConfig}}
+	t := task{Kind: kind, Kafka: p.connection()}
 	for _, name := range p.topics {
 		local, _ := p.image.TopicByName(name)
 		earlier := p.earlier(name)
@@ -213,7 +219,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	defer p.kafka.Close()
 	p.shown = status.ReturnPlan{Mirror: rec.Name, ClusterID: p.ret.ClusterID, Topics: []status.ReturnTopicPlan{}}
 	readable, err := p.checkAccess(ctx)
-	for _, step := range []func(context.Context) error{p.planTopics, p.planTransactions, p.planGroups, p.checkMirror} {
+	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.checkMirror} {
 		if err == nil && readable {
 			err = step(ctx)
 		}
@@ -235,7 +241,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 
 func planInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 	ret := rec.Return
-	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings,
+	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects,
 		Message: []string{"This return is already in the phase " + ret.Phase + "; no new one would be started."}}
 	for _, t := range ret.Topics {
 		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Partitions: len(t.Partitions), Settings: t.Settings})

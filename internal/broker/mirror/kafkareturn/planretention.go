@@ -35,8 +35,12 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 	} else if kafka.Bytes >= 0 && all.Fillers > 0 {
 		p.notes.add(fmt.Sprintf("Topic %s: up to %d bytes of a partition fill compacted offsets. They count against retention.bytes=%d at Kafka until its cleaner removes them.", t.Name, all.Fillers, kafka.Bytes))
 	}
-	if headless && here.Compact {
-		p.wouldLose(t, "its log already starts above live keys", "Choose --rebuild")
+	// Otherwise it is usually an application's DeleteRecords that was not mirrored.
+	if headless && (here.Compact || p.earlier(t.Name) != nil) {
+		p.wouldLose(t, "its log already starts above records that cleanup.policy and retention keep here", "Choose --rebuild")
+	}
+	if present := (writeback.Configs{Set: final.Set, Inherited: final.Inherited}); present.Retention().Compact && !here.Compact && !recreates(t.Mode) {
+		p.notes.about("Kafka's present cleanup.policy may have compacted records that this cluster still has. Only --rebuild restores them", t.Name)
 	}
 	if all.TooOld > 0 {
 		p.wouldLose(t, fmt.Sprintf("%d records are older than its retention.ms of %d", all.TooOld, kafka.Ms), "Set a longer retention.ms on the topic here")

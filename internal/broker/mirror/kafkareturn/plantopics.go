@@ -25,12 +25,12 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	surveys := map[string][]writeback.Survey{}
+	p.surveys = map[string][]writeback.Survey{}
 	for _, r := range found.Results {
-		surveys[r.Topic] = append(surveys[r.Topic], *r.Survey)
+		p.surveys[r.Topic] = append(p.surveys[r.Topic], *r.Survey)
 	}
 	for _, name := range p.topics {
-		if err := p.planTopic(ctx, name, surveys[name]); err != nil {
+		if err := p.planTopic(ctx, name, p.surveys[name]); err != nil {
 			return err
 		}
 	}
@@ -108,16 +108,24 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		plan, recopy := writeback.Place(t.Mode, s)
 		t.Partitions, t.Recopy = append(t.Partitions, plan), t.Recopy || recopy
 		if s.Undecided {
-			p.blockers.about("Kafka has open transactions or writes in flight; stop its producers and wait for transaction.timeout.ms", t.Name)
+			p.undecided = append(p.undecided, t.Name)
 		}
-		if plan.Trim > plan.Begin || t.Mode == meta.ModeRebuild {
+		if deletes(t.Mode, plan) {
 			p.require(t.Name, acl.Delete)
-			if s.KafkaStart < min(s.Start, s.Tail) {
+			older := s.KafkaStart < min(s.Start, s.Tail)
+			if older {
 				p.notes.about(noteOlderRecords, t.Name)
+			}
+			_, down := followers(p.image, part{TopicPartition: types.TopicPartition{Partition: int32(len(t.Partitions) - 1)}, ID: t.ID})
+			if len(down) > 0 && (older || s.TailBytes > 0) {
+				p.blockers.about(fmt.Sprintf("Start broker %d or move its replicas, because every replica must save what is deleted at Kafka; or choose --append", *down[0].Follower), t.Name)
 			}
 		}
 		if !recreates(t.Mode) && s.Start < s.KafkaStart && len(s.Map) == 0 {
 			p.notes.about(noteOlderHere, t.Name)
+		}
+		if !deletes(t.Mode, plan) && s.KafkaStart < min(s.Start, s.Tail) {
+			p.notes.about(noteOlderAtKafka, t.Name)
 		}
 	}
 }
@@ -132,12 +140,13 @@ func (p *planner) wasMirrored(name string, id types.TopicID) bool {
 func (p *planner) reserveVault(t *meta.ReturnTopic, surveys []writeback.Survey) {
 	for n, s := range surveys {
 		rec, _ := p.image.Partition(t.ID, int32(n))
-		if p.vaultNeed[rec.Leader] += s.TailBytes; t.Recopy {
-			p.vaultNeed[rec.Leader] += s.LogBytes
-			continue
-		}
 		for _, replica := range rec.Replicas {
-			p.vaultNeed[replica] += s.Backlog.Bytes
+			switch p.vaultNeed[replica] += s.TailBytes; {
+			case !t.Recopy:
+				p.vaultNeed[replica] += s.Backlog.Bytes
+			case replica == rec.Leader || t.MayExpire || !recreates(t.Mode) && s.Start < s.KafkaStart:
+				p.vaultNeed[replica] += s.LogBytes
+			}
 		}
 	}
 }

@@ -84,7 +84,7 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
 	}
 	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, CopyOnly: ret.CopyOnly,
-		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups,
+		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
 		Message: slices.Concat(advice(name, ret), ret.Notes)}
 	p := svc.progressOf(rec)
 	p.mu.Lock()

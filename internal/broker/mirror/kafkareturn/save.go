@@ -1,6 +1,7 @@
 package kafkareturn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
 	"tidemark/internal/log"
 	"tidemark/internal/vault"
 )
@@ -54,11 +56,108 @@ func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTail
 			undecided = append(undecided, res.String())
 		}
 	}
+	if !r.DryRun {
+		out.Message = append(out.Message, p.saveOnFollowers(ctx, found)...)
+	}
 	if len(undecided) > 0 {
 		out.Message = append(out.Message, "Run this again when Kafka's open transactions have ended in "+verdict.Names(undecided)+".")
 	}
 	out.Message = append(out.Message, fmt.Sprintf("%d of %d partitions have an unmirrored tail.", len(out.Tails), len(found.Results)))
 	return out, nil
+}
+
+// saveOnFollowers has the live followers save the tails that their leaders found. It returns a message for those that did not.
+func (p *planner) saveOnFollowers(ctx context.Context, found report) []string {
+	t := task{Kind: taskSaveTail, Kafka: p.connection()}
+	var missed []string
+	for _, r := range found.Results {
+		local, _ := p.image.TopicByName(r.Topic)
+		if len(r.Entries) == 0 {
+			continue
+		}
+		live, down := followers(p.image, part{TopicPartition: r.TopicPartition, ID: local.ID, Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}}})
+		if t.Parts = append(t.Parts, live...); len(down) > 0 {
+			missed = append(missed, r.String())
+		}
+	}
+	saved, err := p.dispatch(ctx, p.rec.Name, t, nil)
+	if err = cmp.Or(err, saved.failure()); err != nil {
+		return []string{fmt.Sprintf("Not every replica has saved a copy: %v.", err)}
+	} else if len(missed) > 0 {
+		return []string{"Replicas that are down have no copy of the tail of " + verdict.Names(missed) + "."}
+	}
+	return nil
+}
+
+// followers returns a part for each replica that is not the leader, by whether its broker is running.
+func followers(image *meta.Image, p part) (live, down []part) {
+	rec, _ := image.Partition(p.ID, p.Partition)
+	if rec == nil {
+		return nil, nil
+	}
+	for _, replica := range rec.Replicas {
+		p.Follower = &replica
+		if _, running := image.Broker(replica); !running {
+			down = append(down, p)
+		} else if replica != rec.Leader {
+			live = append(live, p)
+		}
+	}
+	return live, down
+}
+
+// deletes reports whether the return deletes a partition's present records at Kafka.
+func deletes(mode string, p meta.ReturnPartition) bool {
+	return mode == meta.ModeRebuild || p.Trim > p.Begin
+}
+
+// save puts the records that only Kafka has in the vault. Those that the return deletes there
+// must be on every replica, and the others go to the replicas that are running.
+func (d *driver) save(ctx context.Context) error {
+	image := d.env.Node.Image()
+	saved, err := d.run(ctx, taskSave, d.parts)
+	if err != nil {
+		return err
+	}
+	var copies []part
+	for _, r := range saved.Results {
+		if len(r.Entries) == 0 {
+			continue
+		}
+		t := d.ret.Topic(r.Topic)
+		live, down := followers(image, part{TopicPartition: r.TopicPartition, ID: t.ID})
+		if len(down) > 0 && deletes(t.Mode, t.Partitions[r.Partition]) {
+			return fmt.Errorf("broker %d must save records of %s before they are deleted at Kafka; start it, or move its replicas", *down[0].Follower, r.TopicPartition)
+		}
+		if rec, _ := image.Partition(t.ID, r.Partition); rec == nil || rec.Leader != r.Broker {
+			return fmt.Errorf("%s: its leader here has changed", r.TopicPartition)
+		}
+		copies = append(copies, live...)
+	}
+	if _, err := d.run(ctx, taskSave, copies); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		r.Phase, r.Notes = meta.ReturnPreparing, append(r.Notes, savedNotes(r, saved)...)
+	})
+}
+
+// savedNotes says for each topic whether its saved records need recovery.
+func savedNotes(ret *meta.Return, saved report) []string {
+	var deleted findings
+	var kept []string
+	for _, r := range saved.Results {
+		if t := ret.Topic(r.Topic); deletes(t.Mode, t.Partitions[r.Partition]) {
+			deleted.about("Topic "+t.Name+" needs recovery: records that the return deletes at Kafka are only in the vault. Review and `tidemark vault replay` these entries", r.Entries...)
+		} else if len(r.Entries) > 0 {
+			kept = append(kept, t.Name)
+		}
+	}
+	notes := firstLines(deleted.lines(), "%d more topics need recovery; `tidemark vault list` shows their entries as protected.")
+	if len(kept) > 0 {
+		notes = append(notes, "Kafka keeps the tails of these topics, so their vault entries need no replay: "+verdict.Names(kept)+".")
+	}
+	return notes
 }
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there
@@ -68,28 +167,56 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log) 
 	if b.End != plan.End {
 		return movedSincePlan(plan.End, b.End)
 	}
-	if mode == meta.ModeRebuild || plan.Trim > plan.Begin {
+	if deletes(mode, plan) {
 		local.End = v.marks.HighWatermark
-		if err := v.keep(vault.CauseSourceOnly, v.kafkaLog(b.Start, plan.Tail), local); err != nil {
+		straddling, err := logcopy.FindStraddling(v.kafkaLog(b.Start, b.End), plan.Tail)
+		if err != nil {
+			return err
+		}
+		older := v.kafkaLog(b.Start, straddling.End)
+		if _, err := v.keep(vault.CauseSourceOnly, older, func(w io.Writer) error { return logcopy.ExportMissing(w, older, local, straddling) }); err != nil {
 			return err
 		}
 	}
-	return v.keep(vault.CauseSourceTail, v.kafkaLog(max(plan.Tail, b.Start), b.End), logcopy.Log{})
+	return v.saveTail(plan.Tail, b.End)
+}
+
+// saveTail saves a range of Kafka's log, and notes which of Kafka's topics holds it.
+func (v *visit) saveTail(from, to types.Offset) error {
+	if v.bounds == nil {
+		return nil
+	}
+	tail := v.kafkaLog(max(from, v.bounds.Start), to)
+	id, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.Export(w, tail) })
+	if id == "" || err != nil || !storesSafeguards(v.env.Node.Image()) {
+		return err
+	}
+	return v.env.Archive.NoteAtKafka(id, vault.AtKafka{TopicID: v.view.topics[v.Topic].ID})
+}
+
+// archive saves a local log before it is replaced. Followers do so only if Kafka may not keep all of it.
+func (v *visit) archive(topic *meta.ReturnTopic, plan meta.ReturnPartition, local logcopy.Log) error {
+	if v.Follower != nil && !topic.MayExpire && v.bounds.Start <= plan.Map.Position(local.Start) {
+		return nil
+	}
+	_, err := v.keep(vault.CauseReturned, local, func(w io.Writer) error { return logcopy.Export(w, local) })
+	return err
 }
 
 func movedSincePlan(planned, now types.Offset) error {
 	return &logcopy.Stop{Reason: logcopy.Interference, Detail: fmt.Sprintf("Kafka's log ends at offset %d, and at %d in the plan", now, planned)}
 }
 
-func (v *visit) keep(cause log.Cause, from, except logcopy.Log) error {
+// keep makes a vault entry of what fill writes from a log. The id is empty if that is nothing.
+func (v *visit) keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) error) (string, error) {
 	if from.Start >= from.End {
-		return nil
+		return "", nil
 	}
 	id, err := v.env.Archive.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause, Note: "Kafka cluster " + v.view.ClusterID,
 		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.env.Node.Now(),
-	}, func(w io.Writer) error { return logcopy.Export(w, from, except) })
+	}, fill)
 	if id != "" {
 		v.result.Entries = append(v.result.Entries, id)
 	}
-	return err
+	return id, err
 }

@@ -43,6 +43,7 @@ type Service struct {
 func New(env *host.Env, peers *peer.Router, failback Failback) *Service {
 	svc := &Service{env: env, peers: peers, failback: failback, worker: newWorker(env), wake: make(chan struct{}, 1), progress: map[string]*progress{}}
 	peers.Handle(opTask, svc.worker.serve)
+	peers.Handle(opConfirm, svc.serveConfirm)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
 		st, err := svc.statusHere(p.Mirror)
 		if err != nil {

@@ -5,13 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/log"
-	"tidemark/internal/vault"
 )
 
 // becomeStandby mirrors Kafka again. A topic that Kafka kept is truncated to its failover point;
@@ -31,7 +28,7 @@ func (d *driver) becomeStandby(ctx context.Context) error {
 	if err := d.rollBack(ctx, topicsOf(kept)); err != nil {
 		return err
 	}
-	if _, err := d.run(ctx, taskArchive, replaced); err != nil {
+	if _, err := d.run(ctx, taskArchive, d.withInSyncFollowers(replaced)); err != nil {
 		return err
 	}
 	for _, name := range topicsOf(replaced) {
@@ -65,6 +62,16 @@ func (d *driver) becomeStandby(ctx context.Context) error {
 	})
 }
 
+func (d *driver) withInSyncFollowers(parts []part) []part {
+	image, all := d.env.Node.Image(), slices.Clone(parts)
+	for _, p := range parts {
+		rec, _ := image.Partition(p.ID, p.Partition)
+		live, _ := followers(image, p)
+		all = append(all, slices.DeleteFunc(live, func(f part) bool { return !rec.InISR(*f.Follower) })...)
+	}
+	return all
+}
+
 // rollBack starts the mirror, and has it take over topics that exist here.
 func (d *driver) rollBack(ctx context.Context, topics []string) error {
 	if len(topics) == 0 {
@@ -93,35 +100,4 @@ func (svc *Service) anyWritable(ret *meta.Return) bool {
 		}
 		return false
 	})
-}
-
-// vaultMarks records returned vault entries as replayed into Kafka's topic, so that
-// `vault replay` does not write them twice. Replicas add such entries whenever they catch up.
-type vaultMarks struct{ seen vault.Usage }
-
-func (m *vaultMarks) update(env *host.Env) {
-	usage := env.Archive.Usage()
-	if usage == m.seen {
-		return
-	}
-	entries, err := env.Vault.List()
-	for mirror := range env.Node.Image().Mirrors() {
-		ret := mirror.Record.Return
-		for _, e := range entries {
-			if t := ret.Topic(e.Topic); err == nil && t != nil && wasReturned(e, ret, t) {
-				err = env.Archive.NoteReplay(e.ID, vault.Replay{Topic: e.Topic, TopicID: t.KafkaID, Partition: e.Partition, Records: e.Records, At: ret.OpenedAt})
-			}
-		}
-	}
-	if m.seen = usage; err != nil {
-		env.Logger.Warn("cannot mark vault entries as returned to Kafka", "err", err)
-	}
-}
-
-func wasReturned(e vault.Entry, ret *meta.Return, t *meta.ReturnTopic) bool {
-	if !ret.Committed() || e.TopicID != t.ID || e.At < ret.StartedAt || len(e.Replays) > 0 || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
-		return false
-	}
-	p := t.Partitions[e.Partition]
-	return (e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned) && e.To == p.Verified-p.Map.Shift()
 }

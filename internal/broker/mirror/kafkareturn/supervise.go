@@ -22,7 +22,10 @@ func (svc *Service) Notice(rec *meta.MirrorRecord) {
 	if rec.Return == nil && rec.SourceFence == nil {
 		return
 	}
-	svc.supervising.Do(func() { svc.env.Start(svc.supervise) })
+	svc.supervising.Do(func() {
+		svc.env.Start(svc.supervise)
+		svc.env.Start(svc.confirmEntries)
+	})
 	select {
 	case svc.wake <- struct{}{}:
 	default:
@@ -48,7 +51,7 @@ type routine struct {
 // supervise keeps this node's routines in line with the metadata. Any change to a return,
 // including the driver's own step to the next phase, replaces its driver.
 func (svc *Service) supervise() {
-	running, marks := map[string]routine{}, vaultMarks{}
+	running := map[string]routine{}
 	defer svc.worker.closeSessions(func(string) bool { return true })
 	for ctx := svc.env.Ctx; ctx.Err() == nil; _, _ = clock.Wait(ctx, superviseInterval, svc.wake) {
 		image := svc.env.Node.Image()
@@ -72,7 +75,6 @@ func (svc *Service) supervise() {
 			rec, err := svc.mirror(mirror)
 			return err != nil || !rec.Return.Active()
 		})
-		marks.update(svc.env)
 	}
 }
 

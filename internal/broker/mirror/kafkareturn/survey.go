@@ -6,7 +6,6 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/vault"
 )
 
 // surveyAttempts bounds how often a survey starts over because retention has overtaken it.
@@ -42,7 +41,7 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		s.TailRecords, s.TailBytes = tail.Records, tail.Bytes
 	}
 	if v.result.Survey = s; save {
-		return v.keep(vault.CauseSourceTail, v.kafkaLog(max(s.Tail, s.KafkaStart), s.KafkaEnd), logcopy.Log{})
+		return v.saveTail(s.Tail, s.KafkaEnd)
 	}
 	from := max(s.Shared(), local.Start)
 	if v.Rebuild {

@@ -25,8 +25,9 @@ import (
 // Operations between brokers. A task is started and then polled, because a long request would
 // hold up the connection that also carries transaction markers.
 const (
-	opTask   = "return-task"
-	opStatus = "return-status"
+	opTask    = "return-task"
+	opStatus  = "return-status"
+	opConfirm = "return-confirm"
 )
 
 // Tasks that need no return in progress.
@@ -34,6 +35,7 @@ const (
 	taskSurvey   = "survey"
 	taskSaveTail = "save-tail"
 	taskGroups   = "groups"
+	taskCount    = "count"
 )
 
 // Tasks of a driver. Each first ends the broker's previous one.
@@ -66,10 +68,13 @@ type task struct {
 	Offices  []coordinator.Office
 }
 
-// part is a partition given to its leader.
+// part is a partition given to its leader, or to the follower that it names.
 type part struct {
 	types.TopicPartition
-	ID      types.TopicID
+	ID       types.TopicID
+	Follower *types.BrokerID `json:",omitempty"`
+	// Ranges are to be counted, or saved by a follower.
+	Ranges  []writeback.Range     `json:",omitempty"`
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
@@ -94,6 +99,8 @@ type report struct {
 // result is the outcome for one partition. Its offsets are Kafka's.
 type result struct {
 	types.TopicPartition
+	Broker                types.BrokerID    `json:"-"`
+	Counts                []writeback.Count `json:",omitempty"`
 	Error                 string            `json:",omitempty"`
 	Permanent             bool              `json:",omitempty"`
 	Survey                *writeback.Survey `json:",omitempty"`
@@ -143,7 +150,9 @@ func (svc *Service) dispatch(ctx context.Context, mirror string, t task, observe
 	all, assigned := report{VaultRoom: map[types.BrokerID]int64{}}, map[types.BrokerID][]part{}
 	for _, p := range t.Parts {
 		leader := svc.env.Node.NodeID()
-		if rec, _ := image.Partition(p.ID, p.Partition); rec != nil {
+		if rec, _ := image.Partition(p.ID, p.Partition); p.Follower != nil {
+			leader = *p.Follower
+		} else if rec != nil {
 			leader = rec.Leader
 		}
 		if _, live := image.Broker(leader); live {
@@ -160,6 +169,9 @@ func (svc *Service) dispatch(ctx context.Context, mirror string, t task, observe
 		own.Parts = assigned[b.ID]
 		work.Go(func() {
 			r, err := svc.runAt(ctx, b.ID, mirror, &own, observe)
+			for i := range r.Results {
+				r.Results[i].Broker = b.ID
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)

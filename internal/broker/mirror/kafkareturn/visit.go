@@ -36,19 +36,22 @@ type visit struct {
 
 var errDeletedHere = permanentf("the topic has been deleted here")
 
-// openLocal returns the local log up to its end. This broker must lead it.
+// openLocal returns the local log up to its end. This broker must lead it, unless the part is a follower's.
 func (v *visit) openLocal() (logcopy.Log, error) {
 	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
 	if rec == nil {
 		return logcopy.Log{}, errDeletedHere
 	}
 	p, held := v.env.Node.Partition(v.ID, v.Partition)
-	if !held || rec.Leader != v.env.Node.NodeID() {
-		return logcopy.Log{}, errors.New("its leader here has changed")
+	if !held || v.Follower == nil && rec.Leader != v.env.Node.NodeID() {
+		return logcopy.Log{}, errors.New("its replicas here have changed")
 	}
-	ctx, cancel := context.WithTimeout(v.ctx, servingTimeout)
-	defer cancel()
-	err := host.AwaitServing(ctx, p, rec.LeaderEpoch)
+	var err error
+	if v.Follower == nil {
+		ctx, cancel := context.WithTimeout(v.ctx, servingTimeout)
+		defer cancel()
+		err = host.AwaitServing(ctx, p, rec.LeaderEpoch)
+	}
 	l := p.Log()
 	if err != nil || l == nil {
 		return logcopy.Log{}, fmt.Errorf("it is not being served here: %w", cmp.Or(err, log.ErrClosed))
@@ -66,7 +69,7 @@ func (v *visit) openLocal() (logcopy.Log, error) {
 
 // leading fails once this broker has lost the partition or the task has ended.
 func (v *visit) leading() (err error) {
-	if v.partition != nil {
+	if v.partition != nil && v.Follower == nil {
 		_, err = v.partition.LeaderEpoch()
 	}
 	return cmp.Or(v.ctx.Err(), err)

@@ -154,7 +154,15 @@ func (w *worker) inspect(ctx context.Context, j *job) error {
 		return err
 	}
 	defer pool.close()
-	return pool.visit(ctx, j, func(v *visit) error { return v.survey(j.Kind == taskSaveTail) })
+	return pool.visit(ctx, j, func(v *visit) error {
+		switch {
+		case j.Kind == taskCount:
+			return v.count()
+		case v.Follower != nil && len(v.Ranges) == 1:
+			return v.saveTail(v.Ranges[0].From, v.Ranges[0].To)
+		}
+		return v.survey(j.Kind == taskSaveTail)
+	})
 }
 
 // perform runs a driver's task.

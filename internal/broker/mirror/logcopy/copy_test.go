@@ -154,8 +154,22 @@ func TestExportKeepsWhatIsNotHeld(t *testing.T) {
 	kafka := logOf("a").data(1, "b").marker(1, batch.Commit).data(0, "c").data(0, "x")
 	local := logOf("a", "").marker(1, batch.Commit).data(0, "c", "d")
 	var got bytes.Buffer
-	if err := Export(&got, kafka.log(), local.log()); err != nil || !bytes.Equal(got.Bytes(), slices.Concat(kafka.batches[1], kafka.batches[2], kafka.batches[4])) {
+	if err := ExportMissing(&got, kafka.log(), local.log(), Straddling{Tail: kafka.end}); err != nil || !bytes.Equal(got.Bytes(), slices.Concat(kafka.batches[1], kafka.batches[2], kafka.batches[4])) {
 		t.Errorf("exported %d bytes: %v", got.Len(), err)
+	}
+}
+
+func TestExportKeepsATransactionThatOnlyKafkaCommitted(t *testing.T) {
+	shared := func() *memoryLog { return logOf("a").data(1, "b").marker(1, batch.Commit).data(1, "c").data(2, "d") }
+	kafka := shared().data(1, "tail").marker(2, batch.Abort).marker(1, batch.Commit).data(0, "tail")
+	local := shared().marker(1, batch.Abort).marker(2, batch.Abort)
+	var got bytes.Buffer
+	found, err := FindStraddling(kafka.log(), 5)
+	if err == nil {
+		err = ExportMissing(&got, kafka.log().below(found.End), local.log(), found)
+	}
+	if err != nil || found.End != 8 || !bytes.Equal(got.Bytes(), slices.Concat(kafka.batches[3], kafka.batches[7])) {
+		t.Errorf("%+v: exported %d bytes: %v", found, got.Len(), err)
 	}
 }
 

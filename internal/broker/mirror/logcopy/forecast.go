@@ -41,11 +41,12 @@ func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
 			return f, err
 		}
 	}
-	if f.Kept, err = firstRecord(local, max(here, min(usual, o.From))); err != nil {
+	expired := max(here, min(usual, o.From))
+	if f.Kept, err = firstRecord(local, expired); err != nil {
 		return f, err
 	}
 	if o.Kafka.Limited() {
-		due, err := Measure(local.below(f.Kept), local.Start)
+		due, err := Measure(local.below(expired), local.Start)
 		if f.Due = due.Records; err != nil {
 			return f, err
 		}
@@ -99,7 +100,7 @@ func expiredBelow(l Log, r writeback.Retention, now types.Millis) (types.Offset,
 	s := scan(l, l.Start)
 	for ; s.batch(); s.pos = s.header.NextOffset() {
 		if h := &s.header; excess <= 0 && !h.IsControl() && h.RecordsCount > 0 && !r.IsTooOld(h.MaxTimestamp, now) {
-			return max(s.pos, h.BaseOffset), nil
+			return max(l.Start, h.BaseOffset), nil
 		}
 		excess -= int64(len(s.raw))
 	}

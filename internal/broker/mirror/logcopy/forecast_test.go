@@ -53,6 +53,7 @@ func TestForecastTellsLossFromExpiry(t *testing.T) {
 		"full on both":           {local: busy, here: size, kafka: size, from: 90, due: 73},
 		"full, kept here":        {local: busy, here: forever, kafka: size, outgrows: true},
 		"full, at Kafka already": {local: busy, here: forever, kafka: size, from: 90, due: 73},
+		"gap in the first batch": {local: logOf("", fresh), here: age, kafka: age},
 		"fillers":                {local: compacted, here: size, kafka: size, from: 1, outgrows: true},
 	} {
 		f, err := Forecast(c.local.log().below(c.from), c.local.log(), Outlook{Here: c.here, Kafka: c.kafka, Now: 100, From: c.from, BatchBytes: 140})

@@ -2,9 +2,7 @@ package logcopy
 
 import (
 	"cmp"
-	"io"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror/logread"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -81,31 +79,4 @@ func Measure(l Log, from types.Offset) (writeback.Backlog, error) {
 		}
 	}
 	return b, s.err
-}
-
-// Export writes a log's batches, except those whose records held has too, with equal offsets and content.
-func Export(w io.Writer, from, held Log) error {
-	s, l := scan(from, from.Start), scan(held, from.Start)
-	exported := map[types.ProducerID]bool{} // open transactions, whose markers must follow
-	for ; s.batch(); s.pos = s.header.NextOffset() {
-		h := &s.header
-		needed := h.BaseOffset >= held.End || exported[h.ProducerID] && h.IsControl()
-		if !needed && !h.IsControl() {
-			it := batch.Records(s.raw, &s.scratch)
-			for !needed && it.Next() {
-				needed = it.Record.Offset >= s.pos && (l.at(it.Record.Offset).Kind != writeback.Data || !logread.SameRecord(&it.Record, l.record()))
-			}
-			s.fail(it.Err())
-		}
-		if !needed {
-			continue
-		}
-		if delete(exported, h.ProducerID); h.IsTransactional() && !h.IsControl() {
-			exported[h.ProducerID] = true
-		}
-		if _, err := w.Write(s.raw); err != nil {
-			return err
-		}
-	}
-	return cmp.Or(s.err, l.err)
 }

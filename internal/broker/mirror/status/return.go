@@ -45,10 +45,21 @@ type ReturnPlan struct {
 	// Settings are the changes to Kafka's broker settings.
 	Settings []meta.ReturnSetting `json:"settings,omitempty"`
 	// Groups are those whose offsets move.
-	Groups   []string `json:"groups,omitempty"`
-	Blockers []string `json:"blockers,omitempty"`
+	Groups []string `json:"groups,omitempty"`
+	// GroupEffects lists the offsets that skip or repeat records, and Kafka's present offsets in a tail.
+	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
+	Blockers     []string           `json:"blockers,omitempty"`
+	// Waits has an element for each blocker that Kafka removes by itself.
+	Waits []ReturnWait `json:"waits,omitempty"`
 	// Message states the consequences.
 	Message []string `json:"message,omitempty"`
+}
+
+// ReturnWait is something that a crash has left at Kafka and that times out there.
+type ReturnWait struct {
+	For string `json:"for"`
+	// ExpectedMs is the longest that it should take, or 0 if that is unknown.
+	ExpectedMs types.Millis `json:"expectedMs"`
 }
 
 // ReturnTopicPlan is the preview of one topic.
@@ -95,7 +106,9 @@ type ReturnStatus struct {
 	Records    int64            `json:"records"`
 	Groups     int              `json:"groups"`
 	Partitions []ReturnProgress `json:"partitions"`
-	Message    []string         `json:"message,omitempty"`
+	// GroupEffects are those of the plan.
+	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
+	Message      []string           `json:"message,omitempty"`
 }
 
 // ReturnProgress is one partition of a return, in Kafka's offsets.

@@ -6,7 +6,7 @@ import { facts } from '../ui/widgets.js';
 
 /** @param {ReplayResult} r */
 const counts = (r) => facts({
-  [r.dryRun ? 'To write' : 'Written']: number(r.replayed), 'Replayed earlier': number(r.present),
+  [r.dryRun ? 'To write' : 'Written']: number(r.replayed), 'Replayed earlier': number(r.present - (r.inPlace ?? 0)), 'Never lost': number(r.inPlace ?? 0),
   'Skipped: aborted': number(r.aborted), 'Skipped: open transaction': number(r.open), 'Skipped: markers': number(r.control),
 });
 

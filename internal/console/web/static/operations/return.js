@@ -37,16 +37,22 @@ async function follow(mirror, report, reached, headline) {
   }
 }
 
+/** @param {string | undefined} value @param {boolean | undefined} empty */
+const settingText = (value, empty) => value ?? (empty ? '""' : 'default');
+
 /** @param {ReturnPlan} plan */
 function planDetails(plan) {
-  const settings = [{ topic: 'All brokers', settings: plan.settings }, ...plan.topics].flatMap((t) => t.settings?.map((s) => ({ ...s, on: t.topic })) ?? []);
+  const settings = [{ topic: 'All brokers', settings: plan.settings }, ...plan.topics].flatMap((t) => t.settings?.map((s) => ({
+    key: s.key, on: t.topic, before: settingText(s.before, s.emptyBefore), during: settingText(s.during, s.emptyDuring), after: settingText(s.after, s.emptyAfter),
+  })) ?? []);
   return [
     !plan.resumes && table('topics', plan.topics, 'No topic can return.', [
       ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(!t.mode ? 'fail' : t.mode === 'rebuild' ? 'warn' : 'plain', t.mode || 'Choose append or rebuild')],
       ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only in Kafka', (t) => t.tailRecords],
+      ['Due to expire', (t) => t.dueRecords ?? 0],
     ]),
     table('settings', settings.filter((s) => s.before !== s.during || s.before !== s.after), 'No Kafka setting changes.', [
-      ['Kafka setting', (s) => s.key], ['On', (s) => s.on], ['Now', (s) => s.before ?? 'default'], ['During', (s) => s.during ?? 'default'], ['After', (s) => s.after ?? 'default'],
+      ['Kafka setting', (s) => s.key], ['On', (s) => s.on], ['Now', (s) => s.before], ['During', (s) => s.during], ['After', (s) => s.after],
     ]),
     paragraphs(plan.message), plan.blockers?.map((text) => notice('warn', paragraphs([text]))),
   ];
@@ -60,6 +66,7 @@ export const returnToKafka = (mirror) => ({
     { name: 'topics', label: 'Topics (comma-separated; empty for all)' },
     { name: 'append', label: 'Append: topics that keep Kafka’s unmirrored records (* for all)' },
     { name: 'rebuild', label: 'Rebuild: topics to delete and recreate in Kafka' },
+    { name: 'expiry', label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' },
     { name: 'to', label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
     { name: 'admin', kind: 'textarea', label: 'Client properties of a user that may write, as key=value (empty for the mirror’s)' },
     { name: 'keep', kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
@@ -67,7 +74,7 @@ export const returnToKafka = (mirror) => ({
   ],
   async preview(values) {
     const order = {
-      topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), to: list(values.to),
+      topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to),
       adminConfig: properties(values.admin), keepBrokerSettings: Boolean(values.keep), copyOnly: Boolean(values.copyOnly),
     };
     /** @type {ReturnPlan} */

@@ -6,8 +6,11 @@ import { table } from '../ui/table.js';
 import { badge, card, link, loaded, page, partial } from '../ui/widgets.js';
 /** @import { VaultEntry } from 'api' */
 
+/** @param {VaultEntry} e */
+const isProtected = (e) => Boolean(e.atKafka) || ['SOURCE_TAIL', 'SOURCE_ONLY', 'RETURNED'].includes(e.cause);
+
 /** @param {VaultEntry} e @returns {[string, string]} */
-const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.length ? ['pass', 'Replayed'] : ['plain', 'Saved']);
+const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.length ? ['pass', 'Replayed'] : isProtected(e) ? ['warn', 'May be the only copy'] : ['plain', 'Saved']);
 
 /** @param {(VaultEntry & { node: number })[]} entries @param {string} empty */
 export const entryTable = (entries, empty) => table('entries', entries, empty, [

@@ -1,0 +1,234 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// effectsStored bounds the group effects in the return's record.
+const effectsStored = 500
+
+func (p *planner) planGroups(ctx context.Context) error {
+	var groups groupSet
+	err := propagated(ctx, func() (err error) {
+		groups, err = p.findGroups(ctx, p.rec, p.kafka, p.topics)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range groups.names {
+		allowed, err := p.kafka.MayCommit(ctx, name)
+		if err != nil {
+			return err
+		}
+		if !allowed {
+			p.blockers.about(p.lacks(acl.Read, "groups"), name)
+		}
+	}
+	p.shown.Groups = groups.names
+	p.waitForMembers(groups.activeAtKafka)
+	p.notes.about("Offsets at Kafka are replaced for these groups", groups.names...)
+	p.notes.about("The copy starts now, but the cutover waits until you stop the consumers of", groups.activeHere...)
+	p.notes.about("These groups are outside the mirror's filter, so their offsets stay here", groups.filtered...)
+	p.notes.about(noteOffsetExpiry, groups.expiring...)
+	return p.planGroupEffects(ctx, groups)
+}
+
+// tally counts the committed records of many ranges with one task.
+type tally struct {
+	ranges map[types.TopicPartition][]writeback.Range
+	counts map[types.TopicPartition][]writeback.Count
+}
+
+func (t *tally) add(tp types.TopicPartition, ranges ...writeback.Range) {
+	for _, r := range ranges {
+		if !slices.Contains(t.ranges[tp], r) {
+			t.ranges[tp] = append(t.ranges[tp], r)
+		}
+	}
+}
+
+func (t *tally) sum(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
+	for _, r := range ranges {
+		c := t.counts[tp][slices.Index(t.ranges[tp], r)]
+		sum.Records, sum.Transactional = sum.Records+c.Records, sum.Transactional+c.Transactional
+	}
+	return sum
+}
+
+func (p *planner) runTally(ctx context.Context, t *tally) error {
+	counting := task{Kind: taskCount, Kafka: p.connection()}
+	for _, tp := range slices.SortedFunc(maps.Keys(t.ranges), host.ComparePartitions) {
+		counting.Parts = append(counting.Parts, part{TopicPartition: tp, ID: p.ret.Topic(tp.Topic).ID, Ranges: t.ranges[tp]})
+	}
+	return propagated(ctx, func() error {
+		found, err := p.dispatch(ctx, p.rec.Name, counting, nil)
+		err = cmp.Or(err, found.failure())
+		for _, r := range found.Results {
+			if t.counts[r.TopicPartition] = r.Counts; err == nil && len(r.Counts) != len(t.ranges[r.TopicPartition]) {
+				err = permanentf("broker %d runs an older Tidemark; finish the rolling upgrade first", r.Broker)
+			}
+		}
+		return err
+	})
+}
+
+// count counts the committed records of a part's ranges.
+func (v *visit) count() error {
+	local, err := v.openLocal()
+	if err != nil || v.bounds == nil {
+		return cmp.Or(err, errors.New("the partition is missing at Kafka"))
+	}
+	v.result.Counts = make([]writeback.Count, len(v.Ranges))
+	for isLocal, l := range map[bool]logcopy.Log{true: local, false: v.kafkaLog(v.bounds.Start, v.bounds.High)} {
+		ranges := slices.DeleteFunc(slices.Clone(v.Ranges), func(r writeback.Range) bool { return r.Local != isLocal })
+		counts, err := logcopy.CountCommitted(l, ranges)
+		if err != nil {
+			return err
+		}
+		for i, r := range ranges {
+			v.result.Counts[slices.Index(v.Ranges, r)] = counts[i]
+		}
+	}
+	return nil
+}
+
+// move is a group's change of position on one partition.
+type move struct {
+	types.TopicPartition
+	group             string
+	old               types.Offset
+	skipped, repeated []writeback.Range
+}
+
+// planGroupEffects counts the records that each group skips or repeats.
+func (p *planner) planGroupEffects(ctx context.Context, groups groupSet) error {
+	moves, err := p.findMoves(ctx, groups)
+	if err != nil {
+		return err
+	}
+	t := &tally{ranges: map[types.TopicPartition][]writeback.Range{}, counts: map[types.TopicPartition][]writeback.Count{}}
+	for _, m := range moves {
+		t.add(m.TopicPartition, slices.Concat(m.skipped, m.repeated)...)
+	}
+	tails := map[types.TopicPartition]writeback.Range{}
+	for _, topic := range p.ret.Topics {
+		for n, s := range p.surveys[topic.Name] {
+			if tp := (types.TopicPartition{Topic: topic.Name, Partition: int32(n)}); s.TailRecords > 0 && topic.Mode != meta.ModeRebuild {
+				tails[tp] = writeback.Range{From: s.Tail, To: s.KafkaEnd}
+				t.add(tp, tails[tp])
+			}
+		}
+	}
+	if err := p.runTally(ctx, t); err != nil {
+		return err
+	}
+	for _, m := range moves {
+		p.shown.GroupEffects = append(p.shown.GroupEffects, meta.GroupEffect{Group: m.group, Topic: m.Topic, Partition: m.Partition, KafkaOffset: m.old,
+			Skips: t.sum(m.TopicPartition, m.skipped...).Records, Repeats: t.sum(m.TopicPartition, m.repeated...).Records})
+	}
+	slices.SortFunc(p.shown.GroupEffects, func(a, b meta.GroupEffect) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	p.notes.add(effectLines(p.shown.GroupEffects)...)
+	p.storeEffects()
+	output := map[string]int64{}
+	for tp, r := range tails {
+		output[tp.Topic] += t.sum(tp, r).Transactional
+	}
+	var lines []string
+	for _, topic := range p.topics {
+		if output[topic] > 0 {
+			lines = append(lines, fmt.Sprintf("The tail of %s has %d records of committed transactions. Exactly-once applications may have written them again here; with append, both stay.", topic, output[topic]))
+		}
+	}
+	p.notes.add(firstLines(lines, "So do the tails of %d more topics.")...)
+	return nil
+}
+
+func (p *planner) storeEffects() {
+	effects := p.shown.GroupEffects
+	if storesSafeguards(p.image) {
+		p.ret.GroupEffects = effects[:min(len(effects), effectsStored)]
+	}
+	if len(p.ret.GroupEffects) < len(effects) {
+		p.notes.add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")
+	}
+}
+
+// findMoves lists the group offsets that skip or repeat records, or whose value at Kafka shows
+// how much of a tail was read.
+func (p *planner) findMoves(ctx context.Context, groups groupSet) (moves []move, err error) {
+	asked := groups.atKafka // asking for any other group could create Kafka's offsets topic
+	if len(p.request.Rebuild) == 0 {
+		asked = slices.DeleteFunc(slices.Clone(asked), func(g string) bool { _, moving := slices.BinarySearch(groups.names, g); return !moving })
+	}
+	old := p.kafka.GroupOffsets(ctx, asked, false)
+	for _, g := range groups.moving {
+		if err := old[g.Name].Err; err != nil && source.CodeOf(err) != source.CodeGroupAuthorizationFailed {
+			return nil, err
+		}
+		for _, o := range g.Offsets {
+			t, m := p.ret.Topic(o.Topic), move{TopicPartition: o.TopicPartition, group: g.Name, old: types.NoOffset}
+			if int(o.Partition) >= len(t.Partitions) {
+				continue
+			}
+			if at, ok := old[g.Name].Offsets[o.TopicPartition]; ok {
+				m.old = at.Offset
+				delete(old[g.Name].Offsets, o.TopicPartition)
+			}
+			s := p.surveys[o.Topic][o.Partition]
+			if g.Active { // it keeps reading until the cutover
+				o.Offset = max(o.Offset, s.End)
+			}
+			m.skipped, m.repeated = writeback.GroupRanges(t.Mode, s, t.Partitions[o.Partition], o.Offset, m.old)
+			if len(m.skipped)+len(m.repeated) > 0 || m.old >= 0 && s.TailRecords > 0 {
+				moves = append(moves, m)
+			}
+		}
+	}
+	for _, name := range asked {
+		if _, moving := slices.BinarySearch(groups.names, name); !moving && old[name].Err != nil {
+			p.notes.about("Cannot read the offsets at Kafka, which a rebuild deletes, of these groups", name)
+		}
+		for tp, at := range old[name].Offsets {
+			if t := p.ret.Topic(tp.Topic); t != nil && t.Mode == meta.ModeRebuild {
+				p.notes.about("The rebuild deletes offsets that these groups have only at Kafka, so auto.offset.reset applies", name)
+				moves = append(moves, move{TopicPartition: tp, group: name, old: at.Offset})
+			}
+		}
+	}
+	return moves, nil
+}
+
+// effectLines sums up sorted effects by group and topic.
+func effectLines(effects []meta.GroupEffect) (lines []string) {
+	var skips, repeats int64
+	for i, e := range effects {
+		skips, repeats = skips+e.Skips, repeats+e.Repeats
+		if i+1 < len(effects) && effects[i+1].Group == e.Group && effects[i+1].Topic == e.Topic {
+			continue
+		}
+		if skips > 0 {
+			lines = append(lines, fmt.Sprintf("Group %q will never read %d records of %s.", e.Group, skips, e.Topic))
+		}
+		if repeats > 0 {
+			lines = append(lines, fmt.Sprintf("Group %q will read %d records of %s again.", e.Group, repeats, e.Topic))
+		}
+		skips, repeats = 0, 0
+	}
+	return firstLines(lines, "%d more counts of skipped or repeated records are in the output of -o json.")
+}

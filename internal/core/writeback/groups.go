@@ -1,0 +1,37 @@
+package writeback
+
+import (
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Range is a range of offsets at Kafka or, if Local is set, here. To is exclusive.
+type Range struct {
+	From, To types.Offset
+	Local    bool `json:",omitempty"`
+}
+
+// Count is the number of committed records in a range, and how many of them are in transactions.
+type Count struct{ Records, Transactional int64 }
+
+// GroupRanges returns the records that a group never reads, and those that it reads again, once
+// it moves from the local position here to Kafka. old is its offset at Kafka, or negative.
+func GroupRanges(mode string, s Survey, p meta.ReturnPartition, here, old types.Offset) (skipped, repeated []Range) {
+	shifts, kept := p.Map, s.KafkaEnd
+	if mode == meta.ModeRebuild {
+		shifts, kept = s.Map, s.Tail
+		skipped = append(skipped, Range{From: max(old, s.Tail), To: s.KafkaEnd})
+	} else if len(shifts) == 0 {
+		skipped = append(skipped, Range{From: max(here, old, s.Start), To: min(s.KafkaStart, s.End), Local: true})
+	}
+	for i, shift := range shifts {
+		if here > shift.Above {
+			skipped = append(skipped, Range{From: max(old, shifts[:i].Position(shift.Above)), To: shift.To})
+		}
+	}
+	repeated = []Range{{From: shifts.Position(here), To: min(old, kept)}}
+	isEmpty := func(r Range) bool { return r.From >= r.To }
+	return slices.DeleteFunc(skipped, isEmpty), slices.DeleteFunc(repeated, isEmpty)
+}
