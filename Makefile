@@ -70,6 +70,11 @@ explore: $(BIN) ## every order of every operation on two small clusters, as deep
 race: ## all Go-only tests under the race detector
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m ./...
 
+.PHONY: race-ci
+RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
+race-ci: ## the broker packages and some end-to-end tests under the race detector, within ten minutes
+	CGO_ENABLED=1 timeout 600 sh -c '$(GO) test -race -short ./internal/broker/... && $(GO) test -race -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
+
 fuzz: ## every fuzz target for T (default 60s) each
 	@set -e; for p in $(FUZZ_PACKAGES); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
 	  echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime $(T) $$p; done; done
