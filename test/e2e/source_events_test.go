@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/core/acl"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/verdict"
 	"tidemark/test/e2e/harness"
@@ -338,4 +340,43 @@ func TestRetiredBootstrapAddress(t *testing.T) {
 	standby = standby.Restart(t)
 	produceTo(t, c, "t", 0, "1")
 	awaitEnd(t, standby, "t", 0, 2)
+}
+
+func TestLostUsersAreHeld(t *testing.T) {
+	t.Parallel()
+	cert, key := filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
+	writeCertificate(t, cert, key)
+	source, standby := guardedBroker(t, overTLS(cert, key)...), guardedBroker(t)
+	for _, user := range []string{"mirror", "a", "b", "c"} {
+		setPassword(t, source, user, "secret")
+	}
+	grant(t, source, allowed("mirror", acl.Alter, acl.Cluster, acl.ClusterName))
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, source, "SASL_SSL")}, ClientConfig: map[string]string{
+		"security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": cert, "sasl.mechanism": "SCRAM-SHA-512",
+		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="secret";`}})
+	copied := func() int { return len(slices.Collect(standby.Image().Scrams())) }
+	remove := func(mechanism kadm.ScramMechanism, users ...string) {
+		var list []kadm.DeleteSCRAM
+		for _, user := range users {
+			list = append(list, kadm.DeleteSCRAM{User: user, Mechanism: mechanism})
+		}
+		if out, err := source.Admin(t).AlterUserSCRAMs(harness.Context(t), list, nil); err != nil || out.Error() != nil {
+			t.Fatal(out, err)
+		}
+	}
+	harness.Eventually(t, "the users are copied", func() bool { return copied() == 8 })
+	remove(kadm.ScramSha256, "a")
+	remove(kadm.ScramSha512, "a")
+	harness.Eventually(t, "one deleted user is removed, with events", func() bool { return copied() == 6 && len(messagesOf(standby, "SYNC_REMOVED")) == 2 })
+	standby.Stop(t)
+	remove(kadm.ScramSha256, "b", "c")
+	remove(kadm.ScramSha512, "b", "c")
+	standby = standby.Restart(t)
+	awaitNote(t, standby, verdict.Fail, "appears to have lost 4 SCRAM credentials")
+	if copied() != 6 {
+		t.Errorf("%d credentials are left", copied())
+	}
+	if _, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirror.RemovalRequest{}); err != nil || copied() != 2 {
+		t.Errorf("after accepting, %d credentials are left: %v", copied(), err)
+	}
 }

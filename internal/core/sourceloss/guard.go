@@ -1,6 +1,7 @@
 package sourceloss
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -17,14 +18,17 @@ type Listing struct {
 	// they are restored first, because the mirror cannot connect without them.
 	OwnMissing   map[string]bool
 	OwnRemaining int
+	// Subjects has the user or client that a missing item belongs to, where one deletion removes
+	// several items. Items of one subject count as one removal.
+	Subjects map[string]string
 	// Wiped is set if the source has also lost its topics.
 	Wiped bool
 	// Recorded is set if the cluster's metadata says that removals of this kind are held.
 	Recorded bool
 }
 
-// Add counts one copied item. own is set if it belongs to the mirror's user.
-func (l *Listing) Add(item string, atSource, own bool) {
+// Add counts one copied item. subject may be empty; own is set if the item belongs to the mirror's user.
+func (l *Listing) Add(item, subject string, atSource, own bool) {
 	if atSource {
 		if l.Remaining++; own {
 			l.OwnRemaining++
@@ -32,9 +36,9 @@ func (l *Listing) Add(item string, atSource, own bool) {
 		return
 	}
 	if l.OwnMissing == nil {
-		l.OwnMissing = map[string]bool{}
+		l.OwnMissing, l.Subjects = map[string]bool{}, map[string]string{}
 	}
-	l.Missing, l.OwnMissing[item] = append(l.Missing, item), own
+	l.Missing, l.OwnMissing[item], l.Subjects[item] = append(l.Missing, item), own, subject
 }
 
 // Guard decides which removals of one kind are copied. The zero value holds none.
@@ -69,14 +73,14 @@ func (g *Guard) Decide(l Listing) (keep map[string]bool) {
 
 // isLoss reports whether removals look like a loss: several that leave nothing, or most of many.
 func (l Listing) isLoss(removed []string) bool {
-	others := 0
+	all, others := map[string]bool{}, map[string]bool{}
 	for _, item := range removed {
-		if !l.OwnMissing[item] {
-			others++
+		subject := cmp.Or(l.Subjects[item], item)
+		if all[subject] = true; !l.OwnMissing[item] {
+			others[subject] = true
 		}
 	}
-	n := len(removed)
-	return n > 1 && l.Remaining == 0 || others > 1 && l.Remaining == l.OwnRemaining || n >= bulk && n > l.Remaining
+	return len(all) > 1 && l.Remaining == 0 || len(others) > 1 && l.Remaining == l.OwnRemaining || len(all) >= bulk && len(removed) > l.Remaining
 }
 
 // Held lists the items that are kept, in order.

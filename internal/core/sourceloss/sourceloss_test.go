@@ -22,6 +22,7 @@ func TestWhichRemovalsAreHeld(t *testing.T) {
 		"all":                          {"a b", Listing{}, true},
 		"all but the mirror's own":     {"a b", Listing{Remaining: 3, OwnRemaining: 3}, true},
 		"some of the mirror's own":     {"own1 own2", Listing{OwnMissing: own, Remaining: 2, OwnRemaining: 2}, false},
+		"the only user's two":          {"a b", Listing{Subjects: map[string]string{"a": "alice", "b": "alice"}}, false},
 		"most of many":                 {"a b c d e f g h i j", Listing{Remaining: 9}, true},
 		"half of many":                 {"a b c d e f g h i j", Listing{Remaining: 10}, false},
 		"one, with every topic":        {"a", Listing{Wiped: true}, true},

@@ -3,8 +3,10 @@ package exactlyonce
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -64,11 +66,26 @@ func (h *History) decide(facts []core.TxnFacts) (ends []types.Offset, groups met
 		return point.Ends, groups, nil
 	}
 	groups = h.groupsAt(facts, point)
+	groups.Warnings = append(groups.Warnings, h.unrestored(facts, groups)...)
 	raw, err := json.Marshal(groups)
 	if len(raw) > maxRestoreBytes {
 		return nil, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: fail over each application's topics separately with --topic", len(point.Offsets))
 	}
 	return point.Ends, groups, err
+}
+
+// unrestored warns of transactional groups for which the point has no offsets, because the
+// source has lost their records in its offsets topic.
+func (h *History) unrestored(facts []core.TxnFacts, groups meta.CutGroups) []string {
+	var topics []string
+	for i := range facts {
+		topics = append(topics, facts[i].Topic)
+	}
+	names := slices.DeleteFunc(status.GroupsOn(h.TransactionalGroups(), slices.Compact(topics)), func(name string) bool { return len(groups.Offsets[name]) > 0 })
+	if len(topics) == 0 || len(names) == 0 {
+		return nil
+	}
+	return []string{"Groups at risk: " + verdict.Names(names) + ". The source no longer has their transactional offsets, so they keep the offsets that were last copied and may repeat or skip records."}
 }
 
 // groupsAt selects the offsets to restore.

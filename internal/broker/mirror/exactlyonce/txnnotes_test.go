@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/offsetlog"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/mirrortest"
@@ -37,6 +38,14 @@ func TestGroupsAreNamedInEveryState(t *testing.T) {
 	}
 	if n := h.coverage(offsetlog.State{}, 3_600_000); !strings.Contains(n.Detail, "1h0m0s ago") || !strings.HasSuffix(n.Detail, "need --consistent: ledger") || n.Fix != "" {
 		t.Errorf("an hour into an outage: %+v", n)
+	}
+	facts, restored := []core.TxnFacts{{TopicPartition: types.TopicPartition{Topic: "t"}}}, meta.CutGroups{}
+	if lines := h.unrestored(facts, restored); len(lines) != 1 || !strings.Contains(lines[0], "Groups at risk: ledger") {
+		t.Errorf("at a point without the group's offsets: %q", lines)
+	}
+	restored.Set("ledger", facts[0].TopicPartition, meta.CutOffset{})
+	if lines := h.unrestored(facts, restored); lines != nil {
+		t.Errorf("at a point with them: %q", lines)
 	}
 }
 

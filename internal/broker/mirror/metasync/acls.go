@@ -189,7 +189,7 @@ func (syncer *Syncer) aclListing(image *meta.Image, listed []source.ACL) sourcel
 	var l sourceloss.Listing
 	for e := range image.ACLs().All() {
 		if b := e.Record.Binding(); e.Record.Mirror == syncer.link.Name {
-			l.Add(aclName(b), atSource[b], b.Principal == syncer.link.Client.Config().Principal())
+			l.Add(aclName(b), "", atSource[b], b.Principal == syncer.link.Client.Config().Principal())
 		}
 	}
 	return l

@@ -96,7 +96,9 @@ func (syncer *Syncer) withHeldQuotas(ctx context.Context, image *meta.Image, wan
 			}
 		}
 	}
-	copied(func(e meta.Entity, key, _, item string) { listing.Add(item, wanted[e][key] != "", false) })
+	copied(func(e meta.Entity, key, _, item string) {
+		listing.Add(item, entityName(e), wanted[e][key] != "", false)
+	})
 	keep, err := syncer.hold(ctx, quotaRemovals, listing)
 	copied(func(e meta.Entity, key, value, item string) {
 		if keep[item] {

@@ -98,7 +98,7 @@ func (syncer *Syncer) copyCredentials(ctx context.Context, keys []wire.ScramCred
 		if e.Record.Mirror != syncer.link.Name {
 			continue
 		}
-		listing.Add(credentialName(e.ID), wanted[e.ID], "User:"+e.ID.User == syncer.link.Client.Config().Principal())
+		listing.Add(credentialName(e.ID), e.ID.User, wanted[e.ID], "User:"+e.ID.User == syncer.link.Client.Config().Principal())
 		if !wanted[e.ID] {
 			gone = append(gone, e.ID)
 		}

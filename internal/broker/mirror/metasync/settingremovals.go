@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/core/sourceloss"
@@ -57,16 +58,15 @@ func (r *settingsRound) compare(topic string, at source.TopicConfigs) bool {
 	}
 	r.compared[topic] = true
 	before, known := r.next.configured[topic]
-	result := r.syncer.link.ConfigPolicy().Resolve(at, t.Record.Configs)
+	resolved := sync.OnceValue(func() topicconfig.Result { return r.syncer.link.ConfigPolicy().Resolve(at, t.Record.Configs) })
 	for key, value := range t.Record.Configs {
 		_, own := at.Set[key]
 		wasOwn, wasConfigured := before[key]
-		next, stored := result.Configs[key]
-		switch {
+		switch inherited, listed := at.Inherited[key]; {
 		case own:
 			r.listing.Remaining++
-		case stored && next == value, !stored && at.Inherited[key] == value:
-		case slices.ContainsFunc(result.Differences, func(d topicconfig.Difference) bool { return d.Key == key }): // decided here
+		case listed && inherited == value, isStored(resolved().Configs, key, value):
+		case slices.ContainsFunc(resolved().Differences, func(d topicconfig.Difference) bool { return d.Key == key }): // decided here
 		case !known || wasOwn || wasConfigured && at.Default[key]:
 			if r.removals[topic] == nil {
 				r.removals[topic] = map[string]string{}
@@ -76,6 +76,11 @@ func (r *settingsRound) compare(topic string, at source.TopicConfigs) bool {
 		}
 	}
 	return len(r.removals[topic]) > 0
+}
+
+func isStored(configs map[string]string, key, value string) bool {
+	stored, ok := configs[key]
+	return ok && stored == value
 }
 
 // decide determines which of the removed settings stay.

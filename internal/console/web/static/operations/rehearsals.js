@@ -51,11 +51,11 @@ export const deleteDrill = (name) => ({
 
 /** @param {Verify} v @param {string} mirror @returns {Result} */
 function verified(v, mirror) {
-  const ok = v.equal && !v.notHere && v.partitions.length > 0;
+  const ok = v.equal && !v.notHere && v.partitions.length + (v.kept?.length ?? 0) > 0;
   return {
     ok, headline: ok ? `The records of ${count(v.partitions.length, 'partition')} equal the source’s.` : 'The copy is not proven equal.',
     details: [
-      paragraphs([v.error, v.notHere ? `This node has no replica of ${count(v.notHere, 'partition')}. Run tidemark mirror verify ${mirror} to cover all nodes.` : '']),
+      paragraphs([v.error, v.kept && `Kept copies of deleted topics were not compared: ${v.kept.join(', ')}`, v.notHere ? `This node has no replica of ${count(v.notHere, 'partition')}. Run tidemark mirror verify ${mirror} to cover all nodes.` : '']),
       checkList(v.verdict?.notes?.filter((n) => n.level === 'fail') ?? []),
       table('partitions', v.partitions, 'Nothing was compared.', [
         ['Partition', partitionName, historyLink], ['From', (p) => p.from], ['Verified to', (p) => p.verifiedTo], ['Result', (p) => p.difference || p.error || 'Equal'],
