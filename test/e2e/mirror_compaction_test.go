@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/partition"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/testkit/await"
@@ -183,6 +183,28 @@ func TestAnUncheckedCopyIsNotCalledComplete(t *testing.T) {
 	commandAt(t, serveAPI(t, standby).Addr())("mirror check m", 3, "state-0: may hold deleted keys or aborted records")
 }
 
+func TestAnUncompactedCopyIsRepairedOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t, eagerCleaner), startStandby(t, harness.WithSetting("mirror.config.exclude", "cleanup.policy"))
+	source.CreateTopic(t, "state", 1, forgetful)
+	w, run := newKeyedWriter(t, source), commandAt(t, serveAPI(t, standby).Addr())
+	w.begin()
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	run("mirror wait m", 0)
+	run("mirror pause m", 0)
+	end := w.forget(source)
+	run("mirror resume m", 0)
+	harness.Eventually(t, "the comparison", func() bool {
+		st, err := standby.Mirrors().Status(harness.Context(t), "m")
+		return err == nil && strings.Contains(st.Partitions[0].Reason, "mirror refetch m --compacted --topic state")
+	})
+	run("mirror check m", 3, "may hold deleted keys")
+	requireKeys(t, standby.Addr, end, "aborted", "fill", "gone", "later", "stays")
+	run("mirror refetch m --compacted --topic state", 0)
+	run("mirror wait m", 0)
+	requireKeys(t, standby.Addr, end, "fill", "later", "stays")
+}
+
 func TestVerifyFindsWhatAnEarlierReleaseMissed(t *testing.T) {
 	t.Parallel()
 	source, standby := harness.StartBroker(t, eagerCleaner), startStandby(t)
@@ -224,13 +246,14 @@ func TestAReplicaThatMissedTombstonesAndMarkersIsRepairedBeforeItRejoins(t *test
 	c := harness.StartCluster(t, 2, eagerCleaner, harness.WithSetting("transaction.state.log.replication.factor", "1"),
 		harness.WithSetting("transaction.state.log.min.isr", "1"))
 	c.CreateTopic(t, "state", []types.BrokerID{1, 2}, forgetful)
-	c.AwaitISR(t, "state", 1, 2)
+	c.Nodes[2].Stop(t) // so that node 1 coordinates the transactions
+	c.AwaitISR(t, "state", 1)
 	w := newKeyedWriter(t, c.Nodes[1])
 	w.begin()
-	c.Gates.Hold(2, 1)
-	c.Elect(t, "state", 1, func(r *meta.PartitionRecord) { r.ISR = r.ISR[:1] })
+	c.Restart(t, 2).AwaitEnd(t, "state", 3)
+	c.Nodes[2].Stop(t)
 	end := w.forget(c.Nodes[1])
-	c.Gates.Release(2, 1)
+	c.Restart(t, 2)
 	c.AwaitISR(t, "state", 1, 2)
 	c.Nodes[1].Stop(t)
 	c.Nodes[2].AwaitServed(t, "state")

@@ -42,6 +42,9 @@ type Upstream struct {
 // ErrNoUpstream is returned by Replica.Own while the replica copies from nobody.
 var ErrNoUpstream = errors.New("the replica is not copying from a leader")
 
+// ErrKept ends the work on a log that differs from its upstream and whose Replica.Keeps is true.
+var ErrKept = errors.New("the log differs, and a repair would remove records that are kept on purpose")
+
 // Replica is one local log.
 type Replica struct {
 	Client Client
@@ -49,6 +52,8 @@ type Replica struct {
 	Own func(f func(l *log.Log, up Upstream) error) error
 	// Pace waits until a throttle allows more, after bytes were fetched.
 	Pace func(ctx context.Context, bytes int)
+	// Keeps, if not nil, reports whether the log must not be replaced.
+	Keeps func() bool
 	// Report receives the outcome of each attempt.
 	Report func(Result, error)
 }
@@ -100,6 +105,9 @@ func (j *job) run(ctx context.Context) error {
 	// The marker of a transaction whose records are gone upstream may be gone too.
 	if open := j.log.OpenTransactions(); equal && (len(open) == 0 || open[0].FirstOffset >= j.From) {
 		return j.own(func() error { return j.log.MarkChecked(j.check) })
+	}
+	if j.Keeps != nil && j.Keeps() {
+		return ErrKept
 	}
 	var staged *log.Repair
 	err = j.own(func() (err error) {

@@ -59,7 +59,7 @@ func NewQueue(ctx context.Context, spawn func(func())) *Queue {
 }
 
 // Add queues a replica unless its key is queued already. It never blocks. The replica leaves the
-// queue once it is checked or has no upstream.
+// queue once it is checked, is kept, or has no upstream.
 func (q *Queue) Add(key any, replica func() Replica) {
 	q.mu.Lock()
 	if e := q.entries[key]; e != nil {
@@ -146,6 +146,10 @@ func (q *Queue) attempt(e *entry) (pause time.Duration, done bool) {
 	}
 	e.replica.Report(j.Result, err)
 	switch {
+	case errors.Is(err, ErrKept):
+		q.mu.Lock()
+		e.added = false // those calls preceded the report
+		q.mu.Unlock()
 	case err != nil:
 		e.backoff = min(max(2*e.backoff, pollInterval), backoffMax)
 		return e.backoff + retryFactor*clock.Since(q.ctx, began), false

@@ -62,7 +62,7 @@ func (c *mirrorRefetchCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	switch {
 	case c.Compacted && len(all.Replicas) == 0:
-		fmt.Fprintln(s.Err, "No selected topic is compacted and has records.")
+		fmt.Fprintln(s.Err, "No replica of a compacted topic has records to compare.")
 	case c.Compacted && !c.DryRun:
 		fmt.Fprintf(s.Err, "The comparisons run in the background. To wait for them, run: tidemark mirror wait %s\n", c.Name)
 	case len(all.Replicas) == 0:

@@ -51,6 +51,8 @@ type Copier struct {
 	refreshed                    atomic.Pointer[core.Source]
 	// checkFailure is why the last comparison of an unchecked log failed.
 	checkFailure atomic.Pointer[error]
+	// repairRequested is set from an operator's request until the log is checked.
+	repairRequested atomic.Bool
 	// gone counts the looks at the source in a row that did not show the topic; the look-up's alone.
 	gone int
 

@@ -36,7 +36,7 @@ func (set *Set) Refetch(ctx context.Context, req refetch.Request) ([]refetch.Res
 		}
 		res := refetch.Result{Topic: c.tp.Topic, Partition: c.tp.Partition, Error: "the log is not open"}
 		switch {
-		case req.Compacted && open && !set.isCompacted(c) && c.part.Log().Cleaned() == 0:
+		case req.Compacted && open && !set.isCompacted(c) && c.part.Log().Cleaned() == 0 && !c.isUnchecked() && len(req.Topics) == 0:
 			continue
 		case req.Compacted && open:
 			res = c.recheck(view, req.DryRun)
@@ -62,6 +62,7 @@ func (c *Copier) recheck(view log.View, dryRun bool) refetch.Result {
 	if dryRun || res.From == res.To {
 		return res
 	}
+	c.repairRequested.Store(true)
 	if err := c.part.Do(c.link.Detached(), func(o host.Owned) error { return o.Log().MarkUnchecked() }); err != nil {
 		res.Error = err.Error()
 	}

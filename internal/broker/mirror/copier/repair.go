@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
@@ -14,12 +15,12 @@ import (
 
 // queueCheck has an unchecked log compared with the source (R31). It runs on the shard.
 func (c *Copier) queueCheck(o host.Owned) {
-	if !o.Log().Unchecked() || c.link.Ctx == nil || c.link.Client == nil {
+	if !o.Log().Unchecked() || c.link.Ctx == nil || c.link.Client == nil || c.awaitsConsent() {
 		return
 	}
 	if _, copying := c.upstream(o); copying {
 		c.set.repairs.Add(c, func() repair.Replica {
-			return repair.Replica{Client: c.link.Client, Own: c.ownAsMirror, Pace: c.paceCheck, Report: c.reportCheck}
+			return repair.Replica{Client: c.link.Client, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsVersions, Report: c.reportCheck}
 		})
 	}
 }
@@ -48,12 +49,27 @@ func (c *Copier) paceCheck(ctx context.Context, bytes int) {
 	c.link.Throttle.Wait(ctx)
 }
 
+// keepsVersions reports whether the operator has chosen not to compact what the source compacts,
+// and has not asked for a repair.
+func (c *Copier) keepsVersions() bool {
+	return slices.Contains(c.link.Settings().ConfigExclude, "cleanup.policy") && !c.set.isCompacted(c) && !c.repairRequested.Load()
+}
+
+// awaitsConsent reports whether a comparison has found a difference that keepsVersions leaves in place.
+func (c *Copier) awaitsConsent() bool {
+	err := c.checkFailure.Load()
+	return err != nil && errors.Is(*err, repair.ErrKept) && c.keepsVersions()
+}
+
 func (c *Copier) reportCheck(r repair.Result, err error) {
 	if err != nil && !errors.Is(err, log.ErrCheckOvertaken) {
 		c.checkFailure.Store(&err)
 		return
 	}
 	c.checkFailure.Store(nil)
+	if err == nil {
+		c.repairRequested.Store(false)
+	}
 	if r.Repaired {
 		c.link.Emit(status.Event{
 			At: c.now(), Mirror: c.link.Name, Kind: "REPAIRED", Topic: c.tp.Topic, Partition: c.tp.Partition, From: r.From, To: r.To,
@@ -70,7 +86,11 @@ func (c *Copier) isUnchecked() bool {
 
 // uncheckedReason is the status reason of an unchecked log.
 func (c *Copier) uncheckedReason() string {
-	if err := c.checkFailure.Load(); err != nil {
+	if c.awaitsConsent() {
+		return fmt.Sprintf("%s: cleanup.policy is excluded from mirroring, and a repair would remove what the source has compacted; to repair it anyway, run tidemark mirror refetch %s --compacted --topic %s",
+			core.UncheckedGaps, c.link.Name, c.tp.Topic)
+	}
+	if err := c.checkFailure.Load(); err != nil && !errors.Is(*err, repair.ErrKept) {
 		return fmt.Sprintf("%s: the comparison with the source failed and will be retried: %v", core.UncheckedGaps, *err)
 	}
 	return string(core.UncheckedGaps) + ": comparing the log with the source, because it has copied compaction gaps"
