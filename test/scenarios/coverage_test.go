@@ -39,7 +39,8 @@ var features = []string{
 const (
 	// protocolVersion2 needs Kafka 4.0 at the source.
 	protocolVersion2 = "transaction: protocol version 2"
-	// endedBlocked counts the scenarios whose last operation Tidemark rejected beforehand, naming the cause.
+	// endedBlocked counts the scenarios that end early because Tidemark rejected an operation, or named a
+	// partition that would differ, beforehand.
 	endedBlocked = "ended: blocked beforehand"
 	endedRight   = "ended: right"
 	endedFailed  = "ended: FAILED"

@@ -92,7 +92,11 @@ func (r *run) failOver(d disaster, check checkResult) {
 		r.node.End(syscall.SIGKILL)
 		r.startNode()
 	}
-	ends, args := r.previewFailover(before), []string{"--yes"}
+	ends, unchecked := r.previewFailover(before)
+	if len(unchecked) > 0 && !d.racing {
+		r.t.Fatalf("%v may have missed tombstones, although check passed and nothing was written since", unchecked)
+	}
+	args := []string{"--yes"}
 	if d.consistent {
 		if point := r.previewConsistent(d, check); point != nil {
 			ends, args = point, append(args, "--consistent")
@@ -104,7 +108,7 @@ func (r *run) failOver(d disaster, check checkResult) {
 	if err := r.mirror(&status, "failover", args...).err(); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
 	}
-	r.promoted(before, ends, d.consistent, "after the failover")
+	r.promoted(before, ends, d.consistent, unchecked)
 	r.coverIf(!d.consistent, "failover: plain")
 	r.coverIf(d.consistent, "failover: consistent")
 	for _, kind := range lagKinds {
@@ -115,22 +119,25 @@ func (r *run) failOver(d disaster, check checkResult) {
 	}
 }
 
-// previewFailover returns the offsets at which a plain failover says that it would promote.
-// It waits until the standby has noticed the loss of its source, so that they are final.
-func (r *run) previewFailover(l judge.Ledger) judge.Ends {
-	ends := judge.Ends{}
+// previewFailover returns the offsets at which a plain failover says that it would promote, and the topics
+// that it says may have missed what compaction removed. It waits until the standby has noticed the
+// loss of its source, so that the offsets are final.
+func (r *run) previewFailover(l judge.Ledger) (ends judge.Ends, unchecked []string) {
 	r.poll("the standby notices that the source is lost", func() error {
 		var status mirrorStatus
 		err := r.mirror(&status, "failover", "--dry-run").err()
+		ends, unchecked = judge.Ends{}, nil
 		for _, p := range status.Partitions {
-			ends.Set(p.Topic, p.Partition, p.End)
+			if ends.Set(p.Topic, p.Partition, p.End); p.Loss.Unchecked {
+				unchecked = append(unchecked, p.Topic)
+			}
 			if t := l[p.Topic]; t != nil && p.End != t.Partitions[p.Partition].End {
 				err = cmp.Or(err, errorUnless(p.End >= 0 && strings.HasPrefix(p.Reason, "SOURCE_") && !strings.HasPrefix(p.Reason, "SOURCE_THROTTLED"), "%+v", p))
 			}
 		}
 		return err
 	})
-	return ends
+	return ends, unchecked
 }
 
 // previewConsistent returns the consistent point, or nil if the preview rejects a consistent
@@ -165,15 +172,23 @@ func (r *run) previewConsistent(d disaster, check checkResult) judge.Ends {
 	return nil
 }
 
-// promoted checks Tidemark after it has become writable at the given ends.
-func (r *run) promoted(before judge.Ledger, ends judge.Ends, consistent bool, when string) {
-	var err error
-	if r.tidemark.ledger, err = before.FailOver(ends, consistent); err != nil {
+// promoted checks Tidemark after it has become writable at the given ends. If a topic that was
+// announced as unchecked does differ, the scenario ends there, because its contents are then unknown.
+func (r *run) promoted(before judge.Ledger, ends judge.Ends, consistent bool, unchecked []string) {
+	const when = "after the promotion"
+	after, err := before.FailOver(ends, consistent)
+	if err != nil {
 		r.t.Fatalf("WRONG %s: %v", when, err)
 	}
-	r.following, r.kept = false, judge.Ledger{}
-	r.check(r.tidemark, r.tidemark.ledger, when)
+	r.tidemark.ledger, r.following, r.kept = after, false, judge.Ledger{}
+	certain := maps.Clone(after)
+	maps.DeleteFunc(certain, func(topic string, _ *judge.Topic) bool { return slices.Contains(unchecked, topic) })
+	r.check(r.tidemark, certain, when)
 	r.verify(r.tidemark, when, func() error { return r.compareAccess(r.tidemark) })
+	if len(unchecked) > 0 {
+		r.cover("announced: unchecked log")
+		r.blocked = r.tidemark.client.Check(r.ctx, after) != nil
+	}
 }
 
 func (g *generator) switchover() bool {
@@ -210,6 +225,6 @@ func (r *run) switchOver(fence bool) {
 			ends.Set(name, int32(n), p.End)
 		}
 	}
-	r.promoted(before, ends, false, "after the switchover")
+	r.promoted(before, ends, false, nil)
 	r.cover("failover: switchover")
 }

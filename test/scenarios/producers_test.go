@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -143,6 +144,7 @@ func (f franzProducer) close() { f.Close() }
 // startJava starts the JVM that runs all Java producers of a batch, and returns its address.
 func startJava(t *testing.T) string {
 	cmd := cluster.Java(t.Context(), t, "Producers")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	stdout, err := cmd.StdoutPipe()
 	if err = errors.Join(err, cmd.Start()); err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ type (
 		Topic, State, Reason string
 		Partition            int32
 		End                  int64
-		Promotion            *struct{ LastMirroredOffset int64 }
+		Loss                 struct{ Unchecked bool }
 	}
 )
 
@@ -52,6 +52,10 @@ func (r *run) awaitReady() (check checkResult) {
 			return r.noOffsetWaits()
 		}
 		r.acceptGaps()
+		if slices.ContainsFunc(check.Items, func(n note) bool { return n.Kind == "held" }) {
+			// The ACLs and quotas that must remain are compared afterwards.
+			r.coverIf(r.mirror(nil, "accept-removals", "--yes").code == 0, "announced: removals held")
+		}
 		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
 		return cmp.Or(err, errorUnless(len(failed) == 0, "%+v", failed), fmt.Errorf("%+v", check.Verdict))
 	})
