@@ -20,6 +20,8 @@ const (
 	throttledSeconds = 16
 	// shortRequestTimeout is shorter than the throttle time of a batch that holds half of the backlog.
 	shortRequestTimeout = "request.timeout.ms=3000"
+	// mostGapsWithoutMarkers limits what writerUser returns. It needs a whole transaction for each compacted offset.
+	mostGapsWithoutMarkers = 100
 )
 
 // returnOptions are the operator's decisions.
@@ -55,21 +57,22 @@ func (o returnOptions) String() string {
 }
 
 type returnPlan struct {
-	Plan   string
-	Topics []struct {
-		Topic, Mode string
-		Bytes, Gaps int64
-		Settings    []struct{ Key, Before, After string }
-	}
+	Plan              string
+	Topics            []topicPlan
 	Blockers, Message []string
 }
 
+type topicPlan struct {
+	Topic, Mode string
+	Bytes, Gaps int64
+	Settings    []struct{ Key, Before, After string }
+}
+
 type returnStatus struct {
-	Phase      string
 	Partitions []struct {
-		Topic, Mode string
-		Partition   int32
-		OffsetMap   []judge.Shift
+		Topic     string
+		Partition int32
+		OffsetMap []judge.Shift
 	}
 }
 
@@ -82,7 +85,10 @@ type returning struct {
 	// replaced holds Kafka's topics that a rebuild has deleted.
 	replaced judge.Ledger
 	// announced holds the values that the preview says Kafka will have in place of those here, by topic and key.
-	announced    map[[2]string]string
+	announced map[[2]string]string
+	// appended holds the topics that any attempt appended to, and messages the sentences of all previews.
+	appended     map[string]bool
+	messages     []string
 	unlockBroker func()
 }
 
@@ -108,7 +114,7 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	if g.percent(70) {
 		g.cleanUp()
 	}
-	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, announced: map[[2]string]string{}}
+	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{}, announced: map[[2]string]string{}}
 	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
 	if o.interruption != "" {
 		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka %v; then %s", o, o.interruption)
@@ -122,11 +128,6 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 }
 
 func (r *returning) prepare() {
-	var settings []string
-	if r.quota {
-		settings = append(settings, shortRequestTimeout)
-	}
-	r.args = []string{"--admin-config", r.properties(r.name(r.user), settings...)}
 	if r.keepBrokerSettings {
 		r.args = append(r.args, "--keep-broker-settings")
 	}
@@ -169,10 +170,14 @@ func (r *returning) preview() []string {
 	}
 	for {
 		r.plan = returnPlan{}
-		out := r.mirror(&r.plan, "return", append(args, "--dry-run")...)
+		out := r.mirror(&r.plan, "return", append(args, r.adminConfig(), "--dry-run")...)
+		if r.user == writerUser && slices.ContainsFunc(r.plan.Topics, func(t topicPlan) bool { return t.Gaps > mostGapsWithoutMarkers }) {
+			r.user = operatorUser
+			continue
+		}
 		if out.code == 0 {
 			r.noteCombinations()
-			return append(args, "--plan", r.plan.Plan, "--yes")
+			return append(args, r.adminConfig(), "--plan", r.plan.Plan, "--yes")
 		}
 		asked := len(chosen)
 		for _, t := range r.plan.Topics {
@@ -186,6 +191,13 @@ func (r *returning) preview() []string {
 			return nil
 		}
 	}
+}
+
+func (r *returning) adminConfig() string {
+	if r.quota {
+		return "--admin-config=" + r.properties(r.name(r.user), shortRequestTimeout)
+	}
+	return "--admin-config=" + r.properties(r.name(r.user))
 }
 
 // acceptBlockers ends the scenario if each blocker names a topic and one of its settings, and nothing has changed.
@@ -222,6 +234,7 @@ func (r *returning) start(status any, more ...string) bool {
 	if args == nil {
 		return false
 	}
+	r.messages = append(r.messages, r.plan.Message...)
 	var backlog int64
 	for _, t := range r.plan.Topics {
 		if backlog += t.Bytes; t.Mode == "rebuild" && r.source.ledger[t.Topic] != nil {
@@ -229,6 +242,7 @@ func (r *returning) start(status any, more ...string) bool {
 			delete(r.source.ledger, t.Topic)
 		}
 		r.cover("return: " + t.Mode)
+		r.appended[t.Topic] = r.appended[t.Topic] || t.Mode == "append"
 		r.applyAnnouncedSettings(t.Topic)
 	}
 	if r.quota {
@@ -275,6 +289,11 @@ func (r *returning) copyFirst() {
 }
 
 func (r *returning) cutOver() {
+	for id, txn := range r.tidemark.open {
+		if txn.commitsOffset { // its application is a consumer, and those must stop before the cutover
+			r.end(r.tidemark, id, false)
+		}
+	}
 	var status returnStatus
 	if r.interruption == "pause" || r.interruption == "crash" {
 		r.execute(&status, []string{"--yes"})
@@ -300,7 +319,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 	l, now := r.tidemark.ledger, time.Now()
 	l.AbortOpen()
 	for _, p := range status.Partitions {
-		if old := r.source.ledger[p.Topic]; p.Mode == "append" && old != nil {
+		if old := r.source.ledger[p.Topic]; r.appended[p.Topic] && old != nil {
 			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, r.announces(p.Topic, "tombstone"), now)
 		}
 	}
@@ -317,7 +336,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 
 // announces reports whether the preview has a sentence that names a topic and contains a word.
 func (r *returning) announces(topic, word string) bool {
-	return slices.ContainsFunc(r.plan.Message, func(m string) bool { return strings.Contains(m, topic) && strings.Contains(m, word) })
+	return slices.ContainsFunc(r.messages, func(m string) bool { return strings.Contains(m, topic) && strings.Contains(m, word) })
 }
 
 // checkVault checks that what a rebuild has deleted at Kafka still exists.

@@ -197,8 +197,9 @@ func (g *generator) commitOffset() bool {
 
 // transaction is an open one.
 type transaction struct {
-	serial int
-	loads  []load
+	serial        int
+	loads         []load
+	commitsOffset bool
 }
 
 func (r *run) records(l load) []outgoing {
@@ -267,7 +268,7 @@ func (r *run) coverLoad(id producerID, l load) {
 func (r *run) begin(id producerID, loads []load, input string) {
 	s, p := r.target, r.producer(r.target, id)
 	r.serial++
-	txn := &transaction{r.serial, loads}
+	txn := &transaction{r.serial, loads, input != ""}
 	s.open[id] = txn
 	r.must(p.begin())
 	r.write(s, id, loads...)
