@@ -57,6 +57,10 @@ func (l *Log) cutAll(plan cutPlan, c CutReason) (CutResult, error) {
 	if err != nil {
 		return CutResult{}, l.fail("rebuild producer state for truncation", err)
 	}
+	if c.Cause == CauseTimeline && plan.at <= l.marks.start && len(state.Open()) > 0 {
+		// The histories may have diverged below the log start, so a marker may never come.
+		state = txn.New(at)
+	}
 	state.Advance(at)
 	plan.state = state
 	if l.startSynced < l.marks.start {
