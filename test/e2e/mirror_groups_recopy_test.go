@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -30,4 +31,23 @@ func TestGroupOffsetsFollowARecopiedTopic(t *testing.T) {
 	})
 	// Unchanged offsets are also written once a minute, which is too late.
 	await.Within(t, 30*time.Second, "the offset is copied again", copied)
+}
+
+// After a return, both clusters have the same offset above the failover point. The rollback's truncation lowers the one here.
+func TestGroupOffsetsFollowARollback(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t), startStandby(t)
+	source.CreateTopic(t, "t", 1, nil)
+	source.Produce(t, "t", 0, "a")
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	awaitEnd(t, standby, "t", 0, 1)
+	failover(t, standby)
+	for _, b := range []*harness.Broker{source, standby} {
+		b.Produce(t, "t", 0, "b", "c")
+		commit(t, b.Admin(t), "reader", "t", 3)
+	}
+
+	operate(t, standby).run("mirror", "failback", "m", "--rollback", "--yes")
+	harness.Eventually(t, "the truncation lowers the offset", func() bool { return slices.Contains(kinds(standby), "GROUP_CUT") })
+	await.Within(t, 30*time.Second, "the offset is copied again", func() bool { return groupOf(t, standby, "reader", "t").Standby == 3 })
 }

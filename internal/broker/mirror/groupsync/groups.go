@@ -122,7 +122,7 @@ func (g *Syncer) forgetOthers(names []string) {
 func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news bool) {
 	f := g.link.Filter()
 	maps.DeleteFunc(offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.Topic(tp.Topic) })
-	targets := g.targetsOf(offsets)
+	targets, _ := g.targetsOf(offsets)
 	g.note(name, func(s *syncedGroup) {
 		now := clock.Now(g.link.Ctx)
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
@@ -134,15 +134,17 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 
 // targetsOf returns, for each partition that is being mirrored, when its local topic was created. Offsets must
 // be written again when that changes: a writable partition does not take them, and a deleted topic loses them.
-func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.Revision {
+// aligning is set if a log is yet to be aligned with the source's, which may lower the offsets here.
+func (g *Syncer) targetsOf(offsets groupOffsets) (_ map[types.TopicPartition]meta.Revision, aligning bool) {
 	image, targets := g.link.Node.Image(), make(map[types.TopicPartition]meta.Revision, len(offsets))
 	for tp := range offsets {
 		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.Writable {
 			topic, _ := image.TopicByName(tp.Topic)
 			targets[tp] = topic.CreateRevision
+			aligning = aligning || rec.IsMirror() && (rec.Mirror.State == meta.MirrorStarting || rec.Mirror.State == meta.MirrorLogAlignment)
 		}
 	}
-	return targets
+	return targets, aligning
 }
 
 // write offers offsets to the coordinator, unless a later round has read newer ones.
@@ -165,14 +167,16 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 		o := offsets[tp]
 		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
 	}
-	targets := g.targetsOf(offsets)
+	targets, aligning := g.targetsOf(offsets)
 	res, err := g.offer(ctx, name, list)
 	elsewhere := errors.Is(err, wire.ErrNotCoordinator)
 	if elsewhere {
 		err = nil // the node that coordinates the group does it; or, at a start, the next round
 	}
 	g.note(name, func(s *syncedGroup) {
-		s.elsewhere, s.targets = elsewhere, targets
+		if s.elsewhere, s.targets = elsewhere, targets; aligning {
+			s.targets = nil // offer them again in the next round
+		}
 		s.source, s.written, s.hasMembers, s.err = offsets, err == nil && !elsewhere, res.HasMembers, ""
 		if s.written {
 			s.at = clock.Now(g.link.Ctx)
