@@ -22,8 +22,7 @@ type claim struct {
 	types.TopicPartition
 	KafkaID  types.TopicID
 	From, To types.Offset // Kafka's offsets
-	// Epoch is the leader epoch of the entry's last batch. A saved tail comes back with it, and a
-	// returned record with another. That tells them from what the log held before its truncation.
+	// Epoch is the leader epoch of the entry's last batch. A saved tail comes back with it.
 	Epoch types.LeaderEpoch
 	Cause log.Cause
 
@@ -101,14 +100,15 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 	return nil
 }
 
-// mirrorOf returns the partition that mirrors a claim's Kafka partition, or nil.
+// mirrorOf returns the partition that mirrors a claim's Kafka partition, or nil. Until it has
+// accepted a fetch, its log may still hold the records that were written here.
 func mirrorOf(image *meta.Image, c claim) (types.TopicID, *meta.PartitionRecord) {
 	t, ok := image.TopicByName(c.Topic)
 	if !ok || c.KafkaID.IsZero() {
 		return types.TopicID{}, nil
 	}
 	rec, _ := image.Partition(t.ID, c.Partition)
-	if rec == nil || !rec.IsMirror() || !host.IsSourceTopic(image, meta.PartitionID{Topic: t.ID, Number: c.Partition}, c.KafkaID) {
+	if rec == nil || !rec.IsMirror() || !rec.Mirror.Copied || rec.Mirror.WasWritable || !host.IsSourceTopic(image, meta.PartitionID{Topic: t.ID, Number: c.Partition}, c.KafkaID) {
 		return t.ID, nil
 	}
 	return t.ID, rec
@@ -167,8 +167,7 @@ func (c claim) check(view log.View) proof {
 	if view.LogStart > c.From {
 		return proofExpired
 	}
-	epoch, known := view.History.EpochForOffset(c.To - 1)
-	if !known || c.Cause == vault.CauseSourceTail && epoch != c.Epoch || c.Cause == log.CauseTimeline && epoch == c.Epoch {
+	if epoch, _ := view.History.EpochForOffset(c.To - 1); c.Cause == vault.CauseSourceTail && epoch != c.Epoch {
 		return proofPending
 	}
 	return proofHeld

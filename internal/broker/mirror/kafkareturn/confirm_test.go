@@ -19,7 +19,7 @@ func TestEntryIsConfirmedOnlyOnceMirroredAgain(t *testing.T) {
 	}{
 		"mirrored again":           {log.CauseTimeline, ours, kafkas, 0, 20, proofHeld},
 		"still fetching":           {log.CauseTimeline, ours, kafkas, 0, 19, proofPending},
-		"not truncated yet":        {log.CauseTimeline, ours, ours, 0, 20, proofPending},
+		"partition created here":   {log.CauseTimeline, 0, 0, 0, 20, proofHeld},
 		"deleted by Kafka":         {vault.CauseReturned, ours, kafkas, 11, 20, proofExpired},
 		"appended tail":            {vault.CauseSourceTail, kafkas, kafkas, 10, 25, proofHeld},
 		"own records in its place": {vault.CauseSourceTail, kafkas, ours, 0, 25, proofPending},
