@@ -96,3 +96,14 @@ func (g *Guard) Accept(items []string) {
 		}
 	}
 }
+
+// Withdraw holds the accepted items again that the last listing still had as missing, and counts them.
+func (g *Guard) Withdraw() (n int) {
+	for item, accepted := range g.held {
+		if accepted {
+			g.held[item] = false
+			n++
+		}
+	}
+	return n
+}

@@ -50,6 +50,10 @@ func TestHeldItemsStayUntilRestoredOrAccepted(t *testing.T) {
 	step("a c d", 1, "c", "d") // an ordinary deletion meanwhile
 	g.Accept([]string{"c", "b"})
 	step("c d", 1, "d")
+	if n := g.Withdraw(); n != 1 {
+		t.Errorf("%d accepted items were not removed", n)
+	}
+	step("c d", 1, "c", "d")
 	step("", 2)
 }
 

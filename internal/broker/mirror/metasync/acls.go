@@ -95,7 +95,8 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 	if hasSourceCode(err, errcode.SecurityDisabled) { // entries copied earlier are kept
 		const detail = "the source has no authorizer"
 		syncer.link.Health.Note(host.SyncACLs, []verdict.Note{{Area: verdict.ACLs, Level: verdict.Pass, Detail: detail}})
-		return detail, nil
+		_, err := syncer.hold(ctx, aclRemovals, sourceloss.Listing{}) // there is no removal to hold
+		return detail, err
 	}
 	if err != nil {
 		syncer.noteUnlisted(host.SyncACLs, verdict.ACLs, "ACLs", err)

@@ -161,12 +161,26 @@ func (syncer *Syncer) AcceptRemovals(ctx context.Context, req status.RemovalRequ
 		if len(held[kind]) == 0 {
 			continue
 		}
-		syncer.guards.with(kind, func(g *sourceloss.Guard) { g.Accept(held[kind]) })
-		if err := syncer.syncOnce(ctx, kind); err != nil {
+		if err := syncer.accept(ctx, kind, held[kind]); err != nil {
 			return out, fmt.Errorf("not every %s was removed; run the command again: %w", kind.noun, err)
 		}
 	}
 	return out, syncer.endLoss(ctx)
+}
+
+// accept removes held items, and confirms with a second round that they are gone.
+func (syncer *Syncer) accept(ctx context.Context, kind removalKind, items []string) error {
+	syncer.guards.with(kind, func(g *sourceloss.Guard) { g.Accept(items) })
+	err := syncer.syncOnce(ctx, kind)
+	if err == nil {
+		err = syncer.syncOnce(ctx, kind)
+	}
+	var left int
+	syncer.guards.with(kind, func(g *sourceloss.Guard) { left = g.Withdraw() })
+	if err == nil && left > 0 {
+		err = fmt.Errorf("%d could not be compared with the source; see `tidemark mirror describe %s`", left, syncer.link.Name)
+	}
+	return err
 }
 
 // syncOnce runs one round of the sync of a kind.
