@@ -22,7 +22,7 @@ groups:
         annotations:
           summary: "Readiness item {{ $labels.item }} fails. Run tidemark mirror check {{ $labels.mirror }}."
       - alert: TidemarkRecoveryPoint
-        expr: max by (job, mirror) (min by (job, mirror, topic, partition) (tidemark_mirror_loss_seconds >= 0) unless on (job, mirror, topic, partition) tidemark_mirror_state{state="STOPPED"}) > 60
+        expr: max by (job, mirror) (min by (job, mirror, topic, partition) (tidemark_mirror_loss_seconds >= 0) unless on (job, mirror, topic, partition) tidemark_mirror_state{state="STOPPED"}) > 30
         for: 1m
         labels: {severity: critical}
         annotations:
