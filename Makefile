@@ -114,9 +114,10 @@ bench-recovery: $(BIN) $(FIRST_RELEASE_BIN) ## failover, failback, switchover, s
 	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -count=1 -v -timeout 2h -run '^TestRecovery$$/($(or $(F),Sides-2000|Failback|Shutdown))/$(BUILD)' ./test/perf/
 
-kafka: $(BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
+kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
 	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -timeout 35m ./test/kafka/...
+	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -timeout 35m ./test/kafka/...
 
 .PHONY: scenarios
 scenarios: $(BIN) ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
