@@ -8,7 +8,9 @@ RELEASE_BINS := $(RELEASES:%=.cache/tidemark-%)
 FIRST_RELEASE_BIN := $(firstword $(RELEASE_BINS))
 RELEASE_BIN := $(lastword $(RELEASE_BINS))
 T ?= 60s
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+# The file VERSION, followed in a clone by the number of commits and the commit, so that packages sort by age.
+COMMIT := $(shell git describe --always --dirty --exclude '*' 2>/dev/null)
+VERSION := $(shell cat VERSION)$(if $(COMMIT),+$(shell git rev-list --count HEAD).$(COMMIT))
 # One set of build flags for binary and tests, so that nothing is compiled twice: static, no paths of the machine.
 export CGO_ENABLED := 0
 export GOFLAGS := -trimpath
@@ -23,7 +25,7 @@ help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
 
 build: $(BIN) ## bin/tidemark
-$(BIN): $(shell find cmd internal -name '*.go' -not -name '*_test.go') $(shell find internal/console -type f -not -name '*.go') go.mod go.sum
+$(BIN): $(shell find cmd internal -name '*.go' -not -name '*_test.go') $(shell find internal/console -type f -not -name '*.go') go.mod go.sum VERSION
 	$(GO) build -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
 
 PREFIX ?= /usr/local

@@ -3,15 +3,18 @@ FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
-COPY Makefile ./
+COPY Makefile VERSION ./
+COPY tools/licenses tools/
 COPY cmd cmd
 COPY internal internal
-ARG VERSION=dev
-RUN make build VERSION=$VERSION && mkdir /empty
+ARG VERSION
+RUN make build ${VERSION:+VERSION=$VERSION} && tools/licenses > THIRD-PARTY-LICENSES && mkdir /empty
 
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/bin/tidemark /usr/bin/tidemark
+COPY --from=build /src/THIRD-PARTY-LICENSES /usr/share/doc/tidemark/
+COPY LICENSE /usr/share/doc/tidemark/
 COPY --from=build --chown=65532:65532 /empty /var/lib/tidemark
 COPY --from=build --chown=65532:65532 /empty /tmp
 USER 65532:65532

@@ -26,6 +26,8 @@ contents:
   - {src: deploy/completions/_tidemark, dst: /usr/share/zsh/vendor-completions/_tidemark, packager: deb}
   - {src: deploy/completions/_tidemark, dst: /usr/share/zsh/site-functions/_tidemark, packager: rpm}
   - {src: LICENSE, dst: /usr/share/doc/tidemark/copyright}
+  - {src: "${LICENSES}", dst: /usr/share/doc/tidemark/THIRD-PARTY-LICENSES, expand: true}
+  - {src: SECURITY.md, dst: /usr/share/doc/tidemark/SECURITY.md}
   - {src: README.md, dst: /usr/share/doc/tidemark/README.md}
   - {src: docs, dst: /usr/share/doc/tidemark/docs, type: tree}
   - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tidemark/alerts.yml}

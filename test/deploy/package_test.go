@@ -35,9 +35,12 @@ func TestPackages(t *testing.T) {
 	dist := t.TempDir()
 	run(t, "make", "-C", root, "dist", "DIST="+dist, "PLATFORMS=linux/"+runtime.GOARCH)
 	for command, want := range map[string]string{
-		"sha256sum -c SHA256SUMS | grep -c OK":       "3\n",
-		"tar xzf *.tar.gz && */tidemark --help":      "mirror",
-		"rpm -qp --configfiles *.rpm":                "/etc/tidemark/server.properties",
+		"sha256sum -c SHA256SUMS | grep -c OK":                                            "3\n",
+		"tar xzf *.tar.gz && */tidemark --help":                                           "mirror",
+		"rpm -qp --configfiles *.rpm":                                                     "/etc/tidemark/server.properties",
+		"tar xzf *.tar.gz && */tidemark --version | grep -cE '^[0-9]+[.][0-9]+[.][0-9]+'": "1\n",
+		"tar xzf *.tar.gz && cat */THIRD-PARTY-LICENSES":                                  "go.etcd.io/etcd/server/v3",
+		"rpm -qpl *.rpm":                             "/usr/share/doc/tidemark/THIRD-PARTY-LICENSES",
 		"rpm -qp --scripts *.rpm":                    "useradd",
 		"rpm -qplv *.rpm | grep /usr/bin/tidemark$ ": "-rwxr-xr-x",
 	} {
