@@ -37,7 +37,7 @@ func keysMirror() []key {
 		{name: "gap.policy", def: "fail", rule: words("fail", "continue"), bind: func(b *Broker) any { return &b.Mirror.GapPolicy }, doc: "Whether a mirror stops or skips ahead when the source deletes records before they are copied. Kafka Streams topics named `*-repartition` always continue."},
 		{name: "vault.dir", def: "", rule: text(), bind: func(b *Broker) any { return &b.Vault.Dir }, doc: "Vault directory. Default: vault/ in the first log directory. On the logs' file system, whole segments are linked instead of copied."},
 		{name: "vault.max.bytes", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxBytes }, doc: "Maximum vault size; -1 for no limit. A full vault blocks truncation; only a follower's uncommitted, divergent records may be dropped."},
-		{name: "vault.max.age.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxAgeMs }, doc: "Age at which vault entries are purged; -1: never."},
+		{name: "vault.max.age.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxAgeMs }, doc: "Age at which vault entries are purged, except protected ones; -1: never."},
 	}
 	for i := range keys {
 		keys[i].own = true

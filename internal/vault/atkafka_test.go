@@ -41,3 +41,22 @@ func TestReturnedEntryIsProtectedUntilReplayed(t *testing.T) {
 		t.Error("a replayed entry is protected")
 	}
 }
+
+func TestProtectedEntryDoesNotExpire(t *testing.T) {
+	fsys := vfs.NewMem()
+	o, now := options(fsys), start+1000
+	o.MaxAge, o.Now = 500, func() types.Millis { return now }
+	r := removal(t, fsys, segments(t, fsys))
+	v := openVault(t, o)
+	id, err := v.Keep(r)
+	must(t, err)
+	must(t, v.NoteAtKafka(id, AtKafka{TopicID: types.TopicID{1}}))
+	now += 10_000
+	if gone, err := v.PurgeExpired(); err != nil || len(gone) != 0 {
+		t.Fatalf("while protected: purged %d entries, %v", len(gone), err)
+	}
+	must(t, v.NoteReplay(id, Replay{Topic: "t"}))
+	if gone, err := v.PurgeExpired(); err != nil || len(gone) != 1 {
+		t.Errorf("after a replay: purged %d entries, %v", len(gone), err)
+	}
+}

@@ -284,7 +284,7 @@ func (v *Vault) Purge(id string) error {
 	return v.opts.FS.SyncDir(path.Dir(dir))
 }
 
-// PurgeExpired removes the entries older than MaxAge and tells which.
+// PurgeExpired removes the entries older than MaxAge, except protected ones, and returns them.
 func (v *Vault) PurgeExpired() ([]Entry, error) {
 	if v.opts.MaxAge < 0 {
 		return nil, nil
@@ -296,7 +296,7 @@ func (v *Vault) PurgeExpired() ([]Entry, error) {
 	var gone []Entry
 	before := v.opts.Now() - v.opts.MaxAge
 	for _, e := range entries {
-		if e.Damaged != "" || e.At >= before {
+		if e.Damaged != "" || e.At >= before || e.IsProtected() {
 			continue
 		}
 		if err := v.Purge(e.ID); err != nil {
