@@ -20,7 +20,7 @@ import (
 )
 
 // fixedSeeds together cover every feature. Choose them again after a change to the generator.
-var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10}
+var fixedSeeds = []uint64{5, 71, 87, 157, 184, 191, 352, 463, 547, 591}
 
 const (
 	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting.

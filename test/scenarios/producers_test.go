@@ -90,15 +90,6 @@ func (s *site) closeProducers() {
 	clear(s.open)
 }
 
-// refreshProducers makes franz-go producers see new partitions. Java's ask for themselves.
-func (s *site) refreshProducers() {
-	for _, p := range s.producers {
-		if f, ok := p.(franzProducer); ok {
-			f.ForceMetadataRefresh()
-		}
-	}
-}
-
 type franzProducer struct{ *kgo.Client }
 
 func (r *run) newFranzProducer(s *site, id producerID, codec kgo.CompressionCodec) (producer, error) {
@@ -213,3 +204,17 @@ func (j javaProducer) end(_ context.Context, commit bool) error {
 }
 
 func (j javaProducer) close() { _ = j.conn.Close() }
+
+// awaitProducersSee waits until the franz-go producers that know a topic know its new partitions. Java's wait by themselves.
+func (r *run) awaitProducersSee(s *site, topic string, partitions int) {
+	for _, p := range s.producers {
+		if f, ok := p.(franzProducer); ok {
+			r.await("a producer sees the new partition", func() error {
+				f.ForceMetadataRefresh()
+				first, _, _ := f.PartitionLeader(topic, 0)
+				last, _, _ := f.PartitionLeader(topic, int32(partitions-1))
+				return errorUnless(first < 0 || last >= 0, "it does not")
+			})
+		}
+	}
+}

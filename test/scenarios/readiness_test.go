@@ -52,6 +52,11 @@ func (r *run) awaitReady() (check checkResult) {
 			return r.noOffsetWaits()
 		}
 		r.acceptGaps()
+		for topic := range r.refetchable {
+			if slices.ContainsFunc(check.Items, func(n note) bool { return n.Kind == "missing" && strings.Contains(n.Detail, topic) }) {
+				r.coverIf(r.mirror(nil, "refetch", "--topic", topic).code == 0, "announced: older records at Kafka")
+			}
+		}
 		if slices.ContainsFunc(check.Items, func(n note) bool { return n.Kind == "held" }) {
 			// The ACLs and quotas that must remain are compared afterwards.
 			r.coverIf(r.mirror(nil, "accept-removals", "--yes").code == 0, "announced: removals held")

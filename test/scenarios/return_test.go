@@ -161,36 +161,59 @@ func (r *returning) lockBroker() {
 // the return, or nil if the return is blocked for a cause that the preview names.
 func (r *returning) preview() []string {
 	r.lockBroker()
-	args, chosen := slices.Clone(r.args), map[string]bool{}
-	choose := func(name string) {
-		args, chosen[name] = append(args, "--"+r.choices[name], r.name(name)), true
-	}
+	chosen := map[string]string{}
 	for _, name := range r.forced {
-		choose(name)
+		chosen[r.name(name)] = r.choices[name]
 	}
 	for {
+		args := append(slices.Clone(r.args), r.adminConfig())
+		for topic, mode := range chosen {
+			args = append(args, "--"+mode, topic)
+		}
 		r.plan = returnPlan{}
-		out := r.mirror(&r.plan, "return", append(args, r.adminConfig(), "--dry-run")...)
-		if r.user == writerUser && slices.ContainsFunc(r.plan.Topics, func(t topicPlan) bool { return t.Gaps > mostGapsWithoutMarkers }) {
-			r.user = operatorUser
+		out := r.mirror(&r.plan, "return", append(args, "--dry-run")...)
+		if r.followAdvice(chosen) {
 			continue
 		}
-		if out.code == 0 {
-			r.noteCombinations()
-			return append(args, r.adminConfig(), "--plan", r.plan.Plan, "--yes")
+		if r.noteCombinations(); r.raiseSizeLimits() {
+			continue
 		}
-		asked := len(chosen)
-		for _, t := range r.plan.Topics {
-			if t.Mode == "" && !chosen[short(t.Topic)] {
-				choose(short(t.Topic))
-			}
-		}
-		if len(chosen) == asked {
-			r.noteCombinations()
+		if out.code != 0 {
 			r.acceptBlockers(out)
 			return nil
 		}
+		return append(args, "--plan", r.plan.Plan, "--yes")
 	}
+}
+
+// followAdvice changes the operator's decisions as the preview asks, and reports whether it did.
+func (r *returning) followAdvice(chosen map[string]string) bool {
+	before, user := maps.Clone(chosen), r.user
+	for _, t := range r.plan.Topics {
+		switch {
+		case t.Mode == "" && chosen[t.Topic] == "":
+			chosen[t.Topic] = r.choices[short(t.Topic)]
+		case mentions(r.plan.Message, t.Topic, "Only --rebuild"), t.Mode != "" && mentions(r.plan.Blockers, t.Topic, "--rebuild"):
+			chosen[t.Topic] = "rebuild"
+			r.cover("announced: only a rebuild returns everything")
+		}
+		if t.Gaps > mostGapsWithoutMarkers {
+			r.user = operatorUser
+		}
+	}
+	return r.user != user || !maps.Equal(before, chosen)
+}
+
+// raiseSizeLimits applies the remedy for a return that retention.bytes blocks, and reports whether there was one.
+func (r *returning) raiseSizeLimits() (raised bool) {
+	for topic, t := range r.tidemark.ledger {
+		if limit := roomyRetentionBytes; t.Settings["retention.bytes"] == tightRetentionBytes && mentions(r.plan.Blockers, topic, "retention.bytes") {
+			r.alterTopic(topic, "retention.bytes", &limit)
+			r.cover("announced: return blocked until a size limit was raised")
+			raised = true
+		}
+	}
+	return raised
 }
 
 func (r *returning) adminConfig() string {
@@ -320,12 +343,16 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 	l.AbortOpen()
 	for _, p := range status.Partitions {
 		if old := r.source.ledger[p.Topic]; r.appended[p.Topic] && old != nil {
-			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, r.announces(p.Topic, "tombstone"), now)
+			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, mentions(r.messages, p.Topic, "tombstone"), now)
 		}
 	}
 	for name, t := range l {
 		if old := r.source.ledger[name]; old != nil {
 			t.InheritOffsets(old)
+			if mentions(r.messages, name, "Kafka keeps records below this cluster's log start") {
+				t.InheritDeletions(old)
+				r.refetchable[name] = true
+			}
 		}
 	}
 	for at, value := range r.announced {
@@ -334,9 +361,9 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 	return l
 }
 
-// announces reports whether the preview has a sentence that names a topic and contains a word.
-func (r *returning) announces(topic, word string) bool {
-	return slices.ContainsFunc(r.messages, func(m string) bool { return strings.Contains(m, topic) && strings.Contains(m, word) })
+// mentions reports whether one of a preview's sentences names a topic and contains a phrase.
+func mentions(sentences []string, topic, phrase string) bool {
+	return slices.ContainsFunc(sentences, func(s string) bool { return strings.Contains(s, topic) && strings.Contains(s, phrase) })
 }
 
 // checkVault checks that what a rebuild has deleted at Kafka still exists.

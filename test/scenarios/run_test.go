@@ -60,6 +60,8 @@ type run struct {
 	// kept holds the topics that the standby keeps although the source has deleted them.
 	kept   judge.Ledger
 	access access
+	// refetchable holds the topics of which a return said that only Kafka would have the oldest records.
+	refetchable map[string]bool
 
 	serial  int // numbers values and transactions
 	covered map[string]bool
@@ -70,7 +72,7 @@ type run struct {
 
 func (b *batch) run(t *testing.T, s *scenario, l lane, total *coverage) {
 	r := &run{scenario: s, batch: b, lane: l, t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(s.seed, 1)),
-		kept: judge.Ledger{}, covered: map[string]bool{}, history: map[string]bool{}}
+		kept: judge.Ledger{}, refetchable: map[string]bool{}, covered: map[string]bool{}, history: map[string]bool{}}
 	current, took := 0, []time.Duration(nil)
 	defer func() {
 		switch {

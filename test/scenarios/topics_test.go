@@ -23,6 +23,7 @@ const (
 
 	tightRetentionMs     = "3000"
 	tightRetentionBytes  = "80000"
+	roomyRetentionBytes  = "50000000"
 	shortDeleteRetention = "300"
 	smallMessageLimit    = "20000"
 )
@@ -46,7 +47,7 @@ var settingChoices = []struct {
 	{"cleanup.policy", 90, []string{"delete", "compact", "compact", "compact", "compact,delete", "compact,delete", "compact,delete", ""}},
 	{"delete.retention.ms", 60, []string{shortDeleteRetention, shortDeleteRetention, shortDeleteRetention, "3600000"}},
 	{"retention.ms", 35, []string{"-1", tightRetentionMs, "86400000"}},
-	{"retention.bytes", 35, []string{tightRetentionBytes, tightRetentionBytes, "50000000"}},
+	{"retention.bytes", 35, []string{tightRetentionBytes, tightRetentionBytes, roomyRetentionBytes}},
 	{"message.timestamp.type", 30, []string{"LogAppendTime", "LogAppendTime", "CreateTime"}},
 	{"max.message.bytes", 15, []string{smallMessageLimit, "3000000"}},
 	{"compression.type", 10, []string{"gzip", "uncompressed"}},
@@ -133,6 +134,7 @@ func (g *generator) addPartition() bool {
 		results, err := r.target.client.Admin().UpdatePartitions(r.ctx, spec.partitions, r.name(name))
 		r.must(err, results.Error())
 		r.awaitLeaders(r.target, r.name(name), spec.partitions)
+		r.awaitProducersSee(r.target, r.name(name), spec.partitions)
 		r.target.ledger[r.name(name)].Grow(spec.partitions)
 		r.cover("event: partition added")
 	}, "add a partition to %s", name)
@@ -178,7 +180,6 @@ func (r *run) awaitLeaders(s *site, topic string, partitions int) {
 		}
 		return err
 	})
-	s.refreshProducers()
 }
 
 // alterTopic sets a topic setting, or removes it if value is nil.

@@ -210,3 +210,10 @@ func (t *Topic) MayHaveTrimmed(partition int32, now time.Time) bool {
 
 // Deleted returns the highest offset passed to DeleteRecords.
 func (p *Partition) Deleted() int64 { return p.deleted }
+
+// InheritDeletions forgets the DeleteRecords requests that old has not had.
+func (t *Topic) InheritDeletions(old *Topic) {
+	for n, p := range t.Partitions[:min(len(t.Partitions), len(old.Partitions))] {
+		p.deleted = old.Partitions[n].deleted
+	}
+}
