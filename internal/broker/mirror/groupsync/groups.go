@@ -49,6 +49,7 @@ type syncedGroup struct {
 	pending    map[types.TopicPartition]bool          // beyond our log end
 	written    bool                                   // everything but pending is here
 	targets    map[types.TopicPartition]meta.Revision // see targetsOf; as of when source was offered
+	lowerings  uint64                                 // counts the offsets that awaitAgain has seen
 	hasMembers bool
 	round      uint64 // the newest that read source
 	err        string
@@ -122,7 +123,7 @@ func (g *Syncer) forgetOthers(names []string) {
 func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news bool) {
 	f := g.link.Filter()
 	maps.DeleteFunc(offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.Topic(tp.Topic) })
-	targets, _ := g.targetsOf(offsets)
+	targets := g.targetsOf(offsets)
 	g.note(name, func(s *syncedGroup) {
 		now := clock.Now(g.link.Ctx)
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
@@ -134,17 +135,32 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 
 // targetsOf returns, for each partition that is being mirrored, when its local topic was created. Offsets must
 // be written again when that changes: a writable partition does not take them, and a deleted topic loses them.
-// aligning is set if a log is yet to be aligned with the source's, which may lower the offsets here.
-func (g *Syncer) targetsOf(offsets groupOffsets) (_ map[types.TopicPartition]meta.Revision, aligning bool) {
+func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.Revision {
 	image, targets := g.link.Node.Image(), make(map[types.TopicPartition]meta.Revision, len(offsets))
 	for tp := range offsets {
 		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.Writable {
 			topic, _ := image.TopicByName(tp.Topic)
 			targets[tp] = topic.CreateRevision
-			aligning = aligning || rec.IsMirror() && (rec.Mirror.State == meta.MirrorStarting || rec.Mirror.State == meta.MirrorLogAlignment)
 		}
 	}
-	return targets, aligning
+	return targets
+}
+
+// awaitAgain has offsets wait for their records again after the log of a former primary was truncated.
+// The source's offsets are still valid then, unlike after a truncation at the source.
+func (g *Syncer) awaitAgain(lowered []coordinator.Lowered) {
+	for _, l := range lowered {
+		if _, rec := host.PartitionByName(g.link.Node.Image(), l.TopicPartition); rec == nil || rec.Writable || len(rec.Promotions) == 0 {
+			continue
+		}
+		g.note(l.Group, func(s *syncedGroup) {
+			s.lowerings++
+			if _, known := s.source[l.TopicPartition]; known {
+				s.pending = maps.Clone(s.pending) // List reads the old map without the lock
+				s.pending[l.TopicPartition] = true
+			}
+		})
+	}
 }
 
 // write offers offsets to the coordinator, unless a later round has read newer ones.
@@ -155,7 +171,8 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 	}
 	defer unlock()
 	var stale bool
-	g.note(name, func(s *syncedGroup) { stale = s.round > round })
+	var lowerings uint64
+	g.note(name, func(s *syncedGroup) { stale, lowerings = s.round > round, s.lowerings })
 	if stale {
 		return nil
 	}
@@ -167,16 +184,14 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 		o := offsets[tp]
 		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
 	}
-	targets, aligning := g.targetsOf(offsets)
+	targets := g.targetsOf(offsets)
 	res, err := g.offer(ctx, name, list)
 	elsewhere := errors.Is(err, wire.ErrNotCoordinator)
 	if elsewhere {
 		err = nil // the node that coordinates the group does it; or, at a start, the next round
 	}
 	g.note(name, func(s *syncedGroup) {
-		if s.elsewhere, s.targets = elsewhere, targets; aligning {
-			s.targets = nil // offer them again in the next round
-		}
+		s.elsewhere, s.targets = elsewhere, targets
 		s.source, s.written, s.hasMembers, s.err = offsets, err == nil && !elsewhere, res.HasMembers, ""
 		if s.written {
 			s.at = clock.Now(g.link.Ctx)
@@ -187,8 +202,8 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 		if err != nil {
 			s.err = err.Error()
 		}
-		if res.HasMembers {
-			s.written = false // to be tried again once they are gone
+		if res.HasMembers || s.lowerings != lowerings {
+			s.written = false // to be tried again once they are gone, or in the next round
 		}
 		for _, p := range res.Pending {
 			// What the source commits after a partition's promotion is not about this log.

@@ -127,6 +127,9 @@ func (g *Syncer) lowerEverywhere(ctx context.Context, cuts []coordinator.Cut) er
 func (h *handlers) groupsCutHere(ctx context.Context, p peer.Request) error {
 	lowered, err := h.env.Groups.ClampAt(ctx, p.Cuts, p.Offices)
 	tellLowered(h.env, p.Mirror, lowered)
+	if g := h.syncerOf(p.Mirror); g != nil {
+		g.awaitAgain(lowered)
+	}
 	return err
 }
 
