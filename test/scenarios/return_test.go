@@ -89,6 +89,7 @@ type returning struct {
 	// appended holds the topics that any attempt appended to, and messages the sentences of all previews.
 	appended     map[string]bool
 	messages     []string
+	stalePlans   int
 	unlockBroker func()
 }
 
@@ -273,12 +274,33 @@ func (r *returning) start(status any, more ...string) bool {
 		defer r.setQuota(r.source, r.user, "producer_byte_rate", 0)
 		r.coverIf(r.history[abortedHere] && r.user == operatorUser, "combination: return of an aborted transaction under a quota")
 	}
-	r.execute(status, append(args, more...))
+	out := r.mirror(status, "return", append(args, more...)...)
+	if bytes.Contains(out.stderr, []byte("PLAN_STALE")) && r.retentionMayHaveRun() {
+		return r.start(status, more...)
+	}
+	r.requireSuccess(out)
 	return true
 }
 
-func (r *returning) execute(status any, args []string) {
-	if err := r.mirror(status, "return", args...).err(); err != nil {
+// retentionMayHaveRun reports whether a log start may have moved since the preview, which invalidates a plan.
+func (r *returning) retentionMayHaveRun() bool {
+	if r.stalePlans++; r.stalePlans > 3 {
+		return false
+	}
+	for _, l := range []judge.Ledger{r.tidemark.ledger, r.source.ledger, r.replaced} {
+		for _, t := range l {
+			for n := range t.Partitions {
+				if t.MayHaveTrimmed(int32(n), time.Now()) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+func (r *returning) requireSuccess(out output) {
+	if err := out.err(); err != nil {
 		r.t.Fatalf("the return fails, although its preview named no obstacle: %v", err)
 	}
 }
@@ -305,7 +327,7 @@ func (r *returning) copyFirst() {
 		r.node.End(syscall.SIGKILL)
 		r.startNode()
 	case "abort":
-		r.execute(nil, []string{"--abort", "--yes"})
+		r.requireSuccess(r.mirror(nil, "return", "--abort", "--yes"))
 		r.forced = nil
 		r.cover("return: aborted and repeated")
 	}
@@ -319,7 +341,7 @@ func (r *returning) cutOver() {
 	}
 	var status returnStatus
 	if r.interruption == "pause" || r.interruption == "crash" {
-		r.execute(&status, []string{"--yes"})
+		r.requireSuccess(r.mirror(&status, "return", "--yes"))
 	} else if !r.start(&status) {
 		return
 	}
