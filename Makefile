@@ -69,8 +69,10 @@ test-slow: ## what make test shortens or skips: simulator searches and sweeps, a
 explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
 	$(BIN) sim --exhaustive --for $(T) -j 2
 
-race: ## all Go-only tests under the race detector
-	CGO_ENABLED=1 $(GO) test -race -timeout 60m ./...
+# The simulator runs one task at a time, and its long searches need more than 20 GiB under the detector.
+race: ## all Go-only tests under the race detector, with the simulator's searches shortened
+	CGO_ENABLED=1 $(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
+	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
 
 .PHONY: race-ci
 RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill

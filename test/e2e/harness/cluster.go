@@ -306,6 +306,9 @@ func (b *Broker) logBytes(topic string, partition int32) ([]byte, error) {
 	for _, n := range names { // sorted by name: by offset
 		if strings.HasSuffix(n.Name(), ".log") {
 			data, err := os.ReadFile(filepath.Join(folder, n.Name()))
+			if os.IsNotExist(err) { // compaction or retention has just removed it
+				return b.logBytes(topic, partition)
+			}
 			if err != nil {
 				return nil, err
 			}
