@@ -60,7 +60,7 @@ func (l *Log) Cleanable(now types.Millis) Cleanable {
 		}
 	}
 	tooLong := oldest >= 0 && now-oldest > l.cfg.MaxCompactionLagMs
-	c.Due = l.cfg.Compact && !l.Unchecked() && c.DirtyBytes > 0 && (tooLong || c.Ratio() > l.cfg.MinCleanableDirtyRatio)
+	c.Due = l.cfg.Compact && !l.awaitsCheck() && c.DirtyBytes > 0 && (tooLong || c.Ratio() > l.cfg.MinCleanableDirtyRatio)
 	return c
 }
 
@@ -121,7 +121,7 @@ func (l *Log) StartCompaction(now types.Millis, limits CompactionLimits) (*Compa
 		return nil, err
 	}
 	what := l.Cleanable(now)
-	if what.DirtyBytes == 0 || l.compacting || l.Unchecked() {
+	if what.DirtyBytes == 0 || l.compacting || l.awaitsCheck() {
 		return nil, nil
 	}
 	if err := l.syncAll(); err != nil {

@@ -154,10 +154,10 @@ func (cl *cleaner) drop(h *batch.Header, v verdict) error {
 	if !v.keepEmpty {
 		return nil
 	}
-	return cl.build(h, nil, cl.horizonOf(h))
+	return cl.build(h, nil, horizonOf(h))
 }
 
-func (cl *cleaner) horizonOf(h *batch.Header) *types.Millis {
+func horizonOf(h *batch.Header) *types.Millis {
 	if !h.HasDeleteHorizon() {
 		return nil
 	}
@@ -181,7 +181,7 @@ func (cl *cleaner) filter(h *batch.Header, raw []byte, v verdict) error {
 	if err := it.Err(); err != nil {
 		return err
 	}
-	horizon := cl.horizonOf(h)
+	horizon := horizonOf(h)
 	setHorizon := tombstone && horizon == nil && h.LastOffset() <= cl.keys.latest
 	if setHorizon {
 		at := cl.c.now + cl.c.cfg.DeleteRetentionMs
@@ -210,9 +210,8 @@ func (cl *cleaner) survives(h *batch.Header, r *batch.Record) bool {
 	return r.Value != nil || !h.HasDeleteHorizon() || cl.c.now < h.BaseTimestamp
 }
 
-// build writes a batch anew from what is left of it: same offsets, codec,
-// epoch, producer and sequence.
-func (cl *cleaner) build(h *batch.Header, kept []batch.Record, horizon *types.Millis) error {
+// rebuildBatch encodes what is left of a batch: same offsets, codec, epoch, producer and sequence.
+func rebuildBatch(b *batch.Builder, h *batch.Header, kept []batch.Record, horizon *types.Millis) ([]byte, error) {
 	last := h.LastOffset()
 	o := batch.BuilderOptions{
 		Codec: h.Compression(), BaseOffset: h.BaseOffset, LeaderEpoch: h.PartitionLeaderEpoch,
@@ -224,16 +223,22 @@ func (cl *cleaner) build(h *batch.Header, kept []batch.Record, horizon *types.Mi
 	if h.IsLogAppendTime() {
 		o.LogAppendTime = &h.MaxTimestamp
 	}
-	cl.builder.Reset(o)
+	b.Reset(o)
 	for i := range kept {
-		cl.builder.AppendRecord(&kept[i])
+		b.AppendRecord(&kept[i])
 	}
-	raw, err := cl.builder.Build()
+	raw, err := b.Build()
+	if err == nil && len(kept) == 0 { // an empty batch keeps its time: producers expire by it
+		batch.SetMaxTimestamp(raw, h.MaxTimestamp)
+	}
+	return raw, err
+}
+
+// build writes what is left of a batch.
+func (cl *cleaner) build(h *batch.Header, kept []batch.Record, horizon *types.Millis) error {
+	raw, err := rebuildBatch(cl.builder, h, kept, horizon)
 	if err != nil {
 		return err
-	}
-	if len(kept) == 0 { // an empty batch keeps its time: producers expire by it
-		batch.SetMaxTimestamp(raw, h.MaxTimestamp)
 	}
 	built, err := batch.ParseHeader(raw)
 	if err != nil {

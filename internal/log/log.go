@@ -55,6 +55,8 @@ type Log struct {
 	// startSynced is the log start that is known to be in its checkpoint, on the disk.
 	startSynced types.Offset
 	gaps        int // counts the calls of MarkUnchecked
+	// checkDeferred lets an unchecked log be compacted.
+	checkDeferred bool
 
 	unchecked atomic.Bool
 	// storedStart is the log start in the last checkpoint that was written, by any goroutine.

@@ -86,21 +86,46 @@ func (r *Repair) Assemble(from types.Offset) (err error) {
 	if r.staged.copy, _, err = Open(r.staged.options); err != nil {
 		return err
 	}
-	r.from, r.next = from, r.l.View().LogStart
-	if err := r.copyOwn(min(from, r.End)); err != nil {
+	r.from = from
+	kept, err := r.findKept()
+	if err != nil {
 		return err
 	}
-	for _, chunk := range slices.Backward(r.chunks) {
-		raw := make([]byte, chunk.size)
-		if _, err := r.spool.ReadAt(raw, chunk.pos); err != nil {
+	_, err = r.readOwn(r.l.View().LogStart, min(from, r.End), func(raw []byte) error {
+		raw, err := kept.withoutDeleted(raw)
+		if err != nil {
 			return err
 		}
-		if err := r.append(raw); err != nil {
+		return r.append(raw)
+	})
+	if err != nil {
+		return err
+	}
+	kept.keepMarkersOf(r.staged.copy.producers.Open())
+	if err := r.eachChunk(func(raw []byte) error { return r.append(kept.withMarkers(raw)) }); err != nil {
+		return err
+	}
+	if rest := kept.takeMarkers(r.End); rest != nil {
+		if err := r.append(rest); err != nil {
 			return err
 		}
 	}
 	r.next = max(r.End, r.staged.copy.marks.end)
 	return errors.Join(r.spool.Truncate(0), r.CatchUp())
+}
+
+// eachChunk passes the downloaded batches to f in offset order.
+func (r *Repair) eachChunk(f func([]byte) error) error {
+	for _, chunk := range slices.Backward(r.chunks) {
+		raw := make([]byte, chunk.size)
+		if _, err := r.spool.ReadAt(raw, chunk.pos); err != nil {
+			return err
+		}
+		if err := f(raw); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // CatchUp adds what the log has gained to the copy and syncs it, which leaves FinishRepair little to do.
@@ -112,26 +137,36 @@ func (r *Repair) CatchUp() error {
 }
 
 // copyOwn adds the log's own batches that end at or below an offset.
-func (r *Repair) copyOwn(to types.Offset) error {
-	for r.next = max(r.next, r.l.View().LogStart); r.next < to; {
-		chunk, err := r.l.Read(r.next, ReadLimit{To: to, MaxBytes: repairReadBytes, MinOne: true})
-		if err != nil {
-			return err
+func (r *Repair) copyOwn(to types.Offset) (err error) {
+	r.next, err = r.readOwn(r.next, to, r.append)
+	return err
+}
+
+// readOwn passes to f the log's batches from an offset on that end at or below to, and returns the
+// offset after them. It fails if the log start passes it: skipping could leave out a marker.
+func (r *Repair) readOwn(next, to types.Offset, f func([]byte) error) (types.Offset, error) {
+	for next < to {
+		chunk, err := r.l.Read(next, ReadLimit{To: to, MaxBytes: repairReadBytes, MinOne: true})
+		var raw []byte
+		if err == nil {
+			raw, err = chunk.ReadInto(nil)
+			chunk.Release()
 		}
-		raw, err := chunk.ReadInto(nil)
-		chunk.Release()
+		if r.l.View().LogStart > next {
+			return next, fmt.Errorf("%w: its log start has passed offset %d", ErrCheckOvertaken, next)
+		}
 		size := 0
 		for it := batch.Iterate(raw); it.Next() && it.Header.NextOffset() <= to; {
-			size, r.next = size+len(it.Raw), it.Header.NextOffset()
+			size, next = size+len(it.Raw), it.Header.NextOffset()
 		}
 		if err != nil || size == 0 {
-			return err
+			return next, err
 		}
-		if err := r.append(raw[:size]); err != nil {
-			return err
+		if err := f(raw[:size]); err != nil {
+			return next, err
 		}
 	}
-	return nil
+	return next, nil
 }
 
 func (r *Repair) append(batches []byte) error {

@@ -121,3 +121,38 @@ func TestAnotherGapVoidsARepair(t *testing.T) {
 		t.Errorf("%v, unchecked: %v", err, l.Unchecked())
 	}
 }
+
+// The skipped offsets could hold the marker of a transaction that the copy has open.
+func TestALogStartThatPassesTheCopyVoidsARepair(t *testing.T) {
+	l, r := missedAbort(t, memFS(t))
+	defer r.Discard()
+	follow(t, l, spec{base: 21, key: "k"})
+	follow(t, l, spec{base: 22, key: "k"})
+	l.SetHighWatermark(23)
+	if _, err := l.DeleteRecords(22); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.FinishRepair(r, 20); !errors.Is(err, ErrCheckOvertaken) || !l.Unchecked() {
+		t.Errorf("%v, unchecked: %v", err, l.Unchecked())
+	}
+}
+
+func TestAnUncheckedLogIsCompactedOnlyIfItsCheckIsDeferred(t *testing.T) {
+	l, r := missedAbort(t, memFS(t))
+	r.Discard()
+	if err := l.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	l.SetHighWatermark(21)
+	if c, err := l.StartCompaction(0, CompactionLimits{}); c != nil || err != nil {
+		t.Fatalf("a compaction began before the comparison: %v", err)
+	}
+	l.DeferCheck(true)
+	c, err := l.StartCompaction(0, CompactionLimits{})
+	if c == nil {
+		t.Fatalf("no compaction began: %v", err)
+	}
+	if _, err := l.FinishCompaction(c, c.Run(t.Context())); err != nil || !l.Unchecked() {
+		t.Errorf("%v, unchecked: %v", err, l.Unchecked())
+	}
+}

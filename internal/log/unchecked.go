@@ -20,6 +20,13 @@ var ErrCheckOvertaken = errors.New("the log changed during the comparison")
 // here may be deleted or aborted ones. An unchecked log is not compacted.
 func (l *Log) Unchecked() bool { return l.unchecked.Load() }
 
+// DeferCheck (W) sets whether a comparison is impossible for the foreseeable future. An unchecked
+// log is then compacted anyway, so that it does not grow without bound, and keeps its mark.
+func (l *Log) DeferCheck(deferred bool) { l.checkDeferred = deferred }
+
+// awaitsCheck reports whether compaction must wait for a comparison.
+func (l *Log) awaitsCheck() bool { return l.Unchecked() && !l.checkDeferred }
+
 // NoteGaps (W) must precede AppendAsFollower for the same batches. It marks the log as
 // unchecked if they leave out an offset that follows a record.
 //

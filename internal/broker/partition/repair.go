@@ -33,7 +33,12 @@ func (p *Partition) checkState() types.Check {
 
 // queueCheck has an unchecked follower compared with its leader.
 func (p *Partition) queueCheck() {
-	if !p.needsCheck() || !p.agreesWithLeader() {
+	if !p.log.Unchecked() {
+		return
+	}
+	due, following := p.needsCheck(), p.agreesWithLeader()
+	p.log.DeferCheck(following && !due) // below feature level 6
+	if !due || !following {
 		return
 	}
 	p.env.repairs.Add(p, func() repair.Replica {

@@ -34,8 +34,8 @@ type Upstream struct {
 	TopicID types.TopicID
 	// End is its last known high watermark.
 	End types.Offset
-	// Local is set for a leader in this cluster. It withholds nothing from a replica, so an
-	// empty response means that no batch follows.
+	// Local is set for a leader in this cluster. It withholds nothing from a replica, so a
+	// repeated empty response means that no batch follows.
 	Local bool
 }
 
@@ -182,6 +182,21 @@ func (j *job) download(ctx context.Context, starts []types.Offset, staged *log.R
 // one response reaches, and the offset that follows the response. If the upstream no longer has
 // offset at, it raises From instead.
 func (j *job) fetch(ctx context.Context, at, end types.Offset) (batches []byte, next types.Offset, err error) {
+	batches, next, err = j.fetchOnce(ctx, at, end)
+	if errors.Is(err, errEmpty) {
+		// A read that races with a deletion or a shutdown is empty too. The next one is then rejected.
+		batches, next, err = j.fetchOnce(ctx, at, end)
+	}
+	if errors.Is(err, errEmpty) {
+		return nil, end, nil
+	}
+	return batches, next, err
+}
+
+// errEmpty is an empty response from a leader in this cluster.
+var errEmpty = errors.New("no batch follows")
+
+func (j *job) fetchOnce(ctx context.Context, at, end types.Offset) (batches []byte, next types.Offset, err error) {
 	tp := j.log.TopicPartition()
 	p, response, err := j.Client.FetchAt(ctx, j.up.Broker, source.FetchPartition{
 		TopicPartition: tp, TopicID: j.up.TopicID, Offset: at, CurrentEpoch: j.up.Epoch, LastEpoch: types.NoLeaderEpoch,
@@ -211,7 +226,7 @@ func (j *job) fetch(ctx context.Context, at, end types.Offset) (batches []byte, 
 	case next > at:
 		return batches, next, nil
 	case j.up.Local && size == 0:
-		return nil, end, nil
+		return nil, at, errEmpty
 	}
 	return nil, at, fmt.Errorf("broker %d returned no complete batch at offset %d", j.up.Broker, at)
 }

@@ -27,6 +27,8 @@ type pair struct {
 	pending map[types.ProducerID]map[string]*string
 	// beforeFetch runs before each fetch of a comparison.
 	beforeFetch func()
+	// local makes the upstream a leader in the same cluster, and empty has its next response carry no batches.
+	local, empty bool
 }
 
 func newPair(t *testing.T, seed uint64) *pair {
@@ -139,9 +141,12 @@ func (p *pair) FetchAt(_ context.Context, _ types.BrokerID, ask source.FetchPart
 	v := p.upstream.View()
 	got := &source.FetchedPartition{HighWatermark: v.HighWatermark, LastStable: v.LastStable}
 	var err error
-	if ask.Offset < v.LogStart {
+	switch {
+	case p.empty:
+		p.empty = false
+	case ask.Offset < v.LogStart:
 		got.Code = source.CodeOffsetOutOfRange
-	} else {
+	default:
 		got.Records, err = logread.Read(p.upstream, ask.Offset, v.HighWatermark, 100+p.rand.IntN(300))
 	}
 	return got, &source.FetchAnswer{}, err
@@ -153,7 +158,7 @@ func (p *pair) ListOffsets(_ context.Context, _ types.BrokerID, q []source.Offse
 
 // check runs one comparison, and a repair if need be.
 func (p *pair) check(ctx context.Context) (Result, error) {
-	j := job{log: p.copy, check: p.copy.BeginCheck(), Replica: Replica{
+	j := job{log: p.copy, up: Upstream{Local: p.local}, check: p.copy.BeginCheck(), Replica: Replica{
 		Client: p, Pace: func(context.Context, int) {},
 		Own: func(f func(*log.Log, Upstream) error) error { return f(p.copy, Upstream{}) },
 	}}
@@ -335,5 +340,57 @@ func TestAnotherTopicsRecordsReplaceNothing(t *testing.T) {
 	p.upstream = other.upstream
 	if _, err := p.check(t.Context()); !errors.Is(err, ErrOtherRecords) || !maps.Equal(p.committed(p.copy), before) {
 		t.Errorf("%v, the copy reads %v", err, p.committed(p.copy))
+	}
+}
+
+// keepBelow deletes the upstream's segments below its log end, which the copy keeps.
+func (p *pair) keepBelow() {
+	p.catchUp()
+	must(p.t, p.upstream.Roll())
+	_, deleted := p.upstream.DeleteRecords(p.upstream.View().LogEnd)
+	_, removed := p.upstream.EnforceLimits(0, log.Limits{})
+	must(p.t, errors.Join(deleted, removed))
+}
+
+func TestARepairDoesNotChangeWhatBecameOfKeptRecords(t *testing.T) {
+	for name, c := range map[string]struct {
+		producer types.ProducerID // of the kept record
+		then     func(*pair)
+	}{
+		"deleted":               {0, func(p *pair) { p.put(0, "kept", true) }},
+		"deleted and committed": {0, func(p *pair) { p.put(1, "kept", true); p.end(1, batch.Commit) }},
+		"deleted and aborted":   {0, func(p *pair) { p.put(1, "kept", true); p.end(1, batch.Abort) }},
+		"committed":             {1, func(p *pair) { p.end(1, batch.Commit); p.put(1, "next", false); p.end(1, batch.Abort) }},
+		"aborted":               {1, func(p *pair) { p.end(1, batch.Abort); p.put(1, "next", false); p.end(1, batch.Commit) }},
+	} {
+		p := newPair(t, 1)
+		p.put(0, "stays", false)
+		p.put(c.producer, "kept", false)
+		p.keepBelow()
+		c.then(p)
+		p.put(0, "gone", false)
+		p.catchUp()
+		p.put(0, "gone", true)
+		p.clean()
+		p.catchUp()
+		r, err := p.check(t.Context())
+		if got := p.committed(p.copy); err != nil || !r.Repaired || !maps.Equal(got, p.want) {
+			t.Errorf("%s: %+v, %v, the copy reads %v, want %v", name, r, err, got, p.want)
+		}
+	}
+}
+
+func TestOneEmptyResponseRemovesNoRecords(t *testing.T) {
+	for emptyAt := range 20 {
+		p := missedTombstone(t)
+		fetches := 0
+		p.local, p.beforeFetch = true, func() {
+			p.empty = fetches == emptyAt
+			fetches++
+		}
+		_, err := p.check(t.Context())
+		if got := p.committed(p.copy); err != nil || !maps.Equal(got, p.want) {
+			t.Errorf("fetch %d is empty: %v, the copy reads %v, want %v", emptyAt, err, got, p.want)
+		}
 	}
 }
