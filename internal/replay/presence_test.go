@@ -63,7 +63,7 @@ func TestReplaySkipsRecordsThatTheTopicNeverLost(t *testing.T) {
 		r := entry(t, tail...)
 		r.Local, r.Topic, r.Entry.AtKafka = held, c.topic, &vault.AtKafka{Map: c.shift}
 		got, err := Run(t.Context(), *r)
-		if err != nil || got.Replayed != c.replayed || got.InPlace != c.inPlace || got.Present != c.inPlace || got.IsLasting() != (c.replayed > 0) {
+		if err != nil || got.Replayed != c.replayed || got.InPlace != c.inPlace || got.Present != c.inPlace || got.IsLasting() != (c.inPlace == 0) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}

@@ -146,9 +146,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	return out, errors.Join(err, w.flush(ctx))
 }
 
-// IsLasting reports whether the vault should record the replay. Records that were only found in
-// place do not count, because a rebuild deletes them there.
-func (out *Result) IsLasting() bool { return !out.DryRun && (out.Replayed > 0 || out.InPlace == 0) }
+// IsLasting reports whether the vault should record the replay, which ends the entry's protection.
+// It should not if any record was only found in place, because a rebuild deletes it there.
+func (out *Result) IsLasting() bool { return !out.DryRun && out.InPlace == 0 }
 
 // leftOut counts a record that isn't to be replayed.
 func (out *Result) leftOut(h *batch.Header, f fate, open bool) bool {
