@@ -278,8 +278,20 @@ func (r *returning) start(status any, more ...string) bool {
 	if bytes.Contains(out.stderr, []byte("PLAN_STALE")) && r.retentionMayHaveRun() {
 		return r.start(status, more...)
 	}
-	r.requireSuccess(out)
-	return true
+	return r.completed(out)
+}
+
+// completed requires a successful return, unless it halts because later writes would make Kafka
+// delete live keys. It is then aborted, and the scenario ends.
+func (r *returning) completed(out output) bool {
+	if out.code == 0 || !bytes.Contains(out.stdout, []byte("outgrew retention.bytes")) {
+		r.requireSuccess(out)
+		return true
+	}
+	r.requireSuccess(r.mirror(nil, "return", "--abort", "--yes"))
+	r.checkAll("after a halted return")
+	r.blocked = true
+	return false
 }
 
 // retentionMayHaveRun reports whether a log start may have moved since the preview, which invalidates a plan.
@@ -341,7 +353,9 @@ func (r *returning) cutOver() {
 	}
 	var status returnStatus
 	if r.interruption == "pause" || r.interruption == "crash" {
-		r.requireSuccess(r.mirror(&status, "return", "--yes"))
+		if !r.completed(r.mirror(&status, "return", "--yes")) {
+			return
+		}
 	} else if !r.start(&status) {
 		return
 	}

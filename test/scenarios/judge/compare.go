@@ -38,6 +38,10 @@ func sameData(a, b Record) bool {
 func (t *Topic) CheckLog(partition int32, got Log, now time.Time) error {
 	t.age(now)
 	p := t.Partitions[partition]
+	if got.End < p.End && got.End >= p.End-p.optionalMarkers {
+		p.End = got.End
+	}
+	p.optionalMarkers = 0
 	if err := p.checkPresent(got); err != nil {
 		return err
 	}
@@ -85,7 +89,7 @@ func (p *Partition) checkPresent(got Log) error {
 
 // lastWrites returns each key's last committed record below an offset.
 func (p *Partition) lastWrites(below int64) map[string]entry {
-	last, below := map[string]entry{}, min(below, p.StableEnd())
+	last := map[string]entry{}
 	for _, e := range p.entries {
 		if e.Key != nil && e.outcome == Committed && e.Offset < below {
 			last[string(e.Key)] = e
@@ -113,7 +117,8 @@ func (p *Partition) checkLastValues(got Log) error {
 
 // required lists the committed records that a log with the given start offset must still have.
 func (p *Partition) required(start int64) (records []Record) {
-	last, stable := p.lastWrites(p.compacted), p.StableEnd()
+	stable := p.StableEnd()
+	last := p.lastWrites(min(p.compacted, stable))
 	for _, e := range p.entries {
 		compactable := e.Offset < p.compacted && (e.Key == nil || e.Value == nil || last[string(e.Key)].Offset > e.Offset)
 		if e.outcome == Committed && e.Offset < stable && !compactable && !(e.expired && e.Offset < start) {

@@ -66,6 +66,10 @@ type Partition struct {
 	// deleted is the highest offset passed to DeleteRecords.
 	deleted int64
 	commits map[string][]commit // by group, oldest first
+	// offsetsUnknown is set if groups may have offsets from before those in commits.
+	offsetsUnknown bool
+	// optionalMarkers counts the transactions that a failover need not abort, because their records may be gone.
+	optionalMarkers int64
 	// transactionalInput is set if a group commits its offsets here in transactions. The manual
 	// says that a standby deletes the records of such a partition later than its source.
 	transactionalInput bool

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -63,6 +64,7 @@ func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
 	for _, t := range after {
 		for _, p := range t.Partitions {
 			p.failOverCommits(consistent, survives)
+			p.optionalMarkers = p.expiredTransactions()
 			p.abortOpen()
 		}
 	}
@@ -78,6 +80,18 @@ func (p *Partition) truncate(end int64) {
 		}
 	}
 	p.End, p.compacted, p.deleted = end, min(p.compacted, end), min(p.deleted, end)
+}
+
+// expiredTransactions counts the open transactions whose records may all have been deleted.
+func (p *Partition) expiredTransactions() int64 {
+	expired := map[int]bool{}
+	for _, e := range p.entries {
+		if e.outcome == Open {
+			expired[e.txn] = e.expired // the last record decides: deletion removes a prefix
+		}
+	}
+	maps.DeleteFunc(expired, func(_ int, gone bool) bool { return !gone })
+	return int64(len(expired))
 }
 
 func (p *Partition) abortOpen() {

@@ -29,7 +29,10 @@ func (p *Partition) Commit(group string, offset int64, txn int) {
 }
 
 // ForgetOffsets stops checking the partition's group offsets.
-func (p *Partition) ForgetOffsets() { clear(p.commits) }
+func (p *Partition) ForgetOffsets() {
+	clear(p.commits)
+	p.offsetsUnknown = true
+}
 
 func (p *Partition) decideCommits(txn int, outcome Outcome) {
 	for _, commits := range p.commits {
@@ -57,6 +60,9 @@ func acceptable(commits []commit) (offsets []int64) {
 // CheckOffset compares a group's position. Where several are acceptable, only the one seen is from then on.
 func (p *Partition) CheckOffset(group string, got int64) error {
 	want := acceptable(p.commits[group])
+	if p.offsetsUnknown && slices.Contains(want, NoOffset) {
+		return nil
+	}
 	if !slices.Contains(want, got) {
 		return fmt.Errorf("group %s is at offset %d, want one of %v", group, got, want)
 	}
