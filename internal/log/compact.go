@@ -245,10 +245,9 @@ func (c *Compaction) discard() {
 	c.groups = nil
 }
 
-// FinishCompaction (W) takes the outcome of Run. If the segments are still the
-// log's, the cleaned ones take their place; ErrCompactionOvertaken if not.
-// runErr comes back if it isn't nil; a write error other than a full disk takes
-// the log offline.
+// FinishCompaction (W) replaces the segments with their cleaned versions. It returns
+// ErrCompactionOvertaken if the segments have changed or the settings now keep more, and runErr
+// if that is set. A write error other than a full disk takes the log offline.
 func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, error) {
 	l.compacting = false
 	defer func() {
@@ -264,7 +263,7 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 		return c.counters, err
 	}
 	first := slices.IndexFunc(l.segs, func(s *segment) bool { return len(c.segs) > 0 && s == c.segs[0].seg })
-	if c.cuts != l.cuts || first < 0 {
+	if c.cuts != l.cuts || first < 0 || l.cfg.compactsLessThan(c.cfg) {
 		c.discard()
 		return c.counters, ErrCompactionOvertaken
 	}

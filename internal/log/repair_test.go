@@ -156,3 +156,45 @@ func TestAnUncheckedLogIsCompactedOnlyIfItsCheckIsDeferred(t *testing.T) {
 		t.Errorf("%v, unchecked: %v", err, l.Unchecked())
 	}
 }
+
+func TestRelaxedSettingsUndoCompaction(t *testing.T) {
+	for name, c := range map[string]struct {
+		change    func(*Config)
+		keepsMore bool
+	}{
+		"compaction off":    {func(c *Config) { c.Compact = false }, true},
+		"a longer lag":      {func(c *Config) { c.MinCompactionLagMs++ }, true},
+		"longer tombstones": {func(c *Config) { c.DeleteRetentionMs++ }, true},
+		"another setting":   {func(c *Config) { c.MaxCompactionLagMs-- }, false},
+	} {
+		for _, finished := range []bool{false, true} {
+			l, r := missedAbort(t, memFS(t))
+			r.Discard()
+			l.cfg.Compact = true
+			if err := errors.Join(l.MarkChecked(l.BeginCheck()), l.Roll()); err != nil {
+				t.Fatal(err)
+			}
+			l.SetHighWatermark(21)
+			compaction, err := l.StartCompaction(0, CompactionLimits{})
+			if compaction == nil {
+				t.Fatalf("no compaction began: %v", err)
+			}
+			finish := func() { _, err = l.FinishCompaction(compaction, compaction.Run(t.Context())) }
+			if finished {
+				finish()
+			}
+			next := l.cfg
+			c.change(&next)
+			if err := l.NoteSourceConfig(next); err != nil {
+				t.Fatal(err)
+			}
+			l.UpdateConfig(next)
+			if !finished {
+				finish()
+			}
+			if l.Unchecked() != (c.keepsMore && finished) || errors.Is(err, ErrCompactionOvertaken) != (c.keepsMore && !finished) {
+				t.Errorf("%s, finished %v: unchecked %v, %v", name, finished, l.Unchecked(), err)
+			}
+		}
+	}
+}

@@ -39,6 +39,21 @@ func (l *Log) NoteGaps(batches []byte, trusted bool) error {
 	return l.MarkUnchecked()
 }
 
+// NoteSourceConfig (W) must precede UpdateConfig on a mirrored log. Settings arrive later than
+// records, so the log may have been compacted by settings that the source had already relaxed.
+// It is then marked as unchecked.
+func (l *Log) NoteSourceConfig(next Config) error {
+	if !next.withDefaults().compactsLessThan(l.cfg) || l.Cleaned() <= l.marks.start {
+		return nil
+	}
+	return l.MarkUnchecked()
+}
+
+// compactsLessThan reports whether c keeps records that a cleaner may remove under old.
+func (c Config) compactsLessThan(old Config) bool {
+	return old.Compact && (!c.Compact || c.MinCompactionLagMs > old.MinCompactionLagMs || c.DeleteRetentionMs > old.DeleteRetentionMs)
+}
+
 // hasGaps reports whether appending the batches would leave out an offset that follows a record.
 func (l *Log) hasGaps(batches []byte) bool {
 	next, empty := l.marks.end, l.marks.start == l.marks.end

@@ -22,6 +22,17 @@ func (p *Partition) needsCheck() bool {
 	return p.log.Unchecked() && p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
 }
 
+// updateLogConfig applies the topic's settings to the log.
+func (p *Partition) updateLogConfig() {
+	cfg := logConfig(p.topic, p.tp)
+	if p.record != nil && p.record.IsMirror() {
+		if err := p.log.NoteSourceConfig(cfg); err != nil {
+			p.env.logger.Error("cannot schedule a comparison with the source; run tidemark mirror refetch --compacted", "partition", p.tp.String(), "err", err)
+		}
+	}
+	p.log.UpdateConfig(cfg)
+}
+
 // checkState is what a follower's fetches say about its log. The followers of a mirror may
 // join the ISR while unchecked: their leader needs them to copy, and so to be checked itself.
 func (p *Partition) checkState() types.Check {

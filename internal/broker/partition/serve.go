@@ -26,7 +26,7 @@ func (p *Partition) shown(rec *meta.PartitionRecord, rev meta.Revision, topic co
 	p.record, p.revision, p.leading = rec, rev, leading && rec != nil
 	if p.topic != topic {
 		p.topic = topic
-		p.log.UpdateConfig(logConfig(topic, p.tp))
+		p.updateLogConfig()
 		p.setChoreFlags()
 	}
 	if changed {
