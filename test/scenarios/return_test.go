@@ -383,6 +383,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 		}
 	}
 	for name, t := range l {
+		t.Returned(now)
 		if old := r.source.ledger[name]; old != nil {
 			t.InheritOffsets(old)
 			if mentions(r.messages, name, "Kafka keeps records below this cluster's log start") {

@@ -65,6 +65,8 @@ type Partition struct {
 	compacted int64
 	// deleted is the highest offset passed to DeleteRecords.
 	deleted int64
+	// filled is the offset below which a return may have left gaps in place of expired records.
+	filled  int64
 	commits map[string][]commit // by group, oldest first
 	// offsetsUnknown is set if groups may have offsets from before those in commits.
 	offsetsUnknown bool

@@ -135,6 +135,19 @@ func (l Ledger) AbortOpen() {
 	}
 }
 
+// Returned allows gaps for the records that may have expired before a return copied them.
+func (t *Topic) Returned(now time.Time) {
+	t.age(now)
+	for _, p := range t.Partitions {
+		for _, e := range p.entries {
+			if !e.expired {
+				break
+			}
+			p.filled = e.Offset + 1
+		}
+	}
+}
+
 // Shift is one entry of a return's offset map.
 type Shift struct{ Above, From, To int64 }
 
