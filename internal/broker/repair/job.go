@@ -198,8 +198,11 @@ var errEmpty = errors.New("no batch follows")
 
 func (j *job) fetchOnce(ctx context.Context, at, end types.Offset) (batches []byte, next types.Offset, err error) {
 	tp := j.log.TopicPartition()
+	// Messages in old formats have no leader epoch, and must get the one that they have here.
+	view := j.log.View()
+	epoch, _ := view.History.EpochForOffset(at)
 	p, response, err := j.Client.FetchAt(ctx, j.up.Broker, source.FetchPartition{
-		TopicPartition: tp, TopicID: j.up.TopicID, Offset: at, CurrentEpoch: j.up.Epoch, LastEpoch: types.NoLeaderEpoch,
+		TopicPartition: tp, TopicID: j.up.TopicID, Offset: at, CurrentEpoch: j.up.Epoch, LastEpoch: epoch, OmitLastEpoch: true,
 		LogStart: types.NoOffset, MaxBytes: fetchBytes, Check: types.CheckRead,
 	})
 	if err != nil {

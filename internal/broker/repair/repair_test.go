@@ -139,6 +139,9 @@ func (p *pair) catchUp() {
 func (p *pair) FetchAt(_ context.Context, _ types.BrokerID, ask source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error) {
 	p.beforeFetch()
 	v := p.upstream.View()
+	if ask.Offset >= p.copy.View().LogStart && ask.LastEpoch != 1 || !ask.OmitLastEpoch {
+		p.t.Errorf("messages in old formats would get the wrong leader epoch, or the fetch could diverge: %+v", ask)
+	}
 	got := &source.FetchedPartition{HighWatermark: v.HighWatermark, LastStable: v.LastStable}
 	var err error
 	switch {
