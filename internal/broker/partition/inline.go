@@ -68,8 +68,6 @@ func NewInline(o InlineOptions) *Inline {
 	}
 	if o.Context != nil {
 		env.ctx = o.Context
-	} else {
-		env.rules.VolatileLogStart = true // storing it at once is background work
 	}
 	if o.Peer != nil {
 		env.peer = o.Peer

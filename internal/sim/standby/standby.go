@@ -283,10 +283,11 @@ func (n *standby) showPartition(image *meta.Image, e *meta.Partition) {
 	if c == nil {
 		tp := types.TopicPartition{Topic: t.Record.Name, Partition: e.ID.Number}
 		c = &copyPart{n: n, k: n.k, id: e.ID, tp: tp, leader: -1}
+		// Storing a log start at once takes a goroutine, which this system cannot schedule.
 		c.inline = broker.NewInline(broker.InlineOptions{
 			Node: n.id, FS: n.disk, LogDir: kernel.LogDir, ID: e.ID.Topic, Name: tp, Clean: n.clean,
 			Checkpoints: n.checkpoints, Keeper: n.keeper, Now: n.clock.Now, Logger: n.log, Metrics: n.w.metrics,
-			Rules: broker.VirtualRules{Log: n.w.mutation.Log}, DirFailed: n.dirFailed, IDs: n.fresh,
+			Rules: broker.VirtualRules{Log: n.w.mutation.Log, VolatileLogStart: true}, DirFailed: n.dirFailed, IDs: n.fresh,
 		})
 		n.parts = append(n.parts, c)
 	}
