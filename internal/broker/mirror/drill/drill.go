@@ -350,13 +350,18 @@ const (
 	provePatience = 30 * time.Second
 )
 
-// serve waits until the fork's leaders answer clients.
+// serve waits until the fork's leaders answer clients. A broker whose metadata does not have the
+// fork yet leaves it out of its response, so the request is repeated.
 func (d *drill) serve(ctx context.Context) error {
 	ctx, cancel := clock.WithTimeout(ctx, host.ServingTimeout)
 	defer cancel()
-	answered := 0
-	err := d.ask(ctx, partDrillServe, func(*drilled, *peer.DrillAnswer) { answered++ })
-	return d.allAnswered(answered, err)
+	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+		answered := 0
+		err := d.ask(ctx, partDrillServe, func(*drilled, *peer.DrillAnswer) { answered++ })
+		if err != nil || answered >= len(d.list) || !host.Sleep(ctx, pause) {
+			return d.allAnswered(answered, err)
+		}
+	}
 }
 
 // prove writes a record to each partition of the fork and reads it back.
