@@ -107,7 +107,7 @@ var mirrorLayers = [][]string{
 	{"eventlog"},
 	{"host"},
 	{"readahead"},
-	{"peer", "copier", "aclfence"},
+	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "metasync", "groupsync", "verify", "preview"},
 	{"exactlyonce", "readiness"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn"},

@@ -113,6 +113,7 @@ type Broker struct {
 	Group   Group
 	Offsets Offsets
 	Mirror  Mirror
+	Route   Route
 	Vault   Vault
 
 	Security Security

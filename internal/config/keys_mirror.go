@@ -39,6 +39,7 @@ func keysMirror() []key {
 		{name: "vault.max.bytes", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxBytes }, doc: "Maximum vault size; -1 for no limit. A full vault blocks truncation; only a follower's uncommitted, divergent records may be dropped."},
 		{name: "vault.max.age.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxAgeMs }, doc: "Age at which vault entries are purged, except protected ones; -1: never."},
 	}
+	keys = append(keys, keysRoute()...)
 	for i := range keys {
 		keys[i].own = true
 	}

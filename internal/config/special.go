@@ -104,6 +104,7 @@ func (b *Broker) relations(fault func(name, allowed string)) []error {
 	if b.Mirror.RetryBackoffMs > b.Mirror.RetryBackoffMaxMs {
 		fault("mirror.retry.backoff.ms", "at most mirror.retry.backoff.max.ms")
 	}
+	b.checkRoute(fault)
 	return nil
 }
 

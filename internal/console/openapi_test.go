@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 	"tidemark/internal/core/control"
 	core "tidemark/internal/core/mirror"
@@ -128,6 +129,8 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("Spec", mirror.Spec{})
 	f("Status", mirror.Status{})
 	f("SwitchoverStatus", mirror.SwitchoverStatus{})
+	f("Route", status.Route{})
+	f("RouteRequest", status.RouteRequest{})
 	f("PartitionStatus", mirror.PartitionStatus{})
 	f("Promotion", mirror.Promotion{})
 	f("Verdict", verdict.Verdict{})

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/verdict"
 )
 
@@ -25,6 +26,8 @@ type MirrorTools interface {
 	DropKept(ctx context.Context, name string, req mirror.RemovalRequest) (mirror.Removal, error)
 	// AcceptRemovals copies the removals that were held because the source appeared to have lost its state.
 	AcceptRemovals(ctx context.Context, name string, req mirror.RemovalRequest) (mirror.Removal, error)
+	// Route runs the route hook again.
+	Route(ctx context.Context, name string, req status.RouteRequest) (status.Route, error)
 	// Groups tells of each mirrored group offset.
 	Groups(ctx context.Context, name string) ([]mirror.GroupSync, error)
 }
@@ -35,6 +38,7 @@ func (s *Server) toolRoutes() []route {
 		{"GET", "/api/v1/mirrors/{name}/groups", s.mirrorGroups},
 		{"GET", "/api/v1/mirrors/{name}/check", s.mirrorCheck},
 		{"POST", "/api/v1/mirrors/{name}/refetch", s.mirrorRefetch},
+		{"POST", "/api/v1/mirrors/{name}/route", s.mirrorRoute},
 		{"POST", "/api/v1/mirrors/{name}/drop-kept", s.removal(Mirrors.DropKept)},
 		{"POST", "/api/v1/mirrors/{name}/accept-removals", s.removal(Mirrors.AcceptRemovals)},
 		{"PATCH", "/api/v1/mirrors/{name}", s.mirrorAlter},

@@ -77,6 +77,11 @@ func (m *Mirrors) Reopen(ctx context.Context, topics []string) ([]string, error)
 	return m.switchovers.Reopen(ctx, topics)
 }
 
+// Route runs the route hook again.
+func (m *Mirrors) Route(ctx context.Context, name string, r status.RouteRequest) (status.Route, error) {
+	return m.routes.Repeat(ctx, name, r)
+}
+
 // Drill forks mirrored topics and groups for a failover rehearsal.
 func (m *Mirrors) Drill(ctx context.Context, name string, r status.DrillRequest) (status.DrillReport, error) {
 	return m.drills.Drill(ctx, name, r)

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/broker/mirror/verify"
 	"tidemark/internal/clock"
@@ -31,6 +32,7 @@ type Mirrors struct {
 	switchovers *switchover.Service
 	drills      *drill.Service
 	returns     *kafkareturn.Service
+	routes      *route.Service
 
 	mu sync.Mutex
 	// guards the following
@@ -146,6 +148,7 @@ func (m *Mirrors) reconcileRuns(image *meta.Image) {
 		gone[name].close()
 	}
 	for e := range image.Mirrors() {
+		m.routes.Notice(e.ID)
 		if m.returns.Notice(e.Record); !wantsRun(e.Record) {
 			continue
 		}

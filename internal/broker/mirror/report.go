@@ -57,6 +57,7 @@ func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror) []status.S
 		out[i].Verified = m.verifier.Summary(e.ID)
 		m.summarize(&out[i], e.Record)
 		out[i].Switchover = m.switchovers.Status(image, e.Record)
+		out[i].Route = status.RouteOf(e.ID, e.Record.Route)
 	}
 	return out
 }

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/broker/mirror/verify"
 	"tidemark/internal/core/meta"
@@ -24,7 +25,8 @@ func assemble(env *host.Env) *Mirrors {
 	m.promotions = copier.NewPromotions(m.copiersOf, m.recheck)
 	m.verifier = verify.New(env, m.linkOf)
 	m.planner = preview.New(env, peers)
-	m.failovers = failover.New(failover.Deps{Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf})
+	m.routes = route.New(route.Deps{Config: env.Config.Route, Node: env.Node, Update: env.Update, Emit: env.Emit, Start: env.Start, Ctx: env.Ctx})
+	m.failovers = failover.New(failover.Deps{Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes})
 	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
 	m.switchovers = switchover.New(switchover.Deps{
 		Env: env, Peers: peers, Running: m.running, Status: m.Status, Promote: m.failovers.Promote,

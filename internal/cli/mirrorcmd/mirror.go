@@ -26,6 +26,7 @@ type MirrorCmd struct {
 	Return     mirrorReturnCmd     `cmd:"" help:"Copy new records and group offsets back to Apache Kafka, and become its standby again."`
 	SaveTail   mirrorSaveTailCmd   `cmd:"" name:"save-tail" help:"After a failover, save the records that only Apache Kafka has in the vault."`
 	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence that a switchover left on Apache Kafka."`
+	Route      mirrorRouteCmd      `cmd:"" help:"Run the route hook again, to move the source's broker addresses to the primary."`
 	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
 	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`
 

@@ -53,7 +53,7 @@ func New(node types.BrokerID, sink EventSink, history [][]byte, m *telemetry.Eve
 }
 
 // lost are the kinds that an operator must see even where only warnings are logged.
-var lost = []string{"CUT", "LOG_RESET", "FAILED", "GROUP_CUT", "GAP_ACCEPTED", "COMPACTION_GAP", "DROPPED_UNVAULTED", SplitBrain, SourceAhead, VerifyDiffers, SourceLeftClosed, RemovalsHeld, SourceStateLost}
+var lost = []string{"CUT", "LOG_RESET", "FAILED", "GROUP_CUT", "GAP_ACCEPTED", "COMPACTION_GAP", "DROPPED_UNVAULTED", SplitBrain, SourceAhead, VerifyDiffers, SourceLeftClosed, RemovalsHeld, SourceStateLost, RouteFailed}
 
 // routine are the kinds that many partitions have at once. They are kept in
 // memory only: promotions are in the metadata, the rest says itself again.
@@ -88,6 +88,9 @@ const (
 	SourceStateLost = "SOURCE_STATE_LOST"
 	// KeptCopyDropped: an operator deleted the copy of a topic that the source no longer has.
 	KeptCopyDropped = "KEPT_COPY_DROPPED"
+	// RouteChanged and RouteFailed: the route hook cut or moved the source's broker addresses, or did not.
+	RouteChanged = "ROUTE_CHANGED"
+	RouteFailed  = "ROUTE_FAILED"
 )
 
 // Add keeps and logs an event. A full journal forgets routine first: an outage

@@ -330,7 +330,7 @@ func (svc *Service) writeCut(ctx context.Context, name string, topics []string, 
 		}
 		cut.StartID, rec.Cut = rec.StartID, cut
 		if len(topics) == 0 {
-			rec.Want = meta.WantStopped
+			svc.stop(rec)
 		}
 		return nil
 	})

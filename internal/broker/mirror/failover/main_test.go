@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/mirror/groupsync"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/mirrortest"
@@ -23,5 +24,5 @@ func newTestFailover(t *testing.T, o host.Options) *Service {
 	copiers, groups := copier.NewSet(link, promotions, copier.NoHooks()), groupsync.New(link, peers)
 	copiers.Close() // only promotions touch the partitions
 	promoter := NewPromoter(link, copiers, promotions, groups, exactlyonce.New(link, copiers, groups, nil))
-	return New(Deps{Env: env, Peers: peers, Promoter: func(string) *Promoter { return promoter }})
+	return New(Deps{Env: env, Peers: peers, Routes: route.New(route.Deps{Node: env.Node}), Promoter: func(string) *Promoter { return promoter }})
 }

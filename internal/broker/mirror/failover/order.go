@@ -19,6 +19,23 @@ import (
 // FailoverOf carries out a failover. The same order once more finishes what is left and
 // gives the same outcome, until the mirror is started anew: then it is refused.
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	defer svc.routes.Reserve(name)()
+	st, err := svc.failOver(ctx, name, o)
+	if err == nil {
+		st.AddRoute(svc.routes.Promoted(ctx, name, o.Topics))
+	}
+	return st, err
+}
+
+// stop decides the failover of a whole mirror. The source's addresses are cut while it is promoted.
+func (svc *Service) stop(rec *meta.MirrorRecord) {
+	if rec.Want != meta.WantStopped {
+		svc.routes.CutWith(rec)
+	}
+	rec.Want = meta.WantStopped
+}
+
+func (svc *Service) failOver(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
 	switch {
 	case !o.Consistent && o.Plan != "":
 		return status.Status{}, fmt.Errorf("a plan applies only to a consistent failover: %w", mirrorconfig.ErrSpec)
@@ -39,7 +56,7 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 				rec.Cut = nil // of a consistent failover that could not be finished: this one takes what is there
 			}
 			if len(o.Topics) == 0 {
-				rec.Want = meta.WantStopped
+				svc.stop(rec)
 			}
 			return nil
 		})

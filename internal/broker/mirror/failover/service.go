@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
 )
 
 // Deps is all that a failover may use.
@@ -16,6 +17,14 @@ type Deps struct {
 	Promoter func(mirror string) *Promoter
 	// Status reports the topics, or all if none are named, as their leaders see them.
 	Status func(ctx context.Context, mirror string, topics []string) (status.Status, error)
+	Routes Routes
+}
+
+// Routes moves the source's broker addresses; see package route.
+type Routes interface {
+	Reserve(mirror string) (release func())
+	CutWith(rec *meta.MirrorRecord)
+	Promoted(ctx context.Context, mirror string, topics []string) *status.Route
 }
 
 // Service coordinates failovers across the cluster. Its decisions are stored in the
@@ -23,13 +32,14 @@ type Deps struct {
 type Service struct {
 	env        *host.Env
 	peers      *peer.Router
+	routes     Routes
 	promoterOf func(mirror string) *Promoter
 	statusOf   func(ctx context.Context, mirror string, topics []string) (status.Status, error)
 }
 
 // New returns the service and registers its operations with d.Peers.
 func New(d Deps) *Service {
-	svc := &Service{env: d.Env, peers: d.Peers, promoterOf: d.Promoter, statusOf: d.Status}
+	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, promoterOf: d.Promoter, statusOf: d.Status}
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
 	d.Peers.Handle(peer.OpTxns, svc.txnsHere)
 	d.Peers.Handle(partPoint, svc.pointHere)

@@ -38,6 +38,8 @@ type Status struct {
 	Verified *VerifySummary `json:"verified,omitempty"`
 	// Switchover is the newest one of the present start; nil for none.
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
+	// Route is the newest run of the route hook; nil for none.
+	Route *Route `json:"route,omitempty"`
 	// Verdict says whether the copy is complete; Readiness holds the items of `mirror check`.
 	Verdict   *verdict.Verdict `json:"verdict,omitempty"`
 	Readiness []verdict.Note   `json:"readiness,omitempty"`

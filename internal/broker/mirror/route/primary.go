@@ -1,0 +1,81 @@
+package route
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+)
+
+// placement sorts a mirror's topics by the cluster that is their primary.
+func placement(image *meta.Image, rec *meta.MirrorRecord) (atSource, here []string) {
+	returned := rec.Return.Active() && rec.Return.Committed()
+	for t := range image.TopicsByName() {
+		p, _ := image.Partition(t.ID, 0)
+		switch name := t.Record.Name; {
+		case p == nil || p.Mirror == nil || p.Mirror.Name != rec.Name:
+		case returned && rec.Return.Topic(name) != nil, p.IsMirror() && rec.Want != meta.WantStopped:
+			atSource = append(atSource, name)
+		default:
+			here = append(here, name)
+		}
+	}
+	return atSource, here
+}
+
+// primary returns the side that the addresses belong to. While the topics are split between
+// both, that is the side they were last moved to.
+func primary(image *meta.Image, rec *meta.MirrorRecord) string {
+	atSource, here := placement(image, rec)
+	switch {
+	case len(atSource) > 0 && len(here) > 0:
+		return lastSide(rec.Route)
+	case len(here) > 0, len(atSource) == 0 && rec.Want == meta.WantStopped:
+		return meta.RouteStandby
+	}
+	return meta.RouteSource
+}
+
+// lastSide returns the side that the addresses were last sent to.
+func lastSide(r *meta.Route) string {
+	switch {
+	case r == nil:
+		return meta.RouteSource
+	case r.Target == meta.RouteCut:
+		return r.Previous
+	}
+	return r.Target
+}
+
+// obstacle says why an operation may not move the addresses, or "". returning lists the topics
+// of a return to Kafka; without any, the whole mirror is being promoted.
+func obstacle(image *meta.Image, rec *meta.MirrorRecord, returning []string) string {
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
+		return errLevel.Error()
+	}
+	for other := range image.Mirrors() {
+		if other.ID == rec.Name || other.Record.SourceClusterID != rec.SourceClusterID {
+			continue
+		}
+		atSource, here := placement(image, other.Record)
+		if len(returning) == 0 && len(atSource) > 0 || len(returning) > 0 && len(here) > 0 {
+			return fmt.Sprintf("mirror %s has the same source, and its topics stay where they are", other.ID)
+		}
+	}
+	if len(returning) == 0 {
+		return ""
+	}
+	sorted := slices.Sorted(slices.Values(returning))
+	_, here := placement(image, rec)
+	here = slices.DeleteFunc(here, func(topic string) bool { _, found := slices.BinarySearch(sorted, topic); return found })
+	if len(here) > 0 {
+		return "these topics stay here: " + verdict.Names(here)
+	}
+	return ""
+}
+
+// isCuttingOver reports whether a return is at work between its fence and Kafka's opening.
+func isCuttingOver(r *meta.Return) bool {
+	return r.Active() && r.Halted == "" && (r.Phase == meta.ReturnDraining || r.Phase == meta.ReturnRestoring)
+}

@@ -1,0 +1,60 @@
+package status
+
+import (
+	"fmt"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// RouteSkipped is the state of a Route that an operation left alone.
+const RouteSkipped = "skipped"
+
+// Route reports the newest run of a mirror's route hook.
+type Route struct {
+	// Target is source, standby or cut.
+	Target string `json:"target"`
+	// State is pending, done, failed or skipped.
+	State string `json:"state"`
+	// Error is why the hook failed or was skipped.
+	Error   string       `json:"error,omitempty"`
+	At      types.Millis `json:"at,omitempty"`
+	Message string       `json:"message"`
+}
+
+// RouteRequest runs a mirror's route hook again.
+type RouteRequest struct {
+	// To is source or standby. Empty: the primary.
+	To     string `json:"to,omitempty"`
+	DryRun bool   `json:"dryRun,omitempty"`
+}
+
+// RouteOf reports a mirror's route record, or nil if there is none.
+func RouteOf(mirror string, r *meta.Route) *Route {
+	if r == nil {
+		return nil
+	}
+	action, result := "move the source's broker addresses to the "+r.Target, "now lead to the "+r.Target
+	if r.Target == meta.RouteCut {
+		action, result = "cut the source's broker addresses", "are cut"
+	}
+	out := &Route{Target: r.Target, State: r.State, Error: r.Error, At: r.At}
+	switch {
+	case r.State == meta.RouteDone:
+		out.Message = "The source's broker addresses " + result + "."
+	case r.State == meta.RoutePending:
+		out.Message = fmt.Sprintf("Broker %d is running the route hook to %s.", r.Broker, action)
+	case r.Target == meta.RouteCut:
+		out.Message = fmt.Sprintf("ROUTE_FAILED: the route hook did not %s: %s.", action, r.Error)
+	default:
+		out.Message = fmt.Sprintf("ROUTE_FAILED: the route hook did not %s: %s. Fix the cause, then run `tidemark mirror route %s`.", action, r.Error, mirror)
+	}
+	return out
+}
+
+// AddRoute adds an operation's route, which may be nil, to its result.
+func (s *Status) AddRoute(r *Route) {
+	if r != nil {
+		s.Route, s.Message = r, append(s.Message, r.Message)
+	}
+}
