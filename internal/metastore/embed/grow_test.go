@@ -112,8 +112,13 @@ func (g *grown) voters(via string, n int) []member.Info {
 // put writes through a node; every attempt is a compare-and-set, as all of ours are.
 func (g *grown) put(name, key, value string) {
 	g.t.Helper()
+	g.putAt(g.nodes[name], key, value)
+}
+
+func (g *grown) putAt(node *embed.Server, key, value string) {
+	g.t.Helper()
 	plan := meta.Plan{Why: "put " + key, If: []meta.Compare{meta.Absent(key)}, Then: []meta.Op{meta.Put(key, []byte(value))}}
-	if _, err := metastore.Commit(within(g.t), g.nodes[name].Store(), plan); err != nil {
+	if _, err := metastore.Commit(within(g.t), node.Store(), plan); err != nil {
 		g.t.Fatal(err)
 	}
 }
@@ -142,7 +147,7 @@ func TestGrow(t *testing.T) {
 				wrote <- n
 				return
 			default:
-				g.put("a", fmt.Sprintf("/w/%06d", n), "x")
+				g.putAt(a, fmt.Sprintf("/w/%06d", n), "x")
 			}
 		}
 	}()
