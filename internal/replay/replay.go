@@ -147,8 +147,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 }
 
 // IsLasting reports whether the vault should record the replay, which ends the entry's protection.
-// It should not if any record was only found in place, because a rebuild deletes it there.
-func (out *Result) IsLasting() bool { return !out.DryRun && out.InPlace == 0 }
+// It should not if any record was only found in place, because a rebuild deletes it there, or was
+// left out as undecided, because its transaction may have committed.
+func (out *Result) IsLasting() bool { return !out.DryRun && out.InPlace == 0 && out.Open == 0 }
 
 // leftOut counts a record that isn't to be replayed.
 func (out *Result) leftOut(h *batch.Header, f fate, open bool) bool {

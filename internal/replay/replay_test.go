@@ -80,10 +80,10 @@ func TestTransactions(t *testing.T) {
 		}
 		return out
 	}
-	if got := count(false); got != (Result{Replayed: 2, Control: 3, Aborted: 2, Open: 2}) {
+	if got := count(false); got != (Result{Replayed: 2, Control: 3, Aborted: 2, Open: 2}) || got.IsLasting() {
 		t.Errorf("%+v", got)
 	}
-	if got := count(true); got.Replayed != 4 || got.Open != 0 || got.Aborted != 2 {
+	if got := count(true); got.Replayed != 4 || got.Open != 0 || got.Aborted != 2 || !got.IsLasting() {
 		t.Errorf("with open ones: %+v", got)
 	}
 }
