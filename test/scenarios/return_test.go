@@ -91,6 +91,8 @@ type returning struct {
 	messages     []string
 	stalePlans   int
 	unlockBroker func()
+	// suspended is when the command that began the return ended. Retention had stopped by then.
+	suspended time.Time
 }
 
 // returnToKafka reports whether Kafka is afterwards at the address that scenarios can disconnect.
@@ -275,6 +277,7 @@ func (r *returning) start(status any, more ...string) bool {
 		r.coverIf(r.history[abortedHere] && r.user == operatorUser, "combination: return of an aborted transaction under a quota")
 	}
 	out := r.mirror(status, "return", append(args, more...)...)
+	r.suspended = time.Now()
 	if bytes.Contains(out.stderr, []byte("PLAN_STALE")) && r.retentionMayHaveRun() {
 		return r.start(status, more...)
 	}
@@ -383,7 +386,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 		}
 	}
 	for name, t := range l {
-		t.Returned(now)
+		t.Returned(r.suspended)
 		if old := r.source.ledger[name]; old != nil {
 			t.InheritOffsets(old)
 			if mentions(r.messages, name, "Kafka keeps records below this cluster's log start") {
