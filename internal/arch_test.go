@@ -106,10 +106,10 @@ var mirrorLayers = [][]string{
 	{"status", "logcopy"},
 	{"eventlog"},
 	{"host"},
-	{"readahead"},
+	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "metasync", "groupsync", "verify", "preview"},
-	{"exactlyonce", "readiness"},
+	{"adopter", "exactlyonce", "readiness"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn"},
 	{"."},
 }

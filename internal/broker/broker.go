@@ -159,7 +159,7 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 		After: func(delay types.Millis, f func()) { b.chores.after(delay, f) }, TrustOldMetadata: rules.TrustOldMetadata,
 	})
 	b.partitions = partition.NewSet(partition.Options{
-		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules,
+		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules, SequenceGap: producerSources{b}.sequenceGap,
 		Now: opts.Now, Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
 	})
 	return b

@@ -16,7 +16,7 @@ import (
 // newTransactions makes the transaction coordinator, which leads nothing yet.
 func (b *Broker) newTransactions() *transactions.Coordinator {
 	o := transactions.Options{
-		Node: b.coordinating(), Config: transactions.ConfigOf(b.cfg), ProducerIDs: b.ids, Peers: txnPeers{b},
+		Node: b.coordinating(), Config: transactions.ConfigOf(b.cfg), ProducerIDs: b.ids, Peers: txnPeers{b}, Sources: producerSources{b}.get,
 		WriteMarker: func(ctx context.Context, m transactions.Marker, tp types.TopicPartition) wire.ErrCode {
 			return b.markers().Write(ctx, m, tp)
 		},

@@ -154,12 +154,7 @@ func (l *Log) checkProducer(h *batch.Header, raw []byte, a LeaderAppend) (txn.Ve
 		if a.Origin == OriginCoordinator {
 			return txn.Verdict{}, l.producers.CheckEpoch(producerBatch(h, l.marks.end))
 		}
-		if a.RefuseGaps {
-			if err := l.producers.CheckBegin(producerBatch(h, l.marks.end)); err != nil {
-				return txn.Verdict{}, err
-			}
-		}
-		return l.producers.Check(producerBatch(h, l.marks.end))
+		return l.checkSequence(producerBatch(h, l.marks.end), a)
 	}
 	m, err := batch.ParseMarker(raw)
 	if err != nil {

@@ -89,6 +89,10 @@ type LeaderAppend struct {
 	RefuseZstd bool
 	// RefuseGaps: a producer that never wrote to this log begins with sequence 0.
 	RefuseGaps bool
+	// Promoted: so does an idempotent one that the log may have forgotten. GapBefore tells them apart.
+	Promoted bool
+	// AcceptGap skips the sequence check, for a batch that GapBefore has accepted.
+	AcceptGap bool
 	// BumpedMarker: the marker's epoch is above that of the transaction it ends (KIP-890),
 	// so that it ends none of its own epoch.
 	BumpedMarker bool

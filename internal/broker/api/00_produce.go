@@ -141,7 +141,7 @@ func (c *Call) appendOne(in *kmsg.ProduceRequest, j *produceJob) {
 		}
 		j.res, err = p.Append(ctx, j.raw, AppendRequest{
 			Acks: in.Acks, Timeout: time.Duration(in.TimeoutMillis) * time.Millisecond,
-			LeaderEpoch: types.NoLeaderEpoch, RequestVersion: in.Version, Guard: j.guard,
+			LeaderEpoch: types.NoLeaderEpoch, RequestVersion: in.Version, Guard: j.guard, Connection: c.Req.Remote,
 		})
 	}
 	if j.err = err; err != nil {

@@ -33,6 +33,7 @@ func (c *Call) addPartitionsToTxn(in *kmsg.AddPartitionsToTxnRequest) (kmsg.Resp
 		}
 	}
 	code, refused := c.addAll(add)
+	code = c.forAdopted(code, false)
 	if code == wire.ErrProducerFenced && in.Version < 2 {
 		code = wire.ErrInvalidProducerEpoch
 	}

@@ -78,7 +78,7 @@ func (c *Call) commitInTxn(in *kmsg.TxnOffsetCommitRequest, ev group.TxnCommit) 
 		code = wire.ErrCoordinatorLoadInProgress // of the transaction: the sender has the right group's coordinator, and asks again
 	}
 	if code != wire.None {
-		return group.CommitResponse{Code: code}
+		return group.CommitResponse{Code: deferToCommit(code)}
 	}
 	if refused != errcode.None {
 		return group.CommitResponse{Code: refused}

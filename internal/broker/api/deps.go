@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -246,6 +247,8 @@ type AppendRequest struct {
 	BumpedMarker bool
 	// RequestVersion is the Produce version: zstd needs 7 (KIP-110). 0 for coordinators.
 	RequestVersion int16
+	// Connection is the client's address; nil for coordinators.
+	Connection fmt.Stringer
 }
 
 // AppendResult is what a Produce answer says about a partition.

@@ -71,6 +71,8 @@ func (c *Call) enlist(in *kmsg.ProduceRequest, j *produceJob, h *batch.Header, p
 			code = wire.ErrInvalidTxnState
 		}
 		return wire.Errorf(code, "Partition %s wasn't added to the transaction.", p.Name())
+	case wire.ErrUnknownProducerID:
+		return wire.Errorf(c.forAdopted(code, in.Version >= produceKnowsAbortable), "This cluster has replaced the producer's former one: abort the transaction and repeat it.")
 	case wire.ErrProducerFenced:
 		return wire.ErrInvalidProducerEpoch // Kafka parity: of Produce
 	}

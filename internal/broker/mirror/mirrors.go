@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"tidemark/internal/broker/mirror/adopter"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/drill"
 	"tidemark/internal/broker/mirror/failback"
@@ -32,6 +33,7 @@ type Mirrors struct {
 	switchovers *switchover.Service
 	drills      *drill.Service
 	returns     *kafkareturn.Service
+	producers   *adopter.Service
 	routes      *route.Service
 
 	mu sync.Mutex

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"tidemark/internal/broker/mirror/adopter"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/exactlyonce"
 	"tidemark/internal/broker/mirror/failover"
@@ -15,15 +16,16 @@ import (
 // run is one mirror at work on this node, from its start to its deletion, or
 // until its record says another way to the source.
 type run struct {
-	m        *Mirrors
-	link     *host.Link
-	copiers  *copier.Set
-	metadata *metasync.Syncer
-	groups   *groupsync.Syncer
-	history  *exactlyonce.History
-	evidence *readiness.Collector
-	promoter *failover.Promoter
-	watch    *failover.Watcher
+	m         *Mirrors
+	link      *host.Link
+	copiers   *copier.Set
+	metadata  *metasync.Syncer
+	groups    *groupsync.Syncer
+	history   *exactlyonce.History
+	producers *adopter.Follower
+	evidence  *readiness.Collector
+	promoter  *failover.Promoter
+	watch     *failover.Watcher
 
 	// finishing, starting, turning and returning end failovers, starts, pauses or resumptions,
 	// and the ways back of switchovers that were begun.
@@ -41,6 +43,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	})
 	r.metadata = metasync.New(link, r.copiers)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)
+	r.producers = adopter.NewFollower(link)
 	r.evidence = readiness.NewCollector(link, r.metadata)
 	r.promoter = failover.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()
@@ -61,6 +64,7 @@ func (r *run) start() {
 	r.metadata.StartDiscovery()
 	r.link.Spawn(r.groups.Loop)
 	r.history.Start()
+	r.producers.Start()
 	r.metadata.StartSecurity()
 	r.link.Spawn(func() { r.m.verifier.Loop(r.link) })
 	r.link.Spawn(r.watch.Loop)

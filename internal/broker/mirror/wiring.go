@@ -34,6 +34,7 @@ func assemble(env *host.Env) *Mirrors {
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback)
+	m.producers = m.newProducers()
 	groupsync.Register(env, peers, m.groupsOf)
 	peers.Handle(peer.OpState, m.stateHere)
 	peers.Handle(peer.OpGap, m.acceptGapHere)

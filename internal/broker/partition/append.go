@@ -149,7 +149,7 @@ func (p *Partition) runAppend(op *appendOp) {
 	if op.req.Origin == api.OriginCoordinator {
 		a.Origin, a.BumpedMarker = log.OriginCoordinator, op.req.BumpedMarker
 	}
-	done, err := p.log.AppendAsLeader(op.raw, s.epoch, a)
+	done, err := p.appendToLog(op, s, a)
 	p.tellRoom(err)
 	if err != nil {
 		op.err = p.storageFault(err)

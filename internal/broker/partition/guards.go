@@ -73,7 +73,7 @@ func (p *Partition) Guard(ctx context.Context, id types.ProducerID, epoch int16)
 	if s.err != nil {
 		return 0, false, s.err
 	}
-	if s.log.InTransaction(id, epoch) {
+	if s.mirror == "" && s.log.InTransaction(id, epoch) { // a promotion aborts what is open in a mirror
 		return 0, true, nil
 	}
 	switch { // no transaction takes the partition in for what is refused then

@@ -44,6 +44,8 @@ type environment struct {
 	// the one that a leadership belongs to (R10); nil: never.
 	lapsed func() bool
 	ended  func(types.BrokerEpoch) bool
+	// sequenceGap reports an accepted gap, on the shard; it may be nil.
+	sequenceGap func(SequenceGap)
 	// image returns the newest metadata.
 	image func() *meta.Image
 	// leaderThrottle and followerThrottle hold replicas back that are being moved (KIP-73).
@@ -117,6 +119,7 @@ type Partition struct {
 	flushAgain bool        // records came that need another one
 	view       log.View    // as last published
 	guards     guards      // of transactions' first batches
+	gaps       *gapRetries // nil until a producer jumps ahead after a promotion
 	checkpoint *appliedCheckpoint
 	leader     replica.Leader                   // counts followers while this node leads
 	readers    atomic.Pointer[[]replica.Reader] // of leader, as last counted; any goroutine

@@ -35,6 +35,8 @@ type Options struct {
 	// goroutines, and makes All iterate in a fixed order.
 	Turns func(f func())
 	Rules Rules
+	// SequenceGap is called for each gap that a producer continues across. It must not block.
+	SequenceGap func(SequenceGap)
 }
 
 // Set is the partitions that a node holds, and the shards that run them.
@@ -65,7 +67,7 @@ func NewSet(o Options) *Set {
 		nodeID: cfg.NodeID, flushAcks: cfg.LogFlushAcks, oneDisk: len(cfg.LogDirs) == 1, lagMax: cfg.ReplicaLagTimeMaxMs,
 		readFromRack: cfg.Replica.Selector == config.RackAwareSelector,
 		now:          o.Now, ticks: o.Ticks, fresh: o.IDs, logger: o.Logger, metrics: o.Metrics, background: o.Work, ctx: o.Context, rules: o.Rules,
-		leaderThrottle: &throttle{ticks: o.Ticks}, followerThrottle: &throttle{ticks: o.Ticks},
+		leaderThrottle: &throttle{ticks: o.Ticks}, followerThrottle: &throttle{ticks: o.Ticks}, sequenceGap: o.SequenceGap,
 	}}
 }
 

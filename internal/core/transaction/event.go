@@ -121,6 +121,8 @@ func (e *Effects) answer(ev Event, code errcode.Code) {
 		e.reply(ev.Request, CodeResponse{Code: code})
 	case End:
 		e.reply(ev.Request, EndResponse{Code: code, ProducerID: types.NoProducer, Epoch: NoEpoch})
+	case Adopt:
+		e.reply(ev.Request, EndResponse{Code: code, ProducerID: types.NoProducer, Epoch: NoEpoch})
 	}
 }
 

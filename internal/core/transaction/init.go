@@ -79,6 +79,8 @@ func (t *Table) begin(now types.Millis, x *entry, ev Init, out *Effects) {
 	last := NoEpoch
 	if named {
 		last = x.meta.Epoch
+	} else if next.Origin.Generation != "" {
+		next.Origin.ProducerID = types.NoProducer // this instance is newer than any of the source's
 	}
 	switch {
 	case repeated:

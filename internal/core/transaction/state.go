@@ -73,6 +73,8 @@ type Metadata struct {
 	// Bumps is set by clients whose every transaction ends with a new epoch
 	// (transaction.version 2, KIP-890).
 	Bumps bool
+	// Origin is set if the producer came from a mirror's source (feature level 6).
+	Origin Origin
 }
 
 func fresh(id types.ProducerID) Metadata {

@@ -120,6 +120,8 @@ func (t *Table) Step(now types.Millis, ev Event, out *Effects) {
 		t.add(now, ev, out)
 	case End:
 		t.end(now, ev, out)
+	case Adopt:
+		t.adopt(now, ev, out)
 	case MarkerWritten:
 		t.markerWritten(now, ev, out)
 	case Sweep:

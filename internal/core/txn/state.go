@@ -77,6 +77,14 @@ func (p *producer) lastSequence() int32 {
 	return p.batches[p.n-1].lastSeq
 }
 
+func (p *producer) describe(id types.ProducerID) Producer {
+	x := Producer{id, p.epoch, p.lastSequence(), p.lastTimestamp, p.coordinatorEpoch, types.NoOffset}
+	if p.txnOpen {
+		x.TxnFirstOffset = p.txnFirst
+	}
+	return x
+}
+
 func (p *producer) setEpoch(e int16) {
 	if p.epoch != e {
 		p.epoch, p.n = e, 0
@@ -413,11 +421,7 @@ func (s *State) Newest() types.Millis {
 func (s *State) Producers() []Producer {
 	out := make([]Producer, 0, len(s.producers))
 	for id, p := range s.producers {
-		x := Producer{id, p.epoch, p.lastSequence(), p.lastTimestamp, p.coordinatorEpoch, types.NoOffset}
-		if p.txnOpen {
-			x.TxnFirstOffset = p.txnFirst
-		}
-		out = append(out, x)
+		out = append(out, p.describe(id))
 	}
 	slices.SortFunc(out, func(a, b Producer) int { return cmp.Compare(a.ID, b.ID) })
 	return out

@@ -12,7 +12,7 @@ type Check struct {
 	Items []Note `json:"items"`
 }
 
-var areas = []Area{Data, Topics, Settings, Groups, ExactlyOnce, Permissions, Users, Listeners, ACLs, Replication, Disk, Features}
+var areas = []Area{Data, Topics, Settings, Groups, ExactlyOnce, Producers, Permissions, Users, Listeners, ACLs, Replication, Disk, Features}
 
 // Severity orders the levels: 0 for pass, 1 for warn, 2 for fail.
 func (l Level) Severity() int { return slices.Index([]Level{Pass, Warn, Fail}, l) }

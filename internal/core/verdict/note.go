@@ -20,6 +20,7 @@ const (
 	Settings    Area = "settings"
 	Groups      Area = "groups"
 	ExactlyOnce Area = "exactly-once"
+	Producers   Area = "producers"
 	Permissions Area = "source-permissions"
 	Users       Area = "users"
 	Listeners   Area = "listeners"

@@ -68,6 +68,8 @@ type Options struct {
 	Config      Config
 	ProducerIDs api.ProducerIDs
 	Peers       Peers
+	// Sources returns nil on a node without mirrors.
+	Sources func() Sources
 	// WriteMarker writes a marker into one partition that this node leads.
 	WriteMarker func(ctx context.Context, m Marker, tp types.TopicPartition) wire.ErrCode
 	// Rules are switched off by the simulator alone.

@@ -35,6 +35,7 @@ func encodeRecord(r transaction.Record) (key, value []byte) {
 	if m.Bumps {
 		v.ClientTransactionVersion = 2
 	}
+	encodeOrigin(m.Origin, &v.UnknownTags)
 	for _, tp := range m.Partitions {
 		n := len(v.Topics)
 		if n == 0 || v.Topics[n-1].Topic != tp.Topic {
@@ -45,6 +46,9 @@ func encodeRecord(r transaction.Record) (key, value []byte) {
 	}
 	return key, v.AppendTo(nil)
 }
+
+// DecodeRecord reads a record of this or another cluster's state topic.
+func DecodeRecord(key, value []byte) (transaction.Record, error) { return decodeRecord(key, value) }
 
 // decodeRecord reads a record. errOtherRecord means that it is none of ours.
 func decodeRecord(key, value []byte) (transaction.Record, error) {
@@ -75,6 +79,10 @@ func decodeRecord(key, value []byte) (transaction.Record, error) {
 	m := metadataOf(&v)
 	if !m.State.IsKnown() || m.ProducerID < 0 || m.Epoch < transaction.NoEpoch || m.Timeout < 0 {
 		return r, fmt.Errorf("transactional id %q: producer %d, epoch %d, time-out %d, state %s", r.ID, m.ProducerID, m.Epoch, m.Timeout, m.State)
+	}
+	var err error
+	if m.Origin, err = decodeOrigin(&v.UnknownTags); err != nil {
+		return r, fmt.Errorf("transactional id %q: %w", r.ID, err)
 	}
 	r.Value = &m
 	return r, nil

@@ -55,6 +55,10 @@ func (c *Coordinator) FindCoordinator(ctx context.Context, id string) (types.Bro
 
 // Init implements api.Transactions.
 func (c *Coordinator) Init(ctx context.Context, ev transaction.Init) transaction.InitResponse {
+	adopt := transaction.Adopt{ID: ev.ID, ProducerID: ev.ProducerID, Epoch: ev.Epoch, Intent: transaction.ToInit, Claim: transaction.Claim{Timeout: ev.Timeout}}
+	if r, handled := c.adopt(ctx, adopt, false); handled {
+		return transaction.InitResponse(r)
+	}
 	l := c.home(ev.ID)
 	var code errcode.Code
 	if ev.FreshProducerID, code = c.producerID(ctx, l, ev.ID); code == errcode.None {
@@ -84,6 +88,9 @@ func (c *Coordinator) producerID(ctx context.Context, l *loop, id string) (types
 
 // Add implements api.Transactions.
 func (c *Coordinator) Add(ctx context.Context, ev transaction.Add) errcode.Code {
+	if r, handled := c.adopt(ctx, transaction.Adopt{ID: ev.ID, ProducerID: ev.ProducerID, Epoch: ev.Epoch, Intent: transaction.ToWrite}, false); handled {
+		return r.Code
+	}
 	r, code := submit[transaction.CodeResponse](ctx, c.home(ev.ID), func(id transaction.RequestID) transaction.Event {
 		ev.Request = id
 		return ev
@@ -96,6 +103,13 @@ func (c *Coordinator) Add(ctx context.Context, ev transaction.Add) errcode.Code 
 
 // End implements api.Transactions.
 func (c *Coordinator) End(ctx context.Context, ev transaction.End) transaction.EndResponse {
+	adopt := transaction.Adopt{ID: ev.ID, ProducerID: ev.ProducerID, Epoch: ev.Epoch, Intent: transaction.ToAbort}
+	if ev.Commit {
+		adopt.Intent = transaction.ToCommit
+	}
+	if r, handled := c.adopt(ctx, adopt, ev.Bumps); handled {
+		return r
+	}
 	l := c.home(ev.ID)
 	code := errcode.None
 	ev.FreshProducerID = types.NoProducer

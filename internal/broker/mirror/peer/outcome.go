@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -42,6 +43,8 @@ type Outcome struct {
 	Evidence *NodeEvidence `json:"evidence,omitempty"`
 	// Switchover is the mirror's, of no partition, from the broker that is at work at it.
 	Switchover *status.SwitchoverStatus `json:"switchover,omitempty"`
+	// Producer is what the responding broker knows about a producer through one mirror.
+	Producer *adoption.Report `json:"producer,omitempty"`
 	// Return is the result of an operation of package kafkareturn.
 	Return json.RawMessage `json:"return,omitempty"`
 }

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -60,6 +61,8 @@ type Request struct {
 	// Settle are the partitions that transactions are to end in, for a switchover.
 	Settle []types.TopicPartition `json:"settle,omitempty"`
 
+	// Producer is the source's producer that a coordinator asks about.
+	Producer *adoption.Producer `json:"producer,omitempty"`
 	// Return is the body of an operation of package kafkareturn.
 	Return json.RawMessage `json:"return,omitempty"`
 

@@ -1,0 +1,132 @@
+// Package adopter collects the evidence with which a promoted standby takes over the transactional
+// producers of its source: the source's transaction state on each node, and the last markers in
+// each partition. core/adoption decides what it means.
+package adopter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/types"
+)
+
+// opProducer asks a broker what it knows about a producer.
+const opProducer = "source-producer"
+
+// askTimeout stays below the request timeouts of clients.
+const askTimeout = 5 * time.Second
+
+// Node is the broker that the service runs on.
+type Node interface {
+	Image() *meta.Image
+	Now() types.Millis
+}
+
+// Deps is all that the service uses.
+type Deps struct {
+	Node    Node
+	LedHere func(*meta.Image, func(*meta.Topic, *meta.Partition) bool) []host.LedPartition
+	Emit    func(status.Event)
+	Peers   *peer.Router
+	// Follower returns nil for a mirror that does not run on this node.
+	Follower func(mirror string) *Follower
+	// ProducerExpiration is producer.id.expiration.ms.
+	ProducerExpiration types.Millis
+}
+
+// Service implements transactions.Sources. It keeps no state.
+type Service struct{ d Deps }
+
+// New returns the service and registers its operation with d.Peers.
+func New(d Deps) *Service {
+	s := &Service{d}
+	d.Peers.Handle(opProducer, s.reportHere)
+	return s
+}
+
+// Claim asks all brokers about a producer.
+func (s *Service) Claim(ctx context.Context, p adoption.Producer) (transaction.Claim, error) {
+	image := s.d.Node.Image()
+	promotions := adoption.Promotions(image)
+	if len(promotions) == 0 {
+		return transaction.Claim{}, nil
+	}
+	outcomes, err := s.d.Peers.Everywhere(ctx, opProducer, peer.Request{Producer: &p}, askTimeout)
+	if err != nil {
+		return transaction.Claim{}, err
+	}
+	var reports []adoption.Report
+	for _, o := range outcomes {
+		if o.Producer != nil {
+			reports = append(reports, *o.Producer)
+		}
+	}
+	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: image, Promotions: promotions, Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration}, reports)
+	if evidence == nil {
+		return transaction.Claim{}, fmt.Errorf("mirror %s is not promoted", mirror)
+	}
+	return adoption.Decide(p, evidence), nil
+}
+
+// Rejected records that a producer got a fatal error.
+func (s *Service) Rejected(p adoption.Producer, c transaction.Claim) {
+	e := status.Event{At: s.d.Node.Now(), Kind: eventlog.TransactionInDoubt, Partition: -1, From: types.NoOffset, To: types.NoOffset}
+	for m := range s.d.Node.Image().Mirrors() {
+		if m.Record.StartID == c.Generation {
+			e.Mirror = m.Record.Name
+		}
+	}
+	what := "commit a transaction that may or may not be committed here"
+	if c.Outcome == transaction.Committed {
+		what = "abort a transaction that is committed here"
+	}
+	e.Message = fmt.Sprintf("transactional id %q (producer %d, epoch %d) asked to %s, and got INVALID_TXN_STATE; check its output before repeating the transaction",
+		p.TransactionalID, p.ProducerID, p.Epoch, what)
+	s.d.Emit(e)
+}
+
+// SequenceGap records that an idempotent producer continued at an offset after records were lost.
+func (s *Service) SequenceGap(mirror string, tp types.TopicPartition, producer types.ProducerID, records int64, at types.Offset) {
+	s.d.Emit(status.Event{
+		At: s.d.Node.Now(), Mirror: mirror, Kind: eventlog.SequenceGap, Topic: tp.Topic, Partition: tp.Partition, From: at, To: at, Records: records,
+		Message: fmt.Sprintf("%s: producer %d continued at offset %d; %d of its records were not mirrored before the promotion", tp, producer, at, records),
+	})
+}
+
+func (s *Service) reportHere(ctx context.Context, req peer.Request) ([]peer.Outcome, error) {
+	if req.Producer == nil {
+		return nil, errors.New("the request names no producer")
+	}
+	p, image := *req.Producer, s.d.Node.Image()
+	var out []peer.Outcome
+	for m := range image.Mirrors() {
+		if m.Record.Want == meta.WantCreated {
+			continue
+		}
+		r := &adoption.Report{Mirror: m.Record.Name, Generation: m.Record.StartID}
+		f := s.d.Follower(r.Mirror)
+		if f == nil {
+			return nil, fmt.Errorf("mirror %s is not running on this node yet", r.Mirror)
+		}
+		if err := f.report(ctx, p.TransactionalID, r); err != nil {
+			return nil, err
+		}
+		if p.Ending {
+			for _, l := range s.d.LedHere(image, func(_ *meta.Topic, e *meta.Partition) bool { return adoption.IsCopy(m.Record, e.Record) }) {
+				rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
+				examine(p, l, rec, adoption.PromotionIn(m.Record, rec), r)
+			}
+		}
+		out = append(out, peer.Outcome{Producer: r})
+	}
+	return out, nil
+}

@@ -1,0 +1,80 @@
+package adopter
+
+import (
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/logread"
+	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/txn"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+)
+
+// The search for a marker starts at its timestamp, so it is long only behind records from the future.
+const (
+	readBytes    = 64 << 10
+	maxScanBytes = 256 << 20
+)
+
+// examine adds one partition that this node leads to a report. made is nil if it is not promoted.
+// A partition that cannot be read now is left out, and the producer retries.
+func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord, made *meta.PromotionRecord, r *adoption.Report) {
+	lg := l.Partition.Log()
+	if epoch, err := l.Partition.LeaderEpoch(); lg == nil || made != nil && (err != nil || epoch < rec.LeaderEpoch) {
+		return
+	}
+	if state, lastOffset, known := lg.Producer(p.ProducerID); known && state.Epoch >= p.Epoch {
+		t := adoption.Trace{TopicPartition: l.Name, Epoch: state.Epoch, HasRecords: state.LastSequence != txn.NoSequence, Ending: adoption.Unreadable}
+		if made != nil {
+			var err error
+			if t.Ending, err = lastEnding(lg, state, lastOffset, made.LogEnd); err != nil {
+				return
+			}
+		}
+		r.Traces = append(r.Traces, t)
+	}
+	if made != nil {
+		r.Examined++
+	}
+}
+
+// lastEnding finds a producer's last marker. Its state has that marker's timestamp, because a
+// promotion leaves no transaction open and the producer id never writes afterwards.
+func lastEnding(l *log.Log, state txn.Producer, lastOffset, promotedAt types.Offset) (adoption.Ending, error) {
+	view := l.View()
+	if view.HighWatermark < promotedAt || state.TxnFirstOffset >= 0 {
+		return adoption.Unreplicated, nil
+	}
+	first, found, err := l.OffsetForTimestamp(state.LastTimestamp, view.LogEnd)
+	if err != nil || !found {
+		return adoption.Unreadable, err
+	}
+	for at, scanned := max(first.Offset, lastOffset+1), 0; at < view.LogEnd && scanned < maxScanBytes; {
+		raw, err := logread.Read(l, at, view.LogEnd, readBytes)
+		if err != nil || len(raw) == 0 {
+			return adoption.Unreadable, err
+		}
+		scanned += len(raw)
+		for it := batch.Iterate(raw); it.Next(); {
+			h := &it.Header
+			at = h.NextOffset()
+			if h.IsControl() && h.ProducerID == state.ID && h.ProducerEpoch == state.Epoch && h.MaxTimestamp == state.LastTimestamp {
+				return endingOf(it.Raw, h.BaseOffset >= promotedAt), nil
+			}
+		}
+	}
+	return adoption.Unreadable, nil
+}
+
+func endingOf(marker []byte, afterPromotion bool) adoption.Ending {
+	switch m, err := batch.ParseMarker(marker); {
+	case err != nil: // compaction has emptied it
+		return adoption.Unreadable
+	case m.Kind == batch.Commit:
+		return adoption.CommitMarker
+	case afterPromotion:
+		return adoption.Interrupted
+	}
+	return adoption.AbortMarker
+}

@@ -1,0 +1,170 @@
+package adoption
+
+import (
+	"slices"
+
+	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/types"
+)
+
+// Producer is a producer of a source, as its request describes it.
+type Producer struct {
+	TransactionalID string           `json:"transactionalId"`
+	ProducerID      types.ProducerID `json:"producerId"`
+	Epoch           int16            `json:"epoch"`
+	// Ending is set if the outcome of its transaction is needed.
+	Ending bool `json:"ending,omitempty"`
+	// Bumps is set for transaction version 2, in which each transaction has its own epoch.
+	Bumps bool `json:"bumps,omitempty"`
+}
+
+// Ending says how a producer's last transaction ended in one partition.
+type Ending string
+
+// The endings.
+const (
+	CommitMarker Ending = "commit"
+	AbortMarker  Ending = "abort"
+	// Interrupted: the promotion aborted it.
+	Interrupted Ending = "interrupted"
+	// Unreadable: the marker is no longer in the log, or the partition is still a mirror.
+	Unreadable Ending = "unreadable"
+	// Unreplicated: the ending is not below the high watermark yet.
+	Unreplicated Ending = "unreplicated"
+)
+
+// Trace is the last thing that a producer id left in one partition.
+type Trace struct {
+	types.TopicPartition
+	Epoch int16 `json:"epoch"`
+	// HasRecords is set if it wrote records in Epoch.
+	HasRecords bool   `json:"hasRecords,omitempty"`
+	Ending     Ending `json:"ending"`
+}
+
+// Evidence is what a cluster knows about one producer after a promotion.
+type Evidence struct {
+	Generation string
+	// PromotedAt is the time of the generation's first promotion.
+	PromotedAt types.Millis
+	// Instance is nil if the source's state was not read or does not have the transactional id.
+	Instance *Instance
+	// Final is set if that state was read to its end after the promotion; Reading while it still may be.
+	Final, Reading bool
+
+	// The rest is needed only for Producer.Ending.
+
+	// Lossless is set after a switchover, and Consistent after a consistent failover.
+	Lossless, Consistent bool
+	// Incomplete is set while a partition cannot report.
+	Incomplete bool
+	// Unreliable is set if the logs may have forgotten the producer, or if its source is ambiguous.
+	Unreliable bool
+	// Traces has the partitions in which the producer id has reached the producer's epoch.
+	Traces []Trace
+	// IsMirrored reports whether a partition of the source is copied to this cluster.
+	IsMirrored func(types.TopicPartition) bool
+}
+
+// earlyStartMs is how long before a promotion an instance may have started here and still outrank
+// the source's. An earlier one belongs to a drill, or to an earlier time as the primary.
+const earlyStartMs types.Millis = 300_000
+
+// Decide returns the producer's claim to its transactional id.
+func Decide(p Producer, e *Evidence) transaction.Claim {
+	c := transaction.Claim{Generation: e.Generation, Since: e.PromotedAt}
+	if in := e.Instance; in != nil {
+		c.Superseded, c.Timeout = in.supersedes(p), in.Timeout
+		c.Since = max(min(e.PromotedAt, in.StartedBy), e.PromotedAt-earlyStartMs)
+	}
+	if p.Ending {
+		c.Superseded = c.Superseded || slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.isOfLaterInstance(p) })
+		c.Outcome = outcome(p, e)
+	}
+	return c
+}
+
+// isOfLaterInstance reports whether the trace goes beyond a marker for the producer's own transaction.
+func (t Trace) isOfLaterInstance(p Producer) bool {
+	ahead := int(t.Epoch) - int(p.Epoch)
+	return ahead > 1 || ahead == 1 && (t.HasRecords || !p.Bumps && t.Ending == CommitMarker)
+}
+
+// has reports whether a partition has one of the endings in an epoch.
+func (e *Evidence) has(epoch int, endings ...Ending) bool {
+	return slices.ContainsFunc(e.Traces, func(t Trace) bool { return int(t.Epoch) == epoch && slices.Contains(endings, t.Ending) })
+}
+
+func outcome(p Producer, e *Evidence) transaction.Outcome {
+	switch {
+	case e.Incomplete || slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.Ending == Unreplicated }):
+		return transaction.Pending
+	case e.Unreliable:
+		return transaction.InDoubt
+	case p.Bumps:
+		return outcomeByEpoch(p, e)
+	}
+	return outcomeByOrder(p, e)
+}
+
+// outcomeByEpoch is for transaction version 2. The transaction's records have the producer's
+// epoch, and its markers the next one.
+func outcomeByEpoch(p Producer, e *Evidence) transaction.Outcome {
+	next := int(p.Epoch) + 1
+	unmarked := slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords })
+	aborted := unmarked || e.has(next, AbortMarker)
+	switch {
+	case slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && t.Ending == CommitMarker }):
+		return transaction.InDoubt // the source did not use version 2
+	case e.has(next, CommitMarker):
+		if !aborted && (e.Lossless || e.Consistent || e.hasAllMarkers(p)) {
+			return transaction.Committed
+		}
+		return transaction.InDoubt
+	case e.has(next, Unreadable):
+		return transaction.InDoubt
+	case !aborted && e.Lossless && e.Instance.committed(p) != nil:
+		return transaction.Committed // it had only offsets
+	}
+	return transaction.Aborted
+}
+
+// hasAllMarkers reports whether every mirrored partition of the transaction is known to have committed it.
+func (e *Evidence) hasAllMarkers(p Producer) bool {
+	commit := e.Instance.committed(p)
+	if commit == nil || len(commit.Partitions) == 0 {
+		return false
+	}
+	marked := map[types.TopicPartition]bool{}
+	for _, t := range e.Traces {
+		marked[t.TopicPartition] = t.Epoch > p.Epoch && t.Ending == CommitMarker
+	}
+	return !slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return e.IsMirrored(tp) && !marked[tp] })
+}
+
+// outcomeByOrder is for older producers, whose transactions share an epoch. A commit marker is
+// this transaction's only if no later transaction can have been lost, and is an earlier one's
+// only if something shows a later transaction.
+func outcomeByOrder(p Producer, e *Evidence) transaction.Outcome {
+	epoch := int(p.Epoch)
+	mayBeCommitted := e.has(epoch, CommitMarker, Unreadable)
+	switch {
+	case e.has(epoch+1, AbortMarker): // the source's coordinator aborted the epoch's last transaction
+		return transaction.Aborted
+	case e.has(epoch, Interrupted) && (e.Lossless || e.Consistent):
+		return transaction.Aborted
+	case !e.Lossless && mayBeCommitted:
+		return transaction.InDoubt
+	case !e.Lossless:
+		return transaction.Aborted
+	case e.Reading && !e.Final:
+		return transaction.Pending
+	case e.Instance.committed(p) != nil && (e.Final || mayBeCommitted):
+		return transaction.Committed
+	case !mayBeCommitted || e.Final && e.Instance != nil:
+		return transaction.Aborted
+	case e.Instance == nil && e.has(epoch, CommitMarker):
+		return transaction.Committed // its records are all here, and none is open
+	}
+	return transaction.InDoubt
+}

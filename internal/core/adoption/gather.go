@@ -1,0 +1,113 @@
+package adoption
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Report is what one node knows about a producer through one mirror.
+type Report struct {
+	Mirror     string    `json:"mirror"`
+	Generation string    `json:"generation"`
+	Instance   *Instance `json:"instance,omitempty"`
+	// Final and Reading are as in Evidence.
+	Final   bool `json:"final,omitempty"`
+	Reading bool `json:"reading,omitempty"`
+	// Examined counts the promoted partitions that the node leads and has examined.
+	Examined int     `json:"examined,omitempty"`
+	Traces   []Trace `json:"traces,omitempty"`
+}
+
+// Cluster is the state in which reports were collected.
+type Cluster struct {
+	Image      *meta.Image
+	Promotions []Promotion
+	Now        types.Millis
+	// ProducerExpiration is producer.id.expiration.ms.
+	ProducerExpiration types.Millis
+}
+
+// source is one mirror with the reports about it.
+type source struct {
+	*Promotion
+	Report
+}
+
+// Gather combines the reports of all nodes, and names the mirror that the producer came through.
+// The evidence is nil while that mirror is not promoted. There must be at least one promotion.
+func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence) {
+	sources := make([]source, len(c.Promotions))
+	for i := range sources {
+		sources[i] = merge(&c.Promotions[i], reports)
+	}
+	from := slices.MaxFunc(sources, func(a, b source) int {
+		return cmp.Or(cmp.Compare(a.rank(p), b.rank(p)), cmp.Compare(min(a.Promoted, 1), min(b.Promoted, 1)), cmp.Compare(a.At, b.At))
+	})
+	origin := from.Promotion.Mirror
+	if from.Promoted == 0 {
+		return origin.Name, nil
+	}
+	e = &Evidence{
+		Generation: origin.StartID, PromotedAt: from.At, Instance: from.Instance, Final: from.Final, Reading: from.Reading,
+		Lossless: from.Lossless(), Consistent: from.Consistent,
+		// Half of the time leaves room for a commit that was sent well before the last contact.
+		Unreliable: from.SourceSeenAt >= 0 && c.Now-from.SourceSeenAt > c.ProducerExpiration/2,
+	}
+	var copies []*meta.MirrorRecord
+	for _, s := range sources {
+		if s.Promotion.Mirror.SourceClusterID != origin.SourceClusterID {
+			// Kafka clusters all count their producer ids from zero.
+			e.Unreliable = e.Unreliable || s.Promoted > 0 && s.rank(p) == from.rank(p)
+			continue
+		}
+		copies = append(copies, s.Promotion.Mirror)
+		e.add(s, s.Promotion == from.Promotion)
+	}
+	e.IsMirrored = func(tp types.TopicPartition) bool {
+		t, ok := c.Image.TopicByName(tp.Topic)
+		if !ok {
+			return false
+		}
+		rec, _ := c.Image.Partition(t.ID, tp.Partition)
+		return slices.ContainsFunc(copies, func(m *meta.MirrorRecord) bool { return IsCopy(m, rec) })
+	}
+	return origin.Name, e
+}
+
+// add takes the traces in one mirror of the producer's source.
+func (e *Evidence) add(s source, isOrigin bool) {
+	e.Traces = append(e.Traces, s.Traces...)
+	e.Incomplete = e.Incomplete || s.Examined < s.Promoted || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
+	if !isOrigin && len(s.Traces) > 0 { // two mirrors are not promoted at one point
+		e.Consistent, e.Lossless = false, e.Lossless && s.Lossless()
+	}
+}
+
+func merge(p *Promotion, reports []Report) source {
+	s := source{Promotion: p}
+	for _, r := range reports {
+		if r.Mirror != p.Mirror.Name || r.Generation != p.Mirror.StartID {
+			continue
+		}
+		if r.Instance != nil && (s.Instance == nil || r.Instance.Offset > s.Instance.Offset) {
+			s.Instance = r.Instance
+		}
+		s.Final, s.Reading = s.Final || r.Final, s.Reading || r.Reading
+		s.Examined, s.Traces = s.Examined+r.Examined, append(s.Traces, r.Traces...)
+	}
+	return s
+}
+
+// rank orders mirrors by how well their source knows the producer.
+func (s source) rank(p Producer) int {
+	switch {
+	case s.Instance == nil:
+		return 0
+	case !s.Instance.Knows(p.ProducerID):
+		return 1
+	}
+	return 2
+}

@@ -1,0 +1,71 @@
+package adoption
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Promotion is how far the present generation of a mirror has been promoted.
+type Promotion struct {
+	Mirror *meta.MirrorRecord
+	// Promoted and Left count its partitions.
+	Promoted, Left int
+	// At is the time of the first promotion, and SourceSeenAt that of the last contact before any.
+	At, SourceSeenAt types.Millis
+	// Consistent is set if consistent failovers made all promotions.
+	Consistent bool
+}
+
+// Lossless reports whether a switchover promoted the mirror.
+func (p *Promotion) Lossless() bool {
+	s := p.Mirror.Switch
+	return s != nil && s.State == meta.SwitchOrdered && s.StartID == p.Mirror.StartID
+}
+
+// PromotionIn returns a partition's promotion in the present generation of the mirror, or nil.
+func PromotionIn(mirror *meta.MirrorRecord, rec *meta.PartitionRecord) *meta.PromotionRecord {
+	if rec == nil || rec.IsMirror() || len(rec.Promotions) == 0 {
+		return nil
+	}
+	if last := &rec.Promotions[len(rec.Promotions)-1]; last.Mirror == mirror.Name && last.StartID == mirror.StartID {
+		return last
+	}
+	return nil
+}
+
+// IsCopy reports whether the mirror copies a partition, or did until a promotion in its present generation.
+func IsCopy(mirror *meta.MirrorRecord, rec *meta.PartitionRecord) bool {
+	return rec != nil && rec.IsMirror() && rec.Mirror.Name == mirror.Name || PromotionIn(mirror, rec) != nil
+}
+
+// Promotions returns the state of every mirror that has partitions, in order of name.
+func Promotions(image *meta.Image) []Promotion {
+	var all []Promotion
+	for m := range image.Mirrors() {
+		p := Promotion{Mirror: m.Record, Consistent: true, SourceSeenAt: types.NoTimestamp}
+		for e := range image.Partitions() {
+			if made := PromotionIn(m.Record, e.Record); made != nil {
+				p.add(made)
+			} else if IsCopy(m.Record, e.Record) {
+				p.Left++
+			}
+		}
+		if p.Promoted+p.Left > 0 {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+func (p *Promotion) add(made *meta.PromotionRecord) {
+	if p.Promoted++; p.Promoted == 1 || made.At < p.At {
+		p.At = made.At
+	}
+	p.SourceSeenAt, p.Consistent = max(p.SourceSeenAt, made.SourceSeenAt), p.Consistent && made.Consistent
+}
+
+// IsForeign reports whether a producer id is outside this cluster's present range (R30).
+func IsForeign(image *meta.Image, id types.ProducerID) bool {
+	own, ok := image.ProducerIDs()
+	return id >= 0 && (!ok || own.Record == nil || uint32(id>>32) != own.Record.High)
+}

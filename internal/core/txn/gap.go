@@ -1,0 +1,89 @@
+package txn
+
+import "tidemark/internal/core/types"
+
+// Gap is a forward jump in an idempotent producer's sequence across a promotion.
+type Gap struct {
+	// Records is how many sequence numbers are skipped. After a change of epoch it is a lower bound.
+	Records int64
+	// Certain is false if the log may only have forgotten the producer.
+	Certain bool
+}
+
+// sequences is the size of the sequence space, which wraps.
+const sequences = 1 << 31
+
+// distance counts the sequence numbers from one up to another.
+func distance(from, to int32) int64 { return (int64(to) - int64(from) + sequences) % sequences }
+
+// Knows reports whether the state has the producer.
+func (s *State) Knows(id types.ProducerID) bool { return s.producers[id] != nil }
+
+// Producer returns what is known of one producer, and the offset of its last record in its epoch or NoOffset.
+func (s *State) Producer(id types.ProducerID) (x Producer, lastOffset types.Offset, known bool) {
+	p := s.producers[id]
+	if p == nil {
+		return x, types.NoOffset, false
+	}
+	if lastOffset = types.NoOffset; p.n > 0 {
+		lastOffset = p.batches[p.n-1].lastOffset
+	}
+	return p.describe(id), lastOffset, true
+}
+
+// GapBefore returns the gap that an out-of-order batch would leave, if a tail that was lost at a
+// promotion can explain it. promotedAt is the log end at that promotion. A producer that has
+// written since then has no such gap, so there is at most one per producer and promotion.
+func (s *State) GapBefore(b Batch, promotedAt types.Offset) (Gap, bool) {
+	p := s.producers[b.ProducerID]
+	switch {
+	case b.Transactional || b.ProducerID < 0 || b.FirstSequence < 0:
+		return Gap{}, false
+	case p == nil:
+		return Gap{Records: int64(b.FirstSequence), Certain: s.whole}, b.FirstSequence > 0
+	case p.n == 0 || p.txnOpen || p.batches[p.n-1].lastOffset >= promotedAt || b.ProducerEpoch < p.epoch:
+		return Gap{}, false
+	case b.ProducerEpoch > p.epoch:
+		return Gap{Records: int64(b.FirstSequence), Certain: true}, b.FirstSequence > 0
+	}
+	skipped := distance(p.lastSequence(), b.FirstSequence) - 1
+	return Gap{Records: skipped, Certain: true}, skipped > 0 && skipped < sequences/2
+}
+
+// retriesMax bounds the producers that Retries remembers. Forgetting one costs it another retry.
+const retriesMax = 16384
+
+// Retries distinguishes a gap from a batch that has overtaken a rejected one. A producer resends
+// from its oldest unacknowledged batch, and one connection keeps that order. So a batch is the
+// oldest if it comes twice on a connection with no lower one in between. The leader must discard
+// the value whenever it may have rejected a batch without showing it here.
+type Retries struct {
+	lowest map[retrySource]retry
+}
+
+type retrySource struct {
+	producer   types.ProducerID
+	connection string
+}
+
+type retry struct {
+	epoch    int16
+	sequence int32
+}
+
+// IsOldest notes a batch that follows a gap, and reports whether the producer has no earlier one left to send.
+func (r *Retries) IsOldest(b Batch, connection string) bool {
+	from, now := retrySource{b.ProducerID, connection}, retry{b.ProducerEpoch, b.FirstSequence}
+	seen, known := r.lowest[from]
+	switch {
+	case known && seen == now:
+		delete(r.lowest, from)
+		return true
+	case known && seen.epoch == now.epoch && distance(seen.sequence, now.sequence) < sequences/2:
+		return false
+	case r.lowest == nil || len(r.lowest) >= retriesMax:
+		r.lowest = map[retrySource]retry{}
+	}
+	r.lowest[from] = now
+	return false
+}
