@@ -2,18 +2,31 @@ package source
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
 )
 
+// Kafka's names of two states of a transaction.
+const (
+	TxnOngoing       = "Ongoing"
+	TxnPrepareCommit = "PrepareCommit"
+)
+
 // OngoingProducers lists the producers that have an undecided transaction at one coordinator.
-// Kafka answers from 3.0 on, and omits transactional ids that the user may not describe.
 func (c *Client) OngoingProducers(ctx context.Context, broker types.BrokerID) ([]types.ProducerID, error) {
-	const ongoing = "Ongoing"
+	states, err := c.Transactions(ctx, broker, TxnOngoing)
+	return slices.Sorted(maps.Keys(states)), err
+}
+
+// Transactions returns the state of each transaction at one coordinator that is in one of the states.
+// Kafka answers from 3.0 on, and omits transactional ids that the user may not describe.
+func (c *Client) Transactions(ctx context.Context, broker types.BrokerID, states ...string) (map[types.ProducerID]string, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
-	req.StateFilters = []string{ongoing}
+	req.StateFilters = states
 	kr, address, err := c.askAt(ctx, broker, req)
 	if err != nil {
 		return nil, err
@@ -22,11 +35,11 @@ func (c *Client) OngoingProducers(ctx context.Context, broker types.BrokerID) ([
 	if resp.ErrorCode != 0 {
 		return nil, answerError(address, "ListTransactions", Code(resp.ErrorCode), "")
 	}
-	var ids []types.ProducerID
+	found := map[types.ProducerID]string{}
 	for _, t := range resp.TransactionStates {
-		if t.TransactionState == ongoing {
-			ids = append(ids, types.ProducerID(t.ProducerID))
+		if slices.Contains(states, t.TransactionState) {
+			found[types.ProducerID(t.ProducerID)] = t.TransactionState
 		}
 	}
-	return ids, nil
+	return found, nil
 }

@@ -72,6 +72,8 @@ type Fence struct {
 	At        types.Millis `json:"at"`
 	// Attempt is the switchover of that start; zero if its program or this cluster knew none.
 	Attempt Attempt `json:"attempt,omitzero" level:"4"`
+	// Completed is set once the other cluster has reported its promotion.
+	Completed bool `json:"completed,omitempty" level:"6"`
 }
 
 // IsOfStart reports whether both are of one start of one mirror.

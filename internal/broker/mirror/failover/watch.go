@@ -31,6 +31,7 @@ type Watcher struct {
 type watched struct {
 	promoted types.LeaderEpoch // of the promotion that it belongs to
 	end      types.Offset      // of the source, as last seen
+	abortsTo types.Offset      // end of the abort markers that alone follow the promotion there
 	epoch    types.LeaderEpoch
 	alarm    *status.SplitBrainAlarm
 	told     time.Time // of the last event
@@ -72,12 +73,13 @@ const syncWatch = "old source"
 
 // target is a promoted partition that is led here.
 type target struct {
-	id     meta.PartitionID
-	tp     types.TopicPartition
-	made   *meta.PromotionRecord
-	source source.Partition
-	end    types.Offset // of the source
-	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none
+	abortsTo types.Offset
+	id       meta.PartitionID
+	tp       types.TopicPartition
+	made     *meta.PromotionRecord
+	source   source.Partition
+	end      types.Offset // of the source
+	after    types.Offset // first record at the source with a time stamp after the promotion, -1: none
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -186,6 +188,11 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 			continue
 		}
 		t.end, t.after = ends[t.tp].Offset, after[t.tp].Offset
+		if only, err := w.hasOnlyLateAborts(ctx, leader, t); err != nil {
+			return err
+		} else if only {
+			t.end, t.after = t.made.LogEnd, types.NoOffset
+		}
 		if w.judge(t, events) {
 			moved = append(moved, t)
 		}
@@ -226,7 +233,7 @@ func (w *Watcher) judge(t *target, events func() map[types.TopicPartition][]stat
 		from = t.after
 	}
 	epochMoved := t.source.LeaderEpoch > s.epoch
-	s.end, s.epoch = t.end, max(s.epoch, t.source.LeaderEpoch)
+	s.end, s.abortsTo, s.epoch = t.end, t.abortsTo, max(s.epoch, t.source.LeaderEpoch)
 	isAlarm := from < to || epochMoved
 	if isAlarm {
 		if s.alarm == nil {

@@ -10,18 +10,34 @@ import (
 	"tidemark/internal/source"
 )
 
-const partGroupsFinal = "groups-final"
+const (
+	partGroupsFinal     = "groups-final"
+	partGroupsCommitted = "groups-committed"
+)
 
-// SyncFinal has every coordinator of this cluster copy the source's stable offsets once.
-func (g *Syncer) SyncFinal(ctx context.Context) error {
-	_, err := g.sync(ctx, true) // also creates the offsets topic, and so the coordinators
+// SyncFinal has every coordinator of this cluster copy the source's stable offsets once. If
+// stable is not set, it ignores the offsets in open transactions instead of failing on them.
+func (g *Syncer) SyncFinal(ctx context.Context, stable bool) error {
+	part := partGroupsFinal
+	if !stable {
+		part = partGroupsCommitted
+	}
+	_, err := g.sync(ctx, stable) // also creates the offsets topic, and so the coordinators
 	if err == nil && g.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
-		err = g.peers.AtCoordinators(ctx, partGroupsFinal, peer.Request{Mirror: g.link.Name}, peer.QueryTimeout)
+		err = g.peers.AtCoordinators(ctx, part, peer.Request{Mirror: g.link.Name}, peer.QueryTimeout)
 	}
 	return err
 }
 
 func (h *handlers) finalSyncHere(ctx context.Context, p peer.Request) error {
+	return h.syncHere(ctx, p, true)
+}
+
+func (h *handlers) committedSyncHere(ctx context.Context, p peer.Request) error {
+	return h.syncHere(ctx, p, false)
+}
+
+func (h *handlers) syncHere(ctx context.Context, p peer.Request, stable bool) error {
 	r := host.AwaitRun(ctx, h.syncerOf, p.Mirror)
 	if r == nil {
 		return fmt.Errorf("mirror %s is not running on this node yet", p.Mirror)
@@ -36,7 +52,7 @@ func (h *handlers) finalSyncHere(ctx context.Context, p peer.Request) error {
 	if _, err := client.Metadata(ctx, []string{}); err != nil { // a broker that is not known lists no groups
 		return err
 	}
-	_, err = r.sync(ctx, true)
+	_, err = r.sync(ctx, stable)
 	return err
 }
 

@@ -112,14 +112,14 @@ type OpenTxn struct {
 	First    types.Offset     `json:"first"`
 }
 
-// openMax bounds the open transactions that one partition tells of.
-const openMax = 16
+// OpenMax bounds the open transactions that one partition tells of.
+const OpenMax = 1024
 
 // OpenOf lists a log's first open transactions.
 func OpenOf(l *log.Log) []OpenTxn {
 	var list []OpenTxn
 	for _, t := range l.OpenTransactions() {
-		if list = append(list, OpenTxn{t.ProducerID, t.FirstOffset}); len(list) == openMax {
+		if list = append(list, OpenTxn{t.ProducerID, t.FirstOffset}); len(list) == OpenMax {
 			break
 		}
 	}

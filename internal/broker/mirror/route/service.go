@@ -88,24 +88,31 @@ func (s *Service) CutWith(rec *meta.MirrorRecord) {
 	}
 }
 
-// Cut cuts the addresses and waits for the hook. returning lists the topics of a return to Kafka,
-// and is empty in a switchover. It does nothing if the operation does not concern all clients.
+// Cut cuts the addresses for a return of topics to Kafka, and waits for the hook. It does nothing
+// if other topics stay here.
 func (s *Service) Cut(ctx context.Context, mirror string, returning []string) error {
-	r, err := s.CutNumbered(ctx, mirror, returning)
+	r, err := s.cut(ctx, mirror, returning)
 	if err == nil && r != nil && r.State != meta.RouteDone {
 		err = errors.New(status.RouteOf(mirror, r).Message)
 	}
 	return err
 }
 
-// CutNumbered is Cut that returns the request's record, with the hook's outcome, or nil if it made none.
-func (s *Service) CutNumbered(ctx context.Context, mirror string, returning []string) (*meta.Route, error) {
+// CutForSwitchover cuts the addresses and returns the request with the hook's outcome, or nil if
+// the addresses stay. The caller has reserved the mirror.
+func (s *Service) CutForSwitchover(ctx context.Context, mirror string) (*meta.Route, error) {
+	return s.cut(ctx, mirror, nil)
+}
+
+func (s *Service) cut(ctx context.Context, mirror string, returning []string) (*meta.Route, error) {
 	return s.request(ctx, mirror, func(rec *meta.MirrorRecord) error {
 		switch {
 		case obstacle(s.Node.Image(), rec, returning) != "":
 			return errUnchanged
 		case len(returning) == 0 && rec.Want == meta.WantStopped:
 			return fmt.Errorf("mirror %s has been failed over: %w", mirror, status.ErrState)
+		case len(returning) == 0 && rec.Route != nil && rec.Route.Target == meta.RouteCut:
+			return fmt.Errorf("broker %d has cut them for another switchover: %w; try again when that has ended", rec.Route.Broker, status.ErrState)
 		}
 		s.assign(rec, meta.RouteCut)
 		return nil

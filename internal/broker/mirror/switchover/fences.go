@@ -30,6 +30,7 @@ const (
 	askTakeBack = "take-back"
 	askReverse  = "reverse"
 	askSettle   = "end-transactions"
+	askComplete = "complete"
 
 	askReverseLook = "reverse-look"
 )
@@ -61,6 +62,9 @@ func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) (
 		f.Attempt = q.Attempt
 	}
 	change := fenceChange(what, f)
+	if what == askComplete {
+		change = completeFence(&q, image.FeatureLevel(meta.FeatureMetadata))
+	}
 	var out []fenced
 	var ids []meta.PartitionID
 	for _, t := range q.Topics {

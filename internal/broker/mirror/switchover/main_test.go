@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/mirrortest"
 )
@@ -13,5 +14,5 @@ func TestMain(m *testing.M) { await.NoLeaks(m) }
 
 func newTestSwitchover(t *testing.T, o host.Options) *Service {
 	env := mirrortest.NewEnv(t, o)
-	return New(Deps{Env: env, Peers: peer.NewRouter(env), Ended: func() {}})
+	return New(Deps{Env: env, Peers: peer.NewRouter(env), Ended: func() {}, Routes: route.New(route.Deps{Node: env.Node})})
 }

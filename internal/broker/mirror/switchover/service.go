@@ -25,7 +25,8 @@ type Deps struct {
 	Create   func(ctx context.Context, spec mirrorconfig.Spec) error
 	Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)
 	// Ended is called when this node stops working on a switchover, which may leave a rollback due.
-	Ended func()
+	Ended  func()
+	Routes Routes
 }
 
 // Service runs both sides of a switchover: the standby's and the source's.
@@ -49,7 +50,7 @@ func New(d Deps) *Service {
 // IsSourceOperation reports whether an operation comes from another cluster's mirror, and so is for ServeSource.
 func IsSourceOperation(operation string) bool {
 	switch operation {
-	case askFence, askReopen, askTakeBack, askReverse, askReverseLook, askSettle:
+	case askFence, askReopen, askTakeBack, askReverse, askReverseLook, askSettle, askComplete:
 		return true
 	}
 	return false

@@ -84,6 +84,9 @@ func (s *sides) order(ctx context.Context) error {
 		if err == nil && rec.Want != meta.WantStopped && !s.svc.env.Rules.SwitchesNothing {
 			err = s.checkScope()
 		}
+		if err == nil {
+			err = s.checkCut(rec)
+		}
 		if err == nil && s.aclFence != nil {
 			err = aclfence.Keep(&next, s.aclFence.ID)
 		}

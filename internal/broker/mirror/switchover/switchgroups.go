@@ -23,7 +23,8 @@ const finalSyncRetry = 200 * time.Millisecond
 func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
 	until := clock.Now(ctx).Add(s.timeout)
 	for {
-		err := s.groups.SyncFinal(ctx)
+		s.findStranded(ctx)
+		err := s.groups.SyncFinal(ctx, len(s.stranded) == 0)
 		if err == nil {
 			return s.stillDrained(ctx, drained)
 		}

@@ -93,14 +93,37 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Message = slices.Concat(s.plan(), s.keptPlan(), s.openAsKnown())
+		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.openAsKnown())
 		return st, err
 	}
 	defer s.end()
+	defer svc.deps.Routes.Reserve(name)()
 	if err := s.begin(ctx); err != nil {
 		return status.Status{}, err
 	}
-	ends, err := s.fenceAndDrain(ctx)
+	ends, err := s.decide(ctx)
+	if err != nil {
+		return status.Status{}, s.restoreAddresses(ctx, err)
+	}
+	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: s.start})
+	if err != nil {
+		return st, err
+	}
+	st.Message = append(st.Message, s.cutWarnings()...)
+	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
+	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
+	if r.Reverse {
+		st.Message = append(st.Message, s.reverse(ctx))
+	}
+	return st, nil
+}
+
+// decide stops the source's writers, drains it and commits the promotion, or else lifts the fences.
+// It returns the source's end offsets.
+func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types.Offset, err error) {
+	if err = s.cutAddresses(ctx); err == nil {
+		ends, err = s.fenceAndDrain(ctx)
+	}
 	if err == nil {
 		err = s.complete(ends)
 	}
@@ -110,27 +133,16 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err == nil {
 		err = s.order(ctx)
 		if refused := (*core.Refusal)(nil); err != nil && s.attempt.IsZero() && s.aclFence == nil && !errors.As(err, &refused) {
-			return status.Status{}, err // nothing says whether it was committed
+			return nil, err // nothing says whether it was committed
 		}
 	}
 	if err != nil {
 		if words := s.reopen(); !s.isOrdered() {
-			return status.Status{}, fmt.Errorf("mirror %s: the switchover was canceled: %w; %s", name, err, words)
+			return nil, fmt.Errorf("mirror %s: the switchover was canceled: %w; %s", s.name, err, words)
 		}
-		s.svc.env.Logger.Warn("a switchover's promotion was committed but the response was lost; continuing", "mirror", name, "err", err)
+		s.svc.env.Logger.Warn("a switchover's promotion was committed but the response was lost; continuing", "mirror", s.name, "err", err)
 	}
-	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: s.start})
-	if err != nil {
-		return st, err
-	}
-	st.Message = append(st.Message, s.abortedWords()...)
-	st.Message = append(st.Message, s.aclFenceKept()...)
-	st.Message = append(st.Message, s.groupWarnings()...)
-	st.Message = append(st.Message, s.lookAgain(ctx, ends)...)
-	if r.Reverse {
-		st.Message = append(st.Message, s.reverse(ctx))
-	}
-	return st, nil
+	return ends, nil
 }
 
 // sides is a switchover under way.
@@ -154,6 +166,10 @@ type sides struct {
 	aborted []string
 	// aclFence is nil unless the source is to be fenced with ACLs.
 	aclFence *meta.SourceFence
+	// cut is nil unless the route hook was asked to cut the source's addresses. stranded are the
+	// producers whose transactions that has left undecided at Kafka.
+	cut      *meta.Route
+	stranded map[types.ProducerID]bool
 }
 
 // switched is one partition with its source's leader.
@@ -253,6 +269,9 @@ func (s *sides) plan() []string {
 	}
 	if s.tidemark {
 		return []string{fmt.Sprintf("%d partitions would be fenced at the source, drained within %s, and promoted here.", len(s.list), s.timeout)}
+	}
+	if s.willCut() {
+		return []string{fmt.Sprintf("%d partitions would be promoted here once their end offsets are unchanged for %s, within %s. Stop any producer that reaches the source by other addresses.", len(s.list), s.settle, s.timeout)}
 	}
 	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first, or add --fence-acl. %d partitions would be promoted here once their end offsets are unchanged for %s, within %s.", len(s.list), s.settle, s.timeout)}
 }
@@ -354,7 +373,7 @@ func (s *sides) behind(ends map[types.TopicPartition]types.Offset) string {
 	// Invariant I-271: a switchover promotes no copy in which a transaction is open. The
 	// copies end where their source does, and that is final: what none of them has open stays so.
 	for _, p := range s.list {
-		if list := have[p.tp].open; len(list) > 0 && !s.svc.env.Rules.SwitchesOpen {
+		if list := s.awaited(have[p.tp].open); len(list) > 0 && !s.svc.env.Rules.SwitchesOpen {
 			return openWords(p.tp, list)
 		}
 	}
@@ -400,7 +419,10 @@ func (s *sides) awaitStill(ctx context.Context) (map[types.TopicPartition]types.
 			last, since = now, clock.Now(ctx)
 			continue
 		}
-		if clock.Since(ctx, since) >= s.settle && s.behind(now) == "" {
+		if clock.Since(ctx, since) < s.settle {
+			continue
+		}
+		if s.findStranded(ctx); s.behind(now) == "" {
 			return now, nil
 		}
 	}
@@ -413,8 +435,11 @@ func (s *sides) unstill(ends map[types.TopicPartition]types.Offset) error {
 	if slices.ContainsFunc(s.list, func(p switched) bool { return have[p.tp].unchecked }) {
 		why = "run tidemark mirror wait " + s.name + " first"
 	}
-	if slices.ContainsFunc(s.list, func(p switched) bool { return len(have[p.tp].open) > 0 }) {
+	if slices.ContainsFunc(s.list, func(p switched) bool { return len(s.awaited(have[p.tp].open)) > 0 }) {
 		why += ", including transactional ones: an open transaction ends after transaction.timeout.ms, or with kafka-transactions abort there"
+		if s.isCut() {
+			why += "; with Describe on the transactional ids, the mirror's user can confirm that it is undecided and need not wait"
+		}
 	}
 	return fmt.Errorf("the source's end offsets are still advancing, or the mirror has not reached them, after %s: %s (%s)", s.timeout, why, behind)
 }
@@ -591,6 +616,8 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 		return st, true, err
 	}
 	st.Message = append(st.Message, fmt.Sprintf("This mirror has already failed over (generation %s). No switchover was performed by this request.", r.StartID))
+	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
+	st.Message = append(st.Message, svc.repeatCompleted(ctx, e.Record)...)
 	if r.Reverse {
 		st.Message = append(st.Message, fmt.Sprintf("To go back to Apache Kafka, use `mirror return %s`. To see whether a Tidemark source mirrors this cluster, run there: mirror status %s-back.", name, name))
 	}

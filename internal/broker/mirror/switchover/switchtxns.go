@@ -97,6 +97,8 @@ func (s *sides) openAsKnown() []string {
 		return nil
 	case s.tidemark:
 		return []string{fmt.Sprintf("%d producers have an open transaction in the records mirrored so far: any still open when the source is fenced are aborted.", len(producers))}
+	case s.willCut():
+		return []string{fmt.Sprintf("%d producers have an open transaction in the records mirrored so far: any still open at the cut are aborted, if the mirror's user may describe their transactional ids.", len(producers))}
 	}
 	return []string{fmt.Sprintf("%d producers have an open transaction in the records mirrored so far: the switchover waits until these end or time out.", len(producers))}
 }
