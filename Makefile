@@ -129,6 +129,13 @@ scenarios: $(BIN) ## generated scenarios against Apache Kafka: the fixed set, N 
 	TIDEMARK_SCENARIOS=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" \
 	  TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(abspath $(BIN)) $(GO) test -tags kafka -count=1 -v -timeout 6h ./test/scenarios/
 
+.PHONY: clients
+clients: $(BIN) ## 25 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs (long; needs HAProxy, socat and Python)
+	test/kafka/fetch-kafka .cache/kafka 3.9
+	GO=$(GO) test/clients/build-drivers .cache/clients .cache/kafka
+	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -v -timeout 2h $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/clients/
+
 suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
 	$(if $(filter Kafka,$(ON)),test/kafka/fetch-kafka .cache/kafka)
 	TIDEMARK_SUITES=$(or $(ON),Tidemark) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
@@ -198,7 +205,7 @@ fmt-check:
 
 vet:
 	$(GO) vet ./...
-	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/... ./test/scenarios/...
+	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/... ./test/scenarios/... ./test/clients/...
 	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
 	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
 	$(GO) vet -tags limits ./test/limits/

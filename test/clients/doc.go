@@ -1,0 +1,21 @@
+// Package clients keeps applications of five client libraries running through a failover, a
+// switchover and a return, and checks what they wrote and read. See docs/clients.md.
+//
+// The applications are written once, here. Each library runs in a driver process (see drivers)
+// that takes one request per line on standard input:
+//
+//	NAME open KIND TOPIC ID    KIND is plain, idempotent, transactional, classic, consumer, assigned or streams
+//	NAME send PARTITION VALUE
+//	NAME begin|commit|abort
+//
+// NAME is also the client id, and ID the transactional id, group or application id. Other settings
+// keep their defaults. A driver writes one event per line:
+//
+//	NAME done OUTCOME TEXT     after each request but send; OUTCOME is ok, retry, error or unknown
+//	NAME acked VALUE
+//	NAME failed VALUE TEXT
+//	NAME read VALUE
+//	NAME error TEXT            an error that a consumer or Streams reported
+//
+// A driver's arguments are the bootstrap address and, for SASL_SSL, a CA file, a user and a password.
+package clients

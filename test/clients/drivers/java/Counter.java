@@ -1,0 +1,31 @@
+import java.util.Properties;
+import java.util.function.Consumer;
+import org.apache.kafka.common.serialization.Serdes;
+import org.apache.kafka.streams.KafkaStreams;
+import org.apache.kafka.streams.StreamsBuilder;
+import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
+import org.apache.kafka.streams.kstream.Consumed;
+import org.apache.kafka.streams.kstream.Produced;
+
+/** An exactly-once Streams application that counts each key, and writes "KEY.COUNT" to the topic named after it. */
+final class Counter {
+    private Counter() {}
+
+    static void start(Properties props, String input, String id, Consumer<Throwable> onError) {
+        props.put("application.id", id);
+        props.put("processing.guarantee", "exactly_once_v2");
+        StreamsBuilder builder = new StreamsBuilder();
+        builder.stream(input, Consumed.with(Serdes.String(), Serdes.String()))
+            .groupByKey()
+            .count()
+            .toStream()
+            .mapValues((key, count) -> key + "." + count)
+            .to(id, Produced.with(Serdes.String(), Serdes.String()));
+        KafkaStreams streams = new KafkaStreams(builder.build(), props);
+        streams.setUncaughtExceptionHandler(e -> {
+            onError.accept(e);
+            return StreamThreadExceptionResponse.SHUTDOWN_CLIENT; // the default
+        });
+        streams.start();
+    }
+}
