@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/handover"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -96,7 +97,7 @@ func (v verbs) Verb(ctx context.Context, verb string, body []byte) ([]byte, erro
 }
 
 // startMirrors starts the mirrors that the metadata knows.
-func (b *Broker) startMirrors(groups *coordinator.Coordinator) (*mirror.Mirrors, error) {
+func (b *Broker) startMirrors(groups *coordinator.Coordinator, handovers *handover.Service) (*mirror.Mirrors, error) {
 	events, history, err := journal.Open(journal.Options{FS: b.dirs.First().ForNotes(), Dir: filepath.Join(b.dirs.First().Path, eventsFolder), Logger: b.logger})
 	if err != nil {
 		return nil, err
@@ -105,7 +106,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator) (*mirror.Mirrors,
 	m := mirror.New(mirror.Options{
 		Node: mirrorNode{b}, Groups: groups, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), HistoryDir: filepath.Join(b.dirs.First().Path, "transactions"),
-		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, IDs: b.fresh,
+		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
 		Storage: mirrorStorage{b}, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 	})
 	vaultStat := func() telemetry.VaultStat {

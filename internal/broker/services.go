@@ -6,9 +6,11 @@ import (
 
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/handover"
 	"tidemark/internal/config"
 	"tidemark/internal/telemetry"
 )
@@ -39,8 +41,10 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 func (b *Broker) startServices(ctx context.Context) error {
 	b.dirs.EndRecovery()
 	s := &services{groups: b.newGroups(), txns: b.newTransactions()}
+	handovers := handover.New(handover.Deps{NodeID: b.cfg.NodeID, Image: b.Image, Now: b.opts.Now, Clients: clients.New(b.Image, b.opts.Now),
+		Offsets: s.groups.Offsets, WriteMarker: api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: s.groups, Now: b.opts.Now}.Write})
 	var err error
-	if s.mirrors, err = b.startMirrors(s.groups); err != nil {
+	if s.mirrors, err = b.startMirrors(s.groups, handovers); err != nil {
 		return err
 	}
 	b.services.Store(s)
@@ -49,7 +53,7 @@ func (b *Broker) startServices(ctx context.Context) error {
 	b.startChores()
 	b.startMonitors()
 	b.registerMetrics()
-	b.gate.release(api.NewServer(b.apiDeps()))
+	b.gate.release(handovers.Clients.Wrap(handovers.Wrap(api.NewServer(b.apiDeps()))))
 	return ctx.Err()
 }
 

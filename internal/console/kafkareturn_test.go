@@ -29,7 +29,7 @@ var returnSchemas = []any{
 	status.SavedTails{},
 	status.SavedTail{},
 	status.UnfenceRequest{},
-	status.ReturnWait{},
+	status.ReturnWait{}, status.ClientRestart{},
 	meta.GroupEffect{},
 	meta.ReturnSetting{},
 	meta.OffsetShift{},

@@ -47,6 +47,9 @@ type conn struct {
 	mute   mute
 	// closing is set before the worker becomes idle after a request that ends the connection.
 	closing atomic.Bool
+	// draining is set once no more requests are read.
+	draining atomic.Bool
+	shared   wire.Conn
 }
 
 // received is a request with what it holds of the server.
@@ -86,6 +89,7 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.mute.init(c.ctx)
 	c.active.Store(now())
+	c.shared.Retire = c.drain
 	return c
 }
 
@@ -95,9 +99,12 @@ func now() int64 { return int64(time.Since(began)) }
 
 // drain ends the reading of new requests.
 func (c *conn) drain() {
+	c.draining.Store(true)
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
 	c.mute.end()
 }
+
+func (c *conn) isDraining() bool { return c.draining.Load() || c.server.draining.Load() }
 
 // abort cuts the connection off.
 func (c *conn) abort() {
@@ -116,7 +123,7 @@ func (c *conn) serve() {
 		defer close(ended)
 		err := c.read()
 		// A client that is gone waits for nothing: end its long polls.
-		if err != nil && !c.server.draining.Load() {
+		if err != nil && !c.isDraining() {
 			c.cancel()
 		}
 		read <- err
@@ -163,7 +170,7 @@ func (c *conn) handshake() bool {
 func (c *conn) note(err error) {
 	s := c.server
 	switch {
-	case err == nil, errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF), s.draining.Load():
+	case err == nil, errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF), c.isDraining():
 		return
 	case errors.Is(err, errIdle):
 		s.stats.Idle.Add(1)
@@ -178,7 +185,7 @@ func (c *conn) note(err error) {
 
 // read receives requests until the connection ends or the server drains.
 func (c *conn) read() error {
-	for !c.server.draining.Load() {
+	for !c.isDraining() {
 		c.awaitUnmuted()
 		r, err := c.receive()
 		if err != nil {
@@ -256,7 +263,7 @@ func (c *conn) receive() (received, error) {
 }
 
 func (c *conn) describe(r *wire.Request) {
-	r.Listener, r.Principal = c.name, c.principal
+	r.Listener, r.Principal, r.Conn = c.name, c.principal, &c.shared
 	if c.login != nil {
 		r.Login = c.login.login
 		r.Principal = c.login.principal()
@@ -278,7 +285,7 @@ func (c *conn) prefix() ([]byte, error) {
 		}
 		if _, err := c.peek(1, left); err == nil {
 			break
-		} else if !errors.Is(err, os.ErrDeadlineExceeded) || c.server.draining.Load() {
+		} else if !errors.Is(err, os.ErrDeadlineExceeded) || c.isDraining() {
 			return nil, err
 		}
 	}
@@ -305,7 +312,7 @@ func (c *conn) readBy(wait time.Duration) error {
 	if err := c.nc.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
-	if c.server.draining.Load() {
+	if c.isDraining() {
 		c.drain()
 	}
 	return nil

@@ -37,6 +37,16 @@ type Request struct {
 	// Throttle is set by the handler when the client exceeds a quota. The response reports
 	// it, and the connection then handles nothing for that long (KIP-219).
 	Throttle time.Duration
+	// Conn is shared by the requests of one connection; nil in tests and simulations.
+	Conn *Conn
+}
+
+// Conn is a connection as handlers see it.
+type Conn struct {
+	// Retire closes it once the requests that were received have their responses. Any goroutine may call it.
+	Retire func()
+	// State belongs to the handler.
+	State any
 }
 
 // Errors of ParseRequest and Decode: what is left is to close the connection.

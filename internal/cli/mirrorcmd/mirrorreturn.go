@@ -52,6 +52,7 @@ type mirrorReturnCmd struct {
 	ReplicationFactor  int16          `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
 	KeepBrokerSettings bool           `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
 	CopyOnly           bool           `help:"Copy and keep up, but do not cut over until the command is repeated without this."`
+	MoveClients        bool           `help:"Take running clients along: end group memberships and prepare consumers for Kafka's leader epochs. A route hook implies it."`
 	Timeout            time.Duration  `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
 	Wait               *time.Duration `help:"How long to wait for group members and open transactions that a crash left at Kafka (default: until they should have timed out)." placeholder:"DURATION"`
 	Plan               string         `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
@@ -64,7 +65,7 @@ type mirrorReturnCmd struct {
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, To: c.To, ReplicationFactor: c.ReplicationFactor,
-		KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+		KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}
@@ -158,6 +159,9 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	}
 	if !c.CopyOnly {
 		warning += " The topics then become read-only here."
+	}
+	if p.MoveClients && !c.CopyOnly {
+		warning += " Running consumers lose their group memberships on both clusters, and rejoin at Kafka."
 	}
 	return p.Plan, cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
 }

@@ -37,6 +37,14 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, p status.ReturnPlan) (err 
 		fmt.Fprintln(s.Err)
 		err = cmp.Or(err, settings.Write(s.Err, false))
 	}
+	if len(p.Restarts) > 0 {
+		restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}}
+		for _, r := range p.Restarts {
+			restarts.Rows = append(restarts.Rows, []string{r.ClientID, r.Host, cmdenv.OrDash(r.Software), r.Reason})
+		}
+		fmt.Fprintln(s.Err)
+		err = cmp.Or(err, restarts.Write(s.Err, false))
+	}
 	fmt.Fprintln(s.Err)
 	printLines(s, "- ", p.Message...)
 	printLines(s, "BLOCKED: ", p.Blockers...)
@@ -73,7 +81,7 @@ func returnHeadline(st status.ReturnStatus) string {
 	case st.Halted != "":
 		line += "; HALTED: " + st.Halted
 	case st.CaughtUp && st.CopyOnly:
-		line += "; caught up. To cut over, stop the consumers and repeat the command without --copy-only"
+		line += "; caught up. To cut over, repeat the command without --copy-only, and stop the consumers or use --move-clients"
 	case st.Waiting != "":
 		line += "; waiting: " + st.Waiting
 	}

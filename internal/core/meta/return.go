@@ -63,6 +63,14 @@ type Return struct {
 	// GroupEffects are those of the preview, up to a limit.
 	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
 
+	// MoveClients is set if the cutover takes running clients along. Leader epochs are hidden from
+	// them from HandoverAt on, and their group memberships end from ReleasedAt on. After the
+	// return, this cluster turns them away until HeldUntil.
+	MoveClients bool         `json:"moveClients,omitempty" level:"6"`
+	HandoverAt  types.Millis `json:"handoverAt,omitempty" level:"6"`
+	ReleasedAt  types.Millis `json:"releasedAt,omitempty" level:"6"`
+	HeldUntil   types.Millis `json:"heldUntil,omitempty" level:"6"`
+
 	StartedAt types.Millis `json:"startedAt"`
 	FencedAt  types.Millis `json:"fencedAt,omitempty"`
 	OpenedAt  types.Millis `json:"openedAt,omitempty"`
@@ -100,6 +108,11 @@ type ReturnTopic struct {
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
 	Partitions []ReturnPartition `json:"partitions"`
+}
+
+// Lowers reports whether some of a partition's records get lower offsets at Kafka.
+func (t *ReturnTopic) Lowers(partition int32) bool {
+	return int(partition) < len(t.Partitions) && slices.ContainsFunc(t.Partitions[partition].Map, func(s OffsetShift) bool { return s.To < s.From })
 }
 
 // ReturnPartition is the plan for one partition. All offsets but those in Map are Kafka's.
@@ -165,6 +178,17 @@ func (r *Return) Active() bool { return r != nil && r.Phase != ReturnDone && r.P
 // Committed reports whether Kafka has become the primary.
 func (r *Return) Committed() bool {
 	return r.Phase == ReturnRestoring || r.Phase == ReturnMirroring || r.Phase == ReturnDone
+}
+
+// IsHandingOver reports whether the mirror's return is moving running clients to Kafka.
+func (r *MirrorRecord) IsHandingOver(now types.Millis) bool {
+	switch ret := r.Return; {
+	case ret == nil || ret.HandoverAt == 0 || ret.Phase == ReturnAborting || ret.Phase == ReturnAborted:
+		return false
+	case ret.Phase == ReturnDone:
+		return now < ret.HeldUntil && r.Want == WantRunning
+	}
+	return true
 }
 
 // Topic returns a topic's plan, or nil. r may be nil.

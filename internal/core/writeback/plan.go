@@ -96,6 +96,9 @@ func Place(mode string, s Survey) (p meta.ReturnPartition, recopy bool) {
 func PlanID(r *meta.Return) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %t %t %t %#v\n", r.ClusterID, r.Markers, r.Direct, r.LiftFence, r.Settings)
+	if r.MoveClients {
+		fmt.Fprintln(h, "clients")
+	}
 	for _, t := range r.Topics {
 		fmt.Fprintf(h, "%q %s %s %q %d %#v\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)
 		for _, p := range t.Partitions {

@@ -111,9 +111,10 @@ type Options struct {
 	Events       eventlog.EventSink
 	EventHistory [][]byte
 	Vault        VaultLister
-	// Archive and GroupTable serve returns to Kafka, which the simulator does not run.
+	// Archive, GroupTable and Clients serve returns to Kafka, which the simulator does not run.
 	Archive    Archive
 	GroupTable GroupTable
+	Clients    Clients
 	// Version is told to sources as the client's software version.
 	Version string
 	// Context carries the clock that everything runs by (clock.With); nil: the real one.

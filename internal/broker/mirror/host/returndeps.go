@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/log"
@@ -22,4 +23,11 @@ type Archive interface {
 type GroupTable interface {
 	List(ctx context.Context, states, groupTypes []string) ([]group.Listing, errcode.Code)
 	Offsets(ctx context.Context, group string) ([]group.OffsetEntry, errcode.Code)
+}
+
+// Clients are the applications that are connected to this node (handover.Service).
+type Clients interface {
+	Connected() []clients.Client
+	Reconnect(mirror string)
+	Unprepared(mirror string) []clients.Client
 }

@@ -134,5 +134,8 @@ func (d *driver) reopen(ctx context.Context) error {
 	if _, err := d.run(ctx, taskUnfence, d.fencedParts()); err != nil {
 		return err
 	}
-	return d.update(ctx, func(r *meta.Return) { r.Phase, r.FencedAt = meta.ReturnVerifying, 0 })
+	return d.update(ctx, func(r *meta.Return) {
+		r.Phase, r.FencedAt = meta.ReturnVerifying, 0
+		cancelHandover(r)
+	})
 }

@@ -34,6 +34,9 @@ type driver struct {
 	kafka    source.Writer
 	shown    *progress
 	aborted  []string // transactional ids
+
+	awaited    error        // what a handover is waiting for
+	preparedAt types.Millis // when this driver first had the nodes prepare their clients
 }
 
 // drive repeats the phase until it succeeds, halts or is replaced.
@@ -46,10 +49,13 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	}
 	d.shown.wait(nil, false)
 	running := d.ret.Halted == "" && d.ret.Phase != meta.ReturnAborting
-	phase := ctx
-	if running && d.ret.Phase == meta.ReturnDraining {
+	phase, limit := ctx, mirrorconfig.Duration(d.ret.TimeoutMs)
+	if isHandingOver(d.ret) { // writes continue, and a dead member's session must have time to end
+		limit = max(limit, mirrorconfig.Duration(defaultTimeout))
+	}
+	if running && (d.ret.Phase == meta.ReturnDraining || isHandingOver(d.ret)) {
 		var cancel context.CancelFunc
-		phase, cancel = context.WithTimeout(ctx, mirrorconfig.Duration(d.ret.TimeoutMs))
+		phase, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
 	for previous := error(nil); ctx.Err() == nil; host.Sleep(ctx, retryPause) {
@@ -58,14 +64,20 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 			return
 		}
 		if phase.Err() != nil {
-			err = permanentf("the cutover did not finish within %s: %w", mirrorconfig.Duration(d.ret.TimeoutMs), cmp.Or(previous, err))
+			err = permanentf("the cutover did not finish within %s: %w", limit, cmp.Or(d.awaited, previous, err))
 		}
-		if running && isPermanent(err) && d.update(ctx, func(r *meta.Return) { r.Halted = err.Error() }) == nil {
+		if running && isPermanent(err) && d.update(ctx, func(r *meta.Return) { halt(r, err) }) == nil {
 			return
 		}
 		if previous = err; d.shown.wait(err, false) {
 			svc.env.Logger.Warn("retrying a step of the return to Kafka", "mirror", e.ID, "phase", d.ret.Phase, "err", err)
 		}
+	}
+}
+
+func halt(r *meta.Return, cause error) {
+	if r.Halted = cause.Error(); isHandingOver(r) {
+		cancelHandover(r)
 	}
 }
 
@@ -160,7 +172,7 @@ func (d *driver) copy(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) { r.Phase = meta.ReturnVerifying })
 }
 
-// follow copies and verifies in rounds, until the rounds stop shrinking and the consumers have stopped.
+// follow copies and verifies in rounds, until the rounds stop shrinking and the clients are ready to leave.
 func (d *driver) follow(ctx context.Context) error {
 	for previous := time.Duration(0); ; {
 		began := time.Now()
@@ -178,17 +190,38 @@ func (d *driver) follow(ctx context.Context) error {
 		if err = cmp.Or(d.checkTopics(), err); err != nil {
 			return err
 		}
-		if d.shown.wait(groups.idle(), true); groups.idle() == nil && !d.ret.CopyOnly {
-			// A new Kafka creates its offsets topic now, instead of during the pause.
-			for _, g := range d.kafka.GroupOffsets(ctx, groups.names, false) {
-				if g.Err != nil {
-					return g.Err
-				}
-			}
-			return d.update(ctx, func(r *meta.Return) { r.Phase, r.FencedAt = meta.ReturnDraining, d.env.Node.Now() })
+		next, err := d.nextStep(ctx, groups)
+		if err != nil {
+			return err
+		}
+		if next != nil {
+			return d.update(ctx, next)
 		}
 		if !host.Sleep(ctx, retryPause) {
 			return ctx.Err()
 		}
 	}
+}
+
+// nextStep returns the change that takes a caught-up return toward its cutover, or nil to wait.
+func (d *driver) nextStep(ctx context.Context, groups groupSet) (next func(*meta.Return), err error) {
+	now, waiting := d.env.Node.Now(), groups.idle()
+	if d.ret.MoveClients && !d.ret.CopyOnly {
+		if next, err = d.handOver(ctx, groups); next != nil || err != nil {
+			return next, err
+		}
+		waiting = d.awaited
+	} else if d.ret.MoveClients {
+		waiting = nil
+	}
+	if d.shown.wait(waiting, true); waiting != nil || d.ret.CopyOnly {
+		return nil, nil
+	}
+	// A new Kafka creates its offsets topic now, instead of during the pause.
+	for _, g := range d.kafka.GroupOffsets(ctx, groups.names, false) {
+		if g.Err != nil {
+			return nil, g.Err
+		}
+	}
+	return func(r *meta.Return) { r.Phase, r.FencedAt = meta.ReturnDraining, now }, nil
 }

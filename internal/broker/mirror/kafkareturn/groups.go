@@ -59,6 +59,8 @@ type groupSet struct {
 	// atKafka are all of Kafka's groups, and expiring the moving ones whose offsets expire by
 	// the time at which they became empty.
 	atKafka, expiring []string
+	// occupied are the listings of activeAtKafka.
+	occupied []source.GroupListing
 }
 
 func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string) (set groupSet, err error) {
@@ -94,7 +96,7 @@ func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafk
 			continue
 		}
 		if !strings.EqualFold(l.State, "Empty") && !strings.EqualFold(l.State, "Dead") {
-			set.activeAtKafka = append(set.activeAtKafka, l.ID)
+			set.activeAtKafka, set.occupied = append(set.activeAtKafka, l.ID), append(set.occupied, l)
 		}
 		if l.ProtocolType != "" && (l.Type == "" || strings.EqualFold(l.Type, "classic")) {
 			set.expiring = append(set.expiring, l.ID)

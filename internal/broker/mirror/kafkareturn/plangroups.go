@@ -20,12 +20,17 @@ import (
 // effectsStored bounds the group effects in the return's record.
 const effectsStored = 500
 
-func (p *planner) planGroups(ctx context.Context) error {
-	var groups groupSet
-	err := propagated(ctx, func() (err error) {
+// settledGroups finds the groups, and rides out a coordinator's move.
+func (p *planner) settledGroups(ctx context.Context) (groups groupSet, err error) {
+	err = propagated(ctx, func() (err error) {
 		groups, err = p.findGroups(ctx, p.rec, p.kafka, p.topics)
 		return err
 	})
+	return groups, err
+}
+
+func (p *planner) planGroups(ctx context.Context) error {
+	groups, err := p.settledGroups(ctx)
 	if err != nil {
 		return err
 	}
@@ -39,9 +44,13 @@ func (p *planner) planGroups(ctx context.Context) error {
 		}
 	}
 	p.shown.Groups = groups.names
-	p.waitForMembers(groups.activeAtKafka)
 	p.notes.about("Offsets at Kafka are replaced for these groups", groups.names...)
-	p.notes.about("The copy starts now, but the cutover waits until you stop the consumers of", groups.activeHere...)
+	if p.ret.MoveClients {
+		p.explainMemberships(groups)
+	} else {
+		p.waitForMembers(groups.activeAtKafka)
+		p.notes.about("The copy starts now, but without --move-clients the cutover waits until you stop the consumers of", groups.activeHere...)
+	}
 	p.notes.about("These groups are outside the mirror's filter, so their offsets stay here", groups.filtered...)
 	p.notes.about(noteOffsetExpiry, groups.expiring...)
 	return p.planGroupEffects(ctx, groups)

@@ -91,6 +91,9 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 	}
 	p.ret = &meta.Return{ID: svc.env.IDs.Fresh(), Phase: meta.ReturnSaving, Restore: host.RestoreOf(p.image), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
 		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, defaultTimeout)}
+	if p.ret.MoveClients, err = svc.movesClients(rec, r); err != nil {
+		return nil, err
+	}
 	if len(r.To) > 0 {
 		p.ret.ClusterID, p.ret.Bootstrap = "", r.To
 	}
@@ -219,7 +222,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	defer p.kafka.Close()
 	p.shown = status.ReturnPlan{Mirror: rec.Name, ClusterID: p.ret.ClusterID, Topics: []status.ReturnTopicPlan{}}
 	readable, err := p.checkAccess(ctx)
-	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.checkMirror} {
+	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror} {
 		if err == nil && readable {
 			err = step(ctx)
 		}
@@ -230,7 +233,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
 		p.blockers.add("The plan is too large to store. Return fewer topics at a time with --topic.")
 	}
-	p.notes.add(noteClients, noteSecurity)
+	p.notes.add(noteSecurity)
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
 	if len(p.shown.Blockers) == 0 {
 		p.ret.Plan = writeback.PlanID(p.ret)
@@ -241,7 +244,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 
 func planInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 	ret := rec.Return
-	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects,
+	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects, MoveClients: ret.MoveClients,
 		Message: []string{"This return is already in the phase " + ret.Phase + "; no new one would be started."}}
 	for _, t := range ret.Topics {
 		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Partitions: len(t.Partitions), Settings: t.Settings})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -112,7 +113,13 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 
 // advice says which cluster clients belong on.
 func advice(name string, ret *meta.Return) []string {
-	const moveClients = "Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position."
+	moveClients := "Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position."
+	if ret.HandoverAt > 0 {
+		moveClients = "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed."
+	}
+	if ret.HeldUntil > 0 {
+		moveClients += fmt.Sprintf(" Move the addresses within %s of the cutover: for that long, this cluster serves no consumers of the returned topics.", mirrorconfig.Duration(holdMs))
+	}
 	switch ret.Phase {
 	case meta.ReturnDone:
 		return []string{fmt.Sprintf("%d records were copied and verified, and %d groups moved. Writes paused for %d ms.", ret.Records, ret.Groups, max(0, ret.OpenedAt-ret.FencedAt)),

@@ -69,7 +69,7 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 		return status.ReturnPlan{}, err
 	}
 	if rec.Return.Active() {
-		return planInProgress(rec), checkResume(rec, r)
+		return svc.previewResume(ctx, rec, r)
 	}
 	if svc.isFinished(rec, r) {
 		return planInProgress(rec), nil
@@ -133,12 +133,20 @@ func stalePlan(name, plan string) error {
 }
 
 func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	moves, err := svc.resumesWithClients(ctx, rec, r)
+	if err != nil {
+		return err
+	}
 	return svc.amend(ctx, rec, r.AdminConfig, func(now *meta.MirrorRecord) error {
 		ret := now.Return
 		if r.Plan != ret.Plan {
 			return stalePlan(rec.Name, r.Plan)
 		}
 		ret.Halted, ret.CopyOnly, ret.TimeoutMs = "", r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
+		ret.MoveClients = ret.MoveClients || moves && isBeforeCutover(ret)
+		if r.CopyOnly && isHandingOver(ret) {
+			cancelHandover(ret)
+		}
 		ret.Topics = allowExpiry(ret.Topics, r.AllowExpiry)
 		return checkResume(now, r)
 	})

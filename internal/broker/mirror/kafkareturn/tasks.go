@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
@@ -36,6 +37,7 @@ const (
 	taskSaveTail = "save-tail"
 	taskGroups   = "groups"
 	taskCount    = "count"
+	taskClients  = "clients"
 )
 
 // Tasks of a driver. Each first ends the broker's previous one.
@@ -44,6 +46,7 @@ const (
 	taskSave    = "save"
 	taskCopy    = "copy"
 	taskVerify  = "verify"
+	taskPrepare = "prepare-clients"
 	taskFence   = "fence"
 	taskDrain   = "drain"
 	taskUnfence = "unfence"
@@ -92,6 +95,7 @@ type report struct {
 	Error   string
 	Results []result
 	Groups  []localGroup
+	Clients []clients.Client
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
 }
@@ -175,6 +179,7 @@ func (svc *Service) dispatch(ctx context.Context, mirror string, t task, observe
 			mu.Lock()
 			defer mu.Unlock()
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
+			all.Clients = append(all.Clients, r.Clients...)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room
 			}

@@ -141,6 +141,10 @@ func (w *worker) closeSessions(ended func(mirror string) bool) {
 
 // inspect runs a task that changes neither cluster's topics.
 func (w *worker) inspect(ctx context.Context, j *job) error {
+	if j.Kind == taskClients {
+		j.update(func(r *report) { r.Clients = w.env.Clients.Connected() })
+		return nil
+	}
 	if j.Kind == taskGroups {
 		groups, err := groupsHere(ctx, w.env, j.task)
 		j.update(func(r *report) { r.Groups = groups })
@@ -179,6 +183,10 @@ func (w *worker) perform(ctx context.Context, mirror string, s *session, j *job)
 	ret := e.Record.Return
 	switch j.Kind {
 	case taskQuiesce:
+		return nil
+	case taskPrepare:
+		w.env.Clients.Reconnect(mirror)
+		j.update(func(r *report) { r.Clients = w.env.Clients.Unprepared(mirror) })
 		return nil
 	case taskFence, taskUnfence:
 		return setFences(ctx, w.env, e, j.Parts, j.Kind == taskFence)

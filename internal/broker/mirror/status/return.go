@@ -27,6 +27,9 @@ type ReturnRequest struct {
 	KeepBrokerSettings bool `json:"keepBrokerSettings,omitempty"`
 	// CopyOnly keeps copying without fencing, until a request without it.
 	CopyOnly bool `json:"copyOnly,omitempty"`
+	// MoveClients takes running clients along, instead of waiting for the consumers to be stopped.
+	// A route hook implies it, and it stays in force once it is set.
+	MoveClients bool `json:"moveClients,omitempty"`
 	// TimeoutMs bounds the time for which this cluster is fenced. 0: one minute.
 	TimeoutMs types.Millis `json:"timeoutMs,omitempty"`
 	// Plan is the preview's id, which a start or resume must quote.
@@ -48,11 +51,23 @@ type ReturnPlan struct {
 	Groups []string `json:"groups,omitempty"`
 	// GroupEffects lists the offsets that skip or repeat records, and Kafka's present offsets in a tail.
 	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
-	Blockers     []string           `json:"blockers,omitempty"`
+	// MoveClients is set if running clients are taken along. Restarts lists the connected ones that cannot be.
+	MoveClients bool            `json:"moveClients,omitempty"`
+	Restarts    []ClientRestart `json:"restarts,omitempty"`
+	Blockers    []string        `json:"blockers,omitempty"`
 	// Waits has an element for each blocker that Kafka removes by itself.
 	Waits []ReturnWait `json:"waits,omitempty"`
 	// Message states the consequences.
 	Message []string `json:"message,omitempty"`
+}
+
+// ClientRestart is a connected client that will not continue at Kafka by itself.
+type ClientRestart struct {
+	ClientID string `json:"clientId"`
+	Host     string `json:"host"`
+	Software string `json:"software,omitempty"`
+	// Reason is TRANSACTIONAL, SEQUENCE_GAP, NEW_TOPIC_ID, LOWER_OFFSETS or NOT_FETCHING.
+	Reason string `json:"reason"`
 }
 
 // ReturnWait is something that a crash has left at Kafka and that times out there.

@@ -1,0 +1,58 @@
+package clients
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/types"
+)
+
+// Client is an application as a broker sees it. Processes with equal names on one host count as one.
+type Client struct {
+	ClientID string `json:"clientId"`
+	Host     string `json:"host"`
+	// Software is the library's name, if it has sent one (KIP-511).
+	Software        string `json:"software,omitempty"`
+	TransactionalID string `json:"transactionalId,omitempty"`
+	Idempotent      bool   `json:"idempotent,omitempty"`
+	// ProducedAt and FetchedAt are the times of the latest such requests.
+	ProducedAt types.Millis `json:"producedAt,omitempty"`
+	FetchedAt  types.Millis `json:"fetchedAt,omitempty"`
+	// Topics is a sorted sample of the topics in those requests.
+	Topics []string `json:"topics,omitempty"`
+}
+
+// MayUse reports whether the client is not known to use only topics that selected rejects.
+func (c Client) MayUse(selected func(topic string) bool) bool {
+	return len(c.Topics) == 0 || len(c.Topics) >= topicsMax || slices.ContainsFunc(c.Topics, selected)
+}
+
+func compare(a, b Client) int {
+	return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Software, b.Software), cmp.Compare(a.TransactionalID, b.TransactionalID))
+}
+
+// Merge sorts a list and combines the entries of each client.
+func Merge(list []Client) (merged []Client) {
+	for _, c := range slices.SortedFunc(slices.Values(list), compare) {
+		if len(merged) == 0 || compare(merged[len(merged)-1], c) != 0 {
+			merged = append(merged, c)
+			continue
+		}
+		m := &merged[len(merged)-1]
+		m.Idempotent, m.ProducedAt, m.FetchedAt = m.Idempotent || c.Idempotent, max(m.ProducedAt, c.ProducedAt), max(m.FetchedAt, c.FetchedAt)
+		for _, topic := range c.Topics {
+			m.addTopic(topic)
+		}
+	}
+	return merged
+}
+
+// topicsMax bounds Client.Topics.
+const topicsMax = 64
+
+// addTopic never changes the present list, which copies of the client share.
+func (c *Client) addTopic(topic string) {
+	if i, found := slices.BinarySearch(c.Topics, topic); !found && len(c.Topics) < topicsMax {
+		c.Topics = slices.Insert(slices.Clip(c.Topics), i, topic)
+	}
+}

@@ -1,0 +1,88 @@
+package kafkareturn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// A handover takes running clients along. It has two steps, both before the fence, and package
+// broker/handover carries them out on each node: consumers forget their leader epochs, and then
+// group memberships end.
+
+const (
+	// refreshMs is the least time that clients get to request metadata again.
+	refreshMs = types.Millis(3000)
+	// silentMs is how long a handover waits for a consumer that does not fetch.
+	silentMs = types.Millis(30_000)
+	// holdMs is the time that an operator has to move the addresses.
+	holdMs = types.Millis(10 * 60_000)
+
+	noteUnprepared = "These consumers did not fetch during the handover. If one resumes at Kafka, it can lose its position, so restart them: "
+)
+
+// isHandingOver reports a handover that has not reached the fence.
+func isHandingOver(r *meta.Return) bool { return r.Phase == meta.ReturnVerifying && r.HandoverAt > 0 }
+
+func cancelHandover(r *meta.Return) {
+	r.HandoverAt, r.ReleasedAt = 0, 0
+	r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return strings.HasPrefix(note, noteUnprepared) })
+}
+
+// handOver returns the change that begins the handover's next step. If there is none, d.awaited
+// says what it waits for, and is nil once the clients are ready.
+func (d *driver) handOver(ctx context.Context, groups groupSet) (next func(*meta.Return), err error) {
+	now := d.env.Node.Now()
+	if d.ret.HandoverAt == 0 {
+		return func(r *meta.Return) { r.HandoverAt = now }, nil
+	}
+	// Kafka comes first: consumers here keep working while its groups are not free.
+	for _, g := range groups.occupied {
+		if err := d.kafka.RemoveMembers(ctx, g); err != nil {
+			return nil, err
+		}
+	}
+	if d.ret.ReleasedAt > 0 {
+		if d.awaited = groups.idle(); len(groups.activeHere) > 0 {
+			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", verdict.Names(groups.activeHere))
+		}
+		return nil, nil
+	}
+	found, err := d.run(ctx, taskPrepare, nil)
+	if err != nil {
+		return nil, err
+	}
+	var fetching, silent []string
+	for _, c := range clients.Merge(found.Clients) {
+		if now-c.FetchedAt < silentMs {
+			fetching = append(fetching, c.ClientID)
+		} else {
+			silent = append(silent, c.ClientID)
+		}
+	}
+	if d.preparedAt == 0 {
+		d.preparedAt = d.env.Node.Now()
+	}
+	switch {
+	case len(fetching) > 0:
+		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", verdict.Names(fetching))
+	case len(groups.occupied) > 0:
+		d.awaited = groupSet{activeAtKafka: groups.activeAtKafka}.idle()
+	case now-d.preparedAt < refreshMs:
+		d.awaited = errors.New("clients are refreshing their metadata")
+	default:
+		return func(r *meta.Return) {
+			if r.ReleasedAt = now; len(silent) > 0 {
+				r.Notes = append(r.Notes, noteUnprepared+verdict.Names(silent)+".")
+			}
+		}, nil
+	}
+	return nil, nil
+}

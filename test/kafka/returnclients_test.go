@@ -1,0 +1,119 @@
+//go:build kafka
+
+package kafka_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/broker/mirror/status"
+)
+
+func TestReturnMovesClients(t *testing.T) {
+	runReturnCases(t, safetyCase{"moved", 3, returnCase.moved})
+}
+
+// keepReading polls until the test ends. It returns the latest record or marker of partition 0.
+func (r returnCase) keepReading(topic string, opts ...kgo.Opt) *atomic.Pointer[kgo.Record] {
+	cl := client(r.t, r.here, append(opts, kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchMaxWait(200*time.Millisecond))...)
+	ctx, cancel := context.WithCancel(r.ctx)
+	var last atomic.Pointer[kgo.Record]
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		for ctx.Err() == nil {
+			for rec := range cl.PollFetches(ctx).RecordsAll() {
+				if rec.Partition == 0 {
+					last.Store(rec)
+				}
+			}
+		}
+	})
+	r.t.Cleanup(func() { cancel(); reading.Wait() })
+	return &last
+}
+
+// abandonMemberships leaves members at Kafka as a crash does, with long sessions.
+func (r returnCase) abandonMemberships(topic, classic, consumer string) {
+	cl := client(r.t, r.kafka)
+	eventually(r.t, time.Minute, "a classic member", func() error {
+		join := &kmsg.JoinGroupRequest{Group: classic, SessionTimeoutMillis: 600_000, RebalanceTimeoutMillis: 600_000, InstanceID: new("crashed"), ProtocolType: "consumer",
+			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: (&kmsg.ConsumerMemberMetadata{Topics: []string{topic}}).AppendTo(nil)}}}
+		joined, err := join.RequestWith(r.ctx, cl)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(joined.ErrorCode)
+	})
+	join := &kmsg.ConsumerGroupHeartbeatRequest{Group: consumer, MemberID: "AAAAAAAAAAAAAAAAAAAAAg", InstanceID: new("crashed"), RebalanceTimeoutMillis: 600_000,
+		SubscribedTopicNames: []string{topic}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}}
+	if joined, err := join.RequestWith(r.ctx, cl); err != nil || joined.ErrorCode != 0 {
+		r.t.Logf("this Kafka has no groups of KIP-848: %v, %+v", err, joined)
+	}
+}
+
+// moved returns while consumers of each kind are running here, and Kafka still lists old members.
+func (r returnCase) moved() {
+	topic := r.seed(r.kafka, ".orders")
+	r.failOver(topic)
+	r.write(r.here, topic, 0, 5, "here")
+	r.abandonMemberships(topic, "classic", "consumer")
+	r.commit(r.here, "classic", topic, 0)
+	r.commit(r.here, "consumer", topic, 0)
+	alone := r.keepReading(topic)
+	r.keepReading(topic, kgo.ConsumerGroup("classic"), kgo.AutoCommitInterval(100*time.Millisecond))
+	r.keepReading(topic, kgo.ConsumerGroup("consumer"), kgo.AutoCommitInterval(100*time.Millisecond), kgo.ServerSideBalancer())
+	transactional := client(r.t, r.here, kgo.ClientID("billing\x1b[2J"), kgo.TransactionalID("billing"))
+	_, _, err := transactional.ProducerID(r.ctx)
+	r.must(err)
+	eventually(r.t, time.Minute, "the consumers have caught up", func() error {
+		groups, err := r.admin(r.here).Lag(r.ctx, "classic")
+		if rec := alone.Load(); err == nil && (rec == nil || rec.Offset < 14 || rec.LeaderEpoch < 65536 || groups["classic"].Lag.Total() > 0) {
+			err = fmt.Errorf("%+v, %+v", rec, groups)
+		}
+		return err
+	})
+
+	args := []string{r.as("admin"), "--move-clients"}
+	r.goBack(1, "Kafka still has the members of classic", r.as("admin"), "--dry-run")
+	var plan status.ReturnPlan
+	r.must(json.Unmarshal([]byte(r.expect(0, "REMOVES the members", append([]string{"mirror", "return", "standby", "--dry-run", "-o", "json"}, args...)...)), &plan))
+	if want := (status.ClientRestart{ClientID: "billing\x1b[2J", Host: "127.0.0.1", Software: "kgo", Reason: "TRANSACTIONAL"}); !slices.Equal(plan.Restarts, []status.ClientRestart{want}) {
+		r.t.Errorf("restarts: %+v", plan.Restarts)
+	}
+	r.goBack(0, "caught up", append(args, "--copy-only")...)
+	if end, _ := r.ends(r.here, topic).Lookup(topic, 0); end.Offset != 15 || end.LeaderEpoch < 65536 {
+		r.t.Errorf("--copy-only has affected clients: %+v", end)
+	}
+	r.goBack(0, "Running clients continue there", r.as("admin"))
+
+	if rec := alone.Load(); rec.Offset != 15 || !rec.Attrs.IsControl() || rec.LeaderEpoch != -1 {
+		r.t.Errorf("the consumer without a group has not read a marker without an epoch: %+v", rec)
+	}
+	if got := r.read(r.kafka, topic)[topic+"-0 committed"]; len(got) != 15 {
+		r.t.Errorf("Kafka has %d records", len(got))
+	}
+	groups, err := r.admin(r.kafka).ListGroups(r.ctx)
+	r.must(err)
+	for _, name := range []string{"classic", "consumer"} {
+		offsets, err := r.admin(r.kafka).FetchOffsets(r.ctx, name)
+		if o, _ := offsets.Lookup(topic, 0); err != nil || o.At < 15 || o.LeaderEpoch != -1 || groups[name].State != "Empty" {
+			r.t.Errorf("group %s at Kafka: %+v, %+v, %v", name, groups[name], o, err)
+		}
+	}
+	r.write(r.kafka, topic, 0, 1, "afterwards")
+	r.awaitStandby(r.kafka, topic)
+	r.mirror("verify")
+	if rec := alone.Load(); rec.Offset != 15 {
+		r.t.Errorf("the standby has served a consumer that is on its way to Kafka: %+v", rec)
+	}
+}
