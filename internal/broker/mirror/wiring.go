@@ -33,8 +33,8 @@ func assemble(env *host.Env) *Mirrors {
 		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain, Routes: m.routes,
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
-	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback)
 	m.producers = m.newProducers()
+	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes)
 	groupsync.Register(env, peers, m.groupsOf)
 	peers.Handle(peer.OpState, m.stateHere)
 	peers.Handle(peer.OpGap, m.acceptGapHere)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -85,4 +86,28 @@ func (d *driver) handOver(ctx context.Context, groups groupSet) (next func(*meta
 		}, nil
 	}
 	return nil, nil
+}
+
+// moveAddresses sends prepared clients to Kafka. It returns nil if no hook has run.
+//
+// The cut comes this late so that every write before the fence has had its response. Kafka would
+// not recognize a retry of one.
+func (d *driver) moveAddresses(ctx context.Context) *status.Route {
+	if d.ret.HandoverAt == 0 {
+		return nil
+	}
+	if err := d.routes.Cut(ctx, d.rec.Name, topicsOf(d.parts)); err != nil {
+		d.env.Logger.Warn("cannot cut the broker addresses; moving them anyway", "mirror", d.rec.Name, "err", err)
+	}
+	return d.routes.Move(ctx, d.rec.Name)
+}
+
+// noteMove records a hook's outcome. Prepared clients are held here unless it has moved them.
+func noteMove(r *meta.Return, moved *status.Route) {
+	if moved != nil {
+		r.Notes = append(r.Notes, moved.Message)
+	}
+	if r.HandoverAt > 0 && (moved == nil || moved.State != meta.RouteDone) {
+		r.HeldUntil = r.OpenedAt + holdMs
+	}
 }

@@ -37,13 +37,14 @@ const (
 	noteRereads = "A running consumer without a group keeps its offset, so it reads as many records again as the offsets are shifted in"
 )
 
-// movesClients decides whether a return takes running clients along.
+// movesClients decides whether a request takes running clients along. A hook implies that for a
+// new return of all topics.
 func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
 	stored := storesSafeguards(svc.env.Node.Image())
 	if r.MoveClients && !stored {
 		return false, fmt.Errorf("mirror %s: --move-clients needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelRepair, status.ErrState)
 	}
-	return r.MoveClients, nil
+	return r.MoveClients || stored && svc.routes.Enabled() && len(r.Topics) == 0 && !rec.Return.Active(), nil
 }
 
 func isBeforeCutover(r *meta.Return) bool {

@@ -18,11 +18,10 @@ func (d *driver) restore(ctx context.Context) error {
 	if err := aclfence.Remove(ctx, d.kafka, d.sourceFence()); err != nil {
 		return err
 	}
+	moved := d.moveAddresses(ctx)
 	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) {
 		rec.Return.Phase, rec.Return.OpenedAt = meta.ReturnMirroring, d.env.Node.Now()
-		if d.ret.HandoverAt > 0 {
-			rec.Return.HeldUntil = rec.Return.OpenedAt + holdMs
-		}
+		noteMove(rec.Return, moved)
 		rec.SourceFence = aclfence.Select(rec.SourceFence, func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && d.ret.Topic(topic) == nil })
 		rec.SourceClusterID, rec.Bootstrap = d.ret.ClusterID, d.ret.Bootstrap
 		if len(d.ret.MirrorConfig) > 0 {

@@ -25,11 +25,19 @@ import (
 // Failback makes local topics mirrors again.
 type Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)
 
+// Routes moves the broker addresses that clients use. Without a hook it does nothing.
+type Routes interface {
+	Enabled() bool
+	Cut(ctx context.Context, mirror string, topics []string) error
+	Move(ctx context.Context, mirror string) *status.Route
+}
+
 // Service is a node's part in returns.
 type Service struct {
 	env      *host.Env
 	peers    *peer.Router
 	failback Failback
+	routes   Routes
 	worker   *worker
 
 	supervising sync.Once
@@ -40,8 +48,8 @@ type Service struct {
 }
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
-func New(env *host.Env, peers *peer.Router, failback Failback) *Service {
-	svc := &Service{env: env, peers: peers, failback: failback, worker: newWorker(env), wake: make(chan struct{}, 1), progress: map[string]*progress{}}
+func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes) *Service {
+	svc := &Service{env: env, peers: peers, failback: failback, routes: routes, worker: newWorker(env), wake: make(chan struct{}, 1), progress: map[string]*progress{}}
 	peers.Handle(opTask, svc.worker.serve)
 	peers.Handle(opConfirm, svc.serveConfirm)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
