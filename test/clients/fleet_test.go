@@ -215,6 +215,8 @@ func (f *fleet) interrupt(loseResponses func(), sites ...site) {
 	for _, a := range f.halfway {
 		f.work.Go(func() { f.special.Store(a, a.transact(f.t.Context(), waitFor(f.moved), nil)) })
 	}
+	// A commit that had to open a connection first would wait for a response and never be sent.
+	f.mustEach(f.inDoubt, "reconnect to its coordinator", func(ctx context.Context, a *app) bool { return a.writeOnce(ctx) })
 	var topics []string
 	for _, a := range f.inDoubt {
 		topics = append(topics, a.name)
@@ -228,7 +230,7 @@ func (f *fleet) interrupt(loseResponses func(), sites ...site) {
 		await.NoError(f.t, waitLimit, "the commits are at "+at.name, func() error {
 			log, err := readCommitted(f.t.Context(), at.connect(), topics...)
 			for topic := range log {
-				if n := len(log.count(topic)); n < 2*partitions {
+				if n := len(log.count(topic)); n < 3*partitions {
 					err = fmt.Errorf("%s has %d records", topic, n)
 				}
 			}
