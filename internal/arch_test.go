@@ -28,6 +28,7 @@ var edges = map[string][]string{
 	"internal/broker/repair":          {"internal/broker/mirror/logread", "internal/log", "internal/batch", "internal/source", "internal/clock", "internal/core/types", "internal/probe"},
 	"internal/broker/clients":         {"internal/batch", "internal/net", "internal/wire", "internal/core/..."},
 	"internal/broker/handover":        {"internal/broker/clients", "internal/broker/api", "internal/broker/mirror/mirrorconfig", "internal/batch", "internal/wire", "internal/core/..."},
+	"internal/broker/redirect":        {"internal/broker/api", "internal/broker/clients", "internal/clock", "internal/config", "internal/core/...", "internal/wire"},
 	"internal/broker/monitor":         {"internal/core/..."},
 	"internal/broker/listeners":       {"internal/auth/...", "internal/config", "internal/net", "internal/properties", "internal/source", "internal/wire"},
 	"internal/broker/ids":             {"internal/core/types"},
@@ -138,7 +139,7 @@ var reserved = map[string][]string{
 	"go.etcd.io/etcd/server/": {"internal/metastore/embed"},
 	"go.etcd.io/etcd/client/": {"internal/metastore/etcd", "internal/metastore/embed"},
 	"github.com/twmb/franz-go/pkg/kmsg": {
-		"internal/wire", "internal/source", "internal/broker/api", "internal/broker/clients", "internal/broker/handover", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/compare", "internal/sim/cluster", "internal/sim/mirrors",
+		"internal/wire", "internal/source", "internal/broker/api", "internal/broker/redirect", "internal/broker/clients", "internal/broker/handover", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/compare", "internal/sim/cluster", "internal/sim/mirrors",
 	},
 	"github.com/twmb/franz-go/pkg/kgo":  {"internal/cli/clustercmd", "internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/compare", "internal/demo"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/rebalance", "internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/demo"},

@@ -31,4 +31,5 @@ contents:
   - {src: README.md, dst: /usr/share/doc/tidemark/README.md}
   - {src: docs, dst: /usr/share/doc/tidemark/docs, type: tree}
   - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tidemark/alerts.yml}
+  - {src: deploy/haproxy, dst: /usr/share/tidemark/haproxy, type: tree}
   - {src: deploy/grafana/dashboard.json, dst: /usr/share/tidemark/dashboard.json}

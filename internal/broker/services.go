@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/handover"
+	"tidemark/internal/broker/redirect"
 	"tidemark/internal/config"
 	"tidemark/internal/telemetry"
 )
@@ -53,8 +54,20 @@ func (b *Broker) startServices(ctx context.Context) error {
 	b.startChores()
 	b.startMonitors()
 	b.registerMetrics()
-	b.gate.release(handovers.Clients.Wrap(handovers.Wrap(api.NewServer(b.apiDeps()))))
+	b.gate.release(b.newHandler(handovers))
 	return ctx.Err()
+}
+
+// newHandler returns the request handlers behind the filters that follow a change of primary.
+func (b *Broker) newHandler(handovers *handover.Service) clients.Server {
+	holdBytes := int64(16 << 20)
+	if limit := b.cfg.QueuedMaxRequestBytes; limit >= 0 {
+		holdBytes = limit / 16 // a waiting request also keeps those that follow it on its connection in memory
+	}
+	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes})
+	deps := b.apiDeps()
+	deps.Routing = redirects
+	return handovers.Clients.Wrap(redirects.Wrap(handovers.Wrap(api.NewServer(deps))))
 }
 
 // newGroups makes the group coordinator, which leads nothing yet.

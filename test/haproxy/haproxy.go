@@ -73,6 +73,7 @@ func Start(t testing.TB, mirror string, routes []Route) *Proxy {
 		os.RemoveAll(dir)
 	})
 	p.write("haproxy.cfg", p.configuration(routes))
+	p.write("tidemark-wait.lua", p.relocated("tidemark-wait.lua"))
 	p.write("routes.map", mirror+" source\n")
 	p.write("hook", fmt.Sprintf("#!/bin/sh\nROUTE_MAP='%s' ROUTE_SOCKET='%s' exec '%s' \"$@\"\n", p.path("routes.map"), p.path("admin.sock"), Shipped("tidemark-route")))
 	p.Restart()
@@ -92,14 +93,20 @@ func (p *Proxy) write(name, text string) {
 	}
 }
 
-// configuration changes the shipped file as an operator would: its paths, name and addresses.
-func (p *Proxy) configuration(routes []Route) string {
+// relocated returns a shipped file with its paths in the proxy's directory.
+func (p *Proxy) relocated(name string) string {
 	p.t.Helper()
-	raw, err := os.ReadFile(Shipped("haproxy.cfg"))
+	raw, err := os.ReadFile(Shipped(name))
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	shipped := string(raw)
+	return strings.NewReplacer("/run/haproxy", p.dir, "/etc/haproxy", p.dir, "/var/lib/tidemark-route", p.dir).Replace(string(raw))
+}
+
+// configuration changes the shipped file as an operator would: its name and addresses.
+func (p *Proxy) configuration(routes []Route) string {
+	p.t.Helper()
+	shipped := p.relocated("haproxy.cfg")
 	options := func(server string) string {
 		found := regexp.MustCompile(`server \S+ ` + server + `\.example:9092(.*)`).FindStringSubmatch(shipped)
 		if found == nil {
@@ -109,7 +116,7 @@ func (p *Proxy) configuration(routes []Route) string {
 	}
 	head, _, _ := strings.Cut(shipped, "    bind ")
 	text := strings.NewReplacer("/dev/log", "stdout", "    user haproxy\n", "", "    group haproxy\n", "", "maxconn 8000", "maxconn 2000",
-		"/run/haproxy", p.dir, "/var/lib/tidemark-route", p.dir, "frontend standby", "frontend "+p.mirror).Replace(head)
+		"frontend standby", "frontend "+p.mirror).Replace(head)
 	for i, r := range routes {
 		text += fmt.Sprintf("    bind %s name kafka-%d\n", r.Listen, i+1)
 	}

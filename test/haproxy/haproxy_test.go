@@ -69,8 +69,11 @@ func (s *site) dial() net.Conn {
 // peer returns who responds on a connection, or "closed".
 func peer(c net.Conn) string {
 	_ = c.SetDeadline(time.Now().Add(timeout))
-	fmt.Fprintln(c, "who")
-	line, err := bufio.NewReader(c).ReadString('\n')
+	var line string
+	_, err := fmt.Fprintln(c, "who")
+	if err == nil {
+		line, err = bufio.NewReader(c).ReadString('\n')
+	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return "silent"
@@ -108,20 +111,24 @@ func TestConnectionsWaitDuringACut(t *testing.T) {
 	expect(t, old, "source")
 	s.Set("cut")
 	expect(t, old, "closed")
-	began := time.Now()
-	expect(t, s.dial(), "closed")
-	if waited := time.Since(began); waited < time.Second {
-		t.Errorf("a new connection was closed after only %s", waited)
-	}
+	waiting := s.dial()
+	s.Set("standby")
+	expect(t, waiting, "node 1")
 }
 
 func TestRouteSurvivesRestarts(t *testing.T) {
 	s := startSite(t)
-	for _, c := range [][2]string{{"standby", "node 1"}, {"cut", "closed"}, {"source", "source"}} {
+	for _, c := range [][2]string{{"standby", "node 1"}, {"source", "source"}} {
 		s.Set(c[0])
 		s.Restart()
 		expect(t, s.dial(), c[1])
 	}
+	s.Set("cut")
+	s.Restart()
+	waiting := s.dial()
+	s.Set("standby")
+	expect(t, waiting, "node 1")
+	s.Set("source")
 	s.Stop()
 	if out, err := s.Run("standby"); err == nil || !strings.Contains(out, "cannot reach HAProxy") {
 		t.Errorf("a move while HAProxy is down: %v: %s", err, out)
@@ -144,7 +151,16 @@ func TestFailuresNeverChangeTheSide(t *testing.T) {
 	})
 	s.Set("source")
 	s.stopSource()
-	expect(t, s.dial(), "closed")
+	await.Within(t, timeout, "HAProxy finds the source down", func() bool {
+		log, _ := os.ReadFile(s.path("log"))
+		return strings.Contains(string(log), "source/broker-1 is DOWN")
+	})
+	waiting := s.dial()
+	if got := s.Target(); got != "source" {
+		t.Errorf("the addresses lead to the %s", got)
+	}
+	s.Set("standby")
+	expect(t, waiting, "node 2")
 }
 
 func TestLateRequestsAreRejected(t *testing.T) {
@@ -198,12 +214,8 @@ func TestSSHHookReachesEveryBalancer(t *testing.T) {
 
 func TestShippedConfigurationIsValid(t *testing.T) {
 	s := startSite(t)
-	shipped, err := os.ReadFile(Shipped("haproxy.cfg"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	// The example's names must not be looked up.
-	s.write("shipped.cfg", strings.NewReplacer("/var/lib/tidemark-route", s.dir, "last,libc,none", "none").Replace(string(shipped)))
+	s.write("shipped.cfg", strings.Replace(s.relocated("haproxy.cfg"), "last,libc,none", "none", 1))
 	if out, err := exec.Command("haproxy", "-c", "-dW", "-f", filepath.Join(s.dir, "shipped.cfg")).CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}

@@ -27,6 +27,7 @@ import (
 //   - Internal topics are closed to clients, but for Kafka's admin client
 //     (client id __admin_client).
 //   - A mirrored topic is read-only: POLICY_VIOLATION with a sentence (ErrReadOnly).
+//     While the primary changes, the write waits instead (routing.go).
 //   - Of a transaction's first batch the coordinator is asked whether the partition
 //     belongs to it, or told that it does (txnproduce.go, KIP-890).
 //
@@ -85,10 +86,10 @@ const appendAllMax = 1024
 
 func (c *Call) appendAll(in *kmsg.ProduceRequest, jobs []produceJob) {
 	if len(jobs) == 1 {
-		c.appendOne(in, &jobs[0])
+		c.appendOrWait(in, &jobs[0])
 		return
 	}
-	each(c.Ctx, len(jobs), appendAllMax, func(i int) { c.appendOne(in, &jobs[i]) })
+	each(c.Ctx, len(jobs), appendAllMax, func(i int) { c.appendOrWait(in, &jobs[i]) })
 }
 
 // each runs f for 0 to n-1 on up to width goroutines and waits. A panic of f

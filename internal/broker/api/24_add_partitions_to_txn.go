@@ -32,7 +32,7 @@ func (c *Call) addPartitionsToTxn(in *kmsg.AddPartitionsToTxnRequest) (kmsg.Resp
 			add.Partitions = append(add.Partitions, types.TopicPartition{Topic: t.Topic, Partition: n})
 		}
 	}
-	code, refused := c.addAll(add)
+	code, refused := c.addOrWait(add)
 	code = c.forAdopted(code, false)
 	if code == wire.ErrProducerFenced && in.Version < 2 {
 		code = wire.ErrInvalidProducerEpoch

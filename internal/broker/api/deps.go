@@ -45,6 +45,8 @@ type Deps struct {
 	// Verbs are this broker's parts of mirrors' verbs; nil: it takes none.
 	Verbs    Verbs
 	Operator Operator
+	// Routing is nil in simulations.
+	Routing Routing
 	// Access decides who may do what; nil: everything is open.
 	Access   *Access
 	Security Security

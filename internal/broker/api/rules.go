@@ -81,7 +81,7 @@ func (s *Server) guarded(c *Call, e entry, in kmsg.Request) (*wire.Response, err
 		return nil, err
 	}
 	v.amend(out)
-	return wire.Encode(c.Req, out), nil
+	return c.respond(out), nil
 }
 
 // asWhole guards a request that may be asked as a whole or not at all: refuse fills

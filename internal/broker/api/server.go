@@ -120,12 +120,18 @@ func on[In kmsg.Request](key wire.Key, f func(c *Call, in In) (kmsg.Response, er
 		if err != nil || out == nil {
 			return nil, err
 		}
-		r := wire.Encode(c.Req, out)
-		if c.last {
-			r.EndConnection()
-		}
-		return r, nil
+		return c.respond(out), nil
 	}}
+}
+
+// respond encodes a handler's response.
+func (c *Call) respond(out kmsg.Response) *wire.Response {
+	c.noteCoordinator(out)
+	r := wire.Encode(c.Req, out)
+	if c.last {
+		r.EndConnection()
+	}
+	return r
 }
 
 // Handle answers one request. It implements net.Handler.

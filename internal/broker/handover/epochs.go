@@ -1,8 +1,6 @@
 package handover
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/batch"
@@ -54,7 +52,7 @@ func (v *view) hideEpochs(msg kmsg.Response) {
 
 // rewrite returns a changed copy of a response, which it releases.
 func rewrite(req *wire.Request, resp *wire.Response, change func(kmsg.Response)) (*wire.Response, error) {
-	msg, err := decode(req, resp)
+	msg, err := wire.DecodeResponse(req, resp)
 	if err != nil {
 		return nil, err
 	}
@@ -64,23 +62,4 @@ func rewrite(req *wire.Request, resp *wire.Response, change func(kmsg.Response))
 		out.EndConnection()
 	}
 	return out, nil
-}
-
-// decode reads a response into memory, and releases it.
-func decode(req *wire.Request, resp *wire.Response) (kmsg.Response, error) {
-	defer resp.Done()
-	frame, at := make([]byte, resp.Size()), int64(0)
-	for _, p := range resp.Pieces() {
-		if p.File == nil {
-			copy(frame[at:], p.Mem)
-		} else if n, err := p.File.ReadAt(frame[at:at+p.Len], p.Off); int64(n) < p.Len {
-			return nil, fmt.Errorf("read the records of a %s response: %w", req.Key, err)
-		}
-		at += p.Size()
-	}
-	msg, header := kmsg.ResponseForKey(int16(req.Key)), 8 // size and correlation id
-	if msg.SetVersion(req.Version); msg.IsFlexible() {
-		header++ // no tagged fields
-	}
-	return msg, msg.ReadFrom(frame[header:])
 }

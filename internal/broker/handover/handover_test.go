@@ -113,7 +113,7 @@ func (c *conn) send(msg kmsg.Request) kmsg.Response {
 	if err != nil || req.Key == wire.KeyApiVersions {
 		return nil
 	}
-	out, err := decode(req, resp)
+	out, err := wire.DecodeResponse(req, resp)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -72,7 +72,7 @@ func (f *filter) leave(ctx context.Context, from *wire.Request, h *handover, msg
 	if err != nil {
 		return wire.None, err
 	}
-	left, err := decode(&req, resp)
+	left, err := wire.DecodeResponse(&req, resp)
 	var code wire.ErrCode
 	switch out := left.(type) {
 	case *kmsg.LeaveGroupResponse:

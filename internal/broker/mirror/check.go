@@ -18,6 +18,9 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		return verdict.Check{}, err
 	}
 	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness}
+	if link := m.linkOf(name); link != nil {
+		check.Items = append(check.Items, routeChecker{m.routes, m.peers}.notes(ctx, link)...)
+	}
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

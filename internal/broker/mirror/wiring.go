@@ -35,6 +35,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
 	m.producers = m.newProducers()
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes)
+	registerRouteChecks(env, peers, m.routes)
 	groupsync.Register(env, peers, m.groupsOf)
 	peers.Handle(peer.OpState, m.stateHere)
 	peers.Handle(peer.OpGap, m.acceptGapHere)

@@ -138,6 +138,9 @@ type TopicRecord struct {
 	Drill *DrillMark `json:"drill,omitempty" level:"3"`
 }
 
+// IsProduction reports whether the topic is neither the broker's own nor part of a drill.
+func (r *TopicRecord) IsProduction() bool { return !r.Internal && r.Drill == nil }
+
 // NameRecord reserves a topic's name.
 type NameRecord struct {
 	V  int           `json:"v"`

@@ -28,6 +28,8 @@ const (
 	Replication Area = "replication"
 	Disk        Area = "disk"
 	Features    Area = "features"
+	// Routing is checked only where it is configured.
+	Routing Area = "routing"
 )
 
 // Kind says what a note means for completeness. Notes without one concern readiness only.

@@ -1,0 +1,203 @@
+package route
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// probeTimeout bounds each probe of a check. They run concurrently.
+const probeTimeout = 3 * time.Second
+
+func note(level verdict.Level, fix, format string, args ...any) verdict.Note {
+	return verdict.Note{Area: verdict.Routing, Level: level, Fix: fix, Detail: verdict.Brief(fmt.Sprintf(format, args...))}
+}
+
+// IsConfigured reports whether a mirror's check is to cover routing.
+func (s *Service) IsConfigured() bool { return s.Enabled() || len(s.Config.Addresses) > 0 }
+
+// CheckNode tests this node's hook and certificates. hookNeeded says that another node has a hook.
+func (s *Service) CheckNode(ctx context.Context, node *config.Broker, mirror string, hookNeeded bool) []verdict.Note {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	certificates := s.checkCertificates(ctx, node)
+	e, ok := s.Node.Image().Mirror(mirror)
+	switch {
+	case ok && s.Enabled():
+		return append(certificates, s.checkHook(ctx, e.Record))
+	case hookNeeded:
+		return append(certificates, note(verdict.Fail, "set mirror.route.hook on every node", "node %d has no route hook", node.NodeID))
+	}
+	return certificates
+}
+
+func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord) verdict.Note {
+	id, cfg := s.Node.Me().ID, s.Config
+	cfg.TimeoutMs = min(cfg.TimeoutMs, types.Millis(probeTimeout.Milliseconds()))
+	output, err := runHook(context.WithoutCancel(ctx), cfg, "status", rec.Name, 0)
+	if err != nil {
+		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name), "the route hook of node %d failed: %v", id, err)
+	}
+	want := primary(s.Node.Image(), rec)
+	for _, side := range strings.Fields(output) {
+		isSide := side == meta.RouteSource || side == meta.RouteStandby || side == meta.RouteCut
+		if isSide && side != want {
+			return note(verdict.Fail, "tidemark mirror route "+rec.Name, "the primary is the %s, but the route hook reports %q", want, side)
+		}
+	}
+	return note(verdict.Pass, "", "the route hook responds")
+}
+
+// checkCertificates passes if one TLS listener that applications may use is valid for all the names.
+func (s *Service) checkCertificates(ctx context.Context, node *config.Broker) []verdict.Note {
+	if !s.Enabled() && s.Config.Listener != "" {
+		return nil // the addresses stay with the other cluster
+	}
+	var faults []error
+	for _, l := range node.Listeners {
+		if !strings.HasSuffix(node.Protocol(l.Name), "SSL") || s.Config.Listener != "" && l.Name != s.Config.Listener || len(s.Config.Addresses) == 0 {
+			continue
+		}
+		err := s.checkCertificate(ctx, l)
+		if err == nil {
+			return []verdict.Note{note(verdict.Pass, "", "the certificates cover the names")}
+		}
+		faults = append(faults, fmt.Errorf("listener %s: %w", l.Name, err))
+	}
+	if len(faults) == 0 {
+		return nil
+	}
+	return []verdict.Note{note(verdict.Fail, "add the names in mirror.route.addresses to its certificate", "node %d: %v", node.NodeID, errors.Join(faults...))}
+}
+
+// checkCertificate connects to a listener of this node, to see the certificate that it really serves.
+func (s *Service) checkCertificate(ctx context.Context, l config.Listener) error {
+	if b, ok := s.Node.Image().Broker(s.Node.Me().ID); ok && l.Port == 0 {
+		for _, e := range b.Record.Endpoints {
+			if e.Listener == l.Name {
+				l.Port = e.Port
+			}
+		}
+	}
+	var leaf *x509.Certificate
+	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
+		leaf = state.PeerCertificates[0]
+		return nil
+	}}}
+	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))))
+	if err == nil {
+		conn.Close()
+	}
+	if leaf == nil { // with it, an error only means that the listener wants a client certificate
+		return fmt.Errorf("cannot read its certificate: %w", err)
+	}
+	var missing []string
+	for _, address := range s.Config.Addresses {
+		if host, _, _ := config.SplitAddress(address); leaf.VerifyHostname(host) != nil {
+			missing = append(missing, host)
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("its certificate is not valid for %s", verdict.Names(missing))
+	}
+	return nil
+}
+
+// CheckMirror tests what is the same on all nodes. sourceBrokers is 0 if their number is unknown.
+func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourceBrokers int) []verdict.Note {
+	image, addresses := s.Node.Image(), s.Config.Addresses
+	notes := checkAddresses(ctx, addresses)
+	if writable := writableTopics(image); s.Config.Listener != "" && rec.FailedBack && rec.Want != meta.WantStopped && len(writable) > 0 {
+		notes = append(notes, note(verdict.Warn, "move or delete those topics", "no client is sent to the primary while these topics are writable here: %s", verdict.Names(writable)))
+	}
+	if !s.Enabled() {
+		return notes
+	}
+	switch why := obstacle(image, rec, nil); {
+	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair:
+		notes = append(notes, note(verdict.Fail, "tidemark cluster upgrade", "%v", errLevel))
+	case why != "":
+		notes = append(notes, note(verdict.Warn, "fail over all of the source's mirrors", "a failover of this mirror alone would not move the addresses: %s", why))
+	}
+	if r := rec.Route; r != nil && r.State == meta.RouteFailed {
+		notes = append(notes, note(verdict.Fail, "tidemark mirror route "+rec.Name, "the last run of the route hook failed: %s", r.Error))
+	}
+	own := rec.Bootstrap
+	if b := rec.SourceBrokers; b != nil && slices.Equal(b.Bootstrap, own) {
+		own = slices.Concat(own, b.Addresses)
+	}
+	if shared := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return !slices.Contains(own, a) }); len(shared) > 0 {
+		notes = append(notes, note(verdict.Fail, "give the source a separate listener, and use it with tidemark mirror alter "+rec.Name+" --source",
+			"the mirror itself uses %s, so a cut would disconnect it", verdict.Names(shared)))
+	}
+	switch {
+	case len(addresses) == 0:
+		notes = append(notes, note(verdict.Warn, "set mirror.route.addresses", "the source's broker addresses and the certificates for them are not checked"))
+	case len(addresses) < sourceBrokers:
+		notes = append(notes, note(verdict.Warn, "route each broker's address, and list it in mirror.route.addresses",
+			"the source has %d brokers, but mirror.route.addresses lists %d", sourceBrokers, len(addresses)))
+	}
+	return notes
+}
+
+func writableTopics(image *meta.Image) (names []string) {
+	for t := range image.TopicsByName() {
+		if p, _ := image.Partition(t.ID, 0); p != nil && p.Writable && t.Record.IsProduction() {
+			names = append(names, t.Record.Name)
+		}
+	}
+	return names
+}
+
+// checkAddresses only warns of an address that does not respond: the source may be down, and the
+// standby need not have the clients' view of the network.
+func checkAddresses(ctx context.Context, addresses []string) []verdict.Note {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	notes := make([]verdict.Note, len(addresses))
+	var work sync.WaitGroup
+	for i, address := range addresses {
+		work.Go(func() {
+			conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+			switch dns, _ := errors.AsType[*net.DNSError](err); {
+			case err == nil:
+				conn.Close()
+				notes[i] = note(verdict.Pass, "", "the addresses accept connections")
+			case dns != nil && dns.IsNotFound:
+				notes[i] = note(verdict.Fail, "correct the name in DNS or in mirror.route.addresses", "%s does not resolve", address)
+			default:
+				notes[i] = note(verdict.Warn, "check the load balancer and mirror.route.addresses", "cannot connect to %s: %v", address, err)
+			}
+		})
+	}
+	work.Wait()
+	return notes
+}
+
+// Summarize returns the distinct failures and warnings, or else one note for all that passed.
+func Summarize(notes []verdict.Note) []verdict.Note {
+	slices.SortFunc(notes, func(a, b verdict.Note) int {
+		return cmp.Or(b.Level.Severity()-a.Level.Severity(), strings.Compare(a.Detail, b.Detail))
+	})
+	if notes = slices.Compact(notes); len(notes) == 0 || notes[0].Level != verdict.Pass {
+		return slices.DeleteFunc(notes, func(n verdict.Note) bool { return n.Level == verdict.Pass })
+	}
+	for _, n := range notes[1:] {
+		notes[0].Detail += "; " + n.Detail
+	}
+	return notes[:1]
+}

@@ -1,0 +1,324 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/test/e2e/harness"
+)
+
+// appListener adds a listener for applications beside the harness's own.
+func appListener(protocol, address string) []harness.Option {
+	return []harness.Option{harness.WithSetting("listeners", "PLAINTEXT://127.0.0.1:0,APP://"+address),
+		harness.WithSetting("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,APP:"+protocol), harness.WithSetting("inter.broker.listener.name", "PLAINTEXT"),
+		harness.WithSetting("transaction.state.log.num.partitions", "3")}
+}
+
+func sendsClientsTo(addresses []string) []harness.Option {
+	return append(appListener("PLAINTEXT", "127.0.0.1:0"), harness.WithSetting("mirror.route.listener", "app"), harness.WithSetting("mirror.route.addresses", strings.Join(addresses, ",")))
+}
+
+func (s *side) appAddresses() (list []string) {
+	for b := range s.any().Image().Brokers() {
+		for _, e := range b.Record.Endpoints {
+			if e.Listener == "APP" {
+				list = append(list, net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+			}
+		}
+	}
+	return list
+}
+
+// applications are clients that keep running, and count their successes.
+type applications struct {
+	t     *testing.T
+	ctx   context.Context
+	work  sync.WaitGroup
+	stop  func()
+	steps map[string]*atomic.Int64
+}
+
+func newApplications(t *testing.T) *applications {
+	ctx, cancel := context.WithCancel(context.Background())
+	a := &applications{t: t, ctx: ctx, steps: map[string]*atomic.Int64{}}
+	a.stop = func() { cancel(); harness.Join(t, "the applications end", &a.work) }
+	return a
+}
+
+// run repeats step until it fails, which fails the test.
+func (a *applications) run(name string, step func(n int64) error) {
+	count := new(atomic.Int64)
+	a.steps[name] = count
+	a.work.Go(func() {
+		pace := time.NewTicker(20 * time.Millisecond)
+		defer pace.Stop()
+		for ; a.ctx.Err() == nil; <-pace.C {
+			if err := step(count.Load()); err != nil && a.ctx.Err() == nil {
+				a.t.Errorf("%s: %v", name, err)
+				return
+			}
+			count.Add(1)
+		}
+	})
+}
+
+func (a *applications) awaitProgress() {
+	a.t.Helper()
+	for name, count := range a.steps {
+		goal := count.Load() + 5
+		harness.Eventually(a.t, name+" makes progress", func() bool { return count.Load() >= goal || a.t.Failed() })
+	}
+}
+
+// runFranz starts a producer, a transactional producer and a group that skips nothing.
+func (a *applications) runFranz(opts ...kgo.Opt) {
+	connect := func(more ...kgo.Opt) *kgo.Client {
+		return harness.Connect(a.t, append(append(more, opts...), kgo.DefaultProduceTopic(backTopic), kgo.MetadataMinAge(100*time.Millisecond))...)
+	}
+	plain := connect()
+	a.run("franz-go producer", func(n int64) error {
+		return plain.ProduceSync(a.ctx, kgo.StringRecord(fmt.Sprint("plain ", n))).FirstErr()
+	})
+	txn := connect(kgo.TransactionalID("moving"))
+	a.run("franz-go transactions", func(int64) error {
+		err := txn.BeginTransaction()
+		if err == nil {
+			if err = txn.ProduceSync(a.ctx, kgo.StringRecord("in a transaction")).FirstErr(); err == nil {
+				err = txn.EndTransaction(a.ctx, kgo.TryCommit)
+			}
+			if err != nil { // the move may cost the open transaction, but not the producer
+				a.t.Logf("a transaction failed: %v", err)
+				err = txn.EndTransaction(a.ctx, kgo.TryAbort)
+			}
+		}
+		return err
+	})
+	group, next := connect(kgo.ConsumeTopics(backTopic), kgo.ConsumerGroup("moving"), kgo.HeartbeatInterval(200*time.Millisecond)), int64(0)
+	a.run("franz-go group", func(int64) error {
+		for before := next; next == before && a.ctx.Err() == nil; {
+			for _, r := range group.PollFetches(a.ctx).Records() {
+				if n, err := strconv.ParseInt(strings.TrimPrefix(string(r.Value), "plain "), 10, 64); err == nil && n > next {
+					return fmt.Errorf("it skipped from %d to %d", next, n)
+				} else if err == nil && n == next {
+					next++
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// runSarama starts a producer and a consumer without a group.
+func (a *applications) runSarama(addresses []string) {
+	cfg := sarama.NewConfig()
+	cfg.Producer.Return.Successes = true
+	producer, errProducer := sarama.NewSyncProducer(addresses, cfg)
+	consumer, errConsumer := sarama.NewConsumer(addresses, cfg)
+	if err := errors.Join(errProducer, errConsumer); err != nil {
+		a.t.Fatal(err)
+	}
+	partition, err := consumer.ConsumePartition(backTopic, 0, sarama.OffsetOldest)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	a.t.Cleanup(func() { producer.Close(); partition.Close(); consumer.Close() })
+	a.run("sarama producer", func(int64) error {
+		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: backTopic, Value: sarama.StringEncoder("sarama")})
+		return err
+	})
+	a.run("sarama consumer", func(int64) error {
+		for {
+			select {
+			case m, open := <-partition.Messages():
+				if !open {
+					return errors.New("it has closed")
+				} else if m.Offset+1 >= partition.HighWaterMarkOffset() {
+					return nil
+				}
+			case <-a.ctx.Done():
+				return nil
+			}
+		}
+	})
+}
+
+func TestFormerPrimarySendsItsClientsOn(t *testing.T) {
+	t.Parallel()
+	b, _ := startSideWith(t, "B", 3, appListener("PLAINTEXT", "127.0.0.1:0")...)
+	a, _ := startSideWith(t, "A", 3, sendsClientsTo(b.appAddresses())...)
+	a.createTopic(t, 1)
+	a.write(t, 1, "first", 2)
+	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	awaitCopy(t, a, b, 1)
+	apps := newApplications(t)
+	defer apps.stop()
+	apps.runFranz(kgo.SeedBrokers(a.appAddresses()...))
+	apps.runSarama(a.appAddresses())
+	apps.awaitProgress()
+	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	apps.awaitProgress()
+	harness.Eventually(t, "the group has moved", func() bool {
+		groups, err := b.any().Admin(t).DescribeGroups(harness.Context(t), "moving")
+		return err == nil && len(groups["moving"].Members) == 1
+	})
+	if end, taken := a.logEnd(t, 0), st.Partitions[0].Promotion.LastMirroredOffset; end != taken {
+		t.Errorf("the old primary ends at %d, and the switchover took %d", end, taken)
+	}
+	a.any().Consume(t, backTopic, 0, 0, 1) // its other listener is as it was
+	if err := a.tryWrite(t, "late"); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("a write on the other listener: %v", err)
+	}
+}
+
+// clusterAt returns the id of the cluster at which a new client of these addresses ends up.
+func clusterAt(t *testing.T, addresses []string) string {
+	t.Helper()
+	client := harness.Connect(t, kgo.SeedBrokers(addresses...))
+	defer client.Close()
+	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("unknown")}}}
+	for range 10 {
+		if md, err := req.RequestWith(harness.Context(t), client); err == nil && md.ClusterID != nil {
+			return *md.ClusterID
+		}
+	}
+	return ""
+}
+
+func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
+	t.Parallel()
+	b, _ := startSideWith(t, "B", 1, sendsClientsTo([]string{"127.0.0.1:1"})...)
+	a, _ := startSideWith(t, "A", 1, sendsClientsTo(b.appAddresses())...)
+	expect := func(when string, from, want *side) {
+		t.Helper()
+		if got := clusterAt(t, from.appAddresses()); got != want.any().ClusterID() {
+			t.Errorf("%s, a client of %s is not served by %s", when, from.name, want.name)
+		}
+	}
+	a.createTopic(t, 1)
+	a.write(t, 1, "first", 2)
+	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	awaitCopy(t, a, b, 1)
+	expect("before a failover", b, b)
+	writer := harness.Connect(t, kgo.SeedBrokers(b.appAddresses()...))
+	if err := writer.ProduceSync(harness.Context(t), &kgo.Record{Topic: backTopic}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("a write to the mirror: %v", err)
+	}
+	b.failOver(t, 1)
+	ctx := harness.Context(t)
+	if err := a.any().Mirrors().Create(ctx, mirror.Spec{Name: "back", Bootstrap: b.appAddresses()}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := a.any().Mirrors().Failback(ctx, "back", mirror.FailbackRequest{}); err != nil {
+		t.Fatal(err)
+	}
+	expect("after the failback", a, b)
+	a.restart(t)
+	expect("after a restart", a, b)
+	a.any().CreateTopic(t, "local", 1, nil)
+	expect("with a writable topic", a, a)
+	if text := routingItems(t, a, "back"); !strings.Contains(text, "writable here: local") {
+		t.Errorf("the check says %q", text)
+	}
+}
+
+func TestWritesWaitAtAShortFence(t *testing.T) {
+	t.Parallel()
+	a, b, _ := startRouted(t, 1)
+	plain := a.client(t, kgo.RecordRetries(0))
+	txn := a.client(t, kgo.TransactionalID("waits"))
+	if err := txn.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(harness.Context(t))
+	defer cancel()
+	ended := stallSwitchover(ctx, t, a, b)
+	// The raw request outlasts the node's limit for waiting, so the others have met the fence by then.
+	results := make(chan error, 2)
+	for _, client := range []*kgo.Client{a.client(t), txn} {
+		client.Produce(harness.Context(t), &kgo.Record{Topic: backTopic}, func(_ *kgo.Record, err error) { results <- err })
+	}
+	if err := plain.ProduceSync(harness.Context(t), &kgo.Record{Topic: backTopic}).FirstErr(); !errors.Is(err, kerr.NotLeaderForPartition) {
+		t.Errorf("a write that may not retry: %v", err)
+	}
+	cancel()
+	harness.Receive(t, "the switchover ends", ended)
+	for range 2 {
+		if err, _ := harness.Receive(t, "a write ends", results); err != nil {
+			t.Errorf("a write across the fence: %v", err)
+		}
+	}
+	if err := txn.EndTransaction(harness.Context(t), kgo.TryCommit); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestWritesWaitForAPromotion(t *testing.T) {
+	t.Parallel()
+	a, b, _ := startRouted(t, 1)
+	ended := stallSwitchover(harness.Context(t), t, a, b)
+	early := b.client(t, kgo.RecordRetries(0))
+	if err := early.ProduceSync(harness.Context(t), &kgo.Record{Topic: backTopic}).FirstErr(); !errors.Is(err, kerr.NotLeaderForPartition) {
+		t.Errorf("a write that may not retry: %v", err)
+	}
+	result := make(chan error, 1)
+	b.client(t).Produce(harness.Context(t), &kgo.Record{Topic: backTopic}, func(_ *kgo.Record, err error) { result <- err })
+	throttle(t, b, unthrottled)
+	for _, ch := range []<-chan error{ended, result} {
+		if err, _ := harness.Receive(t, "the switchover and the write end", ch); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// Java keeps using a connection that leads to the wrong node until the node closes it.
+func TestMisdirectedConnectionIsClosed(t *testing.T) {
+	t.Parallel()
+	_, b, _ := startRouted(t, 3)
+	b.failOver(t, 1)
+	wrong := func(right types.BrokerID) string { return b.nodes[right%3+1].Addr }
+	coordinator := b.any().Admin(t).FindTxnCoordinators
+	var found types.BrokerID
+	harness.Eventually(t, "there is a coordinator", func() bool {
+		r := coordinator(harness.Context(t), "id")["id"]
+		found = types.BrokerID(r.NodeID)
+		return r.Err == nil
+	})
+	for address, req := range map[[2]string]kmsg.Request{
+		{"leader", wrong(b.record(0).Leader)}: &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: backTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}}}},
+		{"coordinator", wrong(found)}:         &kmsg.InitProducerIDRequest{Version: 1, TransactionalID: new("id"), TransactionTimeoutMillis: 1000},
+	} {
+		conn, err := net.Dial("tcp", address[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		responses := 0
+		harness.Eventually(t, "the connection to the wrong "+address[0]+" is closed", func() bool {
+			responses++
+			_, errWrite := conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
+			_, errRead := conn.Read(make([]byte, 4096))
+			return errWrite != nil || errRead != nil
+		})
+		if responses < 3 {
+			t.Errorf("it was closed after %d responses, as it might be after any election", responses)
+		}
+	}
+}
