@@ -20,6 +20,8 @@ type VirtualMirrors struct {
 	Addresses []string
 	// Jitter draws from [0, n).
 	Jitter func(n int64) int64
+	// HistoryDir, if set, has mirrors read their source's transaction state and keep it there.
+	HistoryDir string
 }
 
 // virtualMirrors makes the mirrors of a virtual node; nil for one that has none.
@@ -33,7 +35,7 @@ func (b *Broker) virtualMirrors(groups *coordinator.Coordinator) *mirror.Mirrors
 		of = unlowered{groups}
 	}
 	return mirror.New(mirror.Options{
-		Node: mirrorNode{b}, Groups: of, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault,
+		Node: mirrorNode{b}, Groups: of, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault, HistoryDir: v.Mirrors.HistoryDir,
 		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.rules.Mirrors.Mirror,
 	})
 }

@@ -41,6 +41,7 @@ func startRawProducer(t *testing.T, at *side, id string, v2 bool) *rawProducer {
 func (p *rawProducer) moveTo(s *side, opts ...kgo.Opt) {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.Produce), 12)
+	versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 5)
 	if !p.v2 {
 		versions.SetMaxKeyVersion(int16(kmsg.Produce), 9)
 		versions.SetMaxKeyVersion(int16(kmsg.EndTxn), 3)
@@ -151,6 +152,31 @@ func (p *rawProducer) end(commit bool) errcode.Code {
 			p.producer, p.epoch, p.sequences = out.ProducerID, out.ProducerEpoch, [2]int32{}
 		}
 		return out.ErrorCode, nil
+	})
+}
+
+// commitOffset adds a group's offset on partition 0 to the transaction.
+func (p *rawProducer) commitOffset(group string, offset int64) errcode.Code {
+	if !p.v2 {
+		in := kmsg.NewPtrAddOffsetsToTxnRequest()
+		in.TransactionalID, in.ProducerID, in.ProducerEpoch, in.Group = p.id, p.producer, p.epoch, group
+		p.want("AddOffsetsToTxn", p.retried(func() (int16, error) {
+			out, err := in.RequestWith(harness.Context(p.t), p.client)
+			if err != nil {
+				return 0, err
+			}
+			return out.ErrorCode, nil
+		}), errcode.None)
+	}
+	in := kmsg.NewPtrTxnOffsetCommitRequest()
+	in.TransactionalID, in.ProducerID, in.ProducerEpoch, in.Group, in.Generation = p.id, p.producer, p.epoch, group, -1
+	in.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: backTopic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
+	return p.retried(func() (int16, error) {
+		out, err := in.RequestWith(harness.Context(p.t), p.client)
+		if err != nil {
+			return 0, err
+		}
+		return out.Topics[0].Partitions[0].ErrorCode, nil
 	})
 }
 

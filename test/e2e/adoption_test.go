@@ -7,8 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 	"tidemark/test/e2e/harness"
 )
 
@@ -259,4 +262,80 @@ func TestIdempotentProducerContinuesAcrossALostTail(t *testing.T) {
 	if len(e) != 1 || e[0].Records != 3 || e[0].From != types.Offset(2) || e[0].Mirror != "m" || !strings.Contains(e[0].Message, fmt.Sprint("producer ", lossy.producer)) {
 		t.Errorf("events: %+v", e)
 	}
+}
+
+// The older instance sleeps through both switchovers, and still holds this cluster's own producer id.
+func TestInstanceReplacedAtTheOtherClusterStaysFenced(t *testing.T) {
+	t.Parallel()
+	transactionVersions(t, func(t *testing.T, v2 bool) {
+		a, b, _ := adoptionPair(t, 1)
+		old, idle := startRawProducer(t, a, "p", v2), startRawProducer(t, a, "idle", v2)
+		switchOver(t, b, "m")
+		current := startRawProducer(t, b, "p", v2)
+		current.transact("away")
+		awaitMarkers(t, b, a)
+		switchOver(t, a, "m-back")
+		harness.Eventually(t, "the older instance is fenced", func() bool { return old.end(true) == errcode.ProducerFenced })
+		old.want("InitProducerId", old.init(), errcode.ProducerFenced)
+
+		idle.transact("idle")
+		current.moveTo(a)
+		current.want("Produce", current.write(0, "home"), current.abortable())
+		current.recover()
+		current.transact("home")
+		wantCommitted(t, a, "away", "idle", "home")
+	})
+}
+
+func TestAdoptionObeysACLs(t *testing.T) {
+	t.Parallel()
+	sideOf := func(b *harness.Broker) *side {
+		return &side{t: t, nodes: map[types.BrokerID]*harness.Broker{b.NodeID(): b}, written: map[string]bool{}}
+	}
+	source, standby := guardedBroker(t), guardedBroker(t, quick...)
+	a, b := sideOf(source), sideOf(standby)
+	a.createTopic(t, 2)
+	a.write(t, 2, "first", 1)
+	setPassword(t, source, "mirror", "m")
+	grant(t, source, allowed("mirror", acl.Read, acl.Topic, backTopic), allowed("mirror", acl.DescribeConfigs, acl.Topic, backTopic))
+	p := startRawProducer(t, a, "p", true)
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, source, "SASL_PLAINTEXT")}, ClientConfig: map[string]string{
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256",
+		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="m";`}})
+	note := awaitSyncNote(t, standby, "producers", "may not read __transaction_state")
+	if note.Level != verdict.Warn || !strings.Contains(note.Fix, "Read") || !strings.Contains(note.Fix, "__transaction_state") {
+		t.Errorf("note: %+v", note)
+	}
+	awaitEqual(t, a, b, 2)
+	failOver(t, b, false)
+
+	setPassword(t, standby, "app", "secret")
+	grant(t, standby, allowed("app", acl.Write, acl.Topic, backTopic))
+	p.moveTo(b, kgo.SeedBrokers(at(t, standby, "SASL_PLAINTEXT")), kgo.SASL(sha256Of("app", "secret")))
+	p.want("Produce", p.write(0, "x"), errcode.TransactionalIDAuthorizationFailed)
+	if listed, err := standby.Admin(t).ListTransactions(harness.Context(t), nil, nil); err != nil || len(listed) > 0 {
+		t.Fatalf("a denied producer was adopted: %v, %v", listed, err)
+	}
+	grant(t, standby, allowed("app", acl.Write, acl.TransactionalID, "p"))
+	p.want("Produce", p.write(0, "x"), p.abortable())
+	p.recover()
+	p.transact("allowed")
+	wantCommitted(t, b, "allowed")
+}
+
+func TestOffsetsOfAnInterruptedTransactionAreNotCommitted(t *testing.T) {
+	t.Parallel()
+	transactionVersions(t, func(t *testing.T, v2 bool) {
+		a, b, _ := adoptionPair(t, 1)
+		p := startRawProducer(t, a, "p", v2)
+		failOver(t, b, false)
+		p.moveTo(b)
+		p.want("TxnOffsetCommit", p.commitOffset("group", 1), errcode.None)
+		p.want("commit", p.end(true), p.abortable())
+		p.recover()
+		p.transact("next")
+		if got := committed(t, b.any().Admin(t), "group", backTopic, 0); got != -1 {
+			t.Errorf("the group is at %d", got)
+		}
+	})
 }

@@ -50,7 +50,7 @@ func (p *Partition) appendAfterGap(op *appendOp, s *serving, a log.LeaderAppend)
 		connection = op.req.Connection.String()
 	}
 	forgotten := !gap.Certain && p.env.now()-promotion.At > justPromotedMs // any start is accepted (KIP-360)
-	if !forgotten && !p.gaps.IsOldest(b, connection) {
+	if !forgotten && !p.env.rules.GapsAtOnce && !p.gaps.IsOldest(b, connection) {
 		return log.Appended{}, wire.Errorf(wire.ErrNotEnoughReplicas,
 			"Partition %s was promoted and does not have producer %d's records before sequence %d; retry from the oldest unacknowledged batch.", p.tp, b.ProducerID, b.FirstSequence)
 	}

@@ -40,6 +40,8 @@ type Trace struct {
 	// HasRecords is set if it wrote records in Epoch.
 	HasRecords bool   `json:"hasRecords,omitempty"`
 	Ending     Ending `json:"ending"`
+	// Inherited is set if the ending precedes the source's own promotion, which may have lost records.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 // Evidence is what a cluster knows about one producer after a promotion.
@@ -74,11 +76,11 @@ const earlyStartMs types.Millis = 300_000
 func Decide(p Producer, e *Evidence) transaction.Claim {
 	c := transaction.Claim{Generation: e.Generation, Since: e.PromotedAt}
 	if in := e.Instance; in != nil {
-		c.Superseded, c.Timeout = in.supersedes(p), in.Timeout
+		c.Superseded, c.Timeout, c.SourceStartedBy = in.supersedes(p), in.Timeout, in.StartedBy
 		c.Since = max(min(e.PromotedAt, in.StartedBy), e.PromotedAt-earlyStartMs)
 	}
 	if p.Ending {
-		c.Superseded = c.Superseded || slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.isOfLaterInstance(p) })
+		c.Superseded = c.Superseded || e.any(func(t Trace) bool { return t.isOfLaterInstance(p) })
 		c.Outcome = outcome(p, e)
 	}
 	return c
@@ -90,14 +92,16 @@ func (t Trace) isOfLaterInstance(p Producer) bool {
 	return ahead > 1 || ahead == 1 && (t.HasRecords || !p.Bumps && t.Ending == CommitMarker)
 }
 
+func (e *Evidence) any(f func(Trace) bool) bool { return slices.ContainsFunc(e.Traces, f) }
+
 // has reports whether a partition has one of the endings in an epoch.
 func (e *Evidence) has(epoch int, endings ...Ending) bool {
-	return slices.ContainsFunc(e.Traces, func(t Trace) bool { return int(t.Epoch) == epoch && slices.Contains(endings, t.Ending) })
+	return e.any(func(t Trace) bool { return int(t.Epoch) == epoch && slices.Contains(endings, t.Ending) })
 }
 
 func outcome(p Producer, e *Evidence) transaction.Outcome {
 	switch {
-	case e.Incomplete || slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.Ending == Unreplicated }):
+	case e.Incomplete || e.any(func(t Trace) bool { return t.Ending == Unreplicated }):
 		return transaction.Pending
 	case e.Unreliable:
 		return transaction.InDoubt
@@ -111,35 +115,37 @@ func outcome(p Producer, e *Evidence) transaction.Outcome {
 // epoch, and its markers the next one.
 func outcomeByEpoch(p Producer, e *Evidence) transaction.Outcome {
 	next := int(p.Epoch) + 1
-	unmarked := slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords })
-	aborted := unmarked || e.has(next, AbortMarker)
+	aborted := e.has(next, AbortMarker) || e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords })
+	listed, complete := e.markers(p, next)
+	atomic := (e.Lossless || e.Consistent) && !e.any(func(t Trace) bool { return int(t.Epoch) == next && t.Inherited })
 	switch {
-	case slices.ContainsFunc(e.Traces, func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && t.Ending == CommitMarker }):
+	case e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && t.Ending == CommitMarker }):
 		return transaction.InDoubt // the source did not use version 2
 	case e.has(next, CommitMarker):
-		if !aborted && (e.Lossless || e.Consistent || e.hasAllMarkers(p)) {
+		if !aborted && (complete || atomic && !listed) {
 			return transaction.Committed
 		}
 		return transaction.InDoubt
 	case e.has(next, Unreadable):
 		return transaction.InDoubt
-	case !aborted && e.Lossless && e.Instance.committed(p) != nil:
+	case !aborted && e.Lossless && complete:
 		return transaction.Committed // it had only offsets
 	}
 	return transaction.Aborted
 }
 
-// hasAllMarkers reports whether every mirrored partition of the transaction is known to have committed it.
-func (e *Evidence) hasAllMarkers(p Producer) bool {
+// markers reports whether the source listed the partitions of the producer's committed transaction,
+// and whether all that are mirrored end with a commit marker of the epoch.
+func (e *Evidence) markers(p Producer, epoch int) (listed, complete bool) {
 	commit := e.Instance.committed(p)
 	if commit == nil || len(commit.Partitions) == 0 {
-		return false
+		return false, false
 	}
 	marked := map[types.TopicPartition]bool{}
 	for _, t := range e.Traces {
-		marked[t.TopicPartition] = t.Epoch > p.Epoch && t.Ending == CommitMarker
+		marked[t.TopicPartition] = int(t.Epoch) == epoch && t.Ending == CommitMarker
 	}
-	return !slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return e.IsMirrored(tp) && !marked[tp] })
+	return true, !slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return e.IsMirrored(tp) && !marked[tp] })
 }
 
 // outcomeByOrder is for older producers, whose transactions share an epoch. A commit marker is
@@ -148,23 +154,36 @@ func (e *Evidence) hasAllMarkers(p Producer) bool {
 func outcomeByOrder(p Producer, e *Evidence) transaction.Outcome {
 	epoch := int(p.Epoch)
 	mayBeCommitted := e.has(epoch, CommitMarker, Unreadable)
+	// Nothing is known about losses before the source became the primary.
+	lossless := e.Lossless && (len(e.Traces) == 0 || e.any(func(t Trace) bool { return !t.Inherited }))
 	switch {
-	case e.has(epoch+1, AbortMarker): // the source's coordinator aborted the epoch's last transaction
+	case e.any(func(t Trace) bool { return int(t.Epoch) == epoch+1 && t.Ending == AbortMarker && !t.Inherited }):
+		return transaction.Aborted // the source's coordinator aborted the epoch's last transaction
+	case lossless:
+		return outcomeAfterSwitchover(p, e, mayBeCommitted)
+	case !mayBeCommitted, e.Consistent && e.has(epoch, Interrupted):
 		return transaction.Aborted
-	case e.has(epoch, Interrupted) && (e.Lossless || e.Consistent):
-		return transaction.Aborted
-	case !e.Lossless && mayBeCommitted:
-		return transaction.InDoubt
-	case !e.Lossless:
-		return transaction.Aborted
+	}
+	return transaction.InDoubt
+}
+
+// outcomeAfterSwitchover relies on all acknowledged records being here: the transaction is the
+// producer's last one in the logs, unless it has no records.
+func outcomeAfterSwitchover(p Producer, e *Evidence, mayBeCommitted bool) transaction.Outcome {
+	epoch, decided := int(p.Epoch), e.Instance.committed(p) != nil
+	listed, complete := e.markers(p, epoch)
+	switch {
 	case e.Reading && !e.Final:
 		return transaction.Pending
-	case e.Instance.committed(p) != nil && (e.Final || mayBeCommitted):
-		return transaction.Committed
-	case !mayBeCommitted || e.Final && e.Instance != nil:
+	case e.has(epoch, Interrupted):
+		if mayBeCommitted && decided && e.Final {
+			return transaction.InDoubt // the switchover overtook some of its markers
+		}
 		return transaction.Aborted
-	case e.Instance == nil && e.has(epoch, CommitMarker):
-		return transaction.Committed // its records are all here, and none is open
+	case !mayBeCommitted && (!e.Final || !complete), e.Final && e.Instance != nil && e.Instance.Commit == nil:
+		return transaction.Aborted
+	case complete, !listed && e.has(epoch, CommitMarker) && (e.Instance == nil || decided):
+		return transaction.Committed
 	}
 	return transaction.InDoubt
 }

@@ -24,6 +24,8 @@ type Instance struct {
 	Timeout  types.Millis `json:"timeout"`
 	// StartedBy is a time, on the source's clock, by which the instance had initialized.
 	StartedBy types.Millis `json:"startedBy"`
+	// Adopted is the producer that the source itself adopted, until that uses its new id.
+	Adopted *Producer `json:"adopted,omitempty"`
 	// Commit is the newest transaction, if it was committed.
 	Commit *Commit `json:"commit,omitempty"`
 }
@@ -45,6 +47,9 @@ func Apply(old *Instance, offset types.Offset, m *transaction.Metadata) *Instanc
 	in := &Instance{
 		Offset: offset, ProducerID: m.ProducerID, Previous: m.PrevProducerID, Next: m.NextProducerID,
 		Epoch: m.Epoch, MinEpoch: m.Epoch, Timeout: m.Timeout, StartedBy: m.ActiveAt(),
+	}
+	if o := m.Origin; o.Generation != "" && o.ProducerID != types.NoProducer && m.IsUnused() {
+		in.Adopted = &Producer{ProducerID: o.ProducerID, Epoch: o.Epoch}
 	}
 	if m.State == transaction.Empty {
 		return in
@@ -79,11 +84,14 @@ func Apply(old *Instance, offset types.Offset, m *transaction.Metadata) *Instanc
 
 // Knows reports whether the producer id is or was this transactional id's.
 func (in *Instance) Knows(id types.ProducerID) bool {
-	return id == in.ProducerID || id == in.Previous || id == in.Next
+	return id == in.ProducerID || id == in.Previous || id == in.Next || in.Adopted != nil && id == in.Adopted.ProducerID
 }
 
 // supersedes reports whether the producer is an older instance than this one.
 func (in *Instance) supersedes(p Producer) bool {
+	if a := in.Adopted; a != nil && a.ProducerID == p.ProducerID {
+		return p.Epoch < a.Epoch
+	}
 	switch p.ProducerID {
 	case in.ProducerID:
 		return p.Epoch < in.MinEpoch

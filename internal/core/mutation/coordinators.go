@@ -45,4 +45,8 @@ type TxnTable struct {
 	ForgetDecided bool
 	// NoTimeouts: a transaction may be open for ever.
 	NoTimeouts bool
+	// AdoptionAborts (R33): a source's producer is told to abort whatever the markers say.
+	AdoptionAborts bool
+	// AdoptsAnyInstance (R33): a source's producer is adopted although a newer instance is known.
+	AdoptsAnyInstance bool
 }

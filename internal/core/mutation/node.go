@@ -21,10 +21,12 @@ type Node[K any] struct {
 	TrustEpochs bool
 	// NoTxnGuards (KIP-890): the first batch of a transaction is taken whatever its coordinator was asked before.
 	NoTxnGuards bool
-	Groups      GroupCoordinator
-	Txns        TxnCoordinator
-	Sessions    FetchSessions
-	Mirrors     Mirroring[K]
+	// GapsAtOnce (R34): the first batch after a sequence gap is accepted without a retry.
+	GapsAtOnce bool
+	Groups     GroupCoordinator
+	Txns       TxnCoordinator
+	Sessions   FetchSessions
+	Mirrors    Mirroring[K]
 }
 
 // Mirroring disables rules of mirroring anywhere in a node. K is as in Node.

@@ -37,6 +37,8 @@ type Claim struct {
 	Generation string
 	// Superseded is set if the source had a newer instance of the transactional id.
 	Superseded bool
+	// SourceStartedBy is a wall time by which the source's newest instance had initialized.
+	SourceStartedBy types.Millis
 	// Since is the wall time from which activity in this cluster outranks the source's instance.
 	Since   types.Millis
 	Outcome Outcome
@@ -71,10 +73,19 @@ type Adopt struct {
 
 func (Adopt) event() {}
 
-// Owns reports whether this cluster gave the producer id to the transactional id.
-func (t *Table) Owns(id string, producer types.ProducerID) bool {
+// Owns reports whether this cluster gave the producer id to the transactional id, and when that was last active.
+func (t *Table) Owns(id string, producer types.ProducerID) (own bool, activeAt types.Millis) {
 	x := t.ids[id]
-	return x != nil && (producer == x.meta.ProducerID || producer == x.meta.PrevProducerID)
+	if x == nil || producer != x.meta.ProducerID && producer != x.meta.PrevProducerID {
+		return false, types.NoTimestamp
+	}
+	return true, x.meta.ActiveAt()
+}
+
+// Replaces reports whether a producer of this cluster, last active at a time, was replaced by a
+// newer instance while the source was the primary.
+func (c Claim) Replaces(activeAt types.Millis) bool {
+	return c.Superseded && c.SourceStartedBy > activeAt
 }
 
 // ToldToAbort reports whether a source's producer has been told that its transaction is aborted.
@@ -101,7 +112,7 @@ func (t *Table) adopt(now types.Millis, ev Adopt, out *Effects) {
 		return
 	}
 	repeated := x != nil && x.meta.Origin == Origin{ev.Generation, ev.ProducerID, ev.Epoch, x.meta.Origin.Outcome}
-	if repeated && !x.meta.isUnused() || !repeated && t.outranks(x, ev) {
+	if repeated && !x.meta.IsUnused() || !repeated && t.outranks(x, ev) {
 		out.answer(ev, errcode.ProducerFenced)
 		return
 	}
@@ -111,6 +122,8 @@ func (t *Table) adopt(now types.Millis, ev Adopt, out *Effects) {
 		outcome = Aborted // the producer is past any transaction that was committed
 	case repeated:
 		outcome = x.meta.Origin.Outcome
+	case t.Rules.AdoptionAborts:
+		outcome = Aborted
 	}
 	switch {
 	case outcome == Pending:
@@ -124,14 +137,16 @@ func (t *Table) adopt(now types.Millis, ev Adopt, out *Effects) {
 	}
 }
 
-// isUnused reports whether an adopted producer has done nothing with its new producer id yet.
-func (m *Metadata) isUnused() bool {
+// IsUnused reports whether an adopted producer has done nothing with its new producer id yet.
+func (m *Metadata) IsUnused() bool {
 	return m.State == Empty && m.Epoch == 0 && m.PrevProducerID == types.NoProducer
 }
 
 // outranks reports whether a newer instance than the claimant is known, at the source or here.
 func (t *Table) outranks(x *entry, ev Adopt) bool {
 	switch {
+	case t.Rules.AdoptsAnyInstance:
+		return false
 	case ev.Superseded:
 		return true
 	case x == nil:

@@ -67,12 +67,17 @@ var ErrHungUp = errors.New("the broker hung up")
 
 // Produce is a Produce request at a broker; it runs as a task there.
 func (m *Machine) Produce(topic types.TopicID, number int32, raw []byte, acks int16) (types.Offset, error) {
+	return m.ProduceOn(nil, topic, number, raw, acks)
+}
+
+// ProduceOn is Produce for a request that came on a given connection.
+func (m *Machine) ProduceOn(connection fmt.Stringer, topic types.TopicID, number int32, raw []byte, acks int16) (types.Offset, error) {
 	part, err := m.Node.Partitions().Get(topic, number)
 	if err != nil {
 		return 0, err
 	}
 	sent := append([]byte(nil), raw...)
-	res, err := part.Append(m.Node.Context(), raw, api.AppendRequest{Acks: acks, Timeout: time.Second, LeaderEpoch: types.NoLeaderEpoch, RequestVersion: 11})
+	res, err := part.Append(m.Node.Context(), raw, api.AppendRequest{Acks: acks, Timeout: time.Second, LeaderEpoch: types.NoLeaderEpoch, RequestVersion: 11, Connection: connection})
 	if err == nil && m.Node.HasHungUp() {
 		err = ErrHungUp
 	}

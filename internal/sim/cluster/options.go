@@ -10,6 +10,8 @@ import (
 
 // Options are one run's features and fault rates in the system of brokers.
 type Options struct {
+	// TxnsMove has mirrors read their source's transaction state, for producers that follow promotions.
+	TxnsMove                              bool
 	Brokers, Partitions, Replicas, MinISR int
 	Producers, Consumers                  int           // of each partition; every third producer has acks=1
 	Length                                time.Duration // of the phase with faults, virtual

@@ -39,6 +39,8 @@ type TxnWorld struct {
 	succeed func(id *TxnID)
 	// Attempted, if not nil, is told of each batch that comes to a broker.
 	Attempted func(m *Machine, p int32, raw []byte)
+	// route is nil unless running clients move between clusters.
+	route TxnRoute
 }
 
 // TxnObserver hears what clients of transactions do and are told.
@@ -77,7 +79,8 @@ type TxnClient struct {
 	coordinator types.BrokerID // as it believes; 0: it must look
 	ProducerID  types.ProducerID
 	Epoch       int16
-	renew       bool // it doesn't know what became of a batch: it needs a new epoch (KIP-360)
+	Run         *TransactionRun // the newest
+	renew       bool            // it doesn't know what became of a batch: it needs a new epoch (KIP-360)
 	sequences   map[int32]int32
 	leaders     map[int32]types.BrokerID
 	sleeps      time.Duration // before its next step
@@ -189,7 +192,7 @@ func (x *TxnClient) live() {
 		} else {
 			x.transact()
 		}
-		if x.refused {
+		if x.refused && x.World.route == nil {
 			x.Stop("its records are refused here")
 		}
 		x.pause(20*time.Millisecond, 300*time.Millisecond)
@@ -233,11 +236,14 @@ func (x *TxnClient) Stop(why string) {
 // ask sends a request to the coordinator. The answer's code is a repeatable one where
 // there is no answer.
 func (x *TxnClient) ask(req kmsg.Request, code func(kmsg.Response) int16, said func(*Machine, kmsg.Response)) (kmsg.Response, wire.ErrCode) {
-	if x.coordinator == 0 && !x.look() {
+	if x.follow(); x.coordinator == 0 && !x.look() {
 		return nil, wire.ErrCoordinatorNotAvailable
 	}
 	resp, err := x.World.request(sending{from: x.Who(), to: x.World.Cluster.Machine(x.coordinator), req: req, timeout: workload.ClientTimeout, onTime: !x.ID.Bumps}, func(m *Machine, r kmsg.Response) {
 		x.World.ear.Answers(m, x.ID, wire.ErrCode(code(r)))
+		if route := x.World.route; route != nil {
+			route.Responded(m, x, req, r)
+		}
 		if said != nil {
 			said(m, r)
 		}
@@ -308,6 +314,7 @@ func (x *TxnClient) goOn(pid int64, epoch int16) {
 func (x *TxnClient) transact() {
 	d := x.dice()
 	t := x.World.ear.Begins(x)
+	x.Run = t
 	parts := d.Perm(x.World.Cluster.Options.Partitions)[:1+d.IntN(x.World.Cluster.Options.Partitions)]
 	good, opened := true, false
 	for _, p := range parts {
@@ -433,7 +440,7 @@ func (x *TxnClient) batchOf(t *TransactionRun, p int32) (*kmsg.ProduceRequest, i
 }
 
 func (x *TxnClient) sendBatch(t *TransactionRun, p int32, req *kmsg.ProduceRequest) wire.ErrCode {
-	if x.leaders[p] == 0 {
+	if x.follow(); x.leaders[p] == 0 {
 		x.leaders[p], _ = x.World.Cluster.leader(x.World.topicID(), int(p), x.dice(), 0)
 	}
 	resp, err := x.World.request(sending{from: x.Who(), to: x.World.Cluster.Machine(x.leaders[p]), req: req, timeout: workload.ClientTimeout, comes: x.World.coming(p, req)}, func(m *Machine, r kmsg.Response) {
@@ -475,6 +482,11 @@ func (x *TxnClient) end(t *TransactionRun, commit bool) {
 			}
 		})
 		switch {
+		case code == wire.None && commit && x.losesResponse():
+		case commit && x.World.route != nil && IsAbortable(code):
+			x.end(t, false)
+			x.renew = x.renew || !x.ID.Bumps
+			return
 		case code == wire.None:
 			x.ended(resp.(*kmsg.EndTxnResponse), commit)
 			return

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
+	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -20,6 +21,9 @@ import (
 type mutation struct {
 	rules broker.MirrorRules
 	log   log.Rules
+	txns  transactions.Rules
+	// gapsAtOnce is the node's rule GapsAtOnce.
+	gapsAtOnce bool
 	// noVault and vaultLate (R1): nothing is kept, or after the cut.
 	noVault, vaultLate bool
 	// change, if not nil, changes a transaction on its way to a cluster's store.

@@ -43,6 +43,8 @@ type Options struct {
 	// and TxnThinks are theirs, as in ClusterOptions.
 	TxnIDs                int
 	TxnTimeout, TxnThinks time.Duration
+	// Adoption has running producers follow each promotion.
+	Adoption bool
 	// GroupSync is mirror.group.sync.ms; 0: a second.
 	GroupSync time.Duration
 	// PlainFailovers makes a failover at a consistent cut one at the log ends: a mutation.
@@ -102,6 +104,8 @@ var mirrorsProfiles = map[string]func(*Options){
 		o.TxnIDs, o.TxnTimeout, o.TxnThinks = 3, 4*time.Second, 500*time.Millisecond
 		o.Rates = map[string]float64{"write": 20, "commit": 5, "mirror": 12, "failback": 8, "switchover": 10, "switchover-dies": 5, "txn-dies": 6, "resume": 1, "cut-wan": 3, "cut-link": 2, "crash": 0.5, "crash-leader": 1, "hold-watch": 1, "elect-preferred": 2}
 	},
+	// mirrors-adopt has producers that keep running through failovers and switchovers.
+	"mirrors-adopt": adoptions,
 	// mirrors-kip1279 are two clusters that know each other by KIP-1279 alone.
 	"mirrors-kip1279": func(o *Options) {
 		o.KIP1279, o.Sites, o.Kafka = true, 2, false
@@ -152,7 +156,7 @@ func (o *Options) clusterOptions() *cluster.Options {
 		SlowWatch: o.SlowWatch, TxnFault: o.TxnFault, Drift: 0.005, Lease: o.Lease, LagMax: o.LagMax, RestartMost: o.RestartMost,
 		FlushEvery: o.FlushEvery, Unclean: o.Unclean, Compacted: o.Compacted, SegmentBytes: int32(o.SegmentBytes), FetchBytes: max(o.FetchBytes, 1),
 		PowerLoss: o.PowerLoss, KeepBlock: o.KeepBlock, KeepEntry: o.KeepEntry, Buggify: o.Buggify, Rates: map[string]float64{},
-		Txns: o.TxnIDs, TxnTimeout: o.TxnTimeout, TxnThinks: o.TxnThinks, TxnTries: 3,
+		Txns: o.TxnIDs, TxnTimeout: o.TxnTimeout, TxnThinks: o.TxnThinks, TxnTries: 3, TxnsMove: o.Adoption,
 	}
 }
 

@@ -80,6 +80,7 @@ func init() {
 		{Name: "oversleep-office", Rate: 0, Do: (*world).oversleepOffice}, // of profiles that name it
 		{Name: "switchover-dies", Rate: 0, Do: (*world).switchoverDies},
 		{Name: "txn-dies", Rate: 0, Do: (*world).txnDies},
+		{Name: "txn-replaced", Rate: 0, Do: (*world).txnReplaced},
 	}
 }
 

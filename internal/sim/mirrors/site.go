@@ -25,7 +25,7 @@ func (w *world) addSite(number int) {
 	name, m := siteNames[number:number+1], w.mutation
 	c := &site{w: w}
 	c.Cluster = cluster.New(w.k, w.net, w.o.clusterOptions(),
-		&cluster.Mutation{Rules: broker.VirtualRules{Mirrors: m.rules, Log: m.log}, Change: m.change, NoVault: m.noVault, VaultLate: m.vaultLate},
+		&cluster.Mutation{Rules: broker.VirtualRules{Mirrors: m.rules, Log: m.log, Txns: m.txns, GapsAtOnce: m.gapsAtOnce}, Change: m.change, NoVault: m.noVault, VaultLate: m.vaultLate},
 		cluster.Site{ID: "cluster-" + name, Prefix: name + " ", Number: number, Host: c})
 	c.judge = newSiteJudge(w.check, c)
 	w.sites = append(w.sites, c)

@@ -146,6 +146,7 @@ func (x *crossings) Hears(types.ProducerID, int16) {}
 // Acknowledged implements cluster.TxnObserver.
 func (x *crossings) Acknowledged(m *cluster.Machine, t *cluster.TransactionRun, p int32, base types.Offset, raw []byte) {
 	m.Cluster.Observer().Acked(m, meta.PartitionID{Topic: m.Cluster.TopicID(), Number: p}, base, raw)
+	x.w.adoption.acknowledged(m, t)
 	if _, ok := t.Acked[p]; !ok {
 		t.Acked[p] = base
 	}
@@ -177,9 +178,9 @@ func (x *crossings) Delivered(r *cluster.StableReader, _ *batch.Header, raw []by
 }
 
 // isLossy reports whether an unclean election has taken something: half of a
-// transaction, perhaps, or what its coordinator knew.
+// transaction, perhaps, or what its coordinator knew. So may a failover.
 func (x *crossings) isLossy() bool {
-	return slices.ContainsFunc(x.w.sites, func(c *site) bool { return len(c.judge.uncleanly) > 0 })
+	return x.w.verbs["failover"] > 0 || slices.ContainsFunc(x.w.sites, func(c *site) bool { return len(c.judge.uncleanly) > 0 })
 }
 
 // isOrdered takes note of a start that a switchover is ordered to promote.
@@ -245,6 +246,7 @@ func (s *siteJudge) crossed(id meta.PartitionID, old, rec *meta.PartitionRecord)
 		return
 	}
 	start := rec.Promotions[len(rec.Promotions)-1].StartID
+	s.a.w.adoption.promoted(s.c, start)
 	if _, known := x.first[start]; !known {
 		x.first[start] = x.w.k.Now
 	}

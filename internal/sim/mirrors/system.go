@@ -16,7 +16,7 @@ func (System) Profiles() []string { return slices.Sorted(maps.Keys(mirrorsProfil
 
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
-	return append(append(mirrorsMutations(), rangeMutation()), drillMutations()...)
+	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation()}, drillMutations(), adoptionMutations())
 }
 
 // Build draws a run's options and plan and creates its world.
@@ -42,6 +42,8 @@ func (System) Probes(profile string) []string {
 	switch profile {
 	case "mirrors-drills":
 		return knownDrillProbes
+	case "mirrors-adopt":
+		return knownAdoptionProbes
 	case "mirrors-txn":
 		return knownCutProbes
 	case "mirrors-switch-txn":

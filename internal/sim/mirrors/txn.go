@@ -239,7 +239,7 @@ func (w *world) failoverConsistent(d kernel.Dice) string {
 // cutConsistently takes back what a cluster promised of records above a consistent cut,
 // and has the promotion judged once all of its mirror's partitions are promoted.
 func (s *siteJudge) cutConsistently(id meta.PartitionID, old, rec *meta.PartitionRecord) {
-	if s.a.w.authors == nil || len(rec.Promotions) <= len(old.Promotions) {
+	if s.a.w.authors == nil && s.a.w.adoption == nil || len(rec.Promotions) <= len(old.Promotions) {
 		return
 	}
 	made := rec.Promotions[len(rec.Promotions)-1]
@@ -247,7 +247,9 @@ func (s *siteJudge) cutConsistently(id meta.PartitionID, old, rec *meta.Partitio
 		s.a.w.k.Probe("promotion: at a consistent cut below the log end")
 		maps.DeleteFunc(s.promised[id], func(g *grain, _ bool) bool { return g.next > made.LogEnd })
 	}
-	s.a.w.k.After(0, "look at the promotion", func() { s.wholeAt(id.Topic, made.StartID) })
+	if s.a.w.authors != nil {
+		s.a.w.k.After(0, "look at the promotion", func() { s.wholeAt(id.Topic, made.StartID) })
+	}
 }
 
 // isAboveCut reports whether a consistent cut gave a batch up: it lies above the cut and is older than the promotion.

@@ -30,6 +30,8 @@ type world struct {
 	authors  *authors // of transactions; nil: there are none
 	// crossings are transactions with coordinators at all clusters; nil: there are none.
 	crossings *crossings
+	// adoption is nil unless running producers follow promotions.
+	adoption *adoption
 
 	pids     types.ProducerID
 	healed   bool
@@ -62,6 +64,7 @@ func newMirrors(seed uint64, o *Options, m *mutation, s *kernel.Story) *world {
 	w.check.watchGroups()
 	w.beginAuthors()
 	w.beginCrossings()
+	w.beginAdoption()
 	return w
 }
 

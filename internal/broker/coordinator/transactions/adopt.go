@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"errors"
 
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
@@ -10,8 +11,13 @@ import (
 	"tidemark/internal/core/types"
 )
 
+// ErrNotPromoted means that a producer's source is still being mirrored.
+var ErrNotPromoted = errors.New("the mirror is not promoted")
+
 // Sources knows the producers of the clusters that this one mirrors.
 type Sources interface {
+	// PromotedAt returns the time of the latest promotion, or NoTimestamp.
+	PromotedAt() types.Millis
 	// Claim returns the zero claim if no mirror can have brought the producer, and an error if
 	// that cannot be determined yet.
 	Claim(ctx context.Context, p adoption.Producer) (transaction.Claim, error)
@@ -19,32 +25,38 @@ type Sources interface {
 	Rejected(p adoption.Producer, c transaction.Claim)
 }
 
-// adopt handles a request if its producer id comes from a mirror's source. ev.Timeout is an InitProducerId's.
+// adopt handles a request if its producer id comes from a mirror's source, or is this cluster's own
+// but was replaced there. ev.Timeout is an InitProducerId's.
 func (c *Coordinator) adopt(ctx context.Context, ev transaction.Adopt, bumps bool) (r transaction.EndResponse, handled bool) {
-	image := c.o.Image()
-	if !adoption.IsForeign(image, ev.ProducerID) || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
+	image, sources := c.o.Image(), c.o.Sources()
+	if sources == nil || ev.ProducerID < 0 || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
 		return r, false
 	}
-	sources := c.o.Sources()
-	if sources == nil {
+	foreign, promotedAt := adoption.IsForeign(image, ev.ProducerID), sources.PromotedAt()
+	if !foreign && promotedAt == types.NoTimestamp {
 		return r, false
 	}
 	failed := func(code errcode.Code) (transaction.EndResponse, bool) {
 		return transaction.EndResponse{Code: code, ProducerID: types.NoProducer, Epoch: transaction.NoEpoch}, true
 	}
-	l, own, told := c.home(ev.ID), false, false
+	l, own, told, activeAt := c.home(ev.ID), false, false, types.NoTimestamp
 	if code := l.look(ctx, func(_ types.Millis, t *transaction.Table) {
-		own, told = t.Owns(ev.ID, ev.ProducerID), t.ToldToAbort(ev.ID, ev.ProducerID, ev.Epoch)
+		own, activeAt = t.Owns(ev.ID, ev.ProducerID)
+		told = t.ToldToAbort(ev.ID, ev.ProducerID, ev.Epoch)
 	}); code != errcode.None {
 		return failed(code)
 	}
-	if own {
+	if own && activeAt >= promotedAt || !own && !foreign {
 		return r, false
 	}
 	p := adoption.Producer{TransactionalID: ev.ID, ProducerID: ev.ProducerID, Epoch: ev.Epoch, Bumps: bumps}
-	p.Ending = ev.Intent == transaction.ToCommit || ev.Intent == transaction.ToAbort && !told
+	p.Ending = !own && (ev.Intent == transaction.ToCommit || ev.Intent == transaction.ToAbort && !told)
 	claim, err := sources.Claim(ctx, p)
 	switch {
+	case own && claim.Replaces(activeAt):
+		return failed(errcode.ProducerFenced)
+	case own && (err == nil || errors.Is(err, ErrNotPromoted)):
+		return r, false
 	case err != nil:
 		c.o.Logger.Debug("cannot adopt a producer yet", "transactionalId", ev.ID, "producerId", ev.ProducerID, "err", err)
 		return failed(errcode.CoordinatorLoadInProgress)

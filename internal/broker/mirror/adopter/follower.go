@@ -35,6 +35,8 @@ const (
 	deniedRetry   = 10 * time.Second
 	// staleAfter is how long a readable source may fail to be read before that is reported.
 	staleAfter = 30 * time.Second
+	// absentSlowdown lengthens the interval while the source has no state topic.
+	absentSlowdown = 4
 	// bulkBytes is the response size from which the reader waits for the mirror's throttle.
 	bulkBytes = 256 << 10
 )
@@ -42,13 +44,16 @@ const (
 var (
 	errOff     = errors.New("mirror.transaction.sample.ms turns reading the source's " + transactions.StateTopic + " off")
 	errLoading = errors.New("this node has not finished reading the source's " + transactions.StateTopic)
+	errHidden  = errors.New("the source has transactions but does not show " + transactions.StateTopic)
 	errLevel   = fmt.Errorf("the cluster's %s is below %d", meta.FeatureMetadata, meta.LevelRepair)
 )
 
 // Follower keeps one mirror's view of the source's transactional ids on this node.
 type Follower struct {
-	link   *host.Link
-	loaded chan struct{} // closed once the checkpoint has been tried
+	link *host.Link
+	// hasTransactions reports whether a transaction is open in a copy on this node.
+	hasTransactions func() bool
+	loaded          chan struct{} // closed once the checkpoint has been tried
 
 	mu sync.Mutex
 	// guards the following, which only the loop changes
@@ -66,11 +71,13 @@ type generation struct {
 	savedAt, readAt time.Time
 	readErr         error
 	checkpointErr   error
+	// transactional is set once a mirrored transaction was seen while the source showed no state topic.
+	transactional bool
 }
 
 // NewFollower returns a follower that reads nothing until it is started.
-func NewFollower(link *host.Link) *Follower {
-	return &Follower{link: link, loaded: make(chan struct{})}
+func NewFollower(link *host.Link, hasTransactions func() bool) *Follower {
+	return &Follower{link: link, hasTransactions: hasTransactions, loaded: make(chan struct{})}
 }
 
 // Start follows the source until the link closes, if the node has a directory for checkpoints.
@@ -170,7 +177,7 @@ func (f *Follower) set(g *generation, reading bool) {
 
 // step reads what is due, and returns the time until the next step.
 func (f *Follower) step() time.Duration {
-	g, ctx := f.generation, f.link.Ctx
+	g := f.generation
 	if g == nil {
 		return idlePoll
 	}
@@ -184,6 +191,14 @@ func (f *Follower) step() time.Duration {
 	case !f.link.IsRunning() || f.link.SourceLoss() != nil:
 		return idlePoll
 	}
+	return f.read(g)
+}
+
+// read polls the source, and returns the time until the next poll.
+func (f *Follower) read(g *generation) time.Duration {
+	ctx := f.link.Ctx
+	// Before the poll, because a source creates the topic ahead of its first transaction.
+	g.transactional = g.transactional || !g.reader.HasTopic() && f.hasTransactions()
 	atEnd, err := g.reader.Poll(ctx)
 	if err != nil {
 		g.readErr = err
@@ -198,7 +213,13 @@ func (f *Follower) step() time.Duration {
 		return time.Millisecond
 	}
 	g.readAt, g.readErr = clock.Now(ctx), nil
-	return min(mirrorconfig.Duration(f.link.Settings().TransactionSampleMs), staleAfter/2)
+	interval := mirrorconfig.Duration(f.link.Settings().TransactionSampleMs)
+	if !g.reader.HasTopic() {
+		if interval *= absentSlowdown; g.transactional {
+			g.readErr = errHidden
+		}
+	}
+	return min(interval, staleAfter/2)
 }
 
 // finish reads a source that has been switched over once more. A failover contacts it no further.
@@ -233,7 +254,7 @@ func (f *Follower) note() {
 	case why != nil:
 	case g == nil:
 		why = errLoading
-	case errors.Is(g.readErr, txnlog.ErrDenied), g.readAt.IsZero(), clock.Since(f.link.Ctx, g.readAt) > staleAfter:
+	case errors.Is(g.readErr, txnlog.ErrDenied), errors.Is(g.readErr, errHidden), g.readAt.IsZero(), clock.Since(f.link.Ctx, g.readAt) > staleAfter:
 		why = g.readErr
 	}
 	switch {

@@ -7,8 +7,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
+	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
@@ -43,21 +45,49 @@ type Deps struct {
 	ProducerExpiration types.Millis
 }
 
-// Service implements transactions.Sources. It keeps no state.
-type Service struct{ d Deps }
+// Service implements transactions.Sources.
+type Service struct {
+	d      Deps
+	cached atomic.Pointer[promotions]
+}
+
+// promotions are those of one image.
+type promotions struct {
+	image *meta.Image
+	all   []adoption.Promotion
+}
+
+func (s *Service) promotions() *promotions {
+	p, image := s.cached.Load(), s.d.Node.Image()
+	if p == nil || p.image != image {
+		p = &promotions{image, adoption.Promotions(image)}
+		s.cached.Store(p)
+	}
+	return p
+}
+
+// PromotedAt returns when the mirror that was promoted last got its first writable partition.
+func (s *Service) PromotedAt() types.Millis {
+	at := types.NoTimestamp
+	for _, p := range s.promotions().all {
+		if p.Promoted > 0 {
+			at = max(at, p.At)
+		}
+	}
+	return at
+}
 
 // New returns the service and registers its operation with d.Peers.
 func New(d Deps) *Service {
-	s := &Service{d}
+	s := &Service{d: d}
 	d.Peers.Handle(opProducer, s.reportHere)
 	return s
 }
 
 // Claim asks all brokers about a producer.
 func (s *Service) Claim(ctx context.Context, p adoption.Producer) (transaction.Claim, error) {
-	image := s.d.Node.Image()
-	promotions := adoption.Promotions(image)
-	if len(promotions) == 0 {
+	promoted := s.promotions()
+	if len(promoted.all) == 0 {
 		return transaction.Claim{}, nil
 	}
 	outcomes, err := s.d.Peers.Everywhere(ctx, opProducer, peer.Request{Producer: &p}, askTimeout)
@@ -70,9 +100,9 @@ func (s *Service) Claim(ctx context.Context, p adoption.Producer) (transaction.C
 			reports = append(reports, *o.Producer)
 		}
 	}
-	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: image, Promotions: promotions, Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration}, reports)
+	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: promoted.image, Promotions: promoted.all, Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration}, reports)
 	if evidence == nil {
-		return transaction.Claim{}, fmt.Errorf("mirror %s is not promoted", mirror)
+		return transaction.Claim{}, fmt.Errorf("%s: %w", mirror, transactions.ErrNotPromoted)
 	}
 	return adoption.Decide(p, evidence), nil
 }

@@ -27,10 +27,11 @@ func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord
 	if state, lastOffset, known := lg.Producer(p.ProducerID); known && state.Epoch >= p.Epoch {
 		t := adoption.Trace{TopicPartition: l.Name, Epoch: state.Epoch, HasRecords: state.LastSequence != txn.NoSequence, Ending: adoption.Unreadable}
 		if made != nil {
-			var err error
-			if t.Ending, err = lastEnding(lg, state, lastOffset, made.LogEnd); err != nil {
+			ending, at, err := lastEnding(lg, state, lastOffset, made.LogEnd)
+			if err != nil {
 				return
 			}
+			t.Ending, t.Inherited = ending, at >= 0 && at < sourceStart(rec, made)
 		}
 		r.Traces = append(r.Traces, t)
 	}
@@ -39,32 +40,42 @@ func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord
 	}
 }
 
-// lastEnding finds a producer's last marker. Its state has that marker's timestamp, because a
+// sourceStart returns the offset from which the promotion's source was the partition's primary.
+func sourceStart(rec *meta.PartitionRecord, made *meta.PromotionRecord) (start types.Offset) {
+	for _, timeline := range rec.Timelines {
+		if timeline.FirstEpoch < made.PromotedEpoch {
+			start = timeline.FirstOffset
+		}
+	}
+	return start
+}
+
+// lastEnding finds a producer's last marker and its offset. Its state has that marker's timestamp, because a
 // promotion leaves no transaction open and the producer id never writes afterwards.
-func lastEnding(l *log.Log, state txn.Producer, lastOffset, promotedAt types.Offset) (adoption.Ending, error) {
+func lastEnding(l *log.Log, state txn.Producer, lastOffset, promotedAt types.Offset) (adoption.Ending, types.Offset, error) {
 	view := l.View()
 	if view.HighWatermark < promotedAt || state.TxnFirstOffset >= 0 {
-		return adoption.Unreplicated, nil
+		return adoption.Unreplicated, types.NoOffset, nil
 	}
 	first, found, err := l.OffsetForTimestamp(state.LastTimestamp, view.LogEnd)
 	if err != nil || !found {
-		return adoption.Unreadable, err
+		return adoption.Unreadable, types.NoOffset, err
 	}
 	for at, scanned := max(first.Offset, lastOffset+1), 0; at < view.LogEnd && scanned < maxScanBytes; {
 		raw, err := logread.Read(l, at, view.LogEnd, readBytes)
 		if err != nil || len(raw) == 0 {
-			return adoption.Unreadable, err
+			return adoption.Unreadable, types.NoOffset, err
 		}
 		scanned += len(raw)
 		for it := batch.Iterate(raw); it.Next(); {
 			h := &it.Header
 			at = h.NextOffset()
 			if h.IsControl() && h.ProducerID == state.ID && h.ProducerEpoch == state.Epoch && h.MaxTimestamp == state.LastTimestamp {
-				return endingOf(it.Raw, h.BaseOffset >= promotedAt), nil
+				return endingOf(it.Raw, h.BaseOffset >= promotedAt), h.BaseOffset, nil
 			}
 		}
 	}
-	return adoption.Unreadable, nil
+	return adoption.Unreadable, types.NoOffset, nil
 }
 
 func endingOf(marker []byte, afterPromotion bool) adoption.Ending {

@@ -51,7 +51,9 @@ func (h *History) Start() {
 }
 
 // supported is false in the simulator, whose sources have no offsets topic.
-func (h *History) supported() bool { return h.link.HistoryDir != "" && h.link.Client != nil }
+func (h *History) supported() bool {
+	return h.link.HistoryDir != "" && h.link.Connect == nil && h.link.Client != nil
+}
 
 // Enabled reports whether this node keeps a history for the mirror.
 func (h *History) Enabled() bool {

@@ -96,6 +96,9 @@ func (r *Reader) Counts() (ids, skipped int) {
 	return len(r.Instances), r.Skipped
 }
 
+// HasTopic reports whether the last Poll found the state topic.
+func (r *Reader) HasTopic() bool { return len(r.topic.Partitions) > 0 }
+
 // Poll fetches once from each leader, and reports whether that reached the end of the topic.
 func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
 	if len(r.topic.Partitions) == 0 {

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/wire"
+)
+
+// TxnRoute leads running transactional clients to the primary cluster, and sees what they are told.
+type TxnRoute interface {
+	// Primary returns nil before the first promotion.
+	Primary() *TxnWorld
+	// Responded is called for each response of a coordinator.
+	Responded(m *Machine, x *TxnClient, req kmsg.Request, resp kmsg.Response)
+}
+
+// RouteTxns lets clients move between the worlds, none of which may have started one.
+func RouteTxns(worlds []*TxnWorld, route TxnRoute) {
+	for _, w := range worlds {
+		w.route, w.p = route, worlds[0].p
+	}
+}
+
+// follow moves the client to the primary, sooner or later.
+func (x *TxnClient) follow() {
+	if x.World.route == nil {
+		return
+	}
+	if to := x.World.route.Primary(); to != nil && to != x.World && to.Begun && x.dice().Chance(0.7) {
+		x.World.k.Note(x.Who(), "moves to %s", to.Cluster.ID)
+		x.World, x.coordinator, x.leaders = to, 0, map[int32]types.BrokerID{}
+	}
+}
+
+// losesResponse sometimes has the client miss a response, and retry much later.
+func (x *TxnClient) losesResponse() bool {
+	if x.World.route == nil || x.World.Cluster.healed || !x.dice().Chance(0.3) {
+		return false
+	}
+	x.Sleep(x.dice().Between(time.Second, 8*time.Second))
+	return true
+}
+
+// Sleep suspends the client before its next step.
+func (x *TxnClient) Sleep(d time.Duration) { x.sleeps = d }
+
+// IsAbortable reports whether a coordinator's code tells a client to abort and repeat its transaction.
+func IsAbortable(code wire.ErrCode) bool {
+	return code == wire.ErrUnknownProducerID || code == wire.ErrTransactionAbortable
+}
