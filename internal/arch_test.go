@@ -113,7 +113,7 @@ var mirrorLayers = [][]string{
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "metasync", "groupsync", "verify", "preview"},
 	{"adopter", "exactlyonce", "readiness"},
-	{"failover", "failback", "switchover", "drill", "kafkareturn"},
+	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals"},
 	{"."},
 }
 

@@ -63,7 +63,7 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 	f("nope", "group", "reset-offsets", "nope", "--to", "earliest")
 	f("there is no user nope", "user", "remove", "nope")
 	f("No authorizer is configured", "acl", "remove", "--topic", "nope")
-	for _, verb := range []string{"delete", "abandon", "accept-gap", "failover", "failback", "switchover", "return", "unfence", "route", "drop-kept", "accept-removals"} {
+	for _, verb := range []string{"delete", "abandon", "accept-gap", "failover", "failback", "switchover", "return", "fence", "unfence", "route", "drop-kept", "accept-removals"} {
 		f("nope", "mirror", verb, "nope")
 	}
 	f("nope", "mirror", "failback", "nope", "--plan", "p")

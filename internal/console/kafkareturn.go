@@ -15,6 +15,8 @@ func (s *Server) returnRoutes() []route {
 		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, returnStatus)},
 		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
 		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*kafkareturn.Service).SaveTail)},
+		{"GET", "/api/v1/mirrors/{name}/clients", s.mirrorClients},
+		{"POST", "/api/v1/mirrors/{name}/fence", returnHandler(s, fence)},
 		{"POST", "/api/v1/mirrors/{name}/unfence", returnHandler(s, unfence)},
 	}
 }

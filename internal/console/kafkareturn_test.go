@@ -1,6 +1,8 @@
 package console
 
 import (
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
@@ -18,6 +20,10 @@ func (*fakeMirrors) Returns() *kafkareturn.Service {
 	return kafkareturn.New(env, peer.NewRouter(env), nil, nil)
 }
 
+func (*fakeMirrors) Arrivals() *arrivals.Service {
+	return arrivals.New(arrivals.Deps{Node: withoutMirrors{}, Peers: peer.NewRouter(nil)})
+}
+
 var returnSchemas = []any{
 	status.ReturnRequest{},
 	status.ReturnPlan{},
@@ -29,7 +35,14 @@ var returnSchemas = []any{
 	status.SavedTails{},
 	status.SavedTail{},
 	status.UnfenceRequest{},
-	status.ReturnWait{}, status.ClientRestart{},
+	status.ReturnWait{},
+	status.ClientRestart{},
+	status.Arrivals{},
+	status.GroupArrival{},
+	status.ProducerArrival{},
+	status.SourceWrites{},
+	status.FenceRequest{},
+	clients.Client{},
 	meta.GroupEffect{},
 	meta.ReturnSetting{},
 	meta.OffsetShift{},

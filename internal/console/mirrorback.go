@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/kafkareturn"
 )
 
@@ -22,6 +23,7 @@ type Changes interface {
 	Drills
 	// Returns is the service that returns topics to Apache Kafka.
 	Returns() *kafkareturn.Service
+	Arrivals() *arrivals.Service
 }
 
 // Done is what a verb did, in words.

@@ -14,11 +14,20 @@ test('history and return with Apache Kafka', async (t) => {
   mirror('failover', 'standby', '--yes');
   write(source, 'tail\n');
   write(standby, 'c\nd\n');
+  kcat(standby, ['-G', '<b>late</b>', '-e', '-X', 'auto.offset.reset=earliest', 'orders']);
 
   const page = await openConsole(t, standby.url);
   await page.view('history?topic=orders&partition=0');
   await page.see('The logs diverge at offset 2');
   await page.getByTitle('Epoch 0: offsets 0–2').waitFor();
+
+  await page.view('clients');
+  await page.see('this cluster does not have them: orders');
+  await page.getByRole('table', { name: 'groups' }).getByText('<b>late</b>').waitFor();
+  await page.shot('clients');
+  await page.follow('Fence the source…');
+  await page.see('Stop writes to the promoted topics');
+  await perform(page, { preview: 'DENY Write', result: /rejects writes to orders/, shot: 'fence' });
 
   await page.view('operations?op=return');
   await page.push('Preview');

@@ -7,9 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,10 +18,6 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 )
-
-func TestReturnMovesClients(t *testing.T) {
-	runReturnCases(t, safetyCase{"moved", 3, returnCase.moved})
-}
 
 // keepReading polls until the test ends. It returns the latest record or marker of partition 0.
 func (r returnCase) keepReading(topic string, opts ...kgo.Opt) *atomic.Pointer[kgo.Record] {
@@ -94,7 +90,9 @@ func (r returnCase) moved() {
 	if end, _ := r.ends(r.here, topic).Lookup(topic, 0); end.Offset != 15 || end.LeaderEpoch < 65536 {
 		r.t.Errorf("--copy-only has affected clients: %+v", end)
 	}
-	r.goBack(0, "Running clients continue there", r.as("admin"))
+	if st := r.goBack(0, "Running clients continue there", r.as("admin")); strings.Contains(strings.Join(st.Message, " "), "did not fetch") {
+		r.t.Errorf("a running consumer was not prepared: %v", st.Message)
+	}
 
 	if rec := alone.Load(); rec.Offset != 15 || !rec.Attrs.IsControl() || rec.LeaderEpoch != -1 {
 		r.t.Errorf("the consumer without a group has not read a marker without an epoch: %+v", rec)

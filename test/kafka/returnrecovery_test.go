@@ -21,7 +21,8 @@ import (
 )
 
 func TestReturnReportsWhatItChanges(t *testing.T) {
-	runReturnCases(t, safetyCase{"tails", 3, returnCase.tails}, safetyCase{"permissions", 1, returnCase.permissions})
+	runReturnCases(t, safetyCase{"tails", 3, returnCase.tails}, safetyCase{"permissions", 1, returnCase.permissions},
+		safetyCase{"moved", 1, returnCase.moved}, safetyCase{"arrivals", 3, returnCase.arrivals})
 }
 
 // entries lists the vault entries of all nodes, as topic and cause by whether they are replayed.

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/broker/mirror/switchover"
@@ -109,3 +110,6 @@ func (m *Mirrors) LastVerify(name string) (status.VerifyReport, error) {
 
 // Returns is the service that returns topics to Apache Kafka.
 func (m *Mirrors) Returns() *kafkareturn.Service { return m.returns }
+
+// Arrivals reports which clients have moved here.
+func (m *Mirrors) Arrivals() *arrivals.Service { return m.arrivals }

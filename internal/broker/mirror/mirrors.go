@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"tidemark/internal/broker/mirror/adopter"
+	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/drill"
 	"tidemark/internal/broker/mirror/failback"
@@ -32,6 +33,7 @@ type Mirrors struct {
 	failbacks   *failback.Service
 	switchovers *switchover.Service
 	drills      *drill.Service
+	arrivals    *arrivals.Service
 	returns     *kafkareturn.Service
 	producers   *adopter.Service
 	routes      *route.Service

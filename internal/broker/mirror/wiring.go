@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/drill"
 	"tidemark/internal/broker/mirror/failback"
@@ -36,6 +37,9 @@ func assemble(env *host.Env) *Mirrors {
 	m.producers = m.newProducers()
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes)
 	registerRouteChecks(env, peers, m.routes)
+	m.arrivals = arrivals.New(arrivals.Deps{
+		Node: env.Node, Peers: peers, Groups: env.GroupTable, Clients: env.Clients, LedHere: env.LedHere, Dial: env.DialWriter, TransactionalIDs: m.producers.TransactionalIDs,
+	})
 	groupsync.Register(env, peers, m.groupsOf)
 	peers.Handle(peer.OpState, m.stateHere)
 	peers.Handle(peer.OpGap, m.acceptGapHere)

@@ -25,7 +25,9 @@ type MirrorCmd struct {
 	Switchover mirrorSwitchoverCmd `cmd:"" help:"Take over without data loss: fence the source, catch up and promote."`
 	Return     mirrorReturnCmd     `cmd:"" help:"Copy new records and group offsets back to Apache Kafka, and become its standby again."`
 	SaveTail   mirrorSaveTailCmd   `cmd:"" name:"save-tail" help:"After a failover, save the records that only Apache Kafka has in the vault."`
-	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence that a switchover left on Apache Kafka."`
+	Clients    mirrorClientsCmd    `cmd:"" help:"Show which groups and producers have arrived here, and which still use the source."`
+	Fence      mirrorFenceCmd      `cmd:"" help:"After a failover, stop writes to the promoted topics at Apache Kafka with ACLs."`
+	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence from Apache Kafka."`
 	Route      mirrorRouteCmd      `cmd:"" help:"Run the route hook again, to move the source's broker addresses to the primary."`
 	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
 	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`

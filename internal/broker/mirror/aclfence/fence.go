@@ -67,7 +67,11 @@ func Set(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, f *meta.Sou
 	if err != nil {
 		return err
 	}
-	admin, err := dial(env, rec, f.ClientConfig)
+	return applyAs(ctx, env, rec, f.ClientConfig, f)
+}
+
+func applyAs(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string, f *meta.SourceFence) error {
+	admin, err := dial(env, rec, props)
 	if err != nil {
 		return err
 	}

@@ -107,6 +107,20 @@ func (s *Service) Claim(ctx context.Context, p adoption.Producer) (transaction.C
 	return adoption.Decide(p, evidence), nil
 }
 
+// TransactionalIDs returns those of a mirror's source by producer id, as far as this node knows them.
+func (s *Service) TransactionalIDs(mirror string) map[types.ProducerID]string {
+	f := s.d.Follower(mirror)
+	if f == nil {
+		return nil
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.generation == nil {
+		return nil
+	}
+	return f.generation.reader.Names()
+}
+
 // Rejected records that a producer got a fatal error.
 func (s *Service) Rejected(p adoption.Producer, c transaction.Claim) {
 	e := status.Event{At: s.d.Node.Now(), Kind: eventlog.TransactionInDoubt, Partition: -1, From: types.NoOffset, To: types.NoOffset}

@@ -226,7 +226,23 @@ func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort
 	return svc.statusHere(name)
 }
 
-// Unfence removes the ACL fence that a switchover left at Kafka.
+// Fence denies writes at Kafka to the topics that have been promoted here.
+func (svc *Service) Fence(ctx context.Context, name string, r status.FenceRequest) ([]string, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return nil, err
+	}
+	var topics []string
+	image := svc.env.Node.Image()
+	for t := range image.TopicsByName() {
+		if p, _ := image.Partition(t.ID, 0); p != nil && p.Writable && p.Mirror != nil && p.Mirror.Name == name {
+			topics = append(topics, t.Record.Name)
+		}
+	}
+	return aclfence.Impose(ctx, svc.env, rec, topics, r)
+}
+
+// Unfence removes the ACL fence from Kafka.
 func (svc *Service) Unfence(ctx context.Context, name string, r status.UnfenceRequest) ([]string, error) {
 	rec, err := svc.mirror(name)
 	if err != nil {

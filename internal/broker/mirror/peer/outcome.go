@@ -45,6 +45,8 @@ type Outcome struct {
 	Switchover *status.SwitchoverStatus `json:"switchover,omitempty"`
 	// Producer is what the responding broker knows about a producer through one mirror.
 	Producer *adoption.Report `json:"producer,omitempty"`
+	// Arrivals is the result of the operation of package arrivals.
+	Arrivals json.RawMessage `json:"arrivals,omitempty"`
 	// Return is the result of an operation of package kafkareturn.
 	Return json.RawMessage `json:"return,omitempty"`
 }

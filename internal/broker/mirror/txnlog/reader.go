@@ -89,6 +89,17 @@ func (r *Reader) Instance(id string) (in *adoption.Instance, final bool) {
 	return r.Instances[id], r.Final
 }
 
+// Names returns the transactional ids by their present producer ids.
+func (r *Reader) Names() map[types.ProducerID]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	names := make(map[types.ProducerID]string, len(r.Instances))
+	for id, in := range r.Instances {
+		names[in.ProducerID] = id
+	}
+	return names
+}
+
 // Counts returns the number of transactional ids and of skipped records.
 func (r *Reader) Counts() (ids, skipped int) {
 	r.mu.Lock()

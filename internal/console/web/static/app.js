@@ -7,6 +7,7 @@ import { href, useRoute } from './route.js';
 import { Search } from './ui/search.js';
 import { badge, bound, button, card, el, focus, form, link, loaded, notice, page } from './ui/widgets.js';
 import { Brokers } from './views/brokers.js';
+import { Clients } from './views/clients.js';
 import { Entry } from './views/entry.js';
 import { Events } from './views/events.js';
 import { Group, Groups } from './views/groups.js';
@@ -24,6 +25,7 @@ import { Vault } from './views/vault.js';
 const sections = [
   { title: 'Overview', key: 'o', ofMirror: true, views: { overview: Overview } },
   { title: 'Partitions', key: 'p', ofMirror: true, views: { partitions: Partitions, history: History } },
+  { title: 'Clients', key: 'a', ofMirror: true, views: { clients: Clients } },
   { title: 'Operations', key: 'f', ofMirror: true, views: { operations: Operations } },
   { title: 'Brokers', key: 'b', views: { brokers: Brokers } },
   { title: 'Topics', key: 't', views: { topics: Topics, topic: Topic } },

@@ -54,6 +54,9 @@ function planDetails(plan) {
     table('settings', settings.filter((s) => s.before !== s.during || s.before !== s.after), 'No Kafka setting changes.', [
       ['Kafka setting', (s) => s.key], ['On', (s) => s.on], ['Now', (s) => s.before], ['During', (s) => s.during], ['After', (s) => s.after],
     ]),
+    plan.restarts && table('restarts', plan.restarts, '', [
+      ['Needs a restart', (c) => c.clientId], ['Host', (c) => c.host], ['Software', (c) => c.software ?? ''], ['Reason', (c) => c.reason],
+    ]),
     paragraphs(plan.message), plan.blockers?.map((text) => notice('warn', paragraphs([text]))),
   ];
 }
@@ -61,7 +64,7 @@ function planDetails(plan) {
 /** @param {string} mirror @returns {Operation} */
 export const returnToKafka = (mirror) => ({
   title: 'Return to Kafka', action: 'Start the return',
-  about: 'Copy what was written here since the failover back to Apache Kafka, and become its standby again. Consumers must restart.',
+  about: 'Copy what was written here since the failover back to Apache Kafka, and become its standby again.',
   fields: [
     { name: 'topics', label: 'Topics (comma-separated; empty for all)' },
     { name: 'append', label: 'Append: topics that keep Kafka’s unmirrored records (* for all)' },
@@ -70,24 +73,26 @@ export const returnToKafka = (mirror) => ({
     { name: 'to', label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
     { name: 'admin', kind: 'textarea', label: 'Client properties of a user that may write, as key=value (empty for the mirror’s)' },
     { name: 'keep', kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
+    { name: 'move', kind: 'checkbox', label: 'Take running clients along, instead of restarting consumers (a route hook implies it)' },
     { name: 'copyOnly', kind: 'checkbox', label: 'Copy and keep up, but do not cut over yet' },
   ],
   async preview(values) {
     const order = {
       topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to),
-      adminConfig: properties(values.admin), keepBrokerSettings: Boolean(values.keep), copyOnly: Boolean(values.copyOnly),
+      adminConfig: properties(values.admin), keepBrokerSettings: Boolean(values.keep), copyOnly: Boolean(values.copyOnly), moveClients: Boolean(values.move),
     };
     /** @type {ReturnPlan} */
     const plan = await send(url`mirrors/${mirror}/return/preview`, order);
     return {
-      details: planDetails(plan), blocked: !plan.plan && 'The return is blocked.', confirm: mirror,
+      details: planDetails(plan), blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', confirm: mirror,
       warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, order.rebuild.length > 0 && !plan.resumes && `It deletes and recreates ${order.rebuild.join(', ')} there.`,
-        !order.copyOnly && 'The topics then become read-only here.'].filter(Boolean).join(' '),
+        !order.copyOnly && 'The topics then become read-only here.',
+        !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
       async run(report) {
         await send(url`mirrors/${mirror}/return`, { ...order, plan: plan.plan });
         return order.copyOnly
-          ? follow(mirror, report, (st) => st.caughtUp, 'The copy has caught up. To cut over, stop the consumers and start the return again.')
-          : follow(mirror, report, (st) => st.phase === 'done', 'Kafka is the primary again. Restart your clients there.');
+          ? follow(mirror, report, (st) => st.caughtUp, `The copy has caught up. To cut over, ${plan.moveClients ? '' : 'stop the consumers and '}start the return again.`)
+          : follow(mirror, report, (st) => st.phase === 'done', `Kafka is the primary again. Restart ${plan.moveClients ? 'the listed' : 'your'} clients there.`);
       },
     };
   },
@@ -103,6 +108,20 @@ export const abortReturn = (mirror) => ({
       return follow(mirror, report, (st) => st.phase === 'aborted', 'The return is aborted.');
     },
   }),
+});
+
+/** @param {string} mirror @returns {Operation} */
+export const fence = (mirror) => ({
+  title: 'Fence Kafka', action: 'Fence', about: 'Stop writes to the promoted topics at an Apache Kafka that has come back.',
+  fields: [{ name: 'admin', kind: 'textarea', label: 'Client properties of a user that may alter ACLs, as key=value (empty for the mirror’s)' }],
+  async preview(values) {
+    /** @type {(dryRun: boolean) => Promise<import('api').Done>} */
+    const request = (dryRun) => send(url`mirrors/${mirror}/fence`, { adminConfig: properties(values.admin), dryRun });
+    return {
+      details: paragraphs((await request(true)).message), confirm: mirror, warning: 'This creates ACLs in Kafka, and its producers of these topics fail.',
+      run: async () => ({ ok: true, headline: 'Kafka is fenced.', details: paragraphs((await request(false)).message) }),
+    };
+  },
 });
 
 /** @param {import('../route.js').ViewProps} props */

@@ -4,7 +4,7 @@ import { get } from '../api.js';
 import { time } from '../format.js';
 import { Flow } from '../operations/flow.js';
 import { deleteDrill, drill, verify } from '../operations/rehearsals.js';
-import { LatestReturn, abortReturn, returnToKafka } from '../operations/return.js';
+import { LatestReturn, abortReturn, fence, returnToKafka } from '../operations/return.js';
 import { failback, failover, switchover } from '../operations/sides.js';
 import { usePoll } from '../poll.js';
 import { href } from '../route.js';
@@ -12,7 +12,7 @@ import { table } from '../ui/table.js';
 import { card, el, link, loaded, notice, page } from '../ui/widgets.js';
 /** @import { ViewProps } from '../route.js' */
 
-const operations = new Map(Object.entries({ drill, verify, failover, switchover, failback, return: returnToKafka }));
+const operations = new Map(Object.entries({ drill, verify, failover, switchover, failback, return: returnToKafka, fence }));
 
 /** @param {ViewProps} props */
 function Drills({ mirror, session }) {

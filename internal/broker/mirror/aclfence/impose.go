@@ -1,0 +1,71 @@
+package aclfence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+)
+
+// Impose fences promoted topics at an operator's request. Repeating it completes a fence whose
+// ACLs were not all created.
+func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics []string, r status.FenceRequest) ([]string, error) {
+	if err := host.NotReturning(rec); err != nil {
+		return nil, err
+	}
+	if len(topics) == 0 {
+		return nil, fmt.Errorf("mirror %s has no promoted topic: %w; a fence applies after a failover", rec.Name, status.ErrState)
+	}
+	f, err := planKept(ctx, env, rec, r.AdminConfig, topics)
+	if err != nil {
+		return nil, fmt.Errorf("mirror %s: cannot fence the source: %w: %w", rec.Name, err, status.ErrState)
+	}
+	if r.DryRun {
+		return describe(rec, f, topics), nil
+	}
+	err = env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+		if now.StartID != rec.StartID || now.Return.Active() || (now.SourceFence == nil) != (rec.SourceFence == nil) || now.SourceFence != nil && now.SourceFence.ID != f.ID {
+			return fmt.Errorf("mirror %s has changed meanwhile: %w; repeat the command", rec.Name, status.ErrState)
+		}
+		now.SourceFence = f
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := applyAs(ctx, env, rec, r.AdminConfig, f); err != nil {
+		return nil, fmt.Errorf("mirror %s: the fence may be incomplete: %w; repeat the command, or run `tidemark mirror unfence %s`", rec.Name, err, rec.Name)
+	}
+	return []string{"The source rejects writes to " + verdict.Names(topics) + ", except those of super users."}, nil
+}
+
+// planKept plans a permanent fence, which includes the one in place.
+func planKept(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string, topics []string) (*meta.SourceFence, error) {
+	old, unfenced := rec.SourceFence, *rec
+	if old != nil && !old.Kept {
+		return nil, errors.New("a switchover's fence is being set or removed")
+	}
+	unfenced.SourceFence = nil
+	f, err := Plan(ctx, env, &unfenced, props, topics)
+	if err != nil {
+		return nil, err
+	}
+	if f.Kept, f.ClientConfig = true, nil; old != nil {
+		union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
+		f.ID, f.Denied, f.Open = old.ID, union(old.Denied, f.Denied), union(old.Open, f.Open)
+	}
+	return f, nil
+}
+
+func describe(rec *meta.MirrorRecord, f *meta.SourceFence, topics []string) []string {
+	lines := []string{fmt.Sprintf("This sets DENY Write for User:* on %s of cluster %s: %s.", verdict.Count(len(topics), "topic"), rec.SourceClusterID, verdict.Names(topics))}
+	if len(f.Open) > 0 {
+		lines = append(lines, "If topics without ACLs are open to everyone there, these also get ALLOW All so that they stay readable: "+verdict.Names(f.Open)+".")
+	}
+	return append(lines, fmt.Sprintf("Producers there then fail with TOPIC_AUTHORIZATION_FAILED, except super users. A return or `tidemark mirror unfence %s` removes the fence.", rec.Name))
+}

@@ -1,0 +1,63 @@
+package arrivals
+
+import (
+	"cmp"
+	"fmt"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// scope is a mirror's partitions.
+type scope struct {
+	mirror *meta.MirrorRecord
+	topics map[string]bool
+	// promotions has an entry for each partition, which is nil while the partition is a mirror.
+	promotions map[types.TopicPartition]*meta.PromotionRecord
+	// failoverAt and lastContact are the latest of all promotions, or 0.
+	failoverAt, lastContact types.Millis
+	leaderless              int
+}
+
+func scopeOf(image *meta.Image, rec *meta.MirrorRecord) scope {
+	sc := scope{mirror: rec, topics: map[string]bool{}, promotions: map[types.TopicPartition]*meta.PromotionRecord{}}
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			r := p.Record
+			ours := r != nil && r.Mirror != nil && r.Mirror.Name == rec.Name
+			if (ours || r != nil && t.Record.Name == coordinator.OffsetsTopic) && (r.Leader == types.NoBroker || control.NeedsLeader(image, r)) {
+				sc.leaderless++
+			}
+			if !ours {
+				continue
+			}
+			var promotion *meta.PromotionRecord
+			if !r.IsMirror() && len(r.Promotions) > 0 {
+				promotion = &r.Promotions[len(r.Promotions)-1]
+				sc.failoverAt, sc.lastContact = max(sc.failoverAt, promotion.At), max(sc.lastContact, promotion.SourceSeenAt)
+			}
+			sc.topics[t.Record.Name], sc.promotions[types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}] = true, promotion
+		}
+	}
+	return sc
+}
+
+// sourceSeenAt is the time up to which this cluster knows what the source's clients did.
+func (sc scope) sourceSeenAt(now types.Millis) types.Millis {
+	return cmp.Or(sc.lastContact, sc.failoverAt, now)
+}
+
+func (sc scope) unreachable() []string {
+	if sc.leaderless == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("Partitions without a leader here are left out: %d.", sc.leaderless)}
+}
+
+// isReturn reports a producer id with which the mirror's return writes.
+func (sc scope) isReturn(id types.ProducerID) bool {
+	return sc.mirror.Return != nil && writeback.ProducersOf(sc.mirror.Return.ID).Owns(id)
+}

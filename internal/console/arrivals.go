@@ -1,0 +1,47 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"tidemark/internal/broker/mirror/arrivals"
+	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+)
+
+func (s *Server) mirrorClients(w http.ResponseWriter, r *http.Request) error {
+	window := arrivals.DefaultWindow
+	if text := r.URL.Query().Get("windowMs"); text != "" {
+		ms, err := strconv.ParseInt(text, 10, 40)
+		if err != nil {
+			return fmt.Errorf("%w: windowMs must be a number of milliseconds, not %q", mirrorconfig.ErrSpec, text)
+		}
+		window = time.Duration(ms) * time.Millisecond
+	}
+	report, err := s.node.Mirrors().Arrivals().Report(r.Context(), r.PathValue("name"), window)
+	if err != nil {
+		return err
+	}
+	return answer(w, report)
+}
+
+func fence(svc *kafkareturn.Service, ctx context.Context, name string, r status.FenceRequest) (Done, error) {
+	lines, err := svc.Fence(ctx, name, r)
+	return Done{Message: lines}, err
+}
+
+// Arrivals reports which of the source's clients have moved here.
+func (c *Client) Arrivals(ctx context.Context, name string, window time.Duration) (a status.Arrivals, err error) {
+	err = c.call(ctx, http.MethodGet, mirrorPath(name, fmt.Sprint("/clients?windowMs=", window.Milliseconds())), nil, &a)
+	return a, err
+}
+
+// Fence denies writes to the promoted topics at Kafka.
+func (c *Client) Fence(ctx context.Context, name string, r status.FenceRequest) (d Done, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/fence"), r, &d)
+	return d, err
+}
