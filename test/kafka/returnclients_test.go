@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,9 +89,7 @@ func (r returnCase) moved() {
 	if end, _ := r.ends(r.here, topic).Lookup(topic, 0); end.Offset != 15 || end.LeaderEpoch < 65536 {
 		r.t.Errorf("--copy-only has affected clients: %+v", end)
 	}
-	if st := r.goBack(0, "Running clients continue there", r.as("admin")); strings.Contains(strings.Join(st.Message, " "), "did not fetch") {
-		r.t.Errorf("a running consumer was not prepared: %v", st.Message)
-	}
+	r.goBack(0, "Running clients continue there", r.as("admin"))
 
 	if rec := alone.Load(); rec.Offset != 15 || !rec.Attrs.IsControl() || rec.LeaderEpoch != -1 {
 		r.t.Errorf("the consumer without a group has not read a marker without an epoch: %+v", rec)

@@ -15,6 +15,8 @@ type Client struct {
 	Software        string `json:"software,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
 	Idempotent      bool   `json:"idempotent,omitempty"`
+	// Member is set if it sends a group's heartbeats.
+	Member bool `json:"member,omitempty"`
 	// ProducedAt and FetchedAt are the times of the latest such requests.
 	ProducedAt types.Millis `json:"producedAt,omitempty"`
 	FetchedAt  types.Millis `json:"fetchedAt,omitempty"`
@@ -27,19 +29,21 @@ func (c Client) MayUse(selected func(topic string) bool) bool {
 	return len(c.Topics) == 0 || len(c.Topics) >= topicsMax || slices.ContainsFunc(c.Topics, selected)
 }
 
-func compare(a, b Client) int {
+// Compare orders clients by their names and hosts, and is 0 for entries of one client.
+func Compare(a, b Client) int {
 	return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Software, b.Software), cmp.Compare(a.TransactionalID, b.TransactionalID))
 }
 
 // Merge sorts a list and combines the entries of each client.
 func Merge(list []Client) (merged []Client) {
-	for _, c := range slices.SortedFunc(slices.Values(list), compare) {
-		if len(merged) == 0 || compare(merged[len(merged)-1], c) != 0 {
+	for _, c := range slices.SortedFunc(slices.Values(list), Compare) {
+		if len(merged) == 0 || Compare(merged[len(merged)-1], c) != 0 {
 			merged = append(merged, c)
 			continue
 		}
 		m := &merged[len(merged)-1]
-		m.Idempotent, m.ProducedAt, m.FetchedAt = m.Idempotent || c.Idempotent, max(m.ProducedAt, c.ProducedAt), max(m.FetchedAt, c.FetchedAt)
+		m.Idempotent, m.Member = m.Idempotent || c.Idempotent, m.Member || c.Member
+		m.ProducedAt, m.FetchedAt = max(m.ProducedAt, c.ProducedAt), max(m.FetchedAt, c.FetchedAt)
 		for _, topic := range c.Topics {
 			m.addTopic(topic)
 		}

@@ -81,11 +81,11 @@ func (r *Registry) Connections() []*Connection {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(r.open)), (*Connection).IsTidemark)
 }
 
-// Clients lists the connected applications that have produced or fetched.
+// Clients lists the connected applications that produce or consume.
 func (r *Registry) Clients() []Client {
 	var list []Client
 	for _, c := range r.Connections() {
-		if client := c.Client(); client.ProducedAt > 0 || client.FetchedAt > 0 || client.TransactionalID != "" {
+		if client := c.Client(); client.ProducedAt > 0 || client.FetchedAt > 0 || client.Member || client.TransactionalID != "" {
 			list = append(list, client)
 		}
 	}

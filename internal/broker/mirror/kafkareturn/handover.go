@@ -21,21 +21,16 @@ import (
 const (
 	// refreshMs is the least time that clients get to request metadata again.
 	refreshMs = types.Millis(3000)
-	// silentMs is how long a handover waits for a consumer that does not fetch.
+	// silentMs is the time without a fetch after which a connection may be a leftover.
 	silentMs = types.Millis(30_000)
 	// holdMs is the time that an operator has to move the addresses.
 	holdMs = types.Millis(10 * 60_000)
-
-	noteUnprepared = "These consumers did not fetch during the handover. If one resumes at Kafka, it can lose its position, so restart them: "
 )
 
 // isHandingOver reports a handover that has not reached the fence.
 func isHandingOver(r *meta.Return) bool { return r.Phase == meta.ReturnVerifying && r.HandoverAt > 0 }
 
-func cancelHandover(r *meta.Return) {
-	r.HandoverAt, r.ReleasedAt = 0, 0
-	r.Notes = slices.DeleteFunc(r.Notes, func(note string) bool { return strings.HasPrefix(note, noteUnprepared) })
-}
+func cancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
 
 // handOver returns the change that begins the handover's next step. If there is none, d.awaited
 // says what it waits for, and is nil once the clients are ready.
@@ -60,32 +55,39 @@ func (d *driver) handOver(ctx context.Context, groups groupSet) (next func(*meta
 	if err != nil {
 		return nil, err
 	}
-	var fetching, silent []string
-	for _, c := range clients.Merge(found.Clients) {
-		if now-c.FetchedAt < silentMs {
-			fetching = append(fetching, c.ClientID)
-		} else {
-			silent = append(silent, c.ClientID)
-		}
-	}
+	awaited := awaitedConsumers(found.Unprepared, clients.Merge(found.Clients), now)
 	if d.preparedAt == 0 {
 		d.preparedAt = d.env.Node.Now()
 	}
 	switch {
-	case len(fetching) > 0:
-		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", verdict.Names(fetching))
+	case len(awaited) > 0:
+		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", verdict.Names(awaited))
 	case len(groups.occupied) > 0:
 		d.awaited = groupSet{activeAtKafka: groups.activeAtKafka}.idle()
 	case now-d.preparedAt < refreshMs:
 		d.awaited = errors.New("clients are refreshing their metadata")
 	default:
-		return func(r *meta.Return) {
-			if r.ReleasedAt = now; len(silent) > 0 {
-				r.Notes = append(r.Notes, noteUnprepared+verdict.Names(silent)+".")
-			}
-		}, nil
+		return func(r *meta.Return) { r.ReleasedAt = now }, nil
 	}
 	return nil, nil
+}
+
+// awaitedConsumers names the unprepared consumers that could lose their position at Kafka. A
+// silent connection does not count if its client fetches on another one, or keeps no position.
+func awaitedConsumers(unprepared, connected []clients.Client, now types.Millis) (ids []string) {
+	for _, c := range unprepared {
+		i, found := slices.BinarySearchFunc(connected, c, clients.Compare)
+		if now-c.FetchedAt < silentMs || found && isPaused(connected[i], now) {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	return ids
+}
+
+// isPaused reports a consumer that has stopped fetching and may resume where it was. A group
+// member gets new positions when it rejoins, and Streams' restore consumer with each task.
+func isPaused(c clients.Client, now types.Millis) bool {
+	return c.FetchedAt > 0 && now-c.FetchedAt >= silentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
 }
 
 // moveAddresses sends prepared clients to Kafka. It returns nil if no hook has run.

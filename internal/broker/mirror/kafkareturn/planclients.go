@@ -28,7 +28,7 @@ var restartNotes = map[string]string{
 	restartSequenceGap:   "librdkafka's idempotent producer can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
 	restartNewTopicID:    "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. Restart these after the cutover",
 	restartLowerOffsets:  "Kafka's offsets will be lower, so a running consumer could skip records. The cutover waits until you stop these",
-	restartNotFetching:   "These consumers are connected but not fetching, so they cannot be prepared. If one may resume, stop it before the cutover",
+	restartNotFetching:   "A consumer that does not fetch cannot be prepared, and could skip records. The cutover waits until these fetch again or are stopped",
 }
 
 const (
@@ -115,7 +115,7 @@ func restartReason(c clients.Client, ret *meta.Return, now types.Millis) string 
 		return restartTransactional
 	case c.FetchedAt > 0 && uses(lowered):
 		return restartLowerOffsets
-	case c.FetchedAt > 0 && now-c.FetchedAt >= silentMs:
+	case isPaused(c, now):
 		return restartNotFetching
 	case c.Software == "kgo" && uses(func(t *meta.ReturnTopic) bool { return recreates(t.Mode) }):
 		return restartNewTopicID

@@ -95,7 +95,8 @@ type report struct {
 	Error   string
 	Results []result
 	Groups  []localGroup
-	Clients []clients.Client
+	// Clients are connected, and Unprepared are those that a handover has not reached.
+	Clients, Unprepared []clients.Client
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
 }
@@ -179,7 +180,7 @@ func (svc *Service) dispatch(ctx context.Context, mirror string, t task, observe
 			mu.Lock()
 			defer mu.Unlock()
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
-			all.Clients = append(all.Clients, r.Clients...)
+			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room
 			}

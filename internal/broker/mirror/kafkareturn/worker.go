@@ -186,7 +186,7 @@ func (w *worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		return nil
 	case taskPrepare:
 		w.env.Clients.Reconnect(mirror)
-		j.update(func(r *report) { r.Clients = w.env.Clients.Unprepared(mirror) })
+		j.update(func(r *report) { r.Clients, r.Unprepared = w.env.Clients.Connected(), w.env.Clients.Unprepared(mirror) })
 		return nil
 	case taskFence, taskUnfence:
 		return setFences(ctx, w.env, e, j.Parts, j.Kind == taskFence)
