@@ -80,15 +80,15 @@ func (s *Service) addGroups(ctx context.Context, sc scope, here *seen) {
 	}
 }
 
-// groupOf describes a group if it has offsets in the scope. An offset was committed here if it
-// lies past the failover point or has one of this cluster's leader epochs.
+// groupOf describes a group if it has offsets in the scope. The last sync can follow the
+// promotion, so an offset must also lie past the failover point or have a leader epoch from here.
 func (sc scope) groupOf(l group.Listing, offsets []group.OffsetEntry) (g status.GroupArrival, ok bool) {
 	g = status.GroupArrival{Group: l.Group, MembersHere: l.State != group.Empty && l.State != group.Dead}
 	for _, o := range offsets {
 		promotion, mirrored := sc.promotions[o.TopicPartition]
 		switch ok = ok || mirrored; {
 		case !mirrored:
-		case promotion != nil && (o.Offset > promotion.LogEnd || o.LeaderEpoch >= promotion.PromotedEpoch):
+		case promotion != nil && o.CommittedAt > promotion.At && (o.Offset > promotion.LogEnd || o.LeaderEpoch >= promotion.PromotedEpoch):
 			g.HereAt = max(g.HereAt, o.CommittedAt)
 		default:
 			g.SourceAt = max(g.SourceAt, o.CommittedAt)
