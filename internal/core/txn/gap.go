@@ -67,23 +67,28 @@ type retrySource struct {
 }
 
 type retry struct {
-	epoch    int16
-	sequence int32
+	epoch int16
+	// lowest is the candidate, and last the batch that came last.
+	lowest, last int32
 }
 
 // IsOldest notes a batch that follows a gap, and reports whether the producer has no earlier one left to send.
 func (r *Retries) IsOldest(b Batch, connection string) bool {
-	from, now := retrySource{b.ProducerID, connection}, retry{b.ProducerEpoch, b.FirstSequence}
+	from, sequence := retrySource{b.ProducerID, connection}, b.FirstSequence
 	seen, known := r.lowest[from]
-	switch {
-	case known && seen == now:
+	known = known && seen.epoch == b.ProducerEpoch
+	switch ahead := distance(seen.last, sequence); {
+	case known && seen.lowest == sequence:
 		delete(r.lowest, from)
 		return true
-	case known && seen.epoch == now.epoch && distance(seen.sequence, now.sequence) < sequences/2:
-		return false
-	case r.lowest == nil || len(r.lowest) >= retriesMax:
+	case known && ahead > 0 && ahead < sequences/2: // in flight behind the candidate
+		seen.last = sequence
+	default: // the producer starts over from this batch
+		seen = retry{b.ProducerEpoch, sequence, sequence}
+	}
+	if r.lowest == nil || len(r.lowest) >= retriesMax {
 		r.lowest = map[retrySource]retry{}
 	}
-	r.lowest[from] = now
+	r.lowest[from] = seen
 	return false
 }

@@ -36,7 +36,12 @@ func TestOnlyARetriedOldestBatchPasses(t *testing.T) {
 		connection string
 		sequence   int32
 		want       bool
-	}{{"a", 5, false}, {"b", 5, false}, {"b", 4, false}, {"b", 5, false}, {"b", 5, false}, {"b", 4, true}} {
+	}{
+		{"a", 5, false}, {"b", 5, false}, {"b", 4, false}, {"b", 5, false}, {"b", 5, false}, {"b", 4, false}, {"b", 4, true},
+		// The producer gives up on 4.
+		{"c", 4, false}, {"c", 5, false}, {"c", 6, false}, {"c", 5, false}, {"c", 6, false}, {"c", 5, true},
+		{"d", 4, false}, {"d", 5, false}, {"d", 6, false}, {"d", 4, true},
+	} {
 		if got := r.IsOldest(Batch{ProducerID: 1, FirstSequence: step.sequence}, step.connection); got != step.want {
 			t.Errorf("step %d: %v", i, got)
 		}
