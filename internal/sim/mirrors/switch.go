@@ -141,9 +141,12 @@ func (w *world) switching(f *meta.Fence) *meta.MirrorRecord {
 }
 
 // leftClosed judges a fence that stands long after all faults: its mirror's side takes back
-// what wasn't ordered, without an operator.
-func (w *world) leftClosed(c *site, f *meta.Fence) {
+// what wasn't ordered, without an operator. A partition that a failover has promoted there stays fenced.
+func (w *world) leftClosed(c *site, id meta.PartitionID, f *meta.Fence) {
 	w.k.Probe("operator: opens what a switchover has closed")
+	if far, ok := w.farOf(f.ClusterID).(tideFar); ok && far.c.record(id) != nil && far.c.record(id).IsOwn() {
+		return
+	}
 	if r := w.switching(f); r != nil && r.Want == meta.WantRunning && !f.Attempt.IsZero() {
 		w.check.fail("OrderedOrReturned", "%s stays closed for attempt %d of mirror %s, which runs and has switchover %+v", c.ID, f.Attempt.Number, r.Name, *r.Switch)
 	}

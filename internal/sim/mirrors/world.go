@@ -176,7 +176,7 @@ func (w *world) tidyUp(c *site) {
 		switch r := p.Record; {
 		case r == nil:
 		case r.Fence != nil && w.k.Now-w.healedAt > 2*time.Minute:
-			w.leftClosed(c, r.Fence)
+			w.leftClosed(c, p.ID, r.Fence)
 			w.ask(c, "reopen", "")
 		case r.IsMirror() && r.Mirror.State == meta.MirrorFailed:
 			if reason, _ := core.ReasonOf(r.Mirror.Reason); reason == core.SourceGap {
