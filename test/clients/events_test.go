@@ -57,6 +57,7 @@ type run struct {
 	variant
 	t       *testing.T
 	sec     *security
+	began   time.Time
 	logDir  string
 	kafka   *kafka
 	standby *tidemark
@@ -64,7 +65,7 @@ type run struct {
 
 // newRun keeps the logs of clients and nodes in the test's artifact directory (go test -artifacts).
 func newRun(t *testing.T, v variant) *run {
-	r := &run{variant: v, t: t, logDir: t.ArtifactDir(), standby: newTidemark(t, "standby", v.nodes)}
+	r := &run{variant: v, t: t, began: time.Now(), logDir: t.ArtifactDir(), standby: newTidemark(t, "standby", v.nodes)}
 	if v.secured {
 		r.sec = newSecurity(t)
 	}
@@ -96,19 +97,25 @@ func (r *run) startBehindHAProxy(moveBrokers bool) {
 }
 
 func (r *run) startMirroring(source site, bootstrap string) {
+	r.note("the clusters are up")
 	r.fleet = startFleet(r.t, source, bootstrap, r.sec, r.logDir)
+	r.note("the applications work")
 	r.standby.mustMirror("create", "--source", strings.Join(source.internal, ","))
 	await.NoErrorEvery(r.t, time.Second, waitLimit, "mirror check passes", func() error {
 		_, err := r.standby.mirror("check")
 		return err
 	})
+	r.note("the standby is ready")
 }
+
+func (r *run) note(stage string) { r.t.Logf("%s after %.0f s", stage, time.Since(r.began).Seconds()) }
 
 func (r *run) loseResponses() { r.kafka.muted.Store(true) }
 
 // operate returns a command for a move, which keeps its output with the logs.
 func (r *run) operate(operation string, args ...string) func() {
 	return func() {
+		r.note(operation + " begins")
 		out := r.standby.mustMirror(operation, append(args, "--yes")...)
 		must(r.t, os.WriteFile(filepath.Join(r.logDir, operation+".txt"), []byte(out), 0o644))
 	}
