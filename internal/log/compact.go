@@ -263,9 +263,13 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 		return c.counters, err
 	}
 	first := slices.IndexFunc(l.segs, func(s *segment) bool { return len(c.segs) > 0 && s == c.segs[0].seg })
-	if c.cuts != l.cuts || first < 0 || l.cfg.compactsLessThan(c.cfg) {
+	if c.cuts != l.cuts || first < 0 || l.cfg.Compaction().KeepsMoreThan(c.cfg.Compaction()) {
 		c.discard()
 		return c.counters, ErrCompactionOvertaken
+	}
+	if err := l.recordCompaction(c.cfg.Compaction()); err != nil {
+		c.discard()
+		return c.counters, err
 	}
 	// What is compacted must be covered by a recovery point on disk: recovery
 	// takes gaps above it for lost data. And the disk must say how far compaction has

@@ -104,6 +104,11 @@ func (p *opening) run() error {
 	if err := p.readTimelines(); err != nil {
 		return err
 	}
+	if slices.Contains(names, CompactedByFile) {
+		if err := l.readCompactedBy(); err != nil {
+			return err
+		}
+	}
 	l.cleaned, l.evidence, l.startSynced = l.o.Cleaned, l.o.Evidence, l.o.LogStart
 	l.unchecked.Store(slices.Contains(names, UncheckedFile))
 	l.marks = marks{start: max(l.o.LogStart, l.segs[0].base), end: l.active().next, recovery: l.o.RecoveryPoint, high: l.o.HighWatermark}

@@ -71,7 +71,7 @@ func (r *Refetch) Append(batches []byte) error {
 			return err
 		}
 	}
-	r.gaps = r.gaps || r.copy.hasGaps(batches)
+	r.gaps = r.gaps || r.copy.hasGaps(batches, r.copy.marks.start == r.copy.marks.end)
 	a, err := r.copy.AppendAsFollower(batches, 1<<31-1)
 	return errors.Join(err, a.StoppedBy)
 }

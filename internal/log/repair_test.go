@@ -185,10 +185,22 @@ func TestRelaxedSettingsUndoCompaction(t *testing.T) {
 			}
 			next := l.cfg
 			c.change(&next)
-			if err := l.NoteSourceConfig(next); err != nil {
-				t.Fatal(err)
+			if lacks := l.MayLack(next.Compaction()); lacks != (c.keepsMore && finished) {
+				t.Errorf("%s, finished %v: MayLack is %v", name, finished, lacks)
+			}
+			if finished { // the settings change while the node is down
+				o := l.o
+				if o.Config = next; l.Close() != nil {
+					t.Fatal("cannot close the log")
+				}
+				if l, _, err = Open(o); err != nil {
+					t.Fatal(err)
+				}
 			}
 			l.UpdateConfig(next)
+			if err := l.NoteSourceConfig(); err != nil {
+				t.Fatal(err)
+			}
 			if !finished {
 				finish()
 			}

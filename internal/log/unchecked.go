@@ -33,33 +33,25 @@ func (l *Log) awaitsCheck() bool { return l.Unchecked() && !l.checkDeferred }
 // trusted says that the batches are one read of a log that is not itself unchecked. Such a
 // read is consistent, so its gaps do not matter to an empty log.
 func (l *Log) NoteGaps(batches []byte, trusted bool) error {
-	if trusted && l.marks.start == l.marks.end || l.o.Rules.IgnoreGaps || !l.hasGaps(batches) {
+	if l.cfg.Compact && l.hasGaps(batches, false) { // the upstream's cleaner has compacted this log too
+		if err := l.recordCompaction(l.cfg.Compaction()); err != nil {
+			return err
+		}
+	}
+	empty := l.marks.start == l.marks.end
+	if trusted && empty || l.o.Rules.IgnoreGaps || !l.hasGaps(batches, empty) {
 		return nil
 	}
 	return l.MarkUnchecked()
 }
 
-// NoteSourceConfig (W) must precede UpdateConfig on a mirrored log. Settings arrive later than
-// records, so the log may have been compacted by settings that the source had already relaxed.
-// It is then marked as unchecked.
-func (l *Log) NoteSourceConfig(next Config) error {
-	if !next.withDefaults().compactsLessThan(l.cfg) || l.Cleaned() <= l.marks.start {
-		return nil
-	}
-	return l.MarkUnchecked()
-}
-
-// compactsLessThan reports whether c keeps records that a cleaner may remove under old.
-func (c Config) compactsLessThan(old Config) bool {
-	return old.Compact && (!c.Compact || c.MinCompactionLagMs > old.MinCompactionLagMs || c.DeleteRetentionMs > old.DeleteRetentionMs)
-}
-
-// hasGaps reports whether appending the batches would leave out an offset that follows a record.
-func (l *Log) hasGaps(batches []byte) bool {
-	next, empty := l.marks.end, l.marks.start == l.marks.end
-	for it := batch.Iterate(batches); it.Next(); empty = false {
+// hasGaps reports whether appending the batches would leave out an offset. With skipFirst,
+// gaps before and within the first batch do not count.
+func (l *Log) hasGaps(batches []byte, skipFirst bool) bool {
+	next := l.marks.end
+	for it := batch.Iterate(batches); it.Next(); skipFirst = false {
 		h := &it.Header
-		if !empty && (h.BaseOffset > next || h.RecordsCount <= h.LastOffsetDelta) {
+		if !skipFirst && (h.BaseOffset > next || h.RecordsCount <= h.LastOffsetDelta) {
 			return true
 		}
 		next = h.NextOffset()

@@ -33,8 +33,9 @@ type FetchPartition struct {
 	LogStart types.Offset
 	// Tail is the end of the asker's log, if it is to be compared; said only by a replica's session.
 	Tail types.Tail
-	// Check is sent in a tagged field, which Kafka ignores.
-	Check types.Check
+	// Check and Compaction are sent in a tagged field, which Kafka ignores.
+	Check      types.Check
+	Compaction types.Compaction
 	// MaxBytes is the soft limit for this partition; the first batch comes whole.
 	MaxBytes int32
 }
@@ -464,7 +465,7 @@ func (s *Session) request(version int16, lim FetchLimits) (*kmsg.FetchRequest, [
 		}
 		p.LogStartOffset, p.PartitionMaxBytes = -1, w.MaxBytes
 		if w.Check != types.CheckNone {
-			p.UnknownTags.Set(wire.FetchCheckTag, []byte{byte(w.Check)})
+			p.UnknownTags.Set(wire.FetchCheckTag, wire.FormatFetchCheck(w.Check, w.Compaction))
 		}
 		if s.replica != nil {
 			p.LogStartOffset = int64(w.LogStart)

@@ -10,9 +10,6 @@ import (
 // this cluster tells the end of its log (docs/internals/format/fetch-tail.md). Others skip it.
 const FetchTailTag = 32_000
 
-// FetchCheckTag is the tagged field of a Fetch request's partition that holds a types.Check in one byte.
-const FetchCheckTag = 32_001
-
 // fetchTailSize is a tail's size in bytes.
 const fetchTailSize = 8 + 4 + 4 + 8
 

@@ -295,6 +295,8 @@ type ReadRequest struct {
 	ReplicaTail types.Tail
 	// Check says how the read relates to a comparison of logs.
 	Check types.Check
+	// Compaction is the settings that the follower of a mirror compares by.
+	Compaction types.Compaction
 	// AnyReplica lets a consumer read here although another broker leads (KIP-392).
 	// A follower never tells of a divergence: what it doesn't know to agree is out
 	// of its range, and the consumer asks the leader.

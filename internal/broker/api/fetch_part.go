@@ -24,6 +24,7 @@ type fetchPart struct {
 	logStart     types.Offset // a replica's own
 	tail         types.Tail   // a replica's own
 	check        types.Check
+	compaction   types.Compaction
 	maxBytes     int32
 	asked        bool // in a request that has not looked at the partition yet
 

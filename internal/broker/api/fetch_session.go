@@ -333,13 +333,13 @@ func (s *fetchSession) update(in *kmsg.FetchRequest) {
 func (p *fetchPart) ask(a *kmsg.FetchRequestTopicPartition) {
 	p.offset, p.logStart, p.maxBytes = types.Offset(a.FetchOffset), types.Offset(a.LogStartOffset), a.PartitionMaxBytes
 	p.currentEpoch, p.lastEpoch = types.LeaderEpoch(a.CurrentLeaderEpoch), types.LeaderEpoch(a.LastFetchedEpoch)
-	p.tail, p.check, p.asked = types.Tail{}, types.CheckNone, true
+	p.tail, p.check, p.compaction, p.asked = types.Tail{}, types.CheckNone, types.Compaction{}, true
 	a.UnknownTags.Each(func(tag uint32, value []byte) {
 		if tag == wire.FetchTailTag {
 			p.tail = wire.ParseFetchTail(value, p.offset)
 		}
-		if tag == wire.FetchCheckTag && len(value) > 0 {
-			p.check = types.Check(value[0])
+		if tag == wire.FetchCheckTag {
+			p.check, p.compaction = wire.ParseFetchCheck(value)
 		}
 	})
 }

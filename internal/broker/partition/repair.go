@@ -22,15 +22,14 @@ func (p *Partition) needsCheck() bool {
 	return p.log.Unchecked() && p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
 }
 
-// updateLogConfig applies the topic's settings to the log.
-func (p *Partition) updateLogConfig() {
-	cfg := logConfig(p.topic, p.tp)
-	if p.record != nil && p.record.IsMirror() {
-		if err := p.log.NoteSourceConfig(cfg); err != nil {
-			p.env.logger.Error("cannot schedule a comparison with the source; run tidemark mirror refetch --compacted", "partition", p.tp.String(), "err", err)
-		}
+// noteSourceConfig has a mirrored log compared if it was compacted by outdated settings.
+func (p *Partition) noteSourceConfig() {
+	if p.record == nil || !p.record.IsMirror() {
+		return
 	}
-	p.log.UpdateConfig(cfg)
+	if err := p.log.NoteSourceConfig(); err != nil {
+		p.env.logger.Warn("cannot record that the log must be compared with the source", "partition", p.tp.String(), "err", err)
+	}
 }
 
 // checkState is what a follower's fetches say about its log. The followers of a mirror may
@@ -69,7 +68,11 @@ func (p *Partition) ownAsFollower(f func(*log.Log, repair.Upstream) error) error
 		}
 		s, _ := p.follower.Session()
 		unchecked := p.log.Unchecked()
-		err := f(p.log, repair.Upstream{Broker: p.followed, Epoch: s.LeaderEpoch, TopicID: p.id, End: p.leaderHighWatermark, Local: true})
+		up := repair.Upstream{Broker: p.followed, Epoch: s.LeaderEpoch, TopicID: p.id, End: p.leaderHighWatermark, Local: true}
+		if p.record.IsMirror() {
+			up.Compaction = logConfig(p.topic, p.tp).Compaction()
+		}
+		err := f(p.log, up)
 		if unchecked && !p.log.Unchecked() {
 			p.want(false)
 		}

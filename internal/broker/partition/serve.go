@@ -26,9 +26,10 @@ func (p *Partition) shown(rec *meta.PartitionRecord, rev meta.Revision, topic co
 	p.record, p.revision, p.leading = rec, rev, leading && rec != nil
 	if p.topic != topic {
 		p.topic = topic
-		p.updateLogConfig()
+		p.log.UpdateConfig(logConfig(topic, p.tp))
 		p.setChoreFlags()
 	}
+	p.noteSourceConfig()
 	if changed {
 		p.abandon(errNotLeader(fmt.Sprintf("%s has a new leader epoch", p.tp)))
 		p.assigned = -1

@@ -37,6 +37,8 @@ type Upstream struct {
 	// Local is set for a leader in this cluster. It withholds nothing from a replica, so a
 	// repeated empty response means that no batch follows.
 	Local bool
+	// Compaction, if known, has such a leader reject the comparison if it may lack records that these settings keep.
+	Compaction types.Compaction
 }
 
 // ErrNoUpstream is returned by Replica.Own while the replica copies from nobody.
@@ -203,7 +205,7 @@ func (j *job) fetchOnce(ctx context.Context, at, end types.Offset) (batches []by
 	epoch, _ := view.History.EpochForOffset(at)
 	p, response, err := j.Client.FetchAt(ctx, j.up.Broker, source.FetchPartition{
 		TopicPartition: tp, TopicID: j.up.TopicID, Offset: at, CurrentEpoch: j.up.Epoch, LastEpoch: epoch, OmitLastEpoch: true,
-		LogStart: types.NoOffset, MaxBytes: fetchBytes, Check: types.CheckRead,
+		LogStart: types.NoOffset, MaxBytes: fetchBytes, Check: types.CheckRead, Compaction: j.up.Compaction,
 	})
 	if err != nil {
 		return nil, at, err

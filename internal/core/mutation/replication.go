@@ -13,6 +13,8 @@ type Log struct {
 	RetainAboveMark bool
 	// IgnoreGaps (R31): a log that copies a compaction gap is not marked as unchecked.
 	IgnoreGaps bool
+	// IgnoreRelaxedCompaction (R31): a compacted mirror is not marked when its settings change to keep more.
+	IgnoreRelaxedCompaction bool
 	// CompactNewest: compaction drops the newest record of a key with the others.
 	CompactNewest bool
 	// CompactAborted (KIP-98): a record of an aborted transaction counts as the newest of its key.

@@ -184,7 +184,7 @@ func (f kafkaFar) topicConfigs(_ types.BrokerID, topics []string) map[string]src
 	out := map[string]src.TopicConfigs{}
 	for _, name := range topics {
 		if name == cluster.TopicName && f.s.Exists {
-			out[name] = src.TopicConfigs{Set: f.w.o.topicConfigs()}
+			out[name] = src.TopicConfigs{Set: f.w.kafkaTopicConfigs()}
 		} else {
 			out[name] = src.TopicConfigs{Code: src.CodeUnknownTopicOrPartition}
 		}

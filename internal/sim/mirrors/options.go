@@ -76,6 +76,7 @@ var mirrorsProfiles = map[string]func(*Options){
 			o.Rates[kind] = max(o.Rates[kind], rate)
 		}
 	},
+	"mirrors-relax": relaxes,
 	// mirrors-drills has drills of mirrors made, written to and deleted, beside everything else.
 	"mirrors-drills": func(o *Options) {
 		o.Compacted = false

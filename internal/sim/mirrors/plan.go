@@ -81,6 +81,7 @@ func init() {
 		{Name: "switchover-dies", Rate: 0, Do: (*world).switchoverDies},
 		{Name: "txn-dies", Rate: 0, Do: (*world).txnDies},
 		{Name: "txn-replaced", Rate: 0, Do: (*world).txnReplaced},
+		{Name: "kafka-relax", Rate: 0, Do: (*world).relax},
 	}
 }
 

@@ -419,6 +419,9 @@ func (a *arbiter) finalLog(s *siteJudge, m *cluster.Machine, h *cluster.Held) {
 	if a.w.o.Compacted {
 		a.keysKept(m, h, l, got, far)
 	}
+	if f, ok := far.(kafkaFar); ok && a.w.relaxed {
+		a.recordsKept(m, h, l, got, f)
+	}
 	a.w.k.Probe("end: mirror equals its source")
 }
 

@@ -16,7 +16,7 @@ func (System) Profiles() []string { return slices.Sorted(maps.Keys(mirrorsProfil
 
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
-	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation()}, drillMutations(), adoptionMutations())
+	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation()}, drillMutations(), adoptionMutations())
 }
 
 // Build draws a run's options and plan and creates its world.
@@ -44,6 +44,8 @@ func (System) Probes(profile string) []string {
 		return knownDrillProbes
 	case "mirrors-adopt":
 		return knownAdoptionProbes
+	case "mirrors-relax":
+		return []string{probeRestored}
 	case "mirrors-txn":
 		return knownCutProbes
 	case "mirrors-switch-txn":

@@ -1,6 +1,7 @@
 package mirrors
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -34,6 +35,7 @@ type world struct {
 	adoption *adoption
 
 	pids     types.ProducerID
+	relaxed  bool // Kafka has turned compaction off
 	healed   bool
 	healedAt time.Duration
 	verbs    map[string]int // that operators asked for, by name
@@ -228,7 +230,7 @@ func (w *world) unsettled(c *site) string {
 		if why := c.Behind(p); why != "" && !servesNobody(p.Record) {
 			return fmt.Sprintf("partition %d: %s", p.ID.Number, why)
 		}
-		if why := w.astray(c, image, p); why != "" {
+		if why := cmp.Or(w.astray(c, image, p), w.awaitsComparison(c, p.ID)); why != "" {
 			return fmt.Sprintf("partition %d: %s", p.ID.Number, why)
 		}
 	}

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -18,6 +20,7 @@ type franzClient struct {
 
 func (c *franzClient) open(kind, topic, id string) (err error) {
 	opts := []kgo.Opt{kgo.SeedBrokers(c.bootstrap), kgo.ClientID(c.name), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	opts = append(opts, kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") + c.name + " " })))
 	if c.tls != nil {
 		opts = append(opts, kgo.DialTLSConfig(c.tls), kgo.SASL(plain.Auth{User: c.user, Pass: c.password}.AsMechanism()))
 	}

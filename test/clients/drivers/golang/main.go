@@ -14,6 +14,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"github.com/IBM/sarama"
 )
 
 // client is one producer or consumer of a library.
@@ -52,6 +54,7 @@ func (s settings) delivered(value string, err error) {
 }
 
 func main() {
+	sarama.Logger = log.New(os.Stderr, "", log.Ltime|log.Lmicroseconds)
 	s := settings{bootstrap: os.Args[2]}
 	if len(os.Args) > 3 {
 		ca, err := os.ReadFile(os.Args[3])
