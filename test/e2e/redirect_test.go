@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strconv"
 	"strings"
@@ -189,9 +191,9 @@ func TestFormerPrimarySendsItsClientsOn(t *testing.T) {
 }
 
 // clusterAt returns the id of the cluster at which a new client of these addresses ends up.
-func clusterAt(t *testing.T, addresses []string) string {
+func clusterAt(t *testing.T, addresses []string, clientID string) string {
 	t.Helper()
-	client := harness.Connect(t, kgo.SeedBrokers(addresses...))
+	client := harness.Connect(t, kgo.SeedBrokers(addresses...), kgo.ClientID(clientID))
 	defer client.Close()
 	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("unknown")}}}
 	for range 10 {
@@ -208,7 +210,7 @@ func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
 	a, _ := startSideWith(t, "A", 1, sendsClientsTo(b.appAddresses())...)
 	expect := func(when string, from, want *side) {
 		t.Helper()
-		if got := clusterAt(t, from.appAddresses()); got != want.any().ClusterID() {
+		if got := clusterAt(t, from.appAddresses(), "app"); got != want.any().ClusterID() {
 			t.Errorf("%s, a client of %s is not served by %s", when, from.name, want.name)
 		}
 	}
@@ -230,6 +232,11 @@ func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("after the failback", a, b)
+	for _, tool := range []string{"tidemark-cli", "adminclient-1"} {
+		if clusterAt(t, a.appAddresses(), tool) != a.any().ClusterID() {
+			t.Errorf("%s was sent to the other cluster", tool)
+		}
+	}
 	a.restart(t)
 	expect("after a restart", a, b)
 	a.any().CreateTopic(t, "local", 1, nil)
@@ -319,6 +326,31 @@ func TestMisdirectedConnectionIsClosed(t *testing.T) {
 		})
 		if responses < 3 {
 			t.Errorf("it was closed after %d responses, as it might be after any election", responses)
+		}
+	}
+}
+
+// franz-go would reconnect to the wrong node, and Java mishandles REBOOTSTRAP_REQUIRED.
+func TestOnlyMisdirectedFranzGoBootstrapsAgain(t *testing.T) {
+	t.Parallel()
+	a, b, _ := startRouted(t, 3)
+	for _, c := range []struct {
+		software string
+		node     int32
+		want     error
+	}{{"kgo", 2, kerr.RebootstrapRequired}, {"kgo", 1, nil}, {"kgo", 9, nil}, {"apache-kafka-java", 2, nil}} {
+		conn, err := net.Dial("tcp", b.nodes[1].Addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		req := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: c.software, ClientSoftwareVersion: "1", ClusterID: new(a.any().ClusterID()), NodeID: c.node}
+		var head [10]byte // size, correlation id and error code
+		if _, err = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err == nil {
+			_, err = io.ReadFull(conn, head[:])
+		}
+		if got := kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[8:]))); err != nil || !errors.Is(got, c.want) {
+			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
 )
 
@@ -35,6 +36,7 @@ import (
 //   - 5: a client that means to reach a cluster that this one mirrors has come by a failover,
 //     by an address that leads here now: it is taken as before version 5, and learns the
 //     rest from the metadata. Java's would forget all it knows, and may fail at it.
+//     franz-go is the exception if it names another node of this cluster (isStuckOnOldAddress).
 func (c *Call) apiVersions(in *kmsg.ApiVersionsRequest) (kmsg.Response, error) {
 	out := kmsg.NewPtrApiVersionsResponse()
 	if code := c.checkClient(in); code != wire.None {
@@ -94,8 +96,18 @@ func (c *Call) checkClient(in *kmsg.ApiVersionsRequest) wire.ErrCode {
 		return wire.ErrRebootstrapRequired
 	case known && *in.ClusterID == c.ClusterID && in.NodeID != int32(c.NodeID):
 		return wire.ErrRebootstrapRequired
+	case known && c.isStuckOnOldAddress(in):
+		return wire.ErrRebootstrapRequired
 	}
 	return wire.None
+}
+
+// isStuckOnOldAddress reports a franz-go client that has the source's address for the id of another
+// node here. It takes only the id from FindCoordinator, so it would come back to this node until
+// something else refreshes its metadata, and closing the connection would not help.
+func (c *Call) isStuckOnOldAddress(in *kmsg.ApiVersionsRequest) bool {
+	_, exists := c.Image.Broker(types.BrokerID(in.NodeID))
+	return exists && in.NodeID != int32(c.NodeID) && in.ClientSoftwareName == "kgo"
 }
 
 // mirrors reports whether a mirror of this cluster has another one as its source, also after its promotion.

@@ -3,6 +3,7 @@ package redirect
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,7 +52,7 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return f.Server.Handle(ctx, req)
 	}
 	former, leaving := s.role()
-	if !former && !leaving || isHandshake(req.Key) || clients.Of(req) == nil || clients.Of(req).IsTidemark() {
+	if !former && !leaving || isHandshake(req.Key) || !isApplication(req) {
 		return f.Server.Handle(ctx, req)
 	}
 	// The fence aborts open transactions. Their producers must not hear of that from this cluster.
@@ -62,6 +63,13 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return f.Server.Handle(ctx, req)
 	}
 	return f.sendAway(ctx, req)
+}
+
+// isApplication leaves out mirrors, Tidemark's commands and Kafka's admin tools, whose client id
+// is Java's default. A command that was meant for this cluster must never act on the other one.
+func isApplication(req *wire.Request) bool {
+	c := clients.Of(req)
+	return c != nil && !c.IsTidemark() && !strings.HasPrefix(req.ClientID, "tidemark-") && !strings.HasPrefix(req.ClientID, "adminclient-")
 }
 
 func isHandshake(key wire.Key) bool {

@@ -73,13 +73,13 @@ const syncWatch = "old source"
 
 // target is a promoted partition that is led here.
 type target struct {
-	abortsTo types.Offset
 	id       meta.PartitionID
 	tp       types.TopicPartition
 	made     *meta.PromotionRecord
 	source   source.Partition
 	end      types.Offset // of the source
 	after    types.Offset // first record at the source with a time stamp after the promotion, -1: none
+	abortsTo types.Offset // see watched
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.

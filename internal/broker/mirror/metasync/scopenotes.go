@@ -64,6 +64,7 @@ func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []ve
 		notes[0].Level, notes[0].Kind, notes[0].Fix = verdict.Warn, verdict.Chosen, "tidemark mirror alter "+mirror+" --topics RE --exclude RE"
 		notes[0].Detail += "; left out by the mirror's filter: " + verdict.Names(filtered)
 	}
+	notes = append(notes, inspect.StateTopics(mirror, filtered)...)
 	if len(unlisted) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "the source lists no partitions for " + verdict.Names(unlisted)})
 	}
