@@ -20,8 +20,8 @@ import (
 
 // keepReading polls until the test ends. It returns the latest record or marker of partition 0.
 func (r returnCase) keepReading(topic string, opts ...kgo.Opt) *atomic.Pointer[kgo.Record] {
-	cl := client(r.t, r.here, append(opts, kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchMaxWait(200*time.Millisecond))...)
-	ctx, cancel := context.WithCancel(r.ctx)
+	ctx, cancel := context.WithCancel(r.ctx) // also ends a join that the standby keeps rejecting
+	cl := client(r.t, r.here, append(opts, kgo.WithContext(ctx), kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchMaxWait(200*time.Millisecond))...)
 	var last atomic.Pointer[kgo.Record]
 	var reading sync.WaitGroup
 	reading.Go(func() {

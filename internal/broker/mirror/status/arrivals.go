@@ -47,7 +47,8 @@ type GroupArrival struct {
 
 // ProducerArrival is a producer id that has written to the mirror's topics.
 type ProducerArrival struct {
-	ProducerID types.ProducerID `json:"producerId"`
+	// ProducerID is a string in JSON, because it can exceed what JavaScript's numbers hold.
+	ProducerID types.ProducerID `json:"producerId,string"`
 	// TransactionalID is known if the mirror reads the source's transaction state.
 	TransactionalID string `json:"transactionalId,omitempty"`
 	// State is at-source, missing or arrived.
