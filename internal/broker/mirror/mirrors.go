@@ -116,11 +116,11 @@ func (m *Mirrors) follow() {
 
 // reconcile looks at what has changed since the last time.
 func (m *Mirrors) reconcile() {
-	image := m.env.Node.Image()
 	m.mu.Lock()
 	changed, all := m.changed, m.all
 	m.changed, m.all = map[meta.PartitionID]bool{}, false
 	m.mu.Unlock()
+	image := m.env.Node.Image() // only now, so that it includes every change that was taken
 	if all {
 		m.reconcileRuns(image)
 		for p := range image.Partitions() {
