@@ -241,17 +241,17 @@ func TestIdempotentProducerContinuesAcrossALostTail(t *testing.T) {
 
 	// The mirror rejected sequence 4 just before the promotion ended, and 5 was in flight behind it.
 	lossy.moveTo(b)
-	send(lossy, 0, 5, errcode.NotEnoughReplicas)
+	send(lossy, 0, 5, errcode.RequestTimedOut)
 	lossy.moveTo(b) // a copy on another connection is no retry
-	send(lossy, 0, 5, errcode.NotEnoughReplicas)
-	send(lossy, 0, 4, errcode.NotEnoughReplicas)
-	send(lossy, 0, 5, errcode.NotEnoughReplicas)
+	send(lossy, 0, 5, errcode.RequestTimedOut)
+	send(lossy, 0, 4, errcode.RequestTimedOut)
+	send(lossy, 0, 5, errcode.RequestTimedOut)
 	send(lossy, 0, 4, errcode.None)
 	send(lossy, 0, 5, errcode.None)
 	send(lossy, 0, 9, errcode.OutOfOrderSequenceNumber)
 
 	complete.moveTo(b)
-	send(complete, 1, 2, errcode.NotEnoughReplicas)
+	send(complete, 1, 2, errcode.RequestTimedOut)
 	send(complete, 1, 1, errcode.None)
 	send(complete, 1, 2, errcode.None)
 

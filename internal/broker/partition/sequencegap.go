@@ -51,7 +51,8 @@ func (p *Partition) appendAfterGap(op *appendOp, s *serving, a log.LeaderAppend)
 	}
 	forgotten := !gap.Certain && p.env.now()-promotion.At > justPromotedMs // any start is accepted (KIP-360)
 	if !forgotten && !p.env.rules.GapsAtOnce && !p.gaps.IsOldest(b, connection) {
-		return log.Appended{}, wire.Errorf(wire.ErrNotEnoughReplicas,
+		// After most other retriable codes, franz-go waits seconds for new metadata.
+		return log.Appended{}, wire.Errorf(wire.ErrRequestTimedOut,
 			"Partition %s was promoted and does not have producer %d's records before sequence %d; retry from the oldest unacknowledged batch.", p.tp, b.ProducerID, b.FirstSequence)
 	}
 	a.AcceptGap = true

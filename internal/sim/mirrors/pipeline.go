@@ -140,7 +140,7 @@ func (p *pipeline) answered(errs []error) {
 			continue
 		case wire.ErrOutOfOrderSequenceNumber:
 			p.restart()
-		case wire.ErrNotEnoughReplicas:
+		case wire.ErrRequestTimedOut:
 			p.w.k.Probe("adoption: a batch is asked for again")
 		}
 		return
