@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/acl"
@@ -90,6 +92,27 @@ func TestRetriedCommitIsAnsweredFromTheMarkers(t *testing.T) {
 		p.transact("three")
 		wantCommitted(t, b, "one", "two", "three")
 	})
+}
+
+// A switchover from Kafka sets no fence, and so records no attempt.
+func TestRetriedCommitAfterASwitchoverFromKafka(t *testing.T) {
+	t.Parallel()
+	src, _ := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, backTopic))
+	c := txnClient(t, src.ListenAddrs(), "p", kgo.MaxVersions(kversion.V3_9_0()))
+	transact(t, c, backTopic, kgo.TryCommit, "one")
+	p := &rawProducer{t: t, id: "p"}
+	var err error
+	if p.producer, p.epoch, err = c.ProducerID(harness.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	b := startSide(t, "B", 1)
+	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: src.ListenAddrs()})
+	awaitEnd(t, b.any(), backTopic, 0, 2)
+	if _, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{SettleMs: 100}); err != nil {
+		t.Fatal(err)
+	}
+	p.moveTo(b)
+	p.want("commit", p.end(true), errcode.None)
 }
 
 func TestCommitThatWasNotMirroredIsRepeated(t *testing.T) {
@@ -275,7 +298,7 @@ func TestInstanceReplacedAtTheOtherClusterStaysFenced(t *testing.T) {
 		current.transact("away")
 		awaitMarkers(t, b, a)
 		switchOver(t, a, "m-back")
-		harness.Eventually(t, "the older instance is fenced", func() bool { return old.end(true) == errcode.ProducerFenced })
+		old.want("commit", old.end(true), errcode.ProducerFenced)
 		old.want("InitProducerId", old.init(), errcode.ProducerFenced)
 
 		idle.transact("idle")

@@ -111,7 +111,6 @@ func TestOutcome(t *testing.T) {
 	f("v1 switchover, state read", false, with(switched, true, decided), transaction.Committed, last)
 	f("v1 switchover, open", false, with(switched, false, decided), transaction.Aborted, last, open)
 	f("v1 switchover, markers overtaken", false, with(switched, true, decided), transaction.InDoubt, last, open)
-	f("v1 switchover, still reading", false, Evidence{Lossless: true, Reading: true}, transaction.Pending, last)
 	f("v1 switchover, no records yet", false, with(switched, true, record(transaction.Ongoing, epoch, false)), transaction.Aborted, last)
 	f("v1 switchover, stale state", false, with(switched, false, record(transaction.Ongoing, epoch, false)), transaction.InDoubt, last)
 	f("v1 switchover after a failover", false, with(switched, true, decided), transaction.InDoubt, inherited(last))

@@ -68,6 +68,9 @@ type Evidence struct {
 	IsMirrored func(types.TopicPartition) bool
 }
 
+// AwaitsLastRead reports whether Decide must wait, because a switchover's final state is still being read.
+func (e *Evidence) AwaitsLastRead() bool { return e.Lossless && e.Reading && !e.Final }
+
 // earlyStartMs is how long before a promotion an instance may have started here and still outrank
 // the source's. An earlier one belongs to a drill, or to an earlier time as the primary.
 const earlyStartMs types.Millis = 300_000
@@ -173,8 +176,6 @@ func outcomeAfterSwitchover(p Producer, e *Evidence, mayBeCommitted bool) transa
 	epoch, decided := int(p.Epoch), e.Instance.committed(p) != nil
 	listed, complete := e.markers(p, epoch)
 	switch {
-	case e.Reading && !e.Final:
-		return transaction.Pending
 	case e.has(epoch, Interrupted):
 		if mayBeCommitted && decided && e.Final {
 			return transaction.InDoubt // the switchover overtook some of its markers

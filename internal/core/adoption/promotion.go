@@ -18,8 +18,18 @@ type Promotion struct {
 
 // Lossless reports whether a switchover promoted the mirror.
 func (p *Promotion) Lossless() bool {
-	s := p.Mirror.Switch
-	return s != nil && s.State == meta.SwitchOrdered && s.StartID == p.Mirror.StartID
+	return p.Mirror.SwitchedOver != "" && p.Mirror.SwitchedOver == p.Mirror.StartID
+}
+
+// RecordsSwitchover reports whether a switchover that stops the mirror now may set its SwitchedOver:
+// no failover, which can lose records, has promoted any of it.
+func RecordsSwitchover(image *meta.Image, mirror *meta.MirrorRecord) bool {
+	for e := range image.Partitions() {
+		if PromotionIn(mirror, e.Record) != nil {
+			return false
+		}
+	}
+	return mirror.Want != meta.WantStopped && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
 }
 
 // PromotionIn returns a partition's promotion in the present generation of the mirror, or nil.

@@ -256,6 +256,8 @@ type MirrorRecord struct {
 	SourceLoss *SourceLoss `json:"sourceLoss,omitempty" level:"6"`
 	// HeldRemovals names the syncs that are not copying a suspicious removal at the source.
 	HeldRemovals []string `json:"heldRemovals,omitempty" level:"6"`
+	// SwitchedOver is the last generation that a switchover promoted as a whole, from any kind of source.
+	SwitchedOver string `json:"switchedOver,omitempty" level:"6"`
 	// FailedBack is set once a failback has made topics that were written here mirrors.
 	FailedBack bool `json:"failedBack,omitempty" level:"6"`
 	// Route is nil until the route hook has been asked to run.

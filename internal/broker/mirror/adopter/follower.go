@@ -58,7 +58,7 @@ type Follower struct {
 	mu sync.Mutex
 	// guards the following, which only the loop changes
 	generation *generation
-	reading    bool // the source has been read, and will be once more after the promotion
+	reading    bool // the source will be read once more after a switchover
 }
 
 // generation is the reader of one mirror generation. Its other fields belong to the loop.
@@ -82,12 +82,14 @@ func NewFollower(link *host.Link, hasTransactions func() bool) *Follower {
 
 // Start follows the source until the link closes, if the node has a directory for checkpoints.
 func (f *Follower) Start() {
-	if f.link.HistoryDir == "" || f.link.Client == nil {
+	if !f.isSupported() {
 		close(f.loaded)
 		return
 	}
 	f.link.Spawn(f.loop)
 }
+
+func (f *Follower) isSupported() bool { return f.link.HistoryDir != "" && f.link.Client != nil }
 
 // report returns what this node has read about a transactional id.
 func (f *Follower) report(ctx context.Context, id string, r *adoption.Report) error {
@@ -99,6 +101,8 @@ func (f *Follower) report(ctx context.Context, id string, r *adoption.Report) er
 	if g := f.generation; g != nil && g.startID == r.Generation {
 		r.Instance, r.Final = g.reader.Instance(id)
 		r.Reading = f.reading
+	} else { // the loop is about to open the generation
+		r.Reading = f.isSupported() && f.disabled() == nil && f.link.Record().SourceClusterID != ""
 	}
 	return nil
 }
@@ -109,8 +113,9 @@ func (f *Follower) file() string {
 
 func (f *Follower) loop() {
 	f.open()
+	f.set(f.generation, f.reading && !f.isStopped()) // a restart does not contact a former source
 	close(f.loaded)
-	for wait := time.Duration(0); host.Sleep(f.link.Ctx, wait); {
+	for wait := time.Duration(0); f.sleep(wait); {
 		f.open()
 		wait = f.step()
 		f.note()
@@ -121,6 +126,18 @@ func (f *Follower) loop() {
 			f.link.Logger.Warn("cannot remove a deleted mirror's list of producers", "mirror", f.link.Name, "err", err)
 		}
 	}
+}
+
+func (f *Follower) isStopped() bool { return f.link.Record().Want == meta.WantStopped }
+
+// sleep ends early if the last read is due, because producers wait for it. It is false once the link closes.
+func (f *Follower) sleep(d time.Duration) bool {
+	for ; d > idlePoll && !(f.reading && f.isStopped()); d -= idlePoll {
+		if !host.Sleep(f.link.Ctx, idlePoll) {
+			return false
+		}
+	}
+	return host.Sleep(f.link.Ctx, min(d, idlePoll))
 }
 
 // disabled returns why the source is not read, or nil.
@@ -158,7 +175,7 @@ func (f *Follower) open() {
 	if g.checkpointErr = g.reader.Load(g.checkpoint); g.checkpointErr != nil {
 		f.link.Logger.Warn("cannot load the source's transactional ids", "mirror", f.link.Name, "err", g.checkpointErr)
 	}
-	f.set(g, false)
+	f.set(g, true)
 }
 
 func (f *Follower) close() {
@@ -182,12 +199,12 @@ func (f *Follower) step() time.Duration {
 		return idlePoll
 	}
 	defer f.save(g, false)
-	switch stopped := f.link.Record().Want == meta.WantStopped; {
+	switch stopped := f.isStopped(); {
 	case stopped && f.reading:
 		f.finish(g)
 		return idlePoll
 	case stopped:
-		return failureRetry
+		return idlePoll
 	case !f.link.IsRunning() || f.link.SourceLoss() != nil:
 		return idlePoll
 	}
@@ -244,7 +261,7 @@ func (f *Follower) save(g *generation, now bool) {
 
 // note tells the readiness check whether older instances would stay fenced.
 func (f *Follower) note() {
-	if f.link.Record().Want == meta.WantStopped {
+	if f.isStopped() {
 		f.link.Health.Forget(SyncProducers)
 		return
 	}

@@ -104,6 +104,9 @@ func (s *Service) Claim(ctx context.Context, p adoption.Producer) (transaction.C
 	if evidence == nil {
 		return transaction.Claim{}, fmt.Errorf("%s: %w", mirror, transactions.ErrNotPromoted)
 	}
+	if evidence.AwaitsLastRead() {
+		return transaction.Claim{}, fmt.Errorf("mirror %s is reading the source's last transaction states", mirror)
+	}
 	return adoption.Decide(p, evidence), nil
 }
 

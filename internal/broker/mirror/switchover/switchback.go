@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -92,6 +93,9 @@ func (s *sides) order(ctx context.Context) error {
 		}
 		if err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", s.name, err, status.ErrState)
+		}
+		if adoption.RecordsSwitchover(s.svc.env.Node.Image(), rec) {
+			next.SwitchedOver = rec.StartID
 		}
 		*rec = next
 		return nil
