@@ -13,6 +13,7 @@ import (
 // mirrorsActions are those of the system of several clusters.
 var mirrorsActions kernel.ActionKinds[*world]
 
+//tidy:long a table, one action a row
 func init() {
 	of := func(f func(*site, kernel.Dice) string) func(*world, kernel.Dice) string {
 		return func(w *world, d kernel.Dice) string {
