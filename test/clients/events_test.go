@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -102,7 +103,10 @@ func (r *run) startMirroring(source site, bootstrap string) {
 	r.note("the applications work")
 	r.standby.mustMirror("create", "--source", strings.Join(source.internal, ","))
 	await.NoErrorEvery(r.t, time.Second, waitLimit, "mirror check passes", func() error {
-		_, err := r.standby.mirror("check")
+		out, err := r.standby.mirror("check")
+		if err != nil {
+			r.keep("check-failed", out)
+		}
 		return err
 	})
 	r.note("the standby is ready")
@@ -116,9 +120,12 @@ func (r *run) loseResponses() { r.kafka.muted.Store(true) }
 func (r *run) operate(operation string, args ...string) func() {
 	return func() {
 		r.note(operation + " begins")
-		out := r.standby.mustMirror(operation, append(args, "--yes")...)
-		must(r.t, os.WriteFile(filepath.Join(r.logDir, operation+".txt"), []byte(out), 0o644))
+		r.keep(operation, r.standby.mustMirror(operation, append(args, "--yes")...))
 	}
+}
+
+func (r *run) keep(name, output string) {
+	must(r.t, os.WriteFile(filepath.Join(r.logDir, name+".txt"), []byte(output), 0o644))
 }
 
 func saramaWithoutGroup(a *app) bool { return a.library == sarama && a.kind == assigned }
@@ -133,7 +140,11 @@ func (r *run) crash(row string, excused func(*app) bool) {
 
 func crashMovingBootstrap(r *run) {
 	r.startBehindHAProxy(false)
-	r.crash("crash, bootstrap address moves", func(a *app) bool { return a.library == java39 || saramaWithoutGroup(a) })
+	r.crash("crash, bootstrap address moves", func(a *app) bool {
+		// Two more do not bootstrap again for minutes: franz-go during a commit, and Java before its first record.
+		return a.library == java39 || saramaWithoutGroup(a) ||
+			a.library == franz && a.awaitsCommit(time.Now()) || a.library == java44 && slices.Contains(r.successor, a)
+	})
 }
 
 func crashMovingBrokers(r *run) {
@@ -152,16 +163,13 @@ func switchoverAndReturn(r *run) {
 	r.startBehindHAProxy(true)
 	r.interrupt(r.loseResponses, r.kafka.site)
 	r.perform(r.t, move{row: "switchover from Kafka" + r.label, to: r.standby.site, command: r.operate("switchover"), excused: nobody})
-	if r.t.Failed() {
-		return
-	}
 	r.kafka.muted.Store(false)
 	r.mustWork(r.standby.site, time.Now(), r.feed.start(r.t, r.standby.site))
 	r.feed.stop()
 
 	admin := authtest.File(r.t, "client.id=return\n")
 	preview := r.standby.mustMirror("return", "--admin-config", admin, "--dry-run", "--wait", waitLimit.String())
-	must(r.t, os.WriteFile(filepath.Join(r.logDir, "preview.txt"), []byte(preview), 0o644))
+	r.keep("preview", preview)
 	r.operate("return", "--admin-config", admin, "--copy-only")()
 	back := r.perform(r.t, move{row: "return to Kafka" + r.label, to: r.kafka.site, command: r.operate("return"), toKafka: true, excused: func(a *app) bool {
 		return a.kind == transactional || a.kind == streams || a.library == librdkafka && a.kind == idempotent

@@ -32,6 +32,8 @@ func nobody(*app) bool { return false }
 // perform makes the move, and checks that the applications continue and that the data is right.
 func (f *fleet) perform(t *testing.T, m move) *result {
 	r := &result{resumed: map[*app]time.Duration{}}
+	excused := slices.DeleteFunc(f.all(), func(a *app) bool { return !m.excused(a) })
+	m.excused = func(a *app) bool { return slices.Contains(excused, a) }
 	began := time.Now()
 	m.command()
 	r.command = time.Since(began)
@@ -56,7 +58,7 @@ func (f *fleet) perform(t *testing.T, m move) *result {
 		case ok && !dead:
 		case m.excused(a) || m.lossy && a.diedInDoubt(since):
 			delete(r.resumed, a)
-			t.Logf("%s stopped: %.200s", a.name, lastError)
+			t.Logf("%s does not continue: %.200s", a.name, lastError)
 		default:
 			delete(r.resumed, a)
 			t.Errorf("%s did not continue: %s", a.name, lastError)
@@ -70,13 +72,19 @@ func (f *fleet) perform(t *testing.T, m move) *result {
 
 // diedInDoubt reports whether a producer got a fatal error for a commit that it had asked of the old primary.
 func (a *app) diedInDoubt(moved time.Time) bool {
+	dead, _ := a.state()
+	return dead && a.awaitsCommit(moved)
+}
+
+// awaitsCommit reports whether a producer has no outcome for a commit that it asked for before a time.
+func (a *app) awaitsCommit(before time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.dead || len(a.writes) == 0 {
+	if a.kind != transactional || len(a.writes) == 0 {
 		return false
 	}
 	last := a.writes[len(a.writes)-1]
-	return last.outcome == unknown && last.committing.Before(moved)
+	return last.outcome == unknown && last.committing.Before(before)
 }
 
 // resumeSpecial lets the special producers continue. A stale instance gets there before its successor.

@@ -28,7 +28,7 @@ const (
 	user, password = "app", "app-secret"
 	mirrorName     = "standby"
 	// waitLimit bounds each wait. It is not what the table measures.
-	waitLimit = 90 * time.Second
+	waitLimit = time.Minute
 )
 
 // site is a cluster. Applications use its listener CLIENT, and the test and mirrors use the open one, INTERNAL.
