@@ -28,7 +28,7 @@ func (l *Log) DeferCheck(deferred bool) { l.checkDeferred = deferred }
 func (l *Log) awaitsCheck() bool { return l.Unchecked() && !l.checkDeferred }
 
 // NoteGaps (W) must precede AppendAsFollower for the same batches. It marks the log as
-// unchecked if they leave out an offset that follows a record.
+// unchecked if they leave out an offset.
 //
 // trusted says that the batches are one read of a log that is not itself unchecked. Such a
 // read is consistent, so its gaps do not matter to an empty log.
@@ -38,8 +38,7 @@ func (l *Log) NoteGaps(batches []byte, trusted bool) error {
 			return err
 		}
 	}
-	empty := l.marks.start == l.marks.end
-	if trusted && empty || l.o.Rules.IgnoreGaps || !l.hasGaps(batches, empty) {
+	if trusted && l.marks.start == l.marks.end || l.o.Rules.IgnoreGaps || !l.hasGaps(batches, false) {
 		return nil
 	}
 	return l.MarkUnchecked()
