@@ -136,6 +136,13 @@ clients: $(BIN) ## 25 running clients through each failover, switchover and retu
 	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
 	  $(GO) test -tags kafka -count=1 -v -timeout 2h $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/clients/
 
+.PHONY: connect
+connect: $(BIN) ## a Kafka Connect worker with Debezium through a failover and a return (needs PostgreSQL, HAProxy and socat)
+	test/kafka/fetch-kafka .cache/kafka
+	test/connect/fetch-plugins .cache/connect
+	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
+	  $(GO) test -tags kafka -count=1 -timeout 15m ./test/connect/
+
 suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
 	$(if $(filter Kafka,$(ON)),test/kafka/fetch-kafka .cache/kafka)
 	TIDEMARK_SUITES=$(or $(ON),Tidemark) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \

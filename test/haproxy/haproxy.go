@@ -192,7 +192,7 @@ func (p *Proxy) Restart() {
 	}
 	defer log.Close()
 	cmd := exec.Command("haproxy", "-db", "-f", p.path("haproxy.cfg"))
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, endsWithTest()
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
