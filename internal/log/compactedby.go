@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/vfs"
@@ -66,7 +67,10 @@ func (l *Log) recordCompaction(settings types.Compaction) error {
 }
 
 // readCompactedBy takes a damaged file to name the settings that remove the most.
-func (l *Log) readCompactedBy() error {
+func (l *Log) readCompactedBy(names []string) error {
+	if !slices.Contains(names, CompactedByFile) {
+		return nil
+	}
 	const longest = 1 << 16
 	text, err := vfs.ReadFile(l.fs, join(l.dir, CompactedByFile), longest)
 	if err != nil {

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -101,13 +102,8 @@ func (p *opening) run() error {
 	if err := p.ownActive(); err != nil {
 		return err
 	}
-	if err := p.readTimelines(); err != nil {
+	if err := cmp.Or(p.readTimelines(), l.readCompactedBy(names)); err != nil {
 		return err
-	}
-	if slices.Contains(names, CompactedByFile) {
-		if err := l.readCompactedBy(); err != nil {
-			return err
-		}
 	}
 	l.cleaned, l.evidence, l.startSynced = l.o.Cleaned, l.o.Evidence, l.o.LogStart
 	l.unchecked.Store(slices.Contains(names, UncheckedFile))

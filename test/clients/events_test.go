@@ -24,6 +24,8 @@ type variant struct {
 	// label extends the names of its rows.
 	label   string
 	secured bool
+	// patient has a return wait for the transactions that the switchover left open at Kafka.
+	patient bool
 	// nodes is the size of the standby, and firstID its lowest broker id.
 	nodes, firstID int
 }
@@ -47,7 +49,7 @@ func TestClients(t *testing.T) {
 		all(fmt.Sprint("Plain", i+1), variant{nodes: 3, firstID: 1})
 	}
 	all("Secured", variant{label: ", SASL_SSL", secured: true, nodes: 3, firstID: 1})
-	small := variant{label: ", one node", nodes: 1, firstID: 7}
+	small := variant{label: ", one node", nodes: 1, firstID: 7, patient: true}
 	run("Small/Crash", small, crashMovingBrokers)
 	run("Small/RoundTrip", small, switchoverAndReturn)
 }
@@ -164,11 +166,14 @@ func switchoverAndReturn(r *run) {
 	r.interrupt(r.loseResponses, r.kafka.site)
 	r.perform(r.t, move{row: "switchover from Kafka" + r.label, to: r.standby.site, command: r.operate("switchover"), excused: nobody})
 	r.kafka.muted.Store(false)
+	if !r.patient {
+		r.kafka.expireTransactions(r.t)
+	}
 	r.mustWork(r.standby.site, time.Now(), r.feed.start(r.t, r.standby.site))
 	r.feed.stop()
 
 	admin := authtest.File(r.t, "client.id=return\n")
-	preview := r.standby.mustMirror("return", "--admin-config", admin, "--dry-run", "--wait", waitLimit.String())
+	preview := r.standby.mustMirror("return", "--admin-config", admin, "--dry-run", "--wait", "90s")
 	r.keep("preview", preview)
 	r.operate("return", "--admin-config", admin, "--copy-only")()
 	back := r.perform(r.t, move{row: "return to Kafka" + r.label, to: r.kafka.site, command: r.operate("return"), toKafka: true, excused: func(a *app) bool {

@@ -112,6 +112,7 @@ func startKafka(t *testing.T, sec *security, advertised []int) *kafka {
 	}
 	o.Props["broker.session.timeout.ms"], o.Props["log.retention.check.interval.ms"], o.Props["log.cleaner.backoff.ms"] = "30000", "300000", "15000"
 	o.Props["controller.quorum.fetch.timeout.ms"] = "20000" // a busy machine causes no elections
+	o.Props["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "1000"
 	for range brokers {
 		port := cluster.FreePort(t)
 		l := startLink(t, &k.muted, fmt.Sprint("127.0.0.1:", port))
@@ -125,6 +126,19 @@ func startKafka(t *testing.T, sec *security, advertised []int) *kafka {
 		k.internal = append(k.internal, fmt.Sprint("127.0.0.1:", k.Node(id).Internal))
 	}
 	return k
+}
+
+// expireTransactions aborts the open transactions, as their timeout would within a minute.
+func (k *kafka) expireTransactions(t *testing.T) {
+	open, err := k.admin(t).ListTransactions(t.Context(), nil, []string{"Ongoing"})
+	must(t, err)
+	for id := range open {
+		cl, err := kgo.NewClient(append(k.connect(), kgo.TransactionalID(id))...)
+		must(t, err)
+		_, _, err = cl.ProducerID(t.Context())
+		cl.Close()
+		must(t, err)
+	}
 }
 
 // crash kills all brokers, after which their addresses reject connections.
@@ -196,7 +210,7 @@ func (c *tidemark) mirror(operation string, args ...string) (string, error) {
 	args = append([]string{"mirror", operation, mirrorName, "--api", "http://" + c.http[0]}, args...)
 	out, err := exec.CommandContext(ctx, process.Binary(c.t, "clients"), args...).CombinedOutput()
 	if err != nil {
-		err = fmt.Errorf("tidemark %s: %w\n%.4000s", strings.Join(args, " "), err, out)
+		err = fmt.Errorf("tidemark %s: %w\n%s", strings.Join(args, " "), err, out[max(0, len(out)-4000):])
 	}
 	return string(out), err
 }
