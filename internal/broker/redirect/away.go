@@ -97,7 +97,7 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 			return nil, err
 		}
 	case *kmsg.FindCoordinatorRequest:
-		out = f.coordinators(in)
+		out = f.coordinators(in, clients.Of(req).Client().Software)
 	default:
 		if out = elsewhere(msg); out == nil {
 			return nil, errMoved
@@ -140,11 +140,17 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 }
 
 // coordinators names a broker of the primary. If that is the wrong one, it tells the client so.
-func (f *filter) coordinators(in *kmsg.FindCoordinatorRequest) kmsg.Response {
-	b := f.next()
-	out := &kmsg.FindCoordinatorResponse{NodeID: b.NodeID, Host: b.Host, Port: b.Port}
+//
+// Java is made to refresh its metadata first. It would name this cluster's id to that broker, and
+// 4.4 hangs if Kafka then responds with REBOOTSTRAP_REQUIRED on a coordinator's connection.
+func (f *filter) coordinators(in *kmsg.FindCoordinatorRequest, software string) kmsg.Response {
+	b, code := f.next(), int16(wire.None)
+	if software == "apache-kafka-java" {
+		b, code = kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, int16(wire.ErrCoordinatorNotAvailable)
+	}
+	out := &kmsg.FindCoordinatorResponse{ErrorCode: code, NodeID: b.NodeID, Host: b.Host, Port: b.Port}
 	for _, key := range in.CoordinatorKeys {
-		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: b.NodeID, Host: b.Host, Port: b.Port})
+		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: code, NodeID: b.NodeID, Host: b.Host, Port: b.Port})
 	}
 	return out
 }
