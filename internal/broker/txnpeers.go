@@ -68,3 +68,11 @@ func (n txnPeers) AddPartitionsToTxn(ctx context.Context, id types.BrokerID, add
 		ID: add.ID, ProducerID: add.ProducerID, Epoch: add.Epoch, VerifyOnly: add.VerifyOnly, Partitions: add.Partitions,
 	})
 }
+
+// writeAbortMarker appends to a partition that this node leads, and waits for the in-sync replicas.
+func (b *Broker) writeAbortMarker(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error {
+	if code := b.markers().Write(ctx, transactions.Marker{ProducerID: producer}, tp); code != wire.None {
+		return fmt.Errorf("%s: %w", tp, code)
+	}
+	return nil
+}

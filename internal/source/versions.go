@@ -35,6 +35,7 @@ var apis = []apiRange{
 	{int16(wire.KeyAddPartitionsToTxn), "AddPartitionsToTxn", 4, 5, false},
 	{int16(wire.KeyWriteTxnMarkers), "WriteTxnMarkers", 1, 2, false},
 	{int16(wire.KeyListTransactions), "ListTransactions", 0, 0, false},
+	{int16(wire.KeyDescribeTransactions), "DescribeTransactions", 0, 0, false},
 	{keyDescribeProducers, "DescribeProducers", 0, 0, false},
 	{int16(wire.KeyListClusterMirrors), "ListClusterMirrors", 0, 0, false},
 	{int16(wire.KeyDescribeClusterMirrors), "DescribeClusterMirrors", 0, 0, false},

@@ -31,7 +31,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
 	m.switchovers = switchover.New(switchover.Deps{
 		Env: env, Peers: peers, Running: m.running, Status: m.Status, Promote: m.failovers.Promote,
-		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain, Routes: m.routes,
+		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain, Routes: m.routes, WriteAbortMarker: env.WriteAbortMarker,
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
 	m.producers = m.newProducers()

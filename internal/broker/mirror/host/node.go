@@ -115,6 +115,8 @@ type Options struct {
 	Archive    Archive
 	GroupTable GroupTable
 	Clients    Clients
+	// WriteAbortMarker appends to a partition that this node leads.
+	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
 	// Version is told to sources as the client's software version.
 	Version string
 	// Context carries the clock that everything runs by (clock.With); nil: the real one.

@@ -60,6 +60,8 @@ type Request struct {
 	CutID string                  `json:"cutId,omitempty"`
 	// Settle are the partitions that transactions are to end in, for a switchover.
 	Settle []types.TopicPartition `json:"settle,omitempty"`
+	// Markers names a partition once for each marker that a switchover appends to it.
+	Markers []types.TopicPartition `json:"markers,omitempty"`
 
 	// Producer is the source's producer that a coordinator asks about.
 	Producer *adoption.Producer `json:"producer,omitempty"`

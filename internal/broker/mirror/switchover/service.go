@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/types"
 )
 
 // Deps is all that a switchover may use.
@@ -27,6 +28,8 @@ type Deps struct {
 	// Ended is called when this node stops working on a switchover, which may leave a rollback due.
 	Ended  func()
 	Routes Routes
+	// WriteAbortMarker appends to a partition that this node leads.
+	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
 }
 
 // Service runs both sides of a switchover: the standby's and the source's.
@@ -43,6 +46,7 @@ type Service struct {
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, deps: d, switching: map[string]int{}}
 	d.Peers.Handle(peer.OpReopen, svc.reopenHere)
+	d.Peers.Handle(opWriteMarkers, svc.writeMarkersHere)
 	d.Peers.Handle(peer.OpSettle, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) { return svc.settleHere(ctx, p), nil })
 	return svc
 }

@@ -109,7 +109,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err != nil {
 		return st, err
 	}
-	st.Message = append(st.Message, s.cutWarnings()...)
+	st.Message = slices.Concat(st.Message, s.cutWarnings(), s.writeLateMarkers(ctx))
 	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
 	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
 	if r.Reverse {
@@ -131,6 +131,7 @@ func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types
 		err = s.syncGroups(ctx, ends)
 	}
 	if err == nil {
+		s.markers, s.markersErr = s.lateMarkers(ctx)
 		err = s.order(ctx)
 		if refused := (*core.Refusal)(nil); err != nil && s.attempt.IsZero() && s.aclFence == nil && !errors.As(err, &refused) {
 			return nil, err // nothing says whether it was committed
@@ -170,6 +171,9 @@ type sides struct {
 	// producers whose transactions that has left undecided at Kafka.
 	cut      *meta.Route
 	stranded map[types.ProducerID]bool
+	// markers and markersErr are the result of lateMarkers.
+	markers    []types.TopicPartition
+	markersErr error
 }
 
 // switched is one partition with its source's leader.
