@@ -86,7 +86,21 @@ func startFleet(t *testing.T, source site, bootstrap string, sec *security, logD
 		return ctx.Err() == nil
 	})
 	f.mustWork(source, began, isNew)
+	f.awaitCommits(source)
 	return f
+}
+
+// awaitCommits waits until each group has offsets. One without any starts at the log end after every rebalance.
+func (f *fleet) awaitCommits(at site) {
+	adm := at.admin(f.t)
+	for _, a := range f.steady {
+		if a.kind == classic || a.kind == kip848 {
+			await.Within(f.t, waitLimit, a.name+" commits", func() bool {
+				offsets, err := adm.FetchOffsets(f.t.Context(), a.id)
+				return err == nil && len(offsets[feedTopic]) == partitions
+			})
+		}
+	}
 }
 
 func (f *fleet) all() []*app {

@@ -73,8 +73,9 @@ type tally struct {
 	faults []string
 }
 
-// judge compares an application's record with the log. The primary changed at moved.
-func (a *app) judge(log committed, moved time.Time) tally {
+// judge compares an application's record with the log. The primary changed at moved, and
+// the log need not have writes that ended after readAt.
+func (a *app) judge(log committed, moved, readAt time.Time) tally {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -83,7 +84,8 @@ func (a *app) judge(log committed, moved time.Time) tally {
 	case a.kind == streams:
 		return judgeCounts(log[a.name], log[feedTopic])
 	}
-	return judgeWrites(a.writes, log.count(a.name), a.kind == transactional, moved)
+	ended := slices.DeleteFunc(slices.Clone(a.writes), func(w *write) bool { return w.ended.After(readAt) })
+	return judgeWrites(ended, log.count(a.name), a.kind == transactional, moved)
 }
 
 func judgeWrites(writes []*write, counts map[string]int, inTransactions bool, moved time.Time) (t tally) {

@@ -117,10 +117,11 @@ func (f *fleet) check(t *testing.T, m move, r *result, began time.Time) {
 	defer cancel()
 	var faults []string
 	for {
+		readAt := time.Now()
 		if log, err := readCommitted(t.Context(), m.to.connect(), f.topics()...); err != nil {
 			faults = []string{err.Error()}
 		} else {
-			faults = f.compare(log, m, r, began)
+			faults = f.compare(log, m, r, began, readAt)
 		}
 		if len(faults) == 0 || !pause(ctx) {
 			break
@@ -131,10 +132,10 @@ func (f *fleet) check(t *testing.T, m move, r *result, began time.Time) {
 	}
 }
 
-func (f *fleet) compare(log committed, m move, r *result, began time.Time) (faults []string) {
+func (f *fleet) compare(log committed, m move, r *result, began, readAt time.Time) (faults []string) {
 	r.tail, r.skipped, r.duplicates, r.failedSends = 0, map[string]int{}, map[string]int{}, map[string]int{}
 	for _, a := range f.all() {
-		got := a.judge(log, began)
+		got := a.judge(log, began, readAt)
 		require := func(ok bool, format string, n int) {
 			if !ok {
 				got.faults = append(got.faults, fmt.Sprintf(format, n))
