@@ -26,7 +26,8 @@ func TestGapsMarkALogAsUnchecked(t *testing.T) {
 		"contiguous":                   {batches: spec{base: 1}.build(t)},
 		"gap before the batch":         {batches: spec{base: 2}.build(t), trusted: true, want: true},
 		"gap inside the batch":         {batches: partial, want: true},
-		"gap before the first record":  {batches: spec{base: 5}.build(t), empty: true},
+		"gap before the first record":  {batches: spec{base: 5}.build(t), empty: true, trusted: true},
+		"the same in a log in doubt":   {batches: spec{base: 5}.build(t), empty: true, want: true},
 		"first read of a checked log":  {batches: slices.Concat(spec{}.build(t), spec{base: 5}.build(t)), empty: true, trusted: true},
 		"first read of a log in doubt": {batches: slices.Concat(spec{}.build(t), spec{base: 5}.build(t)), empty: true, want: true},
 	} {
