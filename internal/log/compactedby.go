@@ -34,11 +34,12 @@ func (l *Log) NoteSourceConfig() error {
 		return nil
 	}
 	if err := l.MarkUnchecked(); err != nil {
+		l.markPending = true
 		l.unchecked.Store(true) // after a restart, CompactedByFile sets the mark again
 		return err
 	}
 	l.compactedBy.Store(nil)
-	if l.cfg.Compact { // a repair brings gaps that these settings have made
+	if l.cfg.Compact { // the log keeps its gaps if the comparison finds them at the source too
 		return l.recordCompaction(l.cfg.Compaction())
 	}
 	return removeIfThere(l.fs, join(l.dir, CompactedByFile))

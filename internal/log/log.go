@@ -59,6 +59,8 @@ type Log struct {
 	checkDeferred bool
 
 	unchecked atomic.Bool
+	// markPending is set while unchecked is not on disk yet.
+	markPending bool
 	// compactedBy is what CompactedByFile holds, or nil.
 	compactedBy atomic.Pointer[types.Compaction]
 	// storedStart is the log start in the last checkpoint that was written, by any goroutine.

@@ -197,6 +197,11 @@ func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
 	if l.Overtakes(r.Check) || l.compacting || l.segs[0].base < r.staged.options.LogStart {
 		return ErrCheckOvertaken
 	}
+	if l.cfg.Compact { // the copy has the upstream's gaps
+		if err := l.recordCompaction(l.cfg.Compaction()); err != nil {
+			return err
+		}
+	}
 	fresh, err := r.seal(stable)
 	if err != nil {
 		return err

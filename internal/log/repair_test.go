@@ -4,11 +4,13 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"syscall"
 	"testing"
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/vfs"
+	"tidemark/internal/vfs/faultfs"
 )
 
 func TestGapsMarkALogAsUnchecked(t *testing.T) {
@@ -209,5 +211,28 @@ func TestRelaxedSettingsUndoCompaction(t *testing.T) {
 				t.Errorf("%s, finished %v: unchecked %v, %v", name, finished, l.Unchecked(), err)
 			}
 		}
+	}
+}
+
+func TestAMarkForRelaxedSettingsSurvivesAFullDisk(t *testing.T) {
+	mem := memFS(t)
+	disk := faultfs.New(mem)
+	o := options(disk)
+	o.Config.Compact = true
+	l, _ := mustOpen(t, o)
+	if err := l.NoteGaps(spec{base: 5}.build(t), true); err != nil {
+		t.Fatal(err)
+	}
+	o.Config.Compact = false
+	l.UpdateConfig(o.Config)
+	disk.Inject(faultfs.Rule{Kinds: faultfs.Create, Pattern: UncheckedFile, Times: 1, Err: syscall.ENOSPC})
+	if err := l.NoteSourceConfig(); err == nil || !l.Unchecked() {
+		t.Fatalf("not marked on a full disk: %v", err)
+	}
+	if err := l.NoteSourceConfig(); err != nil {
+		t.Fatal(err)
+	}
+	if reopened, _ := mustOpen(t, options(mem.CrashClone(vfs.CrashConfig{}))); !reopened.Unchecked() {
+		t.Error("the mark is gone after a restart")
 	}
 }

@@ -64,7 +64,7 @@ func (l *Log) MarkUnchecked() error {
 		return err
 	}
 	l.gaps++
-	if l.Unchecked() {
+	if l.Unchecked() && !l.markPending {
 		return nil
 	}
 	if err := writeFile(l.fs, join(l.dir, UncheckedFile), nil); err != nil {
@@ -73,6 +73,7 @@ func (l *Log) MarkUnchecked() error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return l.fail("write "+UncheckedFile, err)
 	}
+	l.markPending = false
 	l.unchecked.Store(true)
 	return nil
 }

@@ -214,7 +214,7 @@ func (s *serving) read() (a *src.FetchAnswer, empty bool) {
 		if err == nil {
 			err = part.Read(p.Offset, api.ReadRequest{
 				CurrentLeaderEpoch: p.CurrentEpoch, LastFetchedEpoch: p.LastEpoch, MaxBytes: s.m.Cluster.Options.FetchBytes, MinOne: true,
-				Replica: s.from, ReplicaEpoch: s.epoch, ReplicaStart: p.LogStart, ReplicaTail: p.Tail, Check: p.Check,
+				Replica: s.from, ReplicaEpoch: s.epoch, ReplicaStart: p.LogStart, ReplicaTail: p.Tail, Check: p.Check, Compaction: p.Compaction,
 			}, &out)
 		}
 		if err != nil {
