@@ -151,12 +151,13 @@ func (svc *Service) rehearseOne(ctx context.Context, part host.Partition, a peer
 		if rec == nil || o.Log() == nil || !o.Leading() {
 			return errors.New("this node does not lead the partition at the moment")
 		}
-		if c == nil {
+		copying := c != nil
+		if !copying {
 			c = &copier.Copier{}
 		}
 		done, err := c.Rehearse(o, core.PromoteRequest{TimelineID: svc.env.IDs.Fresh(), Step: r.PromotionStep(), Now: svc.env.Node.Now()})
 		answer.Made, answer.LeaderEpoch = done.Made, rec.LeaderEpoch
-		if err == nil {
+		if answer.Coverage.Unchecked = o.Log().Unchecked(); err == nil && copying {
 			answer.Coverage = c.Coverage(rec.Mirror, o.Log().View().LogStart)
 		}
 		return err
