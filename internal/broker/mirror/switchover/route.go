@@ -2,6 +2,7 @@ package switchover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"tidemark/internal/broker/mirror/peer"
@@ -89,7 +90,7 @@ type transactionLister interface {
 func (s *sides) findStranded(ctx context.Context) {
 	s.stranded = nil
 	lister, ok := s.link.Client.(transactionLister)
-	if !ok || !s.isCut() || s.tidemark {
+	if !ok || !s.isCut() || s.tidemark || s.aclFence != nil { // producers that bypass the cut can commit despite a DENY
 		return
 	}
 	md, err := s.link.Client.Metadata(ctx, []string{})
@@ -111,6 +112,19 @@ func (s *sides) findStranded(ctx context.Context) {
 		}
 	}
 	s.stranded = stranded
+}
+
+// stillStranded fails if a transaction that is open here may have been decided at Kafka since the
+// drain. Its offsets can have been copied before its markers reach the other partitions.
+func (s *sides) stillStranded(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
+	if !s.isCut() || s.tidemark {
+		return nil
+	}
+	s.findStranded(ctx)
+	if why := s.behind(drained); why != "" {
+		return errors.New(why)
+	}
+	return nil
 }
 
 // awaited removes the stranded transactions from a partition's open ones.

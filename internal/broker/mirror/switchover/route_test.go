@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
@@ -49,5 +50,26 @@ func TestOnlyUndecidedTransactionsAreStranded(t *testing.T) {
 		if waits := len(s.awaited([]peer.OpenTxn{{Producer: 12}})) > 0; waits != c.waits {
 			t.Errorf("%s: the switchover waits: %v", name, waits)
 		}
+	}
+}
+
+func TestATransactionThatIsDecidedAfterTheDrainIsWaitedFor(t *testing.T) {
+	src, s := newScript(t)
+	tp, states := s.list[0].tp, map[types.ProducerID]string{12: source.TxnOngoing}
+	s.link.Client, s.tidemark, s.cut = coordinators{src, states, nil}, false, &meta.Route{State: meta.RouteDone}
+	s.svc.peers.Handle(peer.OpEnds, func(context.Context, peer.Request) ([]peer.Outcome, error) {
+		return []peer.Outcome{{TopicPartition: tp, Plan: &status.PartitionPlan{LogEnd: 5}, Open: []peer.OpenTxn{{Producer: 12}}}}, nil
+	})
+	drained := map[types.TopicPartition]types.Offset{tp: 5}
+	if err := s.stillStranded(t.Context(), drained); err != nil {
+		t.Errorf("an undecided transaction: %v", err)
+	}
+	s.aclFence = &meta.SourceFence{}
+	if s.stillStranded(t.Context(), drained) == nil {
+		t.Error("a transaction is stranded although producers are expected to bypass the cut")
+	}
+	s.aclFence, states[12] = nil, source.TxnPrepareCommit
+	if s.stillStranded(t.Context(), drained) == nil {
+		t.Error("a committing transaction would be aborted")
 	}
 }

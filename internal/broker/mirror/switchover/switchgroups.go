@@ -26,7 +26,12 @@ func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition
 		s.findStranded(ctx)
 		err := s.groups.SyncFinal(ctx, len(s.stranded) == 0)
 		if err == nil {
-			return s.stillDrained(ctx, drained)
+			if err := s.stillDrained(ctx, drained); err != nil {
+				return err
+			}
+			if err = s.stillStranded(ctx, drained); err == nil {
+				return nil
+			}
 		}
 		if errors.Is(err, source.ErrAuth) || clock.Now(ctx).After(until) || !host.Sleep(ctx, finalSyncRetry) {
 			return fmt.Errorf("group offsets: %w", err)
