@@ -41,6 +41,9 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 	if err := applyAs(ctx, env, rec, r.AdminConfig, f); err != nil {
 		return nil, fmt.Errorf("mirror %s: the fence may be incomplete: %w; repeat the command, or run `tidemark mirror unfence %s`", rec.Name, err, rec.Name)
 	}
+	if now, ok := env.Node.Image().Mirror(rec.Name); !ok || now.Record.SourceFence == nil || now.Record.SourceFence.ID != f.ID {
+		return nil, fmt.Errorf("mirror %s: its fence was removed while the ACLs were created, so some may remain: %w; check them with kafka-acls", rec.Name, status.ErrState)
+	}
 	return []string{"The source rejects writes to " + verdict.Names(topics) + ", except those of super users."}, nil
 }
 
@@ -65,7 +68,8 @@ func planKept(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props 
 func describe(rec *meta.MirrorRecord, f *meta.SourceFence, topics []string) []string {
 	lines := []string{fmt.Sprintf("This sets DENY Write for User:* on %s of cluster %s: %s.", verdict.Count(len(topics), "topic"), rec.SourceClusterID, verdict.Names(topics))}
 	if len(f.Open) > 0 {
-		lines = append(lines, "If topics without ACLs are open to everyone there, these also get ALLOW All so that they stay readable: "+verdict.Names(f.Open)+".")
+		lines = append(lines, "If topics without ACLs are open to everyone there, these also get ALLOW All so that they stay readable: "+verdict.Names(f.Open)+".",
+			"That cannot be detected if the mirror's user is a super user. The fence then stops their readers too.")
 	}
 	return append(lines, fmt.Sprintf("Producers there then fail with TOPIC_AUTHORIZATION_FAILED, except super users. A return or `tidemark mirror unfence %s` removes the fence.", rec.Name))
 }

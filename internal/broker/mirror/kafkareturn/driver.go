@@ -37,6 +37,7 @@ type driver struct {
 
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
+	removed    removals
 }
 
 // drive repeats the phase until it succeeds, halts or is replaced.

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
 )
 
 // A handover takes running clients along. It has two steps, both before the fence, and package
@@ -23,6 +24,8 @@ const (
 	refreshMs = types.Millis(3000)
 	// silentMs is the time without a fetch after which a connection may be a leftover.
 	silentMs = types.Millis(30_000)
+	// rejoinMs is longer than the default heartbeat interval of both group protocols.
+	rejoinMs = types.Millis(7000)
 	// holdMs is the time that an operator has to move the addresses.
 	holdMs = types.Millis(10 * 60_000)
 )
@@ -39,17 +42,15 @@ func (d *driver) handOver(ctx context.Context, groups groupSet) (next func(*meta
 	if d.ret.HandoverAt == 0 {
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
 	}
-	// Kafka comes first: consumers here keep working while its groups are not free.
-	for _, g := range groups.occupied {
-		if err := d.kafka.RemoveMembers(ctx, g); err != nil {
-			return nil, err
-		}
-	}
 	if d.ret.ReleasedAt > 0 {
 		if d.awaited = groups.idle(); len(groups.activeHere) > 0 {
 			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", verdict.Names(groups.activeHere))
 		}
 		return nil, nil
+	}
+	// Kafka comes first: consumers here keep working while its groups are not free.
+	if err := d.removed.once(groups.occupied, now, func(g source.GroupListing) error { return d.kafka.RemoveMembers(ctx, g) }); err != nil {
+		return nil, err
 	}
 	found, err := d.run(ctx, taskPrepare, nil)
 	if err != nil {
@@ -64,12 +65,45 @@ func (d *driver) handOver(ctx context.Context, groups groupSet) (next func(*meta
 		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", verdict.Names(awaited))
 	case len(groups.occupied) > 0:
 		d.awaited = groupSet{activeAtKafka: groups.activeAtKafka}.idle()
+	case d.removed.mayRejoin(now):
+		d.awaited = errors.New("members that were removed at Kafka would rejoin now if they were still running")
 	case now-d.preparedAt < refreshMs:
 		d.awaited = errors.New("clients are refreshing their metadata")
 	default:
 		return func(r *meta.Return) { r.ReleasedAt = now }, nil
 	}
 	return nil, nil
+}
+
+// removals holds when the members of each group were removed at Kafka.
+type removals map[string]types.Millis
+
+// once removes a group's members only the first time. Members that come back are running, and
+// the handover must wait for the operator to stop them.
+func (r *removals) once(occupied []source.GroupListing, now types.Millis, remove func(source.GroupListing) error) error {
+	if *r == nil {
+		*r = removals{}
+	}
+	for _, g := range occupied {
+		if _, done := (*r)[g.ID]; done {
+			continue
+		}
+		if err := remove(g); err != nil {
+			return err
+		}
+		(*r)[g.ID] = now
+	}
+	return nil
+}
+
+// mayRejoin reports whether a running member may not have noticed its removal yet.
+func (r *removals) mayRejoin(now types.Millis) bool {
+	for _, at := range *r {
+		if now-at < rejoinMs {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitedConsumers names the unprepared consumers that could lose their position at Kafka. A
