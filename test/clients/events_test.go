@@ -143,9 +143,9 @@ func (r *run) crash(row string, excused func(*app) bool) {
 func crashMovingBootstrap(r *run) {
 	r.startBehindHAProxy(false)
 	r.crash("crash, bootstrap address moves", func(a *app) bool {
-		// Two more do not bootstrap again for minutes: franz-go during a commit, and Java before its first record.
+		// Two more can take minutes to bootstrap again: franz-go during a commit, and a Java producer that has been idle.
 		return a.library == java39 || saramaWithoutGroup(a) ||
-			a.library == franz && a.awaitsCommit(time.Now()) || a.library == java44 && slices.Contains(r.successor, a)
+			a.library == franz && a.awaitsCommit(time.Now()) || a.library == java44 && !slices.Contains(r.steady, a)
 	})
 }
 

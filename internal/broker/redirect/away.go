@@ -84,7 +84,7 @@ func isWrite(key wire.Key) bool {
 	return false
 }
 
-// sendAway always closes the connection: the client may keep it under an id that the primary uses too.
+// sendAway closes the connection: the client may keep it under an id that the primary uses too.
 func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Response, error) {
 	msg, err := req.Decode()
 	if err != nil {
@@ -97,7 +97,12 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 			return nil, err
 		}
 	case *kmsg.FindCoordinatorRequest:
-		out = f.coordinators(in, clients.Of(req).Client().Software)
+		// Java would name this cluster's id to the coordinator, and 4.4 hangs if Kafka then responds with
+		// REBOOTSTRAP_REQUIRED. So it gets an error, and keeps the connection to request metadata.
+		if clients.Of(req).Client().Software == "apache-kafka-java" {
+			return wire.Encode(req, coordinators(in, kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, wire.ErrCoordinatorNotAvailable)), nil
+		}
+		out = coordinators(in, f.next(), wire.None) // if that is the wrong broker, it tells the client so
 	default:
 		if out = elsewhere(msg); out == nil {
 			return nil, errMoved
@@ -139,18 +144,11 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 	return out, nil
 }
 
-// coordinators names a broker of the primary. If that is the wrong one, it tells the client so.
-//
-// Java is made to refresh its metadata first. It would name this cluster's id to that broker, and
-// 4.4 hangs if Kafka then responds with REBOOTSTRAP_REQUIRED on a coordinator's connection.
-func (f *filter) coordinators(in *kmsg.FindCoordinatorRequest, software string) kmsg.Response {
-	b, code := f.next(), int16(wire.None)
-	if software == "apache-kafka-java" {
-		b, code = kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, int16(wire.ErrCoordinatorNotAvailable)
-	}
-	out := &kmsg.FindCoordinatorResponse{ErrorCode: code, NodeID: b.NodeID, Host: b.Host, Port: b.Port}
+// coordinators gives the same response for every key.
+func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker, code wire.ErrCode) kmsg.Response {
+	out := &kmsg.FindCoordinatorResponse{ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port}
 	for _, key := range in.CoordinatorKeys {
-		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: code, NodeID: b.NodeID, Host: b.Host, Port: b.Port})
+		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port})
 	}
 	return out
 }
