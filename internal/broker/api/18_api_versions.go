@@ -94,7 +94,7 @@ func (c *Call) checkClient(in *kmsg.ApiVersionsRequest) wire.ErrCode {
 		return wire.ErrInvalidRequest
 	case known && *in.ClusterID != c.ClusterID && !c.mirrors(*in.ClusterID):
 		return wire.ErrRebootstrapRequired
-	case known && *in.ClusterID == c.ClusterID && in.NodeID != int32(c.NodeID):
+	case known && *in.ClusterID == c.ClusterID && in.NodeID != int32(c.NodeID) && !c.isJavaOnOldAddress(in):
 		return wire.ErrRebootstrapRequired
 	case known && c.isStuckOnOldAddress(in):
 		return wire.ErrRebootstrapRequired
@@ -108,6 +108,18 @@ func (c *Call) checkClient(in *kmsg.ApiVersionsRequest) wire.ErrCode {
 func (c *Call) isStuckOnOldAddress(in *kmsg.ApiVersionsRequest) bool {
 	_, exists := c.Image.Broker(types.BrokerID(in.NodeID))
 	return exists && in.NodeID != int32(c.NodeID) && in.ClientSoftwareName == "kgo"
+}
+
+// isJavaOnOldAddress reports a Java client after a promotion. It can learn this cluster's id while it is
+// still connecting to one of the source's addresses, and 4.4 can fail with an IllegalStateException at
+// REBOOTSTRAP_REQUIRED. The connection is closed instead if its requests are misdirected.
+func (c *Call) isJavaOnOldAddress(in *kmsg.ApiVersionsRequest) bool {
+	for m := range c.Image.Mirrors() {
+		if m.Record.Want == meta.WantStopped {
+			return in.ClientSoftwareName == "apache-kafka-java"
+		}
+	}
+	return false
 }
 
 // mirrors reports whether a mirror of this cluster has another one as its source, also after its promotion.

@@ -312,6 +312,9 @@ func TestApiVersionsRefusals(t *testing.T) {
 	f("the mirrored cluster", 5, func(in *kmsg.ApiVersionsRequest) { in.ClusterID, in.NodeID = ptr("source"), 7 }, wire.None)
 	f("a third cluster", 5, func(in *kmsg.ApiVersionsRequest) { in.ClusterID, in.NodeID = ptr("other"), 1 }, wire.ErrRebootstrapRequired)
 	f("still another broker", 5, func(in *kmsg.ApiVersionsRequest) { in.ClusterID, in.NodeID = ptr(testCluster), 2 }, wire.ErrRebootstrapRequired)
+	f("Java at an old address", 5, func(in *kmsg.ApiVersionsRequest) {
+		in.ClientSoftwareName, in.ClusterID, in.NodeID = "apache-kafka-java", ptr(testCluster), 2
+	}, wire.None)
 }
 
 // KIP-511: a version from the future is answered in version 0, byte by byte.
