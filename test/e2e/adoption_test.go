@@ -66,7 +66,7 @@ func TestRetriedCommitIsAnsweredFromTheMarkers(t *testing.T) {
 		awaitMarkers(t, a, b)
 		awaitStateRead(t, a, b, 1)
 		if how == "consistent" {
-			awaitPlannedCuts(t, b.any(), 5, 5)
+			awaitCoveredCuts(t, b, 5, 5)
 		}
 		promotions[how](t, b)
 		for id, node := range b.nodes {
@@ -123,7 +123,7 @@ func TestCommitThatWasNotMirroredIsRepeated(t *testing.T) {
 		p.transact("one")
 		p.want("Produce", p.write(0, "two"), errcode.None)
 		awaitEqual(t, a, b, 2)
-		awaitPlannedCuts(t, b.any(), 4, 3)
+		awaitCoveredCuts(t, b, 4, 3)
 		pauseMirror(t, b)
 		p.want("Produce", p.write(1, "two"), errcode.None)
 		p.commitUnheard()
@@ -360,5 +360,14 @@ func TestOffsetsOfAnInterruptedTransactionAreNotCommitted(t *testing.T) {
 		if got := committed(t, b.any().Admin(t), "group", backTopic, 0); got != -1 {
 			t.Errorf("the group is at %d", got)
 		}
+	})
+}
+
+// awaitCoveredCuts waits for a consistent point that covers consumer offsets. One from before
+// they have been read rests on markers alone, and the first that covers them can be older.
+func awaitCoveredCuts(t *testing.T, standby *side, want ...types.Offset) {
+	t.Helper()
+	harness.Eventually(t, "the consistent point covers offsets", func() bool {
+		return !strings.Contains(strings.Join(awaitPlannedCuts(t, standby.any(), want...).Message, " "), "not covered")
 	})
 }

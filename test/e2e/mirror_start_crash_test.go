@@ -97,7 +97,11 @@ func TestAnInterruptedStartGoesOn(t *testing.T) {
 	a, b := oldPrimary(t)
 	interrupted(t, a, nil)
 	a.restart(t)
-	awaitCopy(t, b, a, 1)
+	awaitEqual(t, b, a, 1)
+	// If the start was complete before the node stopped, the restart has cost one more epoch.
+	if ours, theirs := a.record(0).LeaderEpoch, b.record(0).LeaderEpoch; ours > theirs+2 {
+		t.Errorf("leader epoch %d, and %d at the source", ours, theirs)
+	}
 	for v := range a.written {
 		a.cut[v] = true
 	}
