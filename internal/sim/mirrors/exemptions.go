@@ -17,7 +17,8 @@ func (s *siteJudge) isRestored(m *meta.MirrorState, g *grain) bool {
 }
 
 // mayDrop reports whether a full vault may drop a batch (R29): it was never committed, or it is a
-// follower's and its leader has saved it.
+// follower's and its leader has saved it. A vault is full at its limit, or on a full disk.
 func (s *siteJudge) mayDrop(g *grain, savedByLeader func() bool) bool {
-	return s.a.w.k.Exempts(kernel.DroppedByFullVault, s.a.w.o.VaultBytes >= 0 && (g.committed == 0 || savedByLeader()))
+	mayBeFull := s.a.w.o.VaultBytes >= 0 || s.a.w.k.Probes["action: disk-full"] > 0
+	return s.a.w.k.Exempts(kernel.DroppedByFullVault, mayBeFull && (g.committed == 0 || savedByLeader()))
 }

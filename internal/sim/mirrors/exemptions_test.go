@@ -69,6 +69,10 @@ var exemptionCases = []struct {
 		s.a.w.o.VaultBytes, s.g.committed = 100, 1
 		return s.mayDrop(s.g, func() bool { return within })
 	}},
+	{kernel.DroppedByFullVault, func(s scene, within bool) bool {
+		s.a.w.o.VaultBytes, s.a.w.k.Probes["action: disk-full"] = -1, pick(within, 1, 0)
+		return s.mayDrop(s.g, func() bool { return true })
+	}},
 	{kernel.TruncatedLikeItsSource, func(s scene, within bool) bool {
 		source := s.a.w.sites[1]
 		s.a.begun[s.c.ID+"start"], source.judge.shrunk = 5, pick[time.Duration](within, 5, 4)
