@@ -17,16 +17,40 @@ export GOFLAGS := -trimpath
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
-.PHONY: limits suites bench-clients all help build demo explore test test-slow bench-release race fuzz bench bench-mirror bench-cluster kafka kafka-return bench-return kafka-versions exactly-once upgrade chaos chaos-mirror sim-night ci fmt-check vet lint vectors
-.PHONY: install dist lint-web test-browser test-deploy bench-console
+SOURCES := $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod go.sum
+FAULTS := bin/tidemark-faults
+WEB_TOOLS := tools/web/node_modules/.package-lock.json
+# TEST runs tests of the built binary. KAFKA_TEST and BENCH add Apache Kafka, and are followed by the timeout.
+TEST = TIDEMARK_BIN=$(abspath $(BIN)) $(GO) test -count=1
+JARS = TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs
+KAFKA_TEST = $(JARS) $(TEST) -tags kafka -timeout
+BENCH = $(JARS) TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker $(TEST) ./test/kafka/ -tags kafka,bench -run '^$$' -benchtime 1x -timeout
+
+.PHONY: all fmt-check vet jars jars-3.9 mirrormaker $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
 all: fmt-check vet lint test
 
 help: ## this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/'
 
 build: $(BIN) ## bin/tidemark
-$(BIN): $(shell find cmd internal -name '*.go' -not -name '*_test.go') $(shell find internal/console -type f -not -name '*.go') go.mod go.sum VERSION
+$(BIN): $(SOURCES) $(shell find internal/console -type f -not -name '*.go') VERSION
 	$(GO) build -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
+$(FAULTS): $(SOURCES)
+	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
+$(WEB_TOOLS): tools/web/package-lock.json
+	npm ci --prefix tools/web --no-audit --no-fund
+jars:
+	test/kafka/fetch-kafka .cache/kafka
+jars-3.9:
+	test/kafka/fetch-kafka .cache/kafka 3.9
+mirrormaker: jars
+	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
+$(RELEASE_BINS): .cache/tidemark-%:
+	@git cat-file -e '$*^{commit}' || { echo "commit $* is not in this clone: run git fetch --unshallow"; exit 1; }
+	rm -rf $@.src && mkdir -p $@.src
+	git archive $* | tar -x -C $@.src
+	$(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
+	rm -rf $@.src
 
 PREFIX ?= /usr/local
 install: $(BIN) ## the binary and shell completions, under PREFIX (default /usr/local)
@@ -41,24 +65,26 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 dist: ## archives, deb and rpm packages and checksums for PLATFORMS, in dist/
 	GO=$(GO) tools/dist "$(DIST)" $(VERSION) $(PLATFORMS)
 
-test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard (needs helm, docker-compose, prometheus, rpm and kcat)
-	TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags deploy -count=1 -v -timeout 20m ./test/deploy/
+demo: $(BIN) ## a source and a standby in one process: mirror, unclean election, failover, proof
+	$(BIN) demo --once
 
-WEB_TOOLS := tools/web/node_modules/.package-lock.json
-$(WEB_TOOLS): tools/web/package-lock.json
-	npm ci --prefix tools/web --no-audit --no-fund
+fmt-check:
+	@out=$$(gofmt -l cmd internal test); if [ -n "$$out" ]; then echo "not gofmt-ed:"; echo "$$out"; exit 1; fi
+
+vet:
+	$(GO) vet ./...
+	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy ./test/...
+	$(GO) vet -tags chaos ./test/chaosmirror/
+	$(GO) vet -tags faults ./internal/cli/...
+
+lint: ## staticcheck (pinned in tools/go.mod) on the Go files added after the first release
+	GO=$(GO) tools/lint
 
 lint-web: $(WEB_TOOLS) ## tsc and ESLint on the web console (needs Node)
 	tools/web/lint
 
-test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium (needs Node and kcat); SCREENSHOTS=DIR saves every view
-	TIDEMARK_BIN=$(CURDIR)/$(BIN) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
-
-bench-console: $(BIN) $(WEB_TOOLS) ## load time of the overview at 10,000 partitions, against one partition
-	TIDEMARK_BIN=$(CURDIR)/$(BIN) node --test --test-reporter=spec test/browser/overview.bench.js
-
-demo: $(BIN) ## a source and a standby in one process: mirror, unclean election, failover, proof
-	$(BIN) demo --once
+ci: ## everything that CI runs
+	bash .ci/run
 
 test: ## unit, property, vector and end-to-end tests
 	$(GO) test -short -p 3 -parallel 6 -timeout 30m ./...
@@ -74,7 +100,6 @@ race: ## all Go-only tests under the race detector, with the simulator's searche
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
 
-.PHONY: race-ci
 RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
 race-ci: ## the broker packages and some end-to-end tests under the race detector, within ten minutes
 	CGO_ENABLED=1 timeout 600 sh -c '$(GO) test -race -short ./internal/broker/... && $(GO) test -race -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
@@ -83,145 +108,87 @@ fuzz: ## every fuzz target for T (default 60s) each
 	@set -e; for p in $(FUZZ_PACKAGES); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
 	  echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime $(T) $$p; done; done
 
-bench: ## benchmarks of the parts; docs/performance.md says how to read them
-	$(GO) test -run '^$$' -bench . -benchmem ./internal/...
-
-bench-mirror: $(BIN) ## benchmarks of whole processes beside Apache Kafka and MirrorMaker 2; F=MirrorCatchUp, MirrorLag or ManyPartitions (long)
-	test/kafka/fetch-kafka .cache/kafka
-	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -run '^$$' -bench '$(or $(F),Mirror|ManyPartitions)' -benchtime 1x -timeout 60m ./test/kafka/
-
-.PHONY: bench-distance
-bench-distance: $(BIN) ## mirroring at an 80 ms round trip: F=Relay, or Packets (needs root and iproute2); both without
-	test/kafka/fetch-kafka .cache/kafka
-	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -run '^$$' -bench 'Distance$(F)' -benchtime 1x -timeout 30m ./test/kafka/
-
-bench-release: $(BIN) $(RELEASE_BIN) ## catch-up speed, memory and CPU as ratios to the last release
-	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -run '^$$' -bench AgainstRelease -benchtime 1x -timeout 60m ./test/kafka/
-
-bench-cluster: $(BIN) ## three nodes beside three of Apache Kafka: F=Throughput, Latency, JavaClient, CatchUp, Idle, Failover; Tidemark alone: Outage, GroupAge, FileFloor; all without (long)
-	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -count=1 -v -timeout 3h -run '^TestFigure$(F)' ./test/perf/
-
-.PHONY: bench-cpu
-bench-cpu: $(BIN) ## broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
-	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench 'BrokerCPU/$(F)' -benchtime 1x -timeout 30m ./test/kafka/
-
-.PHONY: bench-recovery
-bench-recovery: $(BIN) $(FIRST_RELEASE_BIN) ## failover, failback, switchover, startup and shutdown against the disk and the first release; F selects cases, F=. all
-	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -v -timeout 2h -run '^TestRecovery$$/($(or $(F),Sides-2000|Failback|Shutdown))/$(BUILD)' ./test/perf/
-
-kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
-	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_OLD_BIN=$(CURDIR)/$(RELEASE_BIN) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -timeout 35m ./test/kafka/...
-
-.PHONY: scenarios
-scenarios: $(BIN) ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
-	test/kafka/fetch-kafka .cache/kafka 3.9
-	TIDEMARK_SCENARIOS=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" \
-	  TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(abspath $(BIN)) $(GO) test -tags kafka -count=1 -v -timeout 6h ./test/scenarios/
-
-.PHONY: clients
-clients: $(BIN) ## 25 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs (long; needs HAProxy, socat and Python)
-	test/kafka/fetch-kafka .cache/kafka 3.9
-	GO=$(GO) test/clients/build-drivers .cache/clients .cache/kafka
-	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -v -timeout 2h $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/clients/
-
-.PHONY: connect
-connect: $(BIN) ## a Kafka Connect worker with Debezium through a failover and a return (needs PostgreSQL, HAProxy and socat)
-	test/kafka/fetch-kafka .cache/kafka
-	test/connect/fetch-plugins .cache/connect
-	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -timeout 15m ./test/connect/
-
-suites: $(BIN) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
-	$(if $(filter Kafka,$(ON)),test/kafka/fetch-kafka .cache/kafka)
-	TIDEMARK_SUITES=$(or $(ON),Tidemark) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -v -timeout 60m -run '^TestClientSuites$$' ./test/kafka/
-
-OLD ?= $(FIRST_RELEASE_BIN)
-bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the first release)
-	TIDEMARK_OLD_BIN=$(abspath $(OLD)) TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags kafka -run '^$$' -bench ClientCPU -benchtime 50s ./test/kafka/
-
-V ?= 2.1 2.8 3.9
-exactly-once: $(BIN) ## Kafka Streams and a franz-go copier through KILLS (default 20) kills of Kafka 3.9 and 4.4 (long)
-	test/kafka/fetch-kafka .cache/kafka 3.9
-	TIDEMARK_SOURCE_KILLS=$(or $(KILLS),20) TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -v -timeout 90m -run '^TestExactlyOnceMatrix$$' ./test/kafka/
-
-kafka-return: $(BIN) ## three round trips between three-node Kafka 3.9 and 4.4 and Tidemark, with kills and elections (long)
-	test/kafka/fetch-kafka .cache/kafka 3.9
-	TIDEMARK_RETURN_MATRIX=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -count=1 -v -timeout 90m -run '^TestReturn' ./test/kafka/
-
-bench-return: $(BIN) ## speed, memory and write pause of a return to Kafka
-	test/kafka/fetch-kafka .cache/kafka
-	TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka -run '^$$' -bench '^BenchmarkReturn$$' -benchtime 1x -timeout 30m ./test/kafka/
-
-kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
-	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
-	TIDEMARK_OLD_BIN=$(CURDIR)/$(FIRST_RELEASE_BIN) TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	  $(GO) test -tags kafka,versions -p 1 -count=1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
-
-$(RELEASE_BINS): .cache/tidemark-%:
-	@git cat-file -e '$*^{commit}' || { echo "commit $* is not in this clone: run git fetch --unshallow"; exit 1; }
-	rm -rf $@.src && mkdir -p $@.src
-	git archive $* | tar -x -C $@.src
-	$(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
-	rm -rf $@.src
-
-upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward from it under load
-	for old in $(RELEASE_BINS); do echo "upgrading from $$old"; \
-	  TIDEMARK_OLD_BIN=$(CURDIR)/$$old TIDEMARK_BIN=$(CURDIR)/$(BIN) \
-	    $(GO) test -tags upgrade -count=1 -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/ || exit 1; \
-	done
-
-limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
-	TIDEMARK_BIN=$(CURDIR)/$(BIN) $(GO) test -tags limits -count=1 -v ./test/limits/ $(ARGS)
-
-FAULTS := bin/tidemark-faults
-$(FAULTS): $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod go.sum
-	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
-
-chaos: $(FAULTS) ## a cluster killed, cut off and robbed of its disks under load for T (default 60s; 10m, 1h), SEED repeats the schedule, JAVA=1 adds Java's producer (needs JDK 17 and Maven)
-	$(if $(JAVA),test/kafka/fetch-kafka .cache/kafka)
-	TIDEMARK_BIN=$(CURDIR)/$(FAULTS) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) TIDEMARK_CHAOS_NODES=$(NODES) \
-	  TIDEMARK_KAFKA_LIBS=$(if $(JAVA),$(CURDIR)/.cache/kafka/libs) \
-	  $(GO) test -tags chaos -count=1 -v -timeout 3h ./test/chaos/
-
-chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again while they are harmed, for T; SEED repeats rounds and faults, JAVA=1 adds Java's producers, KAFKA=1 has Apache Kafka as the first source (both after make kafka)
-	TIDEMARK_BIN=$(CURDIR)/$(FAULTS) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) TIDEMARK_CHAOS_JAVA=$(JAVA) TIDEMARK_CHAOS_KAFKA=$(KAFKA) \
-	  TIDEMARK_KAFKA_LIBS=$(if $(JAVA)$(KAFKA),$(CURDIR)/.cache/kafka/libs) \
-	  $(GO) test -tags 'chaos$(if $(KAFKA), kafka)' -count=1 -v -timeout 3h ./test/chaosmirror/
-
 sim-night: $(BIN) ## the simulator through all profiles and fresh seeds for T (8h, say): failures kept and shrunk in .cache/sim-night, figures, every probe required
 	$(BIN) sim --search --profile all --fresh --for $(T) -j 2 --all --out .cache/sim-night --probes require
 
-fmt-check:
-	@out=$$(gofmt -l cmd internal test); if [ -n "$$out" ]; then echo "not gofmt-ed:"; echo "$$out"; exit 1; fi
+test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard (needs helm, docker-compose, prometheus, rpm and kcat)
+	$(TEST) -tags deploy -v -timeout 20m ./test/deploy/
 
-vet:
-	$(GO) vet ./...
-	$(GO) vet -tags kafka,versions ./test/kafka/... ./test/perf/... ./test/scenarios/... ./test/clients/...
-	$(GO) vet -tags chaos ./test/chaos/... ./test/chaosmirror/
-	$(GO) vet -tags 'chaos kafka' ./test/chaosmirror/
-	$(GO) vet -tags limits ./test/limits/
-	$(GO) vet -tags upgrade ./test/upgrade/
-	$(GO) vet -tags deploy ./test/deploy/
-	$(GO) vet -tags faults ./internal/cli/...
+test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium (needs Node and kcat); SCREENSHOTS=DIR saves every view
+	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
 
-lint: ## staticcheck (pinned in tools/go.mod) on the Go files added after the first release
-	GO=$(GO) tools/lint
+upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward from it under load
+	for old in $(RELEASE_BINS); do echo "upgrading from $$old"; \
+	  TIDEMARK_OLD_BIN=$(CURDIR)/$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/ || exit 1; done
 
-ci: ## everything that CI runs
-	bash .ci/run
+limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
+	$(TEST) -tags limits -v ./test/limits/ $(ARGS)
+
+CHAOS = TIDEMARK_BIN=$(abspath $(FAULTS)) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) $(GO) test -count=1 -v -timeout 3h
+chaos: $(FAULTS) $(if $(JAVA),jars) ## a cluster killed, cut off and robbed of its disks under load for T (default 60s; 10m, 1h), SEED repeats the schedule, JAVA=1 adds Java's producer (needs JDK 17 and Maven)
+	$(if $(JAVA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_NODES=$(NODES) $(CHAOS) -tags chaos ./test/chaos/
+
+chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again while they are harmed, for T; SEED repeats rounds and faults, JAVA=1 adds Java's producers, KAFKA=1 has Apache Kafka as the first source (both after make kafka)
+	$(if $(JAVA)$(KAFKA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_JAVA=$(JAVA) TIDEMARK_CHAOS_KAFKA=$(KAFKA) \
+	  $(CHAOS) -tags 'chaos$(if $(KAFKA), kafka)' ./test/chaosmirror/
+
+kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) jars ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(KAFKA_TEST) 35m ./test/kafka/...
+
+scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
+	TIDEMARK_SCENARIOS=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
+
+clients: $(BIN) jars-3.9 ## 25 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs (long; needs HAProxy, socat and Python)
+	GO=$(GO) test/clients/build-drivers .cache/clients .cache/kafka
+	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients \
+	  $(KAFKA_TEST) 2h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/clients/
+
+connect: $(BIN) jars ## a Kafka Connect worker with Debezium through a failover and a return (needs PostgreSQL, HAProxy and socat)
+	test/connect/fetch-plugins .cache/connect
+	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect $(KAFKA_TEST) 15m ./test/connect/
+
+suites: $(BIN) $(if $(filter Kafka,$(ON)),jars) ## franz-go's and sarama's own broker tests against three nodes; ON=Kafka runs them against Apache Kafka
+	TIDEMARK_SUITES=$(or $(ON),Tidemark) $(KAFKA_TEST) 60m -v -run '^TestClientSuites$$' ./test/kafka/
+
+exactly-once: $(BIN) jars-3.9 ## Kafka Streams and a franz-go copier through KILLS (default 20) kills of Kafka 3.9 and 4.4 (long)
+	TIDEMARK_SOURCE_KILLS=$(or $(KILLS),20) $(KAFKA_TEST) 90m -v -run '^TestExactlyOnceMatrix$$' ./test/kafka/
+
+kafka-return: $(BIN) jars-3.9 ## three round trips between three-node Kafka 3.9 and 4.4 and Tidemark, with kills and elections (long)
+	TIDEMARK_RETURN_MATRIX=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" $(KAFKA_TEST) 90m -v -run '^TestReturn' ./test/kafka/
+
+V ?= 2.1 2.8 3.9
+kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
+	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
+	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) TIDEMARK_KAFKA_VERSIONS="$(V)" $(JARS) \
+	  $(TEST) -tags kafka,versions -p 1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
+
+bench: ## benchmarks of the parts; docs/performance.md says how to read them
+	$(GO) test -run '^$$' -bench '$(or $(F),.)' -benchmem ./internal/... ./test/e2e
+
+bench-mirror: $(BIN) mirrormaker ## benchmarks of whole processes beside Apache Kafka and MirrorMaker 2; F=MirrorCatchUp, MirrorLag or ManyPartitions (long)
+	$(BENCH) 60m -bench '$(or $(F),Mirror|ManyPartitions)'
+
+bench-distance: $(BIN) mirrormaker ## mirroring at an 80 ms round trip: F=Relay, or Packets (needs root and iproute2); both without
+	$(BENCH) 30m -bench 'Distance$(F)'
+
+bench-release: $(BIN) $(RELEASE_BIN) jars ## catch-up speed, memory and CPU as ratios to the last release
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench AgainstRelease
+
+bench-cpu: $(BIN) jars ## broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
+	$(BENCH) 30m -bench 'BrokerCPU/$(F)'
+
+bench-return: $(BIN) jars ## speed, memory and write pause of a return to Kafka
+	$(BENCH) 30m -bench '^BenchmarkReturn$$'
+
+OLD ?= $(FIRST_RELEASE_BIN)
+bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the first release)
+	TIDEMARK_OLD_BIN=$(abspath $(OLD)) $(BENCH) 30m -bench ClientCPU -benchtime 50s
+
+bench-cluster: $(BIN) jars ## three nodes beside three of Apache Kafka: F=Throughput, Latency, JavaClient, CatchUp, Idle, Failover; Tidemark alone: Outage, GroupAge, FileFloor; all without (long)
+	$(BENCH) 3h -v -run '^TestFigure$(F)'
+
+bench-recovery: $(BIN) $(FIRST_RELEASE_BIN) ## failover, failback, switchover, startup and shutdown against the disk and the first release; F selects cases, F=. all
+	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery$$/($(or $(F),Sides-2000|Failback|Shutdown))/$(BUILD)'
+
+bench-console: $(BIN) $(WEB_TOOLS) ## load time of the overview at 10,000 partitions, against one partition
+	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/chaos/harm"
 )
 
@@ -157,14 +158,14 @@ func (w *world) delete(ctx context.Context, topic string) error {
 func (w *world) finalTopic() {
 	t := w.t
 	t.Helper()
-	eventually(t, healLimit, "the topic that comes and goes is gone", func() error {
+	await.NoError(t, healLimit, "the topic that comes and goes is gone", func() error {
 		if err := w.delete(t.Context(), scratch); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return err
 		}
 		return nil
 	})
 	for _, b := range w.n.nodes {
-		eventually(t, healLimit, fmt.Sprintf("node %d keeps nothing of deleted topics", b.ID), func() error {
+		await.NoError(t, healLimit, fmt.Sprintf("node %d keeps nothing of deleted topics", b.ID), func() error {
 			entries, err := os.ReadDir(b.Folder())
 			if err != nil {
 				return err
@@ -177,7 +178,7 @@ func (w *world) finalTopic() {
 			return nil
 		})
 	}
-	eventually(t, healLimit, "the topic is made anew", func() error {
+	await.NoError(t, healLimit, "the topic is made anew", func() error {
 		ask, cancel := context.WithTimeout(t.Context(), callTimeout)
 		defer cancel()
 		_, err := w.adm.CreateTopic(ask, 2, 3, nil, scratch)

@@ -66,9 +66,9 @@ func TestChaos(t *testing.T) {
 	}
 	w.n.heal()
 	for _, topic := range w.c.topics {
-		eventually(t, healLimit, "the minimum of "+topic+" is 2", func() error { return w.setMinISR(t.Context(), topic, "2") })
+		await.NoError(t, healLimit, "the minimum of "+topic+" is 2", func() error { return w.setMinISR(t.Context(), topic, "2") })
 		// From here on nothing is deleted: where the logs begin stays as it is read.
-		eventually(t, healLimit, topic+" deletes no more", func() error { return w.configure(t.Context(), topic, "retention.bytes", "-1") })
+		await.NoError(t, healLimit, topic+" deletes no more", func() error { return w.configure(t.Context(), topic, "retention.bytes", "-1") })
 	}
 	w.progress("after the last fault")
 	w.finalTopic()
@@ -101,12 +101,6 @@ func workFolder(t *testing.T) string {
 		}
 	})
 	return dir
-}
-
-// eventually asks f until it gives nil, and fails the test with its last answer.
-func eventually(t testing.TB, limit time.Duration, what string, f func() error) {
-	t.Helper()
-	await.NoError(t, limit, what, f)
 }
 
 // bounded waits for done and fails the test if nothing comes.
@@ -146,7 +140,7 @@ func (w *world) judge() {
 	if err := w.c.readAll(ctx, w.c.deals, starts, w.stableEnds(), kgo.FetchIsolationLevel(kgo.ReadCommitted())); err != nil {
 		t.Error(err)
 	}
-	eventually(t, healLimit, "all replicas are in sync at the end", w.whole)
+	await.NoError(t, healLimit, "all replicas are in sync at the end", w.whole)
 	for _, b := range w.n.nodes {
 		b.End(syscall.SIGTERM)
 	}

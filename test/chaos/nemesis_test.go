@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/testkit/await"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/nodes"
 )
@@ -137,13 +138,13 @@ func (n *nemesis) carryOut(ctx context.Context, s step) {
 func (n *nemesis) whole(when string) {
 	from := time.Now()
 	for _, b := range n.nodes {
-		eventually(n.T, healLimit, fmt.Sprintf("node %d is ready %s", b.ID, when), func() error {
+		await.NoError(n.T, healLimit, fmt.Sprintf("node %d is ready %s", b.ID, when), func() error {
 			b.Start() // as a supervisor does with one that ended by itself
 			return b.Ready()
 		})
 	}
 	ready := time.Since(from)
-	eventually(n.T, healLimit, "all replicas are in sync "+when, n.w.whole)
+	await.NoError(n.T, healLimit, "all replicas are in sync "+when, n.w.whole)
 	n.Log("  all nodes ready after %.1fs, all replicas in sync after %.1fs", ready.Seconds(), time.Since(from).Seconds())
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
@@ -124,7 +125,7 @@ func (w *world) noTxnOpen() {
 		return
 	}
 	from := time.Now()
-	eventually(w.t, healLimit, "no transaction is open", func() error {
+	await.NoError(w.t, healLimit, "no transaction is open", func() error {
 		ctx, cancel := context.WithTimeout(w.t.Context(), callTimeout)
 		defer cancel()
 		ends, err := w.listDeals(ctx, w.adm.ListEndOffsets)
@@ -148,7 +149,7 @@ func (w *world) noTxnOpen() {
 // stableEnds is up to where readers of committed records get.
 func (w *world) stableEnds() (stable map[types.TopicPartition]types.Offset) {
 	w.t.Helper()
-	eventually(w.t, healLimit, "all stable ends are known", func() (err error) {
+	await.NoError(w.t, healLimit, "all stable ends are known", func() (err error) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), callTimeout)
 		defer cancel()
 		stable, err = w.listDeals(ctx, w.adm.ListCommittedOffsets)

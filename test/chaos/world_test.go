@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/nodes"
@@ -62,7 +63,7 @@ func startWorld(t *testing.T, dir string, c chosen) *world {
 		}
 		w.n.nodes, w.c.seeds = append(w.n.nodes, b), append(w.c.seeds, b.Place.Advertise)
 		b.Start()
-		eventually(t, healLimit, fmt.Sprintf("node %d is ready", id), b.Ready)
+		await.NoError(t, healLimit, fmt.Sprintf("node %d is ready", id), b.Ready)
 		w.n.Log("node %d is ready", id)
 	}
 	cl, err := kgo.NewClient(w.c.options()...)
@@ -85,7 +86,7 @@ func startWorld(t *testing.T, dir string, c chosen) *world {
 		}
 	}
 	w.createDeals()
-	eventually(t, healLimit, "all replicas are in sync", w.whole)
+	await.NoError(t, healLimit, "all replicas are in sync", w.whole)
 	return w
 }
 
@@ -163,7 +164,7 @@ func (w *world) bounds() (starts, ends map[types.TopicPartition]types.Offset) {
 	w.t.Helper()
 	list := func(ask func(context.Context, ...string) (kadm.ListedOffsets, error)) map[types.TopicPartition]types.Offset {
 		out := map[types.TopicPartition]types.Offset{}
-		eventually(w.t, healLimit, "all starts and ends are known", func() error {
+		await.NoError(w.t, healLimit, "all starts and ends are known", func() error {
 			ctx, cancel := context.WithTimeout(w.t.Context(), callTimeout)
 			defer cancel()
 			listed, err := ask(ctx, w.judged()...)
@@ -191,7 +192,7 @@ func (w *world) progress(when string) {
 	if len(w.c.rec.h.Losses) == 0 { // after one a transactional id may be stuck: its coordinator went back, its partitions did not
 		needed = slices.Concat(needed, w.c.deals)
 	}
-	eventually(w.t, healLimit, "every partition takes writes "+when, func() error {
+	await.NoError(w.t, healLimit, "every partition takes writes "+when, func() error {
 		now := w.c.rec.ackedBy()
 		for _, tp := range needed {
 			if now[tp] < before[tp]+10 {
@@ -209,7 +210,7 @@ func (w *world) groupsCatchUp() {
 	from := time.Now()
 	_, ends := w.bounds()
 	for _, group := range []string{"workers", "readers", "subscribers"} {
-		eventually(w.t, healLimit, "group "+group+" reads to the end", func() error {
+		await.NoError(w.t, healLimit, "group "+group+" reads to the end", func() error {
 			at, err := w.c.list(w.t.Context(), w.adm, group)
 			if err != nil {
 				return err

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/internal/vault"
 	"tidemark/internal/vfs"
@@ -80,7 +81,7 @@ func (w *world) finish(primary *cluster) {
 	w.n.heal()
 	w.whole("after the last fault", w.clusters()...)
 	before := w.book.ackedOn(primary.name)
-	eventually(t, healLimit, primary.name+" takes writes after the last fault", func() error {
+	await.NoError(t, healLimit, primary.name+" takes writes after the last fault", func() error {
 		if now := w.book.ackedOn(primary.name); now < before+50 {
 			return fmt.Errorf("%d of 50 were acknowledged", now-before)
 		}
@@ -89,10 +90,10 @@ func (w *world) finish(primary *cluster) {
 	w.writers[primary].stop(healLimit)
 	w.log("the writers have stopped")
 	w.noTxnOpen(primary) // while its readers run: the markers are theirs to pass
-	eventually(t, healLimit, "the readers reach the end", func() error { return w.atTheEnd(primary) })
+	await.NoError(t, healLimit, "the readers reach the end", func() error { return w.atTheEnd(primary) })
 	w.writers[primary].stopReading()
 	w.writers[primary] = nil
-	eventually(t, healLimit, "all clusters end alike", func() error {
+	await.NoError(t, healLimit, "all clusters end alike", func() error {
 		var first records
 		for _, c := range w.clusters() {
 			r, err := c.look(t.Context())

@@ -24,7 +24,6 @@ import (
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/links"
 	"tidemark/test/chaos/nodes"
@@ -90,7 +89,7 @@ func (c *cluster) api(n *nodes.Node) *console.Client {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return cl.Over(n.HTTP)
+	return cl.Over(n.HTTPClient)
 }
 
 // ask has the nodes asked one after the other until one answers without an error.
@@ -337,10 +336,4 @@ func (c *cluster) status(ctx context.Context) (st mirror.Status, err error) {
 		return err
 	})
 	return st, err
-}
-
-// eventually asks f until it gives nil, and fails the test with its last answer.
-func eventually(t testing.TB, limit time.Duration, what string, f func() error) {
-	t.Helper()
-	await.NoError(t, limit, what, f)
 }

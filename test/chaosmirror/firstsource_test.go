@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
@@ -33,7 +34,7 @@ func (w *world) cutKafka(n links.Network, way links.Way) {
 // rootsOf takes for Kafka's lineages what A derived for them: one timeline each,
 // named after cluster and topic (R16).
 func (w *world) rootsOf(k, a *cluster) {
-	eventually(w.t, healLimit, "A mirrors every partition of Kafka", func() error {
+	await.NoError(w.t, healLimit, "A mirrors every partition of Kafka", func() error {
 		r, err := a.look(w.t.Context())
 		if err != nil {
 			return err

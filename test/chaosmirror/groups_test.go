@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
@@ -152,7 +153,7 @@ func (w *world) offsetsOf(ctx context.Context, c *cluster) (map[string]map[types
 // partitions has a cut due.
 func (w *world) observeGroups(c *cluster, final bool) {
 	var views []history.GroupView
-	eventually(w.t, healLimit, c.name+" shows its groups' offsets", func() error {
+	await.NoError(w.t, healLimit, c.name+" shows its groups' offsets", func() error {
 		views = nil
 		r, err := c.look(w.t.Context())
 		if err != nil {
@@ -227,7 +228,7 @@ func (w *world) hearFalls() {
 	for _, c := range w.clusters() {
 		for _, b := range c.nodes {
 			var told console.Events
-			eventually(w.t, healLimit, fmt.Sprintf("node %d tells of groups", b.ID), func() (err error) {
+			await.NoError(w.t, healLimit, fmt.Sprintf("node %d tells of groups", b.ID), func() (err error) {
 				ctx, cancel := context.WithTimeout(w.t.Context(), callTimeout)
 				defer cancel()
 				told, err = c.api(b).Events(ctx, console.EventFilter{Kinds: []string{"GROUP_CUT"}})
@@ -252,7 +253,7 @@ func (w *world) hearFalls() {
 
 // groupsEndAlike waits until the readers are at the end on every cluster.
 func (w *world) groupsEndAlike() {
-	eventually(w.t, healLimit, "the readers' group is at the end on all clusters", func() error {
+	await.NoError(w.t, healLimit, "the readers' group is at the end on all clusters", func() error {
 		for _, c := range w.clusters() {
 			if err := w.atTheEnd(c); err != nil {
 				return err

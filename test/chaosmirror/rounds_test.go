@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
@@ -162,7 +163,7 @@ func (w *world) settle() {
 	from := time.Now()
 	w.whole("after a round", w.clusters()...)
 	for _, c := range w.clusters() {
-		eventually(w.t, healLimit, "every partition of "+c.name+" is writable or mirrors", func() error {
+		await.NoError(w.t, healLimit, "every partition of "+c.name+" is writable or mirrors", func() error {
 			r, err := c.look(w.t.Context())
 			if err != nil {
 				return err

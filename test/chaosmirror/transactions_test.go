@@ -18,6 +18,7 @@ import (
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
@@ -178,7 +179,7 @@ func (b *book) committed(txn int) {
 // readers of committed records can get to the end. A transaction of which no record
 // has come yet shows in no log, and ends with a marker nevertheless.
 func (w *world) noTxnOpen(c *cluster) {
-	eventually(w.t, healLimit, "no transaction is open on "+c.name, func() error {
+	await.NoError(w.t, healLimit, "no transaction is open on "+c.name, func() error {
 		ctx, cancel := context.WithTimeout(w.t.Context(), callTimeout)
 		defer cancel()
 		undecided, err := c.adm.ListTransactions(ctx, nil, []string{"Ongoing", "PrepareCommit", "PrepareAbort"})
@@ -215,7 +216,7 @@ func (w *world) observeCommitted(c *cluster, final bool) {
 			from = w.window(c, tp)
 		}
 		var v history.CommittedView
-		eventually(w.t, healLimit, fmt.Sprintf("committed records of %s on %s are read to the end", tp, c.name), func() (err error) {
+		await.NoError(w.t, healLimit, fmt.Sprintf("committed records of %s on %s are read to the end", tp, c.name), func() (err error) {
 			v, err = w.readCommitted(c, tp, from)
 			return err
 		})

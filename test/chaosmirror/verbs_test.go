@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 )
@@ -212,7 +213,7 @@ func (w *world) failBack(p, s *cluster, clean bool) map[types.TopicPartition]his
 		plan := ""
 		w.n.Alone(func() {
 			w.whole("before a failback", p, s)
-			eventually(w.t, healLimit, "a preview on "+p.name+" that fits what was read", func() (err error) {
+			await.NoError(w.t, healLimit, "a preview on "+p.name+" that fits what was read", func() (err error) {
 				plan, err = w.preview(p, s, pending, cuts, falls, clean)
 				return err
 			})

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
@@ -148,7 +149,7 @@ func (w *world) within(limit time.Duration, what string, f func() error) bool {
 
 func (w *world) createTopics(on *cluster) {
 	for topic, n := range partitionsOf {
-		eventually(w.t, healLimit, "topic "+topic+" is made", func() error {
+		await.NoError(w.t, healLimit, "topic "+topic+" is made", func() error {
 			ctx, cancel := context.WithTimeout(w.t.Context(), callTimeout)
 			defer cancel()
 			r, err := on.adm.CreateTopic(ctx, n, 3, nil, topic)
@@ -165,7 +166,7 @@ func (w *world) createTopics(on *cluster) {
 
 // createMirror makes, and doesn't start, the mirror of a cluster on another one.
 func (w *world) createMirror(on *cluster, name string, of *cluster) {
-	eventually(w.t, healLimit, "the mirror of "+of.name+" on "+on.name+" is made", func() error {
+	await.NoError(w.t, healLimit, "the mirror of "+of.name+" on "+on.name+" is made", func() error {
 		return on.ask(w.t.Context(), callTimeout, func(ctx context.Context, cl *console.Client) error {
 			if _, err := cl.Status(ctx, name); err == nil {
 				return nil
@@ -177,7 +178,7 @@ func (w *world) createMirror(on *cluster, name string, of *cluster) {
 }
 
 func (w *world) startMirror(on *cluster, name string) {
-	eventually(w.t, healLimit, "the mirror on "+on.name+" is started", func() error {
+	await.NoError(w.t, healLimit, "the mirror on "+on.name+" is started", func() error {
 		return on.ask(w.t.Context(), callTimeout, func(ctx context.Context, cl *console.Client) error {
 			_, err := cl.Verb(ctx, name, "start")
 			return err
@@ -190,7 +191,7 @@ func (w *world) whole(when string, list ...*cluster) {
 	w.t.Helper()
 	from := time.Now()
 	for _, c := range list {
-		eventually(w.t, healLimit, c.name+" is whole "+when, func() error {
+		await.NoError(w.t, healLimit, c.name+" is whole "+when, func() error {
 			c.supervise()
 			return c.whole()
 		})
@@ -240,7 +241,7 @@ func (w *world) window(c *cluster, tp types.TopicPartition) types.Offset {
 func (w *world) read(c *cluster, tp types.TopicPartition, final bool) history.View {
 	w.t.Helper()
 	var v history.View
-	eventually(w.t, healLimit, fmt.Sprintf("%s of %s shows what was acknowledged", tp, c.name), func() error {
+	await.NoError(w.t, healLimit, fmt.Sprintf("%s of %s shows what was acknowledged", tp, c.name), func() error {
 		ctx, cancel := context.WithTimeout(w.t.Context(), healLimit)
 		defer cancel()
 		from := types.Offset(0)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 )
 
@@ -56,7 +57,7 @@ func (w *world) write(c *cluster) *generation {
 	}
 	if c.roots == nil {
 		var r records
-		eventually(w.t, healLimit, c.name+" says what can be written", func() (err error) { // all of it may have been killed just now
+		await.NoError(w.t, healLimit, c.name+" says what can be written", func() (err error) { // all of it may have been killed just now
 			r, err = c.look(w.t.Context())
 			return err
 		})

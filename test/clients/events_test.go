@@ -15,8 +15,8 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/haproxy"
-	"tidemark/test/kafka/cluster"
 )
 
 // variant is how a run's clusters are set up.
@@ -78,15 +78,15 @@ func newRun(t *testing.T, v variant) *run {
 // startBehindHAProxy starts Kafka, the standby and the applications. HAProxy has the bootstrap address,
 // and with moveBrokers each broker's address. A broker's address moves to a node with another id.
 func (r *run) startBehindHAProxy(moveBrokers bool) {
-	ports := []int{cluster.FreePort(r.t)}
+	bootstrap := []int{ports.Free(r.t)}
 	var advertised []int
 	for i := 0; moveBrokers && i < brokers; i++ {
-		advertised = append(advertised, cluster.FreePort(r.t))
+		advertised = append(advertised, ports.Free(r.t))
 	}
 	r.kafka = startKafka(r.t, r.sec, advertised)
 	var routes []haproxy.Route
 	var names []string
-	for i, port := range append(ports, advertised...) {
+	for i, port := range append(bootstrap, advertised...) {
 		route := haproxy.Route{Listen: fmt.Sprint("127.0.0.1:", port), Source: r.kafka.client, Standby: r.standby.client}
 		if i > 0 {
 			route.Source, route.Standby = r.kafka.client[i-1:i], []string{r.standby.client[i%r.nodes]}

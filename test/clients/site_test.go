@@ -5,7 +5,6 @@ package clients
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -18,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/authtest"
-	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )
@@ -114,7 +113,7 @@ func startKafka(t *testing.T, sec *security, advertised []int) *kafka {
 	o.Props["controller.quorum.fetch.timeout.ms"] = "20000" // a busy machine causes no elections
 	o.Props["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "1000"
 	for range brokers {
-		port := cluster.FreePort(t)
+		port := ports.Free(t)
 		l := startLink(t, &k.muted, fmt.Sprint("127.0.0.1:", port))
 		o.Ports, k.links, k.client = append(o.Ports, port), append(k.links, l), append(k.client, l.Addr().String())
 		if advertised == nil {
@@ -168,9 +167,9 @@ type tidemark struct {
 func newTidemark(t *testing.T, name string, nodes int) *tidemark {
 	c := &tidemark{t: t, site: site{name: name}}
 	for range nodes {
-		port := cluster.FreePort(t)
+		port := ports.Free(t)
 		c.client, c.advertised = append(c.client, fmt.Sprint("127.0.0.1:", port)), append(c.advertised, fmt.Sprint("localhost:", port))
-		c.internal, c.http = append(c.internal, fmt.Sprint("127.0.0.2:", cluster.FreePort(t))), append(c.http, fmt.Sprint("127.0.0.2:", cluster.FreePort(t)))
+		c.internal, c.http = append(c.internal, fmt.Sprint("127.0.0.2:", ports.Free(t))), append(c.http, fmt.Sprint("127.0.0.2:", ports.Free(t)))
 	}
 	return c
 }
@@ -191,15 +190,9 @@ func (c *tidemark) start(sec *security, firstID int, logDir string, settings ...
 		if i > 0 {
 			args = append(args, "--join", c.http[0])
 		}
-		p := &process.Process{Bin: process.Binary(c.t, "clients"), Args: args, LogFile: filepath.Join(logDir, fmt.Sprint(c.name, firstID+i, ".log"))}
-		must(c.t, p.Start())
-		c.t.Cleanup(func() { p.End(syscall.SIGKILL) })
-		await.NoError(c.t, waitLimit, "Tidemark starts", func() error {
-			if !p.Running() {
-				c.t.Fatalf("Tidemark has exited:\n%s", p.LogEnd(2000))
-			}
-			return process.Ready(http.DefaultClient, c.http[i])
-		})
+		n := process.NewNode(c.t, process.Binary(c.t, "clients"))
+		n.Args, n.Addr, n.HTTP, n.LogFile = args, c.client[i], c.http[i], filepath.Join(logDir, fmt.Sprint(c.name, firstID+i, ".log"))
+		n.StartReady()
 	}
 }
 

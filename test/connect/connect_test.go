@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,6 +20,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/haproxy"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
@@ -48,26 +47,23 @@ type stack struct {
 	kafka  *cluster.Cluster
 	worker *worker
 	// source and standby are the clusters' own addresses, which do not move.
-	source, standby, api, logDir string
+	source, logDir string
+	node           *process.Node
 }
 
 func startStack(t *testing.T) *stack {
-	s := &stack{t: t, logDir: t.ArtifactDir(), standby: haproxy.FreeAddress(t), api: haproxy.FreeAddress(t)}
-	routed := haproxy.FreeAddress(t)
+	s := &stack{t: t, logDir: t.ArtifactDir(), node: process.NewNode(t, process.Binary(t, "connect"))}
+	routed := ports.Address(t)
 	port, err := strconv.Atoi(strings.TrimPrefix(routed, "127.0.0.1:"))
 	must(t, err)
-	direct := cluster.FreePort(t)
+	direct := ports.Free(t)
 	s.kafka = cluster.Start(t, cluster.Options{Brokers: 1, Ports: []int{direct}, Advertised: []int{port}})
 	s.source = fmt.Sprint("127.0.0.1:", s.kafka.Node(1).Internal)
-	proxy := haproxy.Start(t, "standby", []haproxy.Route{{Listen: routed, Source: []string{fmt.Sprint("127.0.0.1:", direct)}, Standby: []string{s.standby}}})
+	proxy := haproxy.Start(t, "standby", []haproxy.Route{{Listen: routed, Source: []string{fmt.Sprint("127.0.0.1:", direct)}, Standby: []string{s.node.Addr}}})
 	s.worker = startWorker(t, routed, s.logDir)
 	s.db = startPostgres(t, s.logDir)
-	node := &process.Process{Bin: process.Binary(t, "connect"), LogFile: filepath.Join(s.logDir, "tidemark.log"), Args: []string{"serve", "--data-dir", t.TempDir(),
-		"--http", s.api, "--set", "listeners=PLAINTEXT://" + s.standby, "--set", "mirror.route.hook=" + proxy.Hook(),
-		"--set", "mirror.route.listener=PLAINTEXT", "--set", "mirror.route.addresses=" + routed}}
-	must(t, node.Start())
-	t.Cleanup(func() { node.End(syscall.SIGKILL) })
-	await.NoError(t, waitLimit, "Tidemark starts", func() error { return process.Ready(http.DefaultClient, s.api) })
+	s.node.LogFile = filepath.Join(s.logDir, "tidemark.log")
+	s.node.SetCommand("serve").Set("mirror.route.hook="+proxy.Hook(), "mirror.route.listener=PLAINTEXT", "mirror.route.addresses="+routed).StartReady()
 	s.worker.repeat(http.MethodPut, "/connectors/capture/config", map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
 		"database.hostname": "127.0.0.1", "database.port": s.db.port, "database.user": "test", "database.password": "unused", "database.dbname": "postgres",
@@ -78,13 +74,11 @@ func startStack(t *testing.T) *stack {
 
 func (s *stack) mirror(operation string, args ...string) string {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 2*waitLimit)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, process.Binary(s.t, "connect"), append([]string{"mirror", operation, "standby", "--api", "http://" + s.api}, args...)...).CombinedOutput()
-	if operation != "check" && err != nil { // a check's output is judged by its caller
-		s.t.Fatalf("mirror %s: %v\n%s", operation, err, out)
+	code, stdout, stderr := s.node.Command(append([]string{"mirror", operation, "standby"}, args...)...)
+	if operation != "check" && code != 0 { // the caller validates a check's output
+		s.t.Fatalf("mirror %s: exit code %d\n%s%s", operation, code, stdout, stderr)
 	}
-	return string(out)
+	return stdout + stderr
 }
 
 func (s *stack) addSink(name string) {
@@ -177,7 +171,7 @@ func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
 	s.awaitSink("sink", rows(1, 30))
 	await.Within(t, waitLimit, "offsets are committed at the standby", func() bool { return s.db.hasConfirmed(lsn) })
 	withoutTail := slices.Concat(rows(1, 10), rows(17, 30))
-	s.expectTopic(s.standby, withoutTail)
+	s.expectTopic(s.node.Addr, withoutTail)
 	s.addSink("late")
 	s.awaitSink("late", withoutTail)
 

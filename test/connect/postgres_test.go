@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/kafka/cluster"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/process"
 )
 
@@ -30,7 +30,7 @@ func startPostgres(t *testing.T, logDir string) *postgres {
 	if len(found) == 0 {
 		t.Fatal("needs PostgreSQL in /usr/lib/postgresql")
 	}
-	db := &postgres{t: t, bin: filepath.Dir(found[len(found)-1]), port: fmt.Sprint(cluster.FreePort(t))}
+	db := &postgres{t: t, bin: filepath.Dir(found[len(found)-1]), port: fmt.Sprint(ports.Free(t))}
 	dir, err := os.MkdirTemp("", "postgres") // another user cannot enter t.TempDir
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )
@@ -32,7 +33,7 @@ func startWorker(t *testing.T, bootstrap, logDir string) *worker {
 	if plugins == "" {
 		t.Fatal("TIDEMARK_CONNECT_PLUGINS is not set: run make connect")
 	}
-	w := &worker{t: t, url: fmt.Sprint("http://127.0.0.1:", cluster.FreePort(t))}
+	w := &worker{t: t, url: fmt.Sprint("http://127.0.0.1:", ports.Free(t))}
 	// The intervals are shortened, and the clients otherwise have their defaults.
 	properties := fmt.Sprintf(`bootstrap.servers=%s
 listeners=%s

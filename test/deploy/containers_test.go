@@ -13,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/process"
 )
 
@@ -26,10 +27,10 @@ type container struct {
 
 // startContainers runs each container as a process with its own loopback address and root
 // directory. Only addresses, ports and the prefix of paths are rewritten.
-func startContainers(t *testing.T, containers []container) (nodes []node) {
-	ports := freePorts(t, 4)
+func startContainers(t *testing.T, containers []container) (nodes []*process.Node) {
+	kafka, http := fmt.Sprint(ports.Free(t)), fmt.Sprint(ports.Free(t))
 	address := func(i int) string { return fmt.Sprint("127.0.0.", 11+i) }
-	pairs := []string{"9092", ports[0], "9644", ports[1], "2379", ports[2], "2380", ports[3]}
+	pairs := []string{"9092", kafka, "9644", http, "2379", fmt.Sprint(ports.Free(t)), "2380", fmt.Sprint(ports.Free(t))}
 	for i, c := range containers {
 		pairs = append(pairs, c.host+":", address(i)+":")
 	}
@@ -39,19 +40,21 @@ func startContainers(t *testing.T, containers []container) (nodes []node) {
 		for path, text := range c.files {
 			write(t, dir+path, local.Replace(text))
 		}
-		p := &process.Process{Bin: process.Binary(t, "test-deploy"), Env: []string{"TIDEMARK_TOKEN_FILE=" + dir + c.tokenFile}}
+		p := process.NewNode(t, process.Binary(t, "test-deploy"))
+		p.Addr, p.HTTP, p.Env = address(i)+":"+kafka, address(i)+":"+http, []string{"TIDEMARK_TOKEN_FILE=" + dir + c.tokenFile}
 		for _, arg := range c.args {
 			p.Args = append(p.Args, local.Replace(arg))
 		}
-		nodes = append(nodes, node{start(t, p), address(i) + ":" + ports[0], address(i) + ":" + ports[1], dir + c.tokenFile})
+		p.MustStart()
+		nodes = append(nodes, p)
 	}
 	for _, n := range nodes {
-		n.awaitReady(t)
+		awaitProtected(t, n)
 	}
-	status := nodes[0].admin(t, "cluster", "status")
+	status := nodes[0].Run("cluster", "status")
 	for _, n := range nodes {
-		if !strings.Contains(status, n.kafka) {
-			t.Fatalf("%s is not in the cluster:\n%s", n.kafka, status)
+		if !strings.Contains(status, n.Addr) {
+			t.Fatalf("%s is not in the cluster:\n%s", n.Addr, status)
 		}
 	}
 	return nodes
@@ -102,9 +105,9 @@ func TestHelmChart(t *testing.T) {
 		})
 	}
 	nodes := startContainers(t, pods)
-	source := nodes[2].mirrorSource(t)
+	source := mirrorSource(t, nodes[2])
 	t.Run("monitoring", func(t *testing.T) { monitor(t, nodes) })
-	nodes[1].failOver(t, source)
+	failOver(t, nodes[1], source)
 }
 
 const secretPath = "/run/secrets/admin.token"
@@ -120,7 +123,7 @@ func TestCompose(t *testing.T) {
 		services = append(services, container{name, append(s.Entrypoint[1:], s.Command...), files, secretPath})
 	}
 	n := startContainers(t, services)[2]
-	n.failOver(t, n.mirrorSource(t))
+	failOver(t, n, mirrorSource(t, n))
 }
 
 func TestDockerfileCommand(t *testing.T) {

@@ -5,18 +5,15 @@
 package deploy_test
 
 import (
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 )
 
@@ -61,16 +58,6 @@ func write(t *testing.T, path, text string) {
 	must(t, os.WriteFile(path, []byte(text), 0o440))
 }
 
-func freePorts(t *testing.T, n int) (ports []string) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(t, err)
-		defer l.Close()
-		ports = append(ports, strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
-	}
-	return ports
-}
-
 func start(t *testing.T, p *process.Process) *process.Process {
 	t.Helper()
 	p.LogFile = filepath.Join(t.TempDir(), "log")
@@ -83,64 +70,42 @@ func start(t *testing.T, p *process.Process) *process.Process {
 	return p
 }
 
-// node is a running Tidemark and the way to reach it.
-type node struct {
-	*process.Process
-	kafka, http, tokenFile string
-}
-
-func (n node) awaitReady(t *testing.T) {
+// awaitProtected waits until a node is ready, and checks that its API demands a token.
+func awaitProtected(t *testing.T, n *process.Node) {
 	t.Helper()
-	await.NoError(t, patience, n.http+" is ready", func() error {
-		if !n.Running() {
-			t.Fatal("the node exited")
-		}
-		return process.Ready(http.DefaultClient, n.http)
-	})
-	if n.tokenFile == "" {
-		return
-	}
-	response, err := http.Get("http://" + n.http + "/api/v1/mirrors")
+	n.AwaitReady()
+	response, err := http.Get("http://" + n.HTTP + "/api/v1/mirrors")
 	must(t, err)
 	if response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
 		t.Errorf("without a token: %s", response.Status)
 	}
 }
 
-func (n node) admin(t *testing.T, args ...string) string {
+func produce(t *testing.T, n *process.Node, topic, line string) {
 	t.Helper()
-	cmd := exec.Command(n.Bin, append(args, "--api", "http://"+n.http, "--token-file", n.tokenFile)...)
-	cmd.Dir = "/"
-	return output(t, cmd)
-}
-
-func (n node) produce(t *testing.T, topic, line string) {
-	t.Helper()
-	cmd := exec.Command("kcat", "-P", "-b", n.kafka, "-t", topic, "-p", "0")
+	cmd := exec.Command("kcat", "-P", "-b", n.Addr, "-t", topic, "-p", "0")
 	cmd.Stdin = strings.NewReader(line + "\n")
 	output(t, cmd)
 }
 
 // mirrorSource starts a source with one record and waits until n has copied it.
-func (n node) mirrorSource(t *testing.T) node {
+func mirrorSource(t *testing.T, n *process.Node) *process.Node {
 	t.Helper()
-	ports := freePorts(t, 2)
-	source := node{kafka: "127.0.0.1:" + ports[0], http: "127.0.0.1:" + ports[1]}
-	source.Process = start(t, &process.Process{Bin: n.Bin, Args: []string{"serve", "--data-dir", t.TempDir(), "--listen", source.kafka, "--http", source.http}})
-	source.awaitReady(t)
-	run(t, n.Bin, "topic", "create", "orders", "--partitions", "3", "--bootstrap", source.kafka)
-	source.produce(t, "orders", "before")
-	n.admin(t, "mirror", "create", "standby", "--source", source.kafka)
-	n.admin(t, "mirror", "wait", "standby")
+	source := process.NewNode(t, n.Bin).SetCommand("serve")
+	source.StartReady()
+	source.Run("topic", "create", "orders", "--partitions", "3")
+	produce(t, source, "orders", "before")
+	n.Run("mirror", "create", "standby", "--source", source.Addr)
+	n.Run("mirror", "wait", "standby")
 	return source
 }
 
-func (n node) failOver(t *testing.T, source node) {
+func failOver(t *testing.T, n, source *process.Node) {
 	t.Helper()
 	source.End(syscall.SIGKILL)
-	n.admin(t, "mirror", "failover", "standby", "--yes")
-	n.produce(t, "orders", "after")
-	if got := run(t, "kcat", "-C", "-e", "-b", n.kafka, "-t", "orders", "-f", "%o %s,"); got != "0 before,1 after," {
+	n.Run("mirror", "failover", "standby", "--yes")
+	produce(t, n, "orders", "after")
+	if got := run(t, "kcat", "-C", "-e", "-b", n.Addr, "-t", "orders", "-f", "%o %s,"); got != "0 before,1 after," {
 		t.Errorf("after the failover: %q", got)
 	}
 }

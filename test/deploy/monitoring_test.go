@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/process"
 )
 
@@ -34,17 +35,17 @@ func TestAlertRules(t *testing.T) {
 }
 
 // monitor scrapes three healthy nodes: every query of the dashboard must return data, and no alert may be pending.
-func monitor(t *testing.T, nodes []node) {
-	run(t, nodes[0].Bin, "topic", "create", "local", "--bootstrap", nodes[0].kafka)
-	nodes[0].produce(t, "local", "one")
-	run(t, "kcat", "-C", "-e", "-b", nodes[0].kafka, "-t", "local")
-	dir, address := t.TempDir(), "127.0.0.1:"+freePorts(t, 1)[0]
+func monitor(t *testing.T, nodes []*process.Node) {
+	run(t, nodes[0].Bin, "topic", "create", "local", "--bootstrap", nodes[0].Addr)
+	produce(t, nodes[0], "local", "one")
+	run(t, "kcat", "-C", "-e", "-b", nodes[0].Addr, "-t", "local")
+	dir, address := t.TempDir(), ports.Address(t)
 	write(t, dir+"/alerts.yml", read(t, rules+"alerts.yml"))
 	write(t, dir+"/config.yml", fmt.Sprintf(`
 global: {scrape_interval: 2s, evaluation_interval: 1s}
 rule_files: [alerts.yml]
 scrape_configs: [{job_name: tidemark, authorization: {credentials_file: %q}, static_configs: [{targets: [%q, %q, %q]}]}]
-`, filepath.Dir(nodes[0].tokenFile)+"/read.token", nodes[0].http, nodes[1].http, nodes[2].http))
+`, filepath.Dir(strings.TrimPrefix(nodes[0].Env[0], "TIDEMARK_TOKEN_FILE="))+"/read.token", nodes[0].HTTP, nodes[1].HTTP, nodes[2].HTTP))
 	start(t, &process.Process{Bin: "prometheus", Args: []string{"--config.file", dir + "/config.yml", "--storage.tsdb.path", dir + "/data", "--web.listen-address", address}})
 	awaitSeries := func(query string, wanted bool) {
 		await.NoError(t, patience, query, func() error {
@@ -64,7 +65,7 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials_file: %q}, sta
 		})
 	}
 	awaitSeries("sum(up) == 3", true)
-	nodes[0].produce(t, "local", "two")
+	produce(t, nodes[0], "local", "two")
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}

@@ -69,11 +69,11 @@ func installDeb(t *testing.T, dist string) {
 	run(t, "systemd-analyze", "verify", unit)
 	run(t, "systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
 
-	ports := freePorts(t, 2)
-	run(t, "sed", "-i", "-e", "s/:9092$/:"+ports[0]+"/", "-e", "s/:9644$/:"+ports[1]+"/", "/etc/tidemark/server.properties")
-	n := node{kafka: "127.0.0.1:" + ports[0], http: "127.0.0.1:" + ports[1], tokenFile: "/etc/tidemark/admin.token"}
-	token := read(t, n.tokenFile)
-	if install(); read(t, n.tokenFile) != token {
+	const tokenFile = "/etc/tidemark/admin.token"
+	n := process.NewNode(t, "")
+	run(t, "sed", "-i", "-e", "s/127.0.0.1:9092$/"+n.Addr+"/", "-e", "s/127.0.0.1:9644$/"+n.HTTP+"/", "/etc/tidemark/server.properties")
+	token := read(t, tokenFile)
+	if install(); read(t, tokenFile) != token {
 		t.Error("an upgrade replaced the token")
 	}
 	command := strings.Fields(regexp.MustCompile(`ExecStart=(.*)`).FindStringSubmatch(read(t, unit))[1])
@@ -83,12 +83,14 @@ func installDeb(t *testing.T, dist string) {
 	if owner.Uid == 0 || data.Mode().Perm() != 0o700 {
 		t.Fatalf("the data directory has owner %d and mode %s", owner.Uid, data.Mode())
 	}
-	n.Process = start(t, &process.Process{Bin: command[0], Args: command[1:], Launch: func(cmd *exec.Cmd) error {
+	n.Bin, n.Args, n.Env = command[0], command[1:], []string{"TIDEMARK_TOKEN_FILE=" + tokenFile}
+	n.Launch = func(cmd *exec.Cmd) error {
 		cmd.Dir, cmd.Env, cmd.SysProcAttr.Credential = "/", []string{}, &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}
 		return cmd.Start()
-	}})
-	n.awaitReady(t)
-	n.failOver(t, n.mirrorSource(t))
+	}
+	n.MustStart()
+	awaitProtected(t, n)
+	failOver(t, n, mirrorSource(t, n))
 	n.End(syscall.SIGTERM)
 	run(t, "dpkg", "--purge", "tidemark")
 	if _, err := os.Stat("/var/lib/tidemark/orders-0"); err != nil {

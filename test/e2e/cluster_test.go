@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/e2e/harness"
 )
 
@@ -111,7 +112,7 @@ func TestJoin(t *testing.T) {
 		}
 	}
 	f("the node id is in use", harness.WithSetting("node.id", "2"), harness.WithSetting("metadata.join", api.Addr()))
-	f("no response", harness.WithSetting("node.id", "4"), harness.WithSetting("metadata.join", freeAddr(t)))
+	f("no response", harness.WithSetting("node.id", "4"), harness.WithSetting("metadata.join", ports.Address(t)))
 	other := harness.StartBroker(t, harness.WithSetting("node.id", "9"))
 	other.Stop(t)
 	f("holds a cluster of its own", harness.WithDir(other.Dir), harness.WithSetting("node.id", "9"), harness.WithSetting("metadata.join", api.Addr()))

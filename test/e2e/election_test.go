@@ -1,13 +1,13 @@
 package e2e
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -370,11 +370,12 @@ func TestReadersAtTheEnd(t *testing.T) {
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, nil)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), "first")
 	client := c.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	stop := time.Now().Add(3 * time.Second)
+	reading, stop := context.WithCancel(t.Context())
+	defer stop()
 	bad := make(chan error, 2)
 	go func() {
 		defer close(bad)
-		for time.Now().Before(stop) {
+		for reading.Err() == nil {
 			for _, id := range []types.BrokerID{1, 2} {
 				p, _ := c.Nodes[id].PartitionByName("orders", 0)
 				if _, err := p.LeaderEpoch(); err != nil {
@@ -387,13 +388,33 @@ func TestReadersAtTheEnd(t *testing.T) {
 			}
 		}
 	}()
-	for i := 0; time.Now().Before(stop); i++ {
-		if err := client.ProduceSync(harness.Context(t), &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
-			t.Fatal(err)
+	const elections, recordsBetween = 4, 25
+	epochs := map[int32]bool{}
+	for round := range elections + 1 {
+		if round > 0 {
+			leader := types.BrokerID(1 + round%2)
+			c.Elect(t, "orders", leader, nil)
+			harness.Eventually(t, "the old leader has stepped down", func() bool {
+				p, _ := c.Nodes[3-leader].PartitionByName("orders", 0)
+				_, err := p.LeaderEpoch()
+				return err != nil
+			})
 		}
-		if i%50 == 49 {
-			c.Elect(t, "orders", types.BrokerID(1+(i/50+1)%2), nil)
+		for range recordsBetween {
+			if err := client.ProduceSync(harness.Context(t), &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
 		}
+		p, _ := c.Nodes[types.BrokerID(1+round%2)].PartitionByName("orders", 0)
+		epoch, err := p.LeaderEpoch()
+		if err != nil {
+			t.Fatalf("round %d: the elected node does not lead: %v", round, err)
+		}
+		epochs[int32(epoch)] = true
+	}
+	stop()
+	if len(epochs) != elections+1 {
+		t.Errorf("records were written in the epochs %v, want %d elections", epochs, elections)
 	}
 	for err := range bad {
 		t.Error(err)

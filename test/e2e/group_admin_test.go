@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"errors"
-	"net"
 	"testing"
 	"time"
 
@@ -14,18 +13,6 @@ import (
 
 	"tidemark/test/e2e/harness"
 )
-
-// freeAddr finds a loopback address that was free a moment ago, for a node that keeps its port
-// over a restart. It isn't 127.0.0.1, where others take ports all the time.
-func freeAddr(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.3:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // atVersion gives a client that asks an API in just one version.
 func atVersion(t *testing.T, b *harness.Broker, key, version int16) *kgo.Client {

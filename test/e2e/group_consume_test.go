@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/e2e/harness"
 )
 
@@ -199,7 +200,7 @@ func TestGroupOffsetsSurviveRestart(t *testing.T) {
 // A live member outlasts the node's restart with its id: its session began anew with the load.
 func TestGroupMembersOutlastRestart(t *testing.T) {
 	t.Parallel()
-	b := harness.StartBroker(t, harness.WithSetting("listeners", "PLAINTEXT://"+freeAddr(t)))
+	b := harness.StartBroker(t, harness.WithSetting("listeners", "PLAINTEXT://"+ports.Address(t)))
 	b.CreateTopic(t, "work", 2, nil)
 	fill(t, b, "work", 2, 10)
 	var y tally

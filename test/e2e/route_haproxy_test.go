@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/e2e/harness"
 	"tidemark/test/haproxy"
 )
@@ -51,11 +52,11 @@ func TestClientsFollowHAProxyWithSASLSSL(t *testing.T) {
 	t.Parallel()
 	ca := authtest.NewCA(t)
 	a, source := startSideWith(t, "A", 3)
-	nodes := []string{haproxy.FreeAddress(t), haproxy.FreeAddress(t)}
+	nodes := []string{ports.Address(t), ports.Address(t)}
 	var routes []haproxy.Route
 	var names []string
 	for id := range types.BrokerID(3) {
-		r := haproxy.Route{Listen: haproxy.FreeAddress(t), Source: []string{haproxy.FreeAddress(t)}, Standby: []string{nodes[(id+1)%2]}}
+		r := haproxy.Route{Listen: ports.Address(t), Source: []string{ports.Address(t)}, Standby: []string{nodes[(id+1)%2]}}
 		routes, names = append(routes, r), append(names, byName(r.Listen))
 		source.RestartWith(t, id+1, securedListener(t, r.Source[0], r.Listen, ca, "localhost")...)
 	}

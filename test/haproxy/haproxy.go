@@ -3,15 +3,12 @@ package haproxy
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,25 +38,6 @@ func Shipped(name string) string {
 		self, _ = filepath.Abs("haproxy.go")
 	}
 	return filepath.Join(filepath.Dir(self), "..", "..", "deploy", "haproxy", name)
-}
-
-// Ports below the kernel's ephemeral range cannot be given to another socket before they are used.
-const firstPort, ports = 20000, 12000
-
-var nextPort atomic.Int64
-
-// FreeAddress returns a loopback address that nothing listens on, another one each time.
-func FreeAddress(t testing.TB) string {
-	t.Helper()
-	nextPort.CompareAndSwap(0, rand.Int64N(ports)) // test processes run concurrently
-	for range ports {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", firstPort+nextPort.Add(1)%ports)); err == nil {
-			defer l.Close()
-			return l.Addr().String()
-		}
-	}
-	t.Fatal("no loopback port is free")
-	return ""
 }
 
 // Start runs HAProxy for a mirror until the test ends. It skips the test if HAProxy or socat is missing.

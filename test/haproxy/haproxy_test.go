@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 )
 
 const timeout = 30 * time.Second
@@ -53,7 +54,7 @@ func startSite(t *testing.T) *site {
 	source, stopSource := serve(t, "source")
 	first, stopFirst := serve(t, "node 1")
 	second, _ := serve(t, "node 2")
-	address := FreeAddress(t)
+	address := ports.Address(t)
 	return &site{Start(t, "dr.1", []Route{{Listen: address, Source: []string{source}, Standby: []string{first, second}}}), address, stopSource, stopFirst}
 }
 

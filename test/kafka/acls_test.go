@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -49,7 +50,7 @@ func guardedStandby(t *testing.T, source string) (*node, string) {
 // guard starts a node that enforces ACLs, with a second listener, for log-ins, whose address it gives.
 func (n *node) guard() string {
 	n.t.Helper()
-	guarded := fmt.Sprintf("127.0.0.1:%d", cluster.FreePort(n.t))
+	guarded := fmt.Sprintf("127.0.0.1:%d", ports.Free(n.t))
 	listen := slices.Index(n.Args, "--listen")
 	n.Args = append(slices.Delete(n.Args, listen, listen+2), "--set", "listeners=PLAINTEXT://"+n.kafka+",SASL_PLAINTEXT://"+guarded,
 		"--set", "authorizer=acl", "--set", "super.users=User:admin;User:ANONYMOUS")

@@ -14,13 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/relay"
 )
 
 // startBehindRelay starts a Kafka whose client listener is behind a relay. Its internal listener is not.
 func startBehindRelay(t testing.TB, o cluster.Options) (*cluster.Cluster, *relay.Delay) {
-	port := cluster.FreePort(t)
+	port := ports.Free(t)
 	delay := relay.StartDelay(t, fmt.Sprint("127.0.0.1:", port))
 	o.Ports, o.Advertised = []int{port}, []int{delay.Addr().Port}
 	o.Props = map[string]string{"broker.session.timeout.ms": "300000"}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -48,7 +49,7 @@ func standbyFrom(t *testing.T, broker *cluster.Node, sourceAddress, clientFile s
 	moved := regexp.MustCompile(`[A-Z]+://[\w.]+:\d+`).ReplaceAllStringFunc(string(text), func(listener string) string {
 		name, _, _ := strings.Cut(listener, ":")
 		if addresses[name] == "" {
-			addresses[name] = fmt.Sprint("localhost:", cluster.FreePort(t))
+			addresses[name] = fmt.Sprint("localhost:", ports.Free(t))
 		}
 		return name + "://" + addresses[name]
 	})
@@ -81,7 +82,7 @@ func TestSecuredFailover(t *testing.T) {
 	options := cluster.Options{Host: "localhost", Props: site.brokerProps()}
 	atKafka, atStandby := map[string]string{}, map[string]string{}
 	for _, l := range listeners {
-		atKafka[l] = fmt.Sprint("localhost:", cluster.FreePort(t))
+		atKafka[l] = fmt.Sprint("localhost:", ports.Free(t))
 		options.MoreListeners = append(options.MoreListeners, l+"://"+atKafka[l])
 	}
 	for _, user := range []string{"app", "mirror", "denied"} {

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/properties"
 	"tidemark/internal/source"
 	"tidemark/internal/testkit/authtest"
-	"tidemark/test/kafka/cluster"
+	"tidemark/internal/testkit/ports"
 )
 
 const (
@@ -33,7 +33,7 @@ type securedSite struct {
 }
 
 func newSecuredSite(t *testing.T) *securedSite {
-	return &securedSite{t, authtest.NewCA(t), authtest.NewIssuer(t, time.Hour), authtest.StartKDC(t, cluster.FreePort(t))}
+	return &securedSite{t, authtest.NewCA(t), authtest.NewIssuer(t, time.Hour), authtest.StartKDC(t, ports.Free(t))}
 }
 
 func (s *securedSite) trust() string {

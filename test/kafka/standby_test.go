@@ -3,14 +3,8 @@
 package kafka_test
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,17 +12,14 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )
 
-// node is a Tidemark process started from the binary that users run.
+// node adds this package's assertions about the mirror "standby" to a process.Node.
 type node struct {
-	*process.Process
-	t     testing.TB
-	dir   string
-	kafka string
-	http  string
+	*process.Node
+	t                testing.TB
+	dir, kafka, http string // Dir, Addr and HTTP
 }
 
 func binary(t testing.TB) string {
@@ -47,18 +38,9 @@ func startNode(t testing.TB, command string, args ...string) *node {
 
 func newNode(t testing.TB, command string, args ...string) *node {
 	t.Helper()
-	dir := t.TempDir()
-	n := &node{t: t, dir: filepath.Join(dir, "data"),
-		kafka: fmt.Sprintf("127.0.0.1:%d", cluster.FreePort(t)), http: fmt.Sprintf("127.0.0.1:%d", cluster.FreePort(t))}
-	n.Process = &process.Process{Bin: binary(t), LogFile: filepath.Join(dir, "tidemark.log"),
-		Args: append([]string{command, "--data-dir", n.dir, "--listen", n.kafka, "--http", n.http}, args...)}
-	t.Cleanup(func() {
-		n.kill()
-		if t.Failed() {
-			t.Logf("end of the node's log:\n%s", n.LogEnd(6000))
-		}
-	})
-	return n
+	n := process.NewNode(t, binary(t)).SetCommand(command, args...)
+	n.CLI = n.Bin // also if the test replaces Bin with a release
+	return &node{n, t, n.Dir, n.Addr, n.HTTP}
 }
 
 // startStandby runs a standby of the source with quick refreshes.
@@ -68,28 +50,10 @@ func startStandby(t testing.TB, source string, args ...string) *node {
 		"--set", "group.initial.rebalance.delay.ms=0"}, args...)...)
 }
 
-func (n *node) start() {
-	n.t.Helper()
-	if err := n.Start(); err != nil {
-		n.t.Fatal(err)
-	}
-}
-
-// kill is kill -9 and returns when the process is gone.
-func (n *node) kill() { n.End(syscall.SIGKILL) }
-
-// stop ends the process in order.
-func (n *node) stop() { n.End(syscall.SIGTERM) }
-
-func (n *node) waitReady() {
-	n.t.Helper()
-	eventually(n.t, 60*time.Second, "the node is ready", func() error {
-		if !n.Running() {
-			n.t.Fatalf("the node ended:\n%s", n.LogEnd(1<<20))
-		}
-		return process.Ready(http.DefaultClient, n.http)
-	})
-}
+func (n *node) start()     { n.MustStart() }
+func (n *node) kill()      { n.Kill() }
+func (n *node) stop()      { n.End(syscall.SIGTERM) }
+func (n *node) waitReady() { n.AwaitReady() }
 
 // leastPatience is how long anything may take on a busy machine.
 const leastPatience = 2 * time.Minute
@@ -102,17 +66,7 @@ func eventually(t testing.TB, limit time.Duration, what string, f func() error) 
 
 // tidemark runs a command of the binary against this node and gives its exit code and what it printed.
 func (n *node) tidemark(args ...string) (code int, stdout, stderr string) {
-	n.t.Helper()
-	cmd := exec.Command(binary(n.t), args...)
-	cmd.Env = append(os.Environ(), "TIDEMARK_API=http://"+n.http, "TIDEMARK_BOOTSTRAP="+n.kafka)
-	var out, errOut bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errOut
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		n.t.Fatal(err)
-	}
-	return cmd.ProcessState.ExitCode(), out.String(), errOut.String()
+	return n.Command(args...)
 }
 
 // partitionStatus is one partition of `mirror status -o json`; the names are relied on.

@@ -23,13 +23,13 @@ var (
 func TestFewDescriptors(t *testing.T) {
 	const partitions = 400
 	n := startNode(t, fmt.Sprint("umask 022; ulimit -n ", *descriptors))
-	n.run("topic", "create", "t", "-p", fmt.Sprint(partitions), "-c", "segment.bytes=100")
+	n.Run("topic", "create", "t", "-p", fmt.Sprint(partitions), "-c", "segment.bytes=100")
 	c := n.client()
 	n.produce(c, partitions, 0, 20)
 
 	var idle []net.Conn
 	for range *descriptors {
-		for _, addr := range []string{n.addr, n.http} {
+		for _, addr := range []string{n.Addr, n.HTTP} {
 			conn, err := net.Dial("tcp", addr)
 			must(t, err)
 			idle = append(idle, conn)
@@ -43,11 +43,11 @@ func TestFewDescriptors(t *testing.T) {
 	for _, conn := range idle {
 		conn.Close()
 	}
-	files, _ := filepath.Glob(n.dir + "/data/t-*/*.log")
+	files, _ := filepath.Glob(n.Dir + "/t-*/*.log")
 	if len(files) != rounds*partitions {
 		t.Fatalf("%d segments", len(files))
 	}
-	for _, name := range []string{n.dir + "/data", filepath.Dir(files[0]), files[0]} {
+	for _, name := range []string{n.Dir, filepath.Dir(files[0]), files[0]} {
 		if info, err := os.Stat(name); err != nil || info.Mode().Perm()&0o077 != 0 {
 			t.Errorf("%s is not private: %v", name, err)
 		}
@@ -56,8 +56,8 @@ func TestFewDescriptors(t *testing.T) {
 	n.consume(len(files))
 	n.restart(syscall.SIGKILL)
 	n.consume(len(files))
-	n.run("topic", "delete", "t", "--yes")
-	n.run("topic", "create", "t")
+	n.Run("topic", "delete", "t", "--yes")
+	n.Run("topic", "create", "t")
 	n.produce(n.client(), 1, 0, 100_000) // large enough for sendfile
 	n.consume(1)
 	if strings.Contains(n.LogEnd(1<<24), "level=ERROR") {

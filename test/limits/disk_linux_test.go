@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,34 +21,34 @@ func TestFullDisk(t *testing.T) {
 		t.Skipf("cannot mount a private tmpfs: %v: %s", err, out)
 	}
 	source, standby := startNode(t, "true"), startNode(t, `mount -t tmpfs -o size=120m none "$DIR"`, "unshare", "-Urm")
-	eventually := func(want string, args ...string) {
+	awaitOutput := func(want string, args ...string) {
 		t.Helper()
 		await.NoError(t, time.Minute, want, func() error {
 			must(t, standby.ctx.Err())
-			if out, _ := standby.try(args...); !strings.Contains(out, want) {
-				return errors.New(out)
+			if _, out, stderr := standby.Command(args...); !strings.Contains(out+stderr, want) {
+				return errors.New(out + stderr)
 			}
 			return nil
 		})
 	}
-	source.run("topic", "create", "t")
+	source.Run("topic", "create", "t")
 	c := source.client()
 	source.produce(c, 1, 0, 10)
-	standby.run("mirror", "create", "m", "--source", source.addr)
-	eventually(`"end": 1`, "topic", "describe", "t", "-o", "json")
+	standby.Run("mirror", "create", "m", "--source", source.Addr)
+	awaitOutput(`"end": 1`, "topic", "describe", "t", "-o", "json")
 
 	// Another program takes a part of the disk, and the mirror fills the rest.
-	filler := fmt.Sprintf("/proc/%d/root%s/filler", standby.PID(), standby.dir)
+	filler := fmt.Sprintf("/proc/%d/root%s/filler", standby.PID(), filepath.Dir(standby.Dir))
 	must(t, os.WriteFile(filler, make([]byte, 50<<20), 0o600))
 	const records = 60
 	for offset := 1; offset < records; offset++ {
 		source.produce(c, 1, offset, 512<<10)
 	}
-	eventually(`"reason": "DISK_FULL`, "mirror", "status", "m", "-o", "json")
-	source.run("topic", "create", "new", "-p", "20")
-	eventually("new", "topic", "list")
+	awaitOutput(`"reason": "DISK_FULL`, "mirror", "status", "m", "-o", "json")
+	source.Run("topic", "create", "new", "-p", "20")
+	awaitOutput("new", "topic", "list")
 	for range 10 {
-		if out := standby.run("mirror", "status", "m", "-o", "json"); !strings.Contains(out, `"reason": "DISK_FULL`) {
+		if out := standby.Run("mirror", "status", "m", "-o", "json"); !strings.Contains(out, `"reason": "DISK_FULL`) {
 			t.Fatalf("the reason is missing between retries:\n%s", out)
 		}
 	}
@@ -63,8 +64,8 @@ func TestFullDisk(t *testing.T) {
 		return syscall.Fallocate(int(f.Fd()), 0, 0, int64(disk.Bavail)*disk.Bsize)
 	})
 	must(t, f.Close())
-	eventually("is full", "mirror", "check", "m")
-	if out, err := standby.try("mirror", "failover", "m", "--yes"); err == nil || !strings.Contains(out, "DISK_FULL") {
+	awaitOutput("is full", "mirror", "check", "m")
+	if out, err := standby.Try("mirror", "failover", "m", "--yes"); err == nil || !strings.Contains(err.Error(), "DISK_FULL") {
 		t.Errorf("failover on a full disk: %v: %s", err, out)
 	}
 	must(t, os.Remove(filler))

@@ -25,7 +25,7 @@ func frame(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRe
 
 // responds sends a frame on a new connection and reports whether it got a response.
 func (n *node) responds(frame []byte) bool {
-	conn, err := net.Dial("tcp", n.addr)
+	conn, err := net.Dial("tcp", n.Addr)
 	if err != nil {
 		return false
 	}
@@ -42,7 +42,7 @@ func (n *node) responds(frame []byte) bool {
 func TestLargeRequestsInTwoGiB(t *testing.T) {
 	const partitions = 64
 	n := startNode(t, "ulimit -d 2097152")
-	n.run("topic", "create", "t", "-p", fmt.Sprint(partitions))
+	n.Run("topic", "create", "t", "-p", fmt.Sprint(partitions))
 	n.produce(n.client(), partitions, 0, 1)
 	var work sync.WaitGroup
 	send := func(what string, connections int, served bool, frame []byte) {
@@ -83,7 +83,7 @@ func TestLargeRequestsInTwoGiB(t *testing.T) {
 			Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p, Records: zeros}}}}}))
 	}
 	work.Wait()
-	if out := n.run("topic", "describe", "t", "-o", "json"); len(regexp.MustCompile(`"end": 2\b`).FindAllString(out, -1)) != partitions {
+	if out := n.Run("topic", "describe", "t", "-o", "json"); len(regexp.MustCompile(`"end": 2\b`).FindAllString(out, -1)) != partitions {
 		t.Error("not every compressed batch was appended")
 	}
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))

@@ -6,8 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"fmt"
-	"maps"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,11 +13,10 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
-	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/process"
 )
 
@@ -38,7 +35,7 @@ type host struct {
 	site          *site
 	name, ip, dir string
 	env           []string
-	node          *process.Process
+	node          *process.Node
 }
 
 func newSite(t *testing.T) *site {
@@ -59,11 +56,11 @@ func (s *site) host(name string) *host {
 	if h := s.hosts[name]; h != nil {
 		return h
 	}
-	// On an address of its own, no other socket can take a node's port while the node is down.
 	ip := fmt.Sprintf("127.77.%d.%d", os.Getpid()%256, 1+hostCount.Add(1)%254)
 	h := &host{site: s, name: name, ip: ip, dir: s.t.TempDir()}
 	s.hosts[name] = h
-	h.node = &process.Process{Bin: s.bin, LogFile: filepath.Join(h.dir, "node.log")}
+	h.node = process.NewNode(s.t, s.bin)
+	h.node.Addr = h.address("9092")
 	h.env = []string{
 		"PATH=" + filepath.Dir(s.bin) + ":" + os.Getenv("PATH"),
 		"TIDEMARK_API=http://" + h.address("9644"), "TIDEMARK_BOOTSTRAP=" + h.address("9092"),
@@ -71,25 +68,14 @@ func (s *site) host(name string) *host {
 	must(s.t, os.MkdirAll(h.localize("/etc/tidemark"), 0o700))
 	writePEM(s.t, h.localize("/etc/tidemark/ca.pem"), tls.Certificate{Certificate: s.ca.Certificate})
 	writePEM(s.t, h.localize("/etc/tidemark/node.pem"), newCertificate(s.t, &s.ca, ip))
-	s.t.Cleanup(func() {
-		h.node.End(syscall.SIGKILL)
-		if s.t.Failed() {
-			s.t.Logf("end of the log of %s:\n%s", name, h.node.LogEnd(2000))
-		}
-	})
 	return h
 }
 
 // address maps a documented port to a free one, the same one each time.
 func (h *host) address(port string) string {
 	documented := h.name + ".example:" + port
-	for h.site.addresses[documented] == "" {
-		ln, err := net.Listen("tcp", h.ip+":0")
-		must(h.site.t, err)
-		must(h.site.t, ln.Close())
-		if addr := ln.Addr().String(); !slices.Contains(slices.Collect(maps.Values(h.site.addresses)), addr) {
-			h.site.addresses[documented] = addr
-		}
+	if h.site.addresses[documented] == "" {
+		h.site.addresses[documented] = fmt.Sprint(h.ip, ":", ports.Free(h.site.t))
 	}
 	return h.site.addresses[documented]
 }
@@ -151,15 +137,8 @@ func (h *host) serve(args []string) {
 }
 
 func (h *host) start() {
-	must(h.site.t, os.WriteFile(h.node.LogFile, nil, 0o600))
-	must(h.site.t, h.node.Start())
-	await.Within(h.site.t, timeout, h.name+" has started", func() bool {
-		if !h.node.Running() {
-			h.site.t.Fatalf("the node on %s exited", h.name)
-		}
-		log := h.node.LogEnd(1 << 20)
-		return strings.Contains(log, "HTTP API is up") || strings.Contains(log, "waiting to join or found")
-	})
+	h.node.MustStart()
+	must(h.site.t, h.node.AwaitLog("HTTP API is up", "waiting to join or found"))
 	if h.node.Args[0] == "standby" { // it creates its mirror after opening the API
 		h.run(&step{command: "tidemark mirror status standby"})
 	}

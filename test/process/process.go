@@ -1,17 +1,13 @@
 //go:build linux
 
-// Package process runs a node of the product for a test, from the binary that users run.
+// Package process runs programs for tests. A Process is any program; a Node is a Tidemark node.
 //
-// A Process keeps its command line and its log across restarts, and ends with the
-// test that started it, however that ends. It knows nothing of what it runs: where,
-// with which folders and settings is the caller's. The tests beside Apache Kafka, of
-// performance and of chaos use it; they are its tests too.
+// Both keep their command line and their log across restarts, and end with the test process.
 package process
 
 import (
-	"context"
 	"fmt"
-	"net/http"
+	"io"
 	"os"
 	"os/exec"
 	"strconv"
@@ -19,7 +15,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,7 +29,7 @@ func Binary(t testing.TB, target string) string {
 	return bin
 }
 
-// Process is one node.
+// Process is one program.
 type Process struct {
 	Bin     string
 	Args    []string
@@ -50,6 +45,8 @@ type Process struct {
 	done     chan struct{}
 	expected bool // it was ended here
 	starts   int
+	logStart int64 // the size of the log before the last start
+	exitCode int
 }
 
 // Start runs the process unless it runs.
@@ -64,6 +61,9 @@ func (p *Process) Start() error {
 		return err
 	}
 	defer log.Close()
+	if p.logStart, err = log.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
 	cmd := exec.Command(p.Bin, p.Args...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), p.Env...)
@@ -82,7 +82,7 @@ func (p *Process) Start() error {
 		err := cmd.Wait()
 		p.mu.Lock()
 		own := !p.expected
-		p.cmd = nil
+		p.cmd, p.exitCode = nil, cmd.ProcessState.ExitCode()
 		p.mu.Unlock()
 		if own && p.OwnEnd != nil {
 			p.OwnEnd(err)
@@ -145,23 +145,28 @@ func (p *Process) LogEnd(most int) string {
 	return string(raw[max(0, len(raw)-most):])
 }
 
-// Ready asks the node at an HTTP address whether it is.
-func Ready(cl *http.Client, addr string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/readyz", nil)
+// Output returns what the process has printed since it last started.
+func (p *Process) Output() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	raw, err := os.ReadFile(p.LogFile)
 	if err != nil {
-		return err
+		return err.Error()
 	}
-	resp, err := cl.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("readyz says %s", resp.Status)
-	}
-	return nil
+	return string(raw[min(int(p.logStart), len(raw)):])
+}
+
+// LastLine returns the last line of the log.
+func (p *Process) LastLine() string {
+	log := strings.TrimSpace(p.LogEnd(1 << 16))
+	return log[strings.LastIndexByte(log, '\n')+1:]
+}
+
+// ExitCode returns that of the last process that ended, or -1 if a signal ended it.
+func (p *Process) ExitCode() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.exitCode
 }
 
 // CPUSeconds is the processor time that a process of the machine has used so far.

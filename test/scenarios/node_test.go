@@ -5,29 +5,22 @@ package scenarios
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
-	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )
 
 // node is a scenario's Tidemark.
 type node struct {
-	*process.Process
-	dir, http string
+	*process.Node
 	// last is the last command with its output.
 	last string
 }
@@ -48,38 +41,23 @@ func jaas(user string) string {
 
 // properties writes a client properties file for a user and returns its path.
 func (r *run) properties(user string, more ...string) string {
-	path := filepath.Join(r.node.dir, user+".properties")
+	path := filepath.Join(filepath.Dir(r.node.Dir), user+".properties")
 	r.must(os.WriteFile(path, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+jaas(user)+";\n"+strings.Join(more, "\n")), 0o600))
 	return path
 }
 
 func (r *run) startStandby() {
-	host := fmt.Sprint("127.0.1.", r.index+1) // its ports stay free during a restart
-	addr := fmt.Sprintf("%s:%d", host, cluster.FreePort(r.t))
-	r.node = &node{dir: r.t.TempDir(), http: fmt.Sprintf("%s:%d", host, cluster.FreePort(r.t))}
-	args := []string{"standby", "--data-dir", filepath.Join(r.node.dir, "data"), "--listen", addr, "--http", r.node.http,
+	r.node = &node{Node: process.NewNode(r.t, r.bin)}
+	r.node.SetCommand("standby",
 		"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
-		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
+		"--topics", regexp.QuoteMeta(r.name("t"))+`\d+`, "--groups", regexp.QuoteMeta(r.name(""))+".*")
 	settings := append(slices.Clone(nodeSettings), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser),
 		fmt.Sprintf("listener.name.plaintext.plain.sasl.jaas.config=%s user_%s=%[3]q user_%[4]s=%[3]q;", jaas(admin), admin, password, r.name(appUser)))
-	for _, s := range settings {
-		args = append(args, "--set", s)
-	}
-	r.node.Process = &process.Process{Bin: r.bin, Args: args, LogFile: filepath.Join(r.node.dir, "tidemark.log")}
-	r.t.Cleanup(func() { r.node.End(syscall.SIGKILL) })
-	r.startNode()
-	r.tidemark, r.following = r.newSite("Tidemark", addr), true
+	r.node.Set(settings...).StartReady()
+	r.tidemark, r.following = r.newSite("Tidemark", r.node.Addr), true
 }
 
-func (r *run) startNode() {
-	r.must(r.node.Start())
-	r.await("Tidemark starts", func() error {
-		if !r.node.Running() {
-			r.t.Fatal("Tidemark has exited")
-		}
-		return process.Ready(http.DefaultClient, r.node.http)
-	})
-}
+func (r *run) startNode() { r.node.StartReady() }
 
 // output is the result of a command.
 type output struct {
@@ -95,20 +73,15 @@ func (o output) err() error {
 // command runs the CLI. If result is not nil and the command prints anything, that is decoded into it.
 func (r *run) command(result any, args ...string) output {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.ctx, 2*waitLimit)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, r.bin, append(slices.Clone(args), "--api", "http://"+r.node.http, "-o", "json")...)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &stdout, &stderr, time.Second
-	err := cmd.Run()
-	r.node.last = fmt.Sprintf("tidemark %s\n%.3000s\n%.3000s", strings.Join(args, " "), strings.Join(strings.Fields(stdout.String()), " "), &stderr)
-	if exit := (*exec.ExitError)(nil); ctx.Err() != nil || err != nil && !errors.As(err, &exit) {
-		r.t.Fatalf("tidemark %s did not finish: %v", strings.Join(args, " "), err)
+	code, stdout, stderr := r.node.Command(append(slices.Clone(args), "-o", "json")...)
+	r.node.last = fmt.Sprintf("tidemark %s\n%.3000s\n%.3000s", strings.Join(args, " "), strings.Join(strings.Fields(stdout), " "), stderr)
+	if code < 0 {
+		r.t.Fatalf("tidemark %s: %s", strings.Join(args, " "), stderr)
 	}
-	if result != nil && stdout.Len() > 0 {
-		r.must(json.Unmarshal(stdout.Bytes(), result))
+	if result != nil && stdout != "" {
+		r.must(json.Unmarshal([]byte(stdout), result))
 	}
-	return output{cmd.ProcessState.ExitCode(), stdout.Bytes(), stderr.Bytes()}
+	return output{code, []byte(stdout), []byte(stderr)}
 }
 
 // mirror runs a command on the scenario's mirror.
@@ -119,7 +92,7 @@ func (r *run) mirror(result any, operation string, args ...string) output {
 
 // get reads a route of the mirror in the HTTP API, which costs far less than a command when polling.
 func (r *run) get(route string, result any) error {
-	response, err := (&http.Client{Timeout: waitLimit}).Get("http://" + r.node.http + "/api/v1/mirrors/standby" + route)
+	response, err := (&http.Client{Timeout: waitLimit}).Get("http://" + r.node.HTTP + "/api/v1/mirrors/standby" + route)
 	if err != nil {
 		return err
 	}
@@ -133,5 +106,5 @@ func (n *node) evidence() string {
 	if n == nil {
 		return ""
 	}
-	return fmt.Sprintf("\nlast command: %s\nend of Tidemark's log:\n%s", n.last, n.LogEnd(3000))
+	return fmt.Sprintf("\nlast command: %s", n.last)
 }

@@ -7,9 +7,7 @@ package upgrade
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -20,11 +18,10 @@ import (
 	"tidemark/test/e2e/harness"
 )
 
-// node is a process together with the binary that it runs, which also serves as its CLI.
+// node adds this package's workload to a process, whose binary also serves as its CLI.
 type node struct {
 	*harness.Process
-	t   *testing.T
-	bin string
+	t *testing.T
 }
 
 func startNode(t *testing.T, bin string) *node {
@@ -37,20 +34,12 @@ func startNode(t *testing.T, bin string) *node {
 
 func (n *node) start(bin string) {
 	n.t.Helper()
-	n.bin = bin
 	must(n.t, n.Start(harness.Program{Path: bin}))
 }
 
 // try runs a command against the node and returns its standard output.
 func (n *node) try(command string, args ...string) (string, error) {
-	cmd := exec.CommandContext(harness.Context(n.t), n.bin, slices.Concat(strings.Fields(command), args)...)
-	var stderr strings.Builder
-	cmd.Env, cmd.Stderr = []string{"TIDEMARK_API=http://" + n.HTTP, "TIDEMARK_BOOTSTRAP=" + n.Addr}, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w\n%s%s", cmd, err, out, stderr.String())
-	}
-	return string(out), nil
+	return n.Try(append(strings.Fields(command), args...)...)
 }
 
 func (n *node) run(command string, args ...string) string {
@@ -86,7 +75,7 @@ func TestReleasedDataOpens(t *testing.T) {
 			n.run("cluster backup", backup)
 			must(n.t, n.Stop())
 			must(n.t, os.RemoveAll(filepath.Join(n.Dir, "metadata")))
-			n.bin = current
+			n.Bin = current
 			n.run("cluster restore --yes --data-dir", n.Dir, backup)
 			n.start(current)
 			n.run("mirror resume dr")
@@ -119,7 +108,7 @@ func TestReleasedDataOpens(t *testing.T) {
 
 func (n *node) expect(want state) {
 	n.t.Helper()
-	await.NoError(n.t, harness.Patience, n.bin+" serves what the release wrote", func() error {
+	await.NoError(n.t, harness.Patience, n.Bin+" serves what the release wrote", func() error {
 		got, err := n.state()
 		if diff := cmp.Diff(want, got); err == nil && diff != "" {
 			return fmt.Errorf("-before +after:\n%s", diff)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -23,6 +22,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/testkit/ports"
 )
 
 // grown is a cluster that a test grows node by node.
@@ -483,7 +483,7 @@ func TestAMemberWhoseDataIsGone(t *testing.T) {
 func TestTakenInAndNotStarted(t *testing.T) {
 	g := newGrown(t)
 	a := g.start("a", "")
-	peer, client := freePort(t), freePort(t)
+	peer, client := ports.Address(t), ports.Address(t)
 	answer, err := a.Admit(within(t), joinOf("b-1", "http://"+peer))
 	if err != nil {
 		t.Fatal(err)
@@ -515,18 +515,6 @@ func TestKilledAsItJoins(t *testing.T) {
 	g.stop("b")
 	g.put("c", "/k", "1")
 	g.want("a", "/k", "1")
-}
-
-// freePort gives an address that nobody listens on. It is not of 127.0.0.1, where tests that
-// run at the same time take ports all the time.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.5:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func portOf(t *testing.T, address string) int {

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/testkit/ports"
 )
 
 // TestConformance runs the suite against an etcd in a process of its own, with pages of seven keys.
@@ -152,7 +153,7 @@ func TestDial(t *testing.T) {
 			t.Errorf("asking left %v, %v", kvs, err)
 		}
 	}
-	addr := freePorts(t, 1)[0]
+	addr := ports.Address(t)
 	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer cancel()
 	_, err := etcd.Dial(ctx, etcd.DialOptions{Endpoints: []string{addr}})

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -22,6 +21,7 @@ import (
 
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 )
 
 // memberEnv makes the test binary an etcd member: a process of its own that can be killed and frozen.
@@ -214,36 +214,23 @@ func dialSoon(t *testing.T, o etcd.DialOptions) (*etcd.Store, error) {
 // startThree runs an etcd cluster of three members.
 func startThree(t *testing.T) ([]*process, *etcd.Store) {
 	t.Helper()
-	ports := freePorts(t, 6)
+	var addrs [6]string
+	for i := range addrs {
+		addrs[i] = ports.Address(t)
+	}
 	var cluster []string
 	for i := range 3 {
-		cluster = append(cluster, fmt.Sprintf("m%d=http://%s", i, ports[i]))
+		cluster = append(cluster, fmt.Sprintf("m%d=http://%s", i, addrs[i]))
 	}
 	var members []*process
 	var endpoints []string
 	for i := range 3 {
 		members = append(members, launch(t, member{Name: fmt.Sprintf("m%d", i), Dir: filepath.Join(t.TempDir(), "etcd"),
-			Client: ports[3+i], Peer: ports[i], Cluster: strings.Join(cluster, ","), MaxTxnOps: 128}))
-		endpoints = append(endpoints, ports[3+i])
+			Client: addrs[3+i], Peer: addrs[i], Cluster: strings.Join(cluster, ","), MaxTxnOps: 128}))
+		endpoints = append(endpoints, addrs[3+i])
 	}
 	for _, m := range members {
 		m.ready()
 	}
 	return members, dial(t, etcd.Options{}, endpoints...)
-}
-
-// freePorts gives addresses that nobody listens on. They are not of 127.0.0.1, where tests that
-// run at the same time take ports all the time.
-func freePorts(t *testing.T, n int) []string {
-	t.Helper()
-	var addrs []string
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.4:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
-	}
-	return addrs
 }

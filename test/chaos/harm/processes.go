@@ -79,7 +79,7 @@ var mayEnd = []string{syscall.EIO.Error(), syscall.ENOSPC.Error(), metastore.Err
 
 // EndedByItself is told of each process that ended unasked (nodes.Node.OwnEnd).
 func (n *Nemesis) EndedByItself(b *nodes.Node, err error) {
-	words := b.LastWords()
+	words := b.LastLine()
 	n.Log("  node %d ended by itself: %v: %s", b.ID, err, words)
 	i := slices.IndexFunc(mayEnd, func(reason string) bool { return strings.Contains(words, reason) })
 	if i < 0 {

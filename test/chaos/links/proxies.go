@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"tidemark/internal/testkit/ports"
 )
 
 // proxies stands in the Kafka connections of nodes on loopback.
@@ -41,23 +43,15 @@ func Proxies(nodes int) (Network, error) {
 			return nil, errors.Join(err, p.Close())
 		}
 		p.listeners = append(p.listeners, l)
-		kafka, err1 := freeAddress()
-		http, err2 := freeAddress()
+		kafka, err1 := ports.Reserve()
+		http, err2 := ports.Reserve()
 		if err := errors.Join(err1, err2); err != nil {
 			return nil, errors.Join(err, p.Close())
 		}
-		p.places[node] = Place{Kafka: kafka, Advertise: l.Addr().String(), HTTP: http, Host: "127.0.0.1"}
+		p.places[node] = Place{Kafka: fmt.Sprint("127.0.0.1:", kafka), Advertise: l.Addr().String(), HTTP: fmt.Sprint("127.0.0.1:", http), Host: "127.0.0.1"}
 		p.work.Go(func() { p.accept(node, l) })
 	}
 	return p, nil
-}
-
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return l.Addr().String(), l.Close()
 }
 
 func (p *proxies) accept(to int, l net.Listener) {

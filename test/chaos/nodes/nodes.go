@@ -50,15 +50,12 @@ func Network(t testing.TB, count int, proxies bool) links.Network {
 	return n
 }
 
-// Node is one broker process.
+// Node adds a place in the network and fault switches to a process.Node.
 type Node struct {
-	*process.Process
+	*process.Node
 	ID    int // of the broker, and its place in the network
-	Dir   string
 	Place links.Place
 	Board *switchboard.Board
-	// HTTP asks nodes from the clients' place.
-	HTTP *http.Client
 	// Disk is the node's own, if it has one (OwnDisk).
 	Disk links.Disks
 	// OwnEnd is called when the process ends by itself.
@@ -73,22 +70,19 @@ type Node struct {
 // the node whose HTTP address join is, or begins one.
 func New(t testing.TB, root string, id int, net links.Network, join string, settings ...string) *Node {
 	t.Helper()
-	n := &Node{t: t, ID: id, Dir: filepath.Join(root, fmt.Sprintf("node-%d", id)), Place: net.Place(id), net: net}
+	n := &Node{t: t, ID: id, Place: net.Place(id), net: net}
+	n.Node = &process.Node{T: t, Dir: filepath.Join(root, fmt.Sprintf("node-%d", id)), Addr: n.Place.Kafka, HTTP: n.Place.HTTP}
 	boardAt := filepath.Join(root, fmt.Sprintf("switches-%d", id))
 	n.Process = &process.Process{Bin: os.Getenv("TIDEMARK_BIN"), LogFile: filepath.Join(root, fmt.Sprintf("node-%d.log", id)), Env: []string{"TIDEMARK_SWITCHBOARD=" + boardAt},
 		Launch: func(cmd *exec.Cmd) error { return net.Start(id, cmd) }, OwnEnd: func(err error) { n.OwnEnd(n, err) }}
-	n.HTTP = &http.Client{Transport: &http.Transport{DialContext: net.Dial, DisableKeepAlives: true}}
+	n.HTTPClient = &http.Client{Transport: &http.Transport{DialContext: net.Dial, DisableKeepAlives: true}}
 	var err error
 	if n.Board, err = switchboard.Create(boardAt); err != nil {
 		t.Fatal(err)
 	}
-	n.Args = []string{"serve", "--node-id", fmt.Sprint(id), "--data-dir", n.Dir, "--listen", n.Place.Kafka, "--advertise", n.Place.Advertise,
-		"--http", n.Place.HTTP, "--set", "metadata.host=" + n.Place.Host}
+	n.SetCommand("serve", "--node-id", fmt.Sprint(id), "--advertise", n.Place.Advertise).Set("metadata.host=" + n.Place.Host).Set(settings...)
 	if join != "" {
 		n.Args = append(n.Args, "--join", join)
-	}
-	for _, s := range settings {
-		n.Args = append(n.Args, "--set", s)
 	}
 	t.Cleanup(func() {
 		n.End(syscall.SIGKILL)
@@ -131,19 +125,6 @@ func (n *Node) Start() {
 	if err := n.Process.Start(); err != nil {
 		n.t.Error(err)
 	}
-}
-
-// Ready asks the node itself.
-func (n *Node) Ready() error { return process.Ready(n.HTTP, n.Place.HTTP) }
-
-// LastWords is the end of the node's log.
-func (n *Node) LastWords() string {
-	raw, err := os.ReadFile(n.LogFile)
-	if err != nil {
-		return err.Error()
-	}
-	lines := bytes.Split(bytes.TrimSpace(raw), []byte("\n"))
-	return string(lines[len(lines)-1])
 }
 
 // isPanic recognises the lines of a program error in a log.

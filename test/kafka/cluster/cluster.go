@@ -25,6 +25,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/ports"
 )
 
 // controllerID is the node id of the process that runs the controller alone.
@@ -132,26 +133,6 @@ func Libs(tb testing.TB) string {
 	return libs
 }
 
-// given are the ports that FreePort has given.
-var given sync.Map
-
-// FreePort gives a port on loopback that was free a moment ago, and each only once: what is to
-// listen there has yet to start.
-func FreePort(tb testing.TB) int {
-	tb.Helper()
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			tb.Fatal(err)
-		}
-		port := l.Addr().(*net.TCPAddr).Port
-		_ = l.Close()
-		if _, twice := given.LoadOrStore(port, true); !twice {
-			return port
-		}
-	}
-}
-
 // Start formats and starts a cluster and stops it when the test ends.
 func Start(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
@@ -177,16 +158,16 @@ func Start(tb testing.TB, o Options) *Cluster {
 	if o.ZooKeeper {
 		c.startZooKeeper()
 	}
-	controllers := []int{FreePort(tb)}
+	controllers := []int{ports.Free(tb)}
 	for o.Combined && len(controllers) < o.Brokers {
-		controllers = append(controllers, FreePort(tb))
+		controllers = append(controllers, ports.Free(tb))
 	}
 	for i := range o.Brokers {
 		port := 0
 		if i < len(o.Ports) {
 			port = o.Ports[i]
 		} else {
-			port = FreePort(tb)
+			port = ports.Free(tb)
 		}
 		c.nodes = append(c.nodes, c.newNode(i+1, port, controllers))
 	}
@@ -252,7 +233,7 @@ func (c *Cluster) newNode(id, port int, controllers []int) *Node {
 	host := c.at(id).Host
 	var roles, listeners []string
 	if id != controllerID {
-		n.Internal = FreePort(c.tb)
+		n.Internal = ports.Free(c.tb)
 		roles = append(roles, "broker")
 		listeners = append(listeners, fmt.Sprintf("CLIENT://%s:%d", host, port), fmt.Sprintf("INTERNAL://%s:%d", host, n.Internal))
 		told := port

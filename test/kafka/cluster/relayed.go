@@ -2,7 +2,11 @@
 
 package cluster
 
-import "fmt"
+import (
+	"fmt"
+
+	"tidemark/internal/testkit/ports"
+)
 
 // relayedHost is not the source address of loopback connections, so none of them takes a port
 // while the broker starts.
@@ -11,7 +15,7 @@ const relayedHost = "127.0.0.2"
 // addRelayedListeners adds the listeners of Options.Relayed to a broker's settings.
 func (c *Cluster) addRelayedListeners(n *Node, props map[string]string) {
 	for i, advertised := range c.opts.Relayed {
-		name, address := fmt.Sprint("RELAYED", i), fmt.Sprintf("%s:%d", relayedHost, FreePort(c.tb))
+		name, address := fmt.Sprint("RELAYED", i), fmt.Sprintf("%s:%d", relayedHost, ports.Free(c.tb))
 		n.Relayed = append(n.Relayed, address)
 		props["listeners"] += "," + name + "://" + address
 		props["advertised.listeners"] += "," + name + "://" + advertised

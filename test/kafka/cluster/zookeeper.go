@@ -11,12 +11,13 @@ import (
 	"syscall"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
 )
 
 // startZooKeeper runs one ZooKeeper server until the test ends. Brokers retry until it listens.
 func (c *Cluster) startZooKeeper() {
 	c.tb.Helper()
-	port := FreePort(c.tb)
+	port := ports.Free(c.tb)
 	c.zooKeeper = fmt.Sprintf("127.0.0.1:%d", port)
 	file := filepath.Join(c.dir, "zookeeper.properties")
 	config := fmt.Sprintf("dataDir=%s\nclientPortAddress=127.0.0.1\nclientPort=%d\nadmin.enableServer=false\nforceSync=no\n",
@@ -45,7 +46,7 @@ func (c *Cluster) startZooKeeper() {
 func (c *Cluster) MigrateToKRaft(afterPhase func()) {
 	c.tb.Helper()
 	const enable = "zookeeper.metadata.migration.enable"
-	port := FreePort(c.tb)
+	port := ports.Free(c.tb)
 	voters := fmt.Sprintf("%d@127.0.0.1:%d", controllerID, port)
 	controller := c.newNode(controllerID, 0, []int{port})
 	controller.props["controller.quorum.voters"] = voters

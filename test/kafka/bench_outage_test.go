@@ -1,6 +1,6 @@
-//go:build kafka
+//go:build bench && kafka
 
-package perf_test
+package kafka_test
 
 import (
 	"context"
@@ -15,12 +15,15 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/internal/testkit/await"
+	"tidemark/test/process"
 )
 
 // operate runs one command of the binary against a system's first node and gives how long it took.
 func (s *system) operate(args ...string) time.Duration {
 	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
 	begin := time.Now()
 	out, err := exec.CommandContext(ctx, os.Getenv("TIDEMARK_BIN"), append(args, "--api", "http://"+s.http[0])...).CombinedOutput()
@@ -37,7 +40,7 @@ func (s *system) waitMirroring(mirror string, n int) time.Duration {
 	begin := time.Now()
 	rest := time.NewTicker(time.Duration(max(100, n)) * 200 * time.Microsecond)
 	defer rest.Stop()
-	eventually(s.tb, patience, fmt.Sprintf("%d partitions mirror", n), func() error {
+	await.NoError(s.tb, process.Timeout, fmt.Sprintf("%d partitions mirror", n), func() error {
 		<-rest.C
 		resp, err := http.Get("http://" + s.http[0] + "/api/v1/mirrors/" + mirror)
 		if err != nil {
@@ -95,7 +98,7 @@ func TestFigureOutage(t *testing.T) {
 
 // TestFigureGroupAge: how old a group's offsets are at the standby: from a commit at the source until the standby has it.
 func TestFigureGroupAge(t *testing.T) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
 	a, b := startTidemark(t, 1), startTidemark(t, 1)
 	a.createTopic("read", 1, 1, nil)
@@ -111,7 +114,7 @@ func TestFigureGroupAge(t *testing.T) {
 			t.Fatal(err)
 		}
 		committed := time.Now()
-		eventually(t, patience, "the standby has the offset", func() error {
+		await.NoError(t, process.Timeout, "the standby has the offset", func() error {
 			got, err := b.adm.FetchOffsets(ctx, "readers")
 			if err == nil && got["read"][0].At != at {
 				err = fmt.Errorf("it has %d, not %d", got["read"][0].At, at)

@@ -1,6 +1,6 @@
-//go:build kafka
+//go:build bench && kafka
 
-package perf_test
+package kafka_test
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
-//go:build kafka
+//go:build bench && kafka
 
-package perf_test
+package kafka_test
 
 import (
 	"context"
@@ -14,6 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.etcd.io/bbolt"
+
+	"tidemark/internal/testkit/await"
+	"tidemark/test/process"
 )
 
 // counts are how many partitions the figures of many partitions have; TIDEMARK_PERF_PARTITIONS asks for one count alone.
@@ -32,14 +35,14 @@ const topicPartitions = 1000
 // of them prefer as their leader; 0 spreads them.
 func (s *system) many(n int, led int32) []string {
 	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
 	var topics []string
 	for at := 0; at < n; at += topicPartitions {
 		name := fmt.Sprint("many-", at/topicPartitions)
 		topics = append(topics, name)
 		req := kmsg.NewPtrCreateTopicsRequest()
-		req.TimeoutMillis = int32(patience / time.Millisecond)
+		req.TimeoutMillis = int32(process.Timeout / time.Millisecond)
 		rt := kmsg.NewCreateTopicsRequestTopic()
 		rt.Topic, rt.NumPartitions, rt.ReplicationFactor = name, -1, -1
 		rc := kmsg.NewCreateTopicsRequestTopicConfig()
@@ -51,7 +54,7 @@ func (s *system) many(n int, led int32) []string {
 			rt.ReplicaAssignment = append(rt.ReplicaAssignment, ra)
 		}
 		req.Topics = append(req.Topics, rt)
-		resp, err := req.RequestWith(ctx, client(s.tb, s.bootstrap))
+		resp, err := req.RequestWith(ctx, loadClient(s.tb, s.bootstrap))
 		if err == nil {
 			err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 		}
@@ -82,9 +85,9 @@ func (s *system) replicas(p int, led int32) []int32 {
 // writeEach writes one record to every partition, as often as it takes, and gives how long the first and the last took.
 func (s *system) writeEach(topics []string, n int) (first, last time.Duration) {
 	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
-	cl := client(s.tb, s.bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
+	cl := loadClient(s.tb, s.bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.MaxBufferedRecords(n+1), kgo.RecordRetries(1<<30),
 		kgo.ProduceRequestTimeout(5*time.Second), kgo.UnknownTopicRetries(-1))
 	defer cl.Close()
@@ -123,7 +126,7 @@ func (s *system) waitAllWhole(topics []string, n int) {
 // metadataBytes is how much of a stopped node's metadata database is in use: the file itself grows by 16 MiB at a time.
 func metadataBytes(tb testing.TB, folder string) int64 {
 	tb.Helper()
-	db, err := bbolt.Open(filepath.Join(folder, "metadata", "etcd", "member", "snap", "db"), 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true, Timeout: patience})
+	db, err := bbolt.Open(filepath.Join(folder, "metadata", "etcd", "member", "snap", "db"), 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true, Timeout: process.Timeout})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -213,11 +216,11 @@ func figureFailover(t *testing.T, s *system, n int) {
 // preferred moves every leader to its preferred replica.
 func (s *system) preferred(topics []string, n int) {
 	s.tb.Helper()
-	eventually(s.tb, patience, "preferred leaders lead", func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+	await.NoError(s.tb, process.Timeout, "preferred leaders lead", func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 		defer cancel()
 		req := kmsg.NewPtrElectLeadersRequest()
-		req.ElectionType, req.TimeoutMillis = 0, int32(patience/time.Millisecond)
+		req.ElectionType, req.TimeoutMillis = 0, int32(process.Timeout/time.Millisecond)
 		for _, name := range topics {
 			rt := kmsg.NewElectLeadersRequestTopic()
 			rt.Topic = name
@@ -226,7 +229,7 @@ func (s *system) preferred(topics []string, n int) {
 			}
 			req.Topics = append(req.Topics, rt)
 		}
-		resp, err := req.RequestWith(ctx, client(s.tb, s.bootstrap))
+		resp, err := req.RequestWith(ctx, loadClient(s.tb, s.bootstrap))
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,4 @@
-//go:build kafka
+//go:build bench && kafka
 
 package kafka_test
 

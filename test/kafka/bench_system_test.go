@@ -1,6 +1,6 @@
-//go:build kafka
+//go:build bench && kafka
 
-package perf_test
+package kafka_test
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/testkit/await"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )
@@ -25,14 +26,14 @@ type system struct {
 	tb        testing.TB
 	name      string
 	bootstrap []string
-	nodes     []member // ids from 1
+	nodes     []systemNode // ids from 1
 	folders   []string // Tidemark's data folders
 	http      []string // and its HTTP APIs
 	adm       *kadm.Client
 }
 
-// member is one process of a system.
-type member struct {
+// systemNode is one process of a system.
+type systemNode struct {
 	pid   func() int
 	kill  func() // kill -9
 	stop  func() // in order; both return when the process is gone
@@ -55,7 +56,7 @@ func startKafka(tb testing.TB) *system {
 	c := cluster.Start(tb, cluster.Options{Brokers: 3, Combined: true, JVM: heap, Props: kafkaDefaults})
 	s := &system{tb: tb, name: "Kafka", bootstrap: strings.Split(c.Bootstrap(), ",")}
 	for id := 1; id <= 3; id++ {
-		s.nodes = append(s.nodes, member{
+		s.nodes = append(s.nodes, systemNode{
 			pid: func() int { return c.Node(id).Pid() }, kill: func() { c.Kill(id) }, stop: func() { c.Stop(id) }, start: func() { c.Restart(id) },
 		})
 	}
@@ -69,15 +70,17 @@ func startTidemark(tb testing.TB, n int, settings ...string) *system {
 	first := ""
 	s := &system{tb: tb, name: "Tidemark"}
 	for id := 1; id <= n; id++ {
-		p := newNode(tb, id, first, settings...)
-		p.start()
-		p.waitReady()
-		if first == "" {
-			first = p.http
+		p := newNode(tb, "serve", "--node-id", fmt.Sprint(id)).Set(settings...)
+		if first != "" {
+			p.Args = append(p.Args, "--join", first)
 		}
-		s.folders, s.bootstrap, s.http = append(s.folders, p.dir), append(s.bootstrap, p.kafka), append(s.http, p.http)
-		s.nodes = append(s.nodes, member{
-			pid: p.PID, kill: func() { p.End(syscall.SIGKILL) }, stop: func() { p.End(syscall.SIGTERM) }, start: func() { p.start(); p.waitReady() },
+		p.StartReady()
+		if first == "" {
+			first = p.HTTP
+		}
+		s.folders, s.bootstrap, s.http = append(s.folders, p.Dir), append(s.bootstrap, p.Addr), append(s.http, p.HTTP)
+		s.nodes = append(s.nodes, systemNode{
+			pid: p.PID, kill: p.Kill, stop: func() { p.End(syscall.SIGTERM) }, start: p.StartReady,
 		})
 	}
 	s.connect()
@@ -110,10 +113,10 @@ func startSystems(tb testing.TB) []*system {
 	return out
 }
 
-func (s *system) connect() { s.adm = kadm.NewClient(client(s.tb, s.bootstrap)) }
+func (s *system) connect() { s.adm = kadm.NewClient(loadClient(s.tb, s.bootstrap)) }
 
 // client is a client that is closed with the test.
-func client(tb testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
+func loadClient(tb testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
 	tb.Helper()
 	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond)}, opts...)...)
 	if err != nil {
@@ -126,9 +129,9 @@ func client(tb testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
 // createTopic makes a topic and waits until all its replicas are in sync.
 func (s *system) createTopic(name string, partitions int32, rf int16, configs map[string]*string) {
 	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
-	eventually(s.tb, patience, "topic "+name+" is made", func() error {
+	await.NoError(s.tb, process.Timeout, "topic "+name+" is made", func() error {
 		_, err := s.adm.CreateTopic(ctx, partitions, rf, configs, name)
 		if err != nil && strings.Contains(err.Error(), "TOPIC_ALREADY_EXISTS") {
 			err = nil
@@ -141,7 +144,7 @@ func (s *system) createTopic(name string, partitions int32, rf int16, configs ma
 // waitWhole waits until all partitions of a topic have a leader and all replicas in sync.
 func (s *system) waitWhole(name string, partitions, rf int) {
 	s.tb.Helper()
-	eventually(s.tb, patience, name+" is whole", func() error { return s.whole(name, partitions, rf) })
+	await.NoError(s.tb, process.Timeout, name+" is whole", func() error { return s.whole(name, partitions, rf) })
 }
 
 func (s *system) whole(name string, partitions, rf int) error {
@@ -169,7 +172,7 @@ func (s *system) whole(name string, partitions, rf int) error {
 
 func (s *system) deleteTopic(name string) {
 	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
 	if _, err := s.adm.DeleteTopics(ctx, name); err != nil {
 		s.tb.Fatal(err)

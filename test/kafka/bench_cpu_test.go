@@ -1,4 +1,4 @@
-//go:build kafka
+//go:build bench && kafka
 
 package kafka_test
 
@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 )
@@ -95,7 +96,7 @@ func startCPUBrokers(b *testing.B) [2]cpuBroker {
 	certificate := authority.Certificate("127.0.0.1", "localhost")
 	var sides [2]cpuBroker
 	for i := range sides {
-		sides[i] = cpuBroker{tls: fmt.Sprint("localhost:", cluster.FreePort(b)), ca: authority.File, input: filepath.Join(dir, "input"), tlsProps: filepath.Join(dir, "client")}
+		sides[i] = cpuBroker{tls: fmt.Sprint("localhost:", ports.Free(b)), ca: authority.File, input: filepath.Join(dir, "input"), tlsProps: filepath.Join(dir, "client")}
 	}
 	var input bytes.Buffer
 	r := rand.New(rand.NewPCG(1, 1))

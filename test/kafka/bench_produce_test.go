@@ -1,6 +1,6 @@
-//go:build kafka
+//go:build bench && kafka
 
-package perf_test
+package kafka_test
 
 import (
 	"context"
@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/kafka/cluster"
+	"tidemark/test/process"
 )
 
 // Load: one topic of 9 partitions with three replicas, records of 1,000 random bytes, no compression, idempotent acks=all with
@@ -31,7 +32,7 @@ var minISR = "2"
 
 // producer is the Go load's client; linger is how long a batch may wait for more.
 func producer(tb testing.TB, s *system, topic string, linger time.Duration) *kgo.Client {
-	return client(tb, s.bootstrap, kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+	return loadClient(tb, s.bootstrap, kgo.DefaultProduceTopic(topic), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerLinger(linger), kgo.ProducerBatchMaxBytes(256<<10), kgo.MaxBufferedRecords(20000), kgo.RecordPartitioner(kgo.UniformBytesPartitioner(64<<10, true, true, nil)))
 }
 
@@ -50,7 +51,7 @@ func values() [][]byte {
 // flood writes bytes as fast as they are taken and gives the seconds.
 func flood(tb testing.TB, s *system, topic string, records int) float64 {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
 	cl := producer(tb, s, topic, 5*time.Millisecond)
 	defer cl.Close()
@@ -106,7 +107,7 @@ func steadyUntil(tb testing.TB, s *system, topic string, rate int, stopped <-cha
 
 func sendSteadily(tb testing.TB, s *system, topic string, rate int, linger time.Duration, enough func(sent int) bool) latencies {
 	tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
 	cl := producer(tb, s, topic, linger)
 	defer cl.Close()
@@ -247,7 +248,7 @@ func TestFigureJavaClient(t *testing.T) {
 		}
 		t.Run(fmt.Sprint("rate", rate), func(t *testing.T) {
 			tab := sideBySide(t, warmUps, func(s *system, topic string, count bool, tab *table) {
-				ctx, cancel := context.WithTimeout(context.Background(), patience)
+				ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 				defer cancel()
 				before := s.cpu()
 				out, err := cluster.RunJava(ctx, t, "org.apache.kafka.tools.ProducerPerformance", "--topic", topic, "--num-records", fmt.Sprint(records),

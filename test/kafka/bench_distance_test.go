@@ -1,4 +1,4 @@
-//go:build kafka
+//go:build bench && kafka
 
 package kafka_test
 
@@ -19,6 +19,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/chaos/links"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
@@ -210,8 +211,8 @@ func BenchmarkDistancePackets(b *testing.B) {
 	r := regions{source: source, dial: kgo.Dialer(near.Dial), standby: func(b *testing.B, topics string) *node {
 		n := newNode(b, "standby", "--source", source, "--topics", topics)
 		listen := slices.Index(n.Args, n.kafka)
-		n.kafka = net.JoinHostPort(far.Host, strconv.Itoa(cluster.FreePort(b)))
-		n.Args[listen], n.Launch = n.kafka, far.Start
+		n.kafka = net.JoinHostPort(far.Host, strconv.Itoa(ports.Free(b)))
+		n.Addr, n.Args[listen], n.Launch = n.kafka, n.kafka, far.Start
 		n.start()
 		return n
 	}}

@@ -1,6 +1,6 @@
-//go:build kafka
+//go:build bench && kafka
 
-package perf_test
+package kafka_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"tidemark/internal/clock"
+	"tidemark/internal/testkit/await"
+	"tidemark/test/process"
 )
 
 const (
@@ -130,7 +132,7 @@ func (r *recoveryRun) measureWithCPU(name string, primary, standby *system, oper
 // awaitWriteBack keeps the background work of the setup out of the first measurement.
 func (r *recoveryRun) awaitWriteBack(dirs ...string) {
 	for _, dir := range dirs {
-		eventually(r.t, patience, "the journal is written back", func() error {
+		await.NoError(r.t, process.Timeout, "the journal is written back", func() error {
 			if _, err := os.Stat(filepath.Join(dir, "checkpoint-journal")); err == nil {
 				return os.ErrExist
 			}
@@ -173,7 +175,7 @@ func (r *recoveryRun) sides() {
 }
 
 // shutdown stops the leader of every partition, and returns it with its cluster.
-func (r *recoveryRun) shutdown() (*system, member) {
+func (r *recoveryRun) shutdown() (*system, systemNode) {
 	const leader = 2 // node 1 is the controller
 	s := r.start(3)
 	r.topics = s.many(r.partitions, leader)
