@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/ids"
+	"tidemark/internal/broker/listeners"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/broker/mirror"
@@ -96,9 +97,10 @@ type Broker struct {
 	events   *journal.Journal // nil until the mirrors are started
 	chores   *chores
 
-	server *net.Server
-	gate   *gate
-	addrs  []meta.Endpoint
+	server      *net.Server
+	gate        *gate
+	addrs       []meta.Endpoint
+	credentials listeners.Credentials
 
 	ctx    context.Context // ends when the broker closes
 	cancel context.CancelFunc
@@ -292,8 +294,8 @@ func (b *Broker) Health() error {
 	return nil
 }
 
-// Ready says whether clients are answered: nil, or what is still missing.
-func (b *Broker) Ready() error {
+// Serving returns nil if the node responds to clients, and otherwise the reason. A full disk does not count.
+func (b *Broker) Serving() error {
 	if !b.ready.Load() {
 		return errors.New("starting, or shutting down")
 	}
@@ -302,6 +304,14 @@ func (b *Broker) Ready() error {
 	}
 	if b.session.Lapsed() {
 		return errors.New("the registration has expired: the metadata store can't be reached")
+	}
+	return nil
+}
+
+// Ready returns nil if the node is serving and has room for writes, and otherwise the reason.
+func (b *Broker) Ready() error {
+	if err := b.Serving(); err != nil {
+		return err
 	}
 	for _, d := range b.dirs.Opened() {
 		if err := d.LacksRoom(); err != nil {

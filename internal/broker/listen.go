@@ -97,10 +97,11 @@ func (b *Broker) listen(ctx context.Context) error {
 		IdleTimeout: time.Duration(c.ConnectionsMaxIdleMs) * time.Millisecond,
 	})
 	bound := make(map[string]int32)
-	all, err := listeners.Build(ctx, c, b.credential, b.logger)
+	all, credentials, err := listeners.Build(ctx, c, b.credential, b.logger)
 	if err != nil {
 		return err
 	}
+	b.credentials = credentials
 	for _, l := range all {
 		addr, err := b.server.Listen(l)
 		if err != nil {

@@ -107,7 +107,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, handovers *handov
 		Node: mirrorNode{b}, Groups: groups, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), HistoryDir: filepath.Join(b.dirs.First().Path, "transactions"),
 		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
-		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
+		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 	})
 	vaultStat := func() telemetry.VaultStat {
 		u := b.vault.Usage()

@@ -25,6 +25,9 @@ func normalize(s Setting) Setting {
 
 // classify returns nothing for a setting that is applied, a warning for one without effect, or an error.
 func classify(index map[string]key, s Setting) (*Warning, error) {
+	if strings.HasPrefix(s.Key, declaredPrefix) {
+		return nil, classifyDeclared(s)
+	}
 	listener, mechanism, base := splitListenerKey(s.Key)
 	k, known := index[base]
 	noEffect := func(reason string) (*Warning, error) {

@@ -45,6 +45,7 @@ func document() string {
 	section("Producers and transactions", keysTxn())
 	section("Groups and offsets", keysGroup())
 	section("Mirrors and vault", keysMirror())
+	section("Declared mirrors", keysDeclared())
 	b.WriteString("\n## Topic configs\n\n| config | default | allowed | what it does |\n| --- | --- | --- | --- |\n")
 	for _, k := range topicKeys() {
 		def := "`" + k.def + "`"

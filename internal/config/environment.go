@@ -48,7 +48,7 @@ func FromEnvironment(environ []string, kafka bool) (settings []Setting) {
 // inKnownNamespace separates settings, even misspelled ones, from variables such as TIDEMARK_API.
 func inKnownNamespace(name string) bool {
 	first, _, _ := strings.Cut(name, ".")
-	return properties.IsProviderKey(name) || slices.ContainsFunc(tables(), func(k key) bool {
+	return properties.IsProviderKey(name) || declaredKey.MatchString(name) || slices.ContainsFunc(tables(), func(k key) bool {
 		return strings.HasPrefix(k.name+".", first+".") || misspellsSecurityKey(name, k.name)
 	})
 }
@@ -67,7 +67,7 @@ func Expand(settings []Setting) (expanded []Setting, errs error) {
 		}
 		_, _, base := splitListenerKey(s.Key)
 		value, err := providers.Expand(s.Value)
-		if _, used := keyIndex()[base]; err != nil && used {
+		if _, used := keyIndex()[base]; err != nil && (used || strings.HasPrefix(s.Key, declaredPrefix)) {
 			errs = errors.Join(errs, fmt.Errorf("%s: %s: %w", s.Where(), s.Key, err))
 			continue
 		}

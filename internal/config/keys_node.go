@@ -80,7 +80,7 @@ func keysNet() []key {
 		{name: "http.pprof.enable", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.HTTPProfiling }, own: true,
 			doc: "Serve Go runtime profiles under /api/v1/pprof/. They need the admin token, so http.token.file must be set."},
 		{name: "http.token.file", def: "", rule: text(), bind: func(b *Broker) any { return &b.HTTPTokenFile }, own: true,
-			doc: "File with the bearer token for the HTTP API (except /healthz and /readyz) and for joining a cluster: one line of at least 16 characters, not world-readable, the same on all nodes. If unset, the API is unauthenticated."},
+			doc: "File with the bearer token for the HTTP API (except the probes) and for joining a cluster: one line of at least 16 characters, not world-readable, the same on all nodes. If unset, the API is unauthenticated."},
 		{name: "http.read.token.file", def: "", rule: text(), bind: func(b *Broker) any { return &b.HTTPReadTokenFile }, own: true,
 			doc: "File with a read-only token for metrics, status, events and vault listings. It cannot export records or metadata backups. Requires http.token.file, and must be the same on all nodes."},
 		{name: "http.ssl.keystore.location", def: "", rule: text(), bind: func(b *Broker) any { return &b.HTTPSSLKeystoreLocation }, own: true,

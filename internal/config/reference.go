@@ -1,6 +1,9 @@
 package config
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Documented is one key as the reference lists it.
 type Documented struct {
@@ -16,7 +19,7 @@ type Documented struct {
 func Reference() []Documented {
 	var all []Documented
 	from := func(key string) string { return "of " + key }
-	for _, k := range tables() {
+	for _, k := range slices.Concat(tables(), keysDeclared()) {
 		d := Documented{Name: k.name, Default: k.def, Allowed: k.rule.allowed(), Doc: k.doc, Own: k.own}
 		if k.alias != "" {
 			d.Default = from(k.alias)

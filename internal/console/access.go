@@ -34,7 +34,7 @@ var errCrossOrigin = errors.New("cross-origin requests may not change anything")
 
 // Access says who may use the API and what secures its connections. The zero value: whoever reaches it, without TLS.
 type Access struct {
-	// Token is asked for in all requests but those for /healthz and /readyz; empty: none.
+	// Token is asked for in all requests but the probes; empty: none.
 	Token string
 	// ReadToken, beside Token, lets its holder look: what GET tells, but for records and secrets. Empty: there is none.
 	ReadToken string
@@ -66,7 +66,7 @@ func (a Access) secure(ctx context.Context, ln net.Listener, log *slog.Logger) (
 }
 
 // open are the paths that load balancers ask without a token; they tell nothing but whether the node serves.
-var open = map[string]bool{"/healthz": true, "/readyz": true}
+var open = map[string]bool{"/healthz": true, "/readyz": true, "/insyncz": true, "/stopz": true}
 
 // closed are the routes that only read and that the token for reading doesn't cover: they give away records, whose readers
 // ACLs choose, or passwords and keys (ADR 22).

@@ -28,6 +28,7 @@ import (
 	"tidemark/internal/console/web"
 	"tidemark/internal/core/meta"
 	tidenet "tidemark/internal/net"
+	"tidemark/internal/rollout"
 	"tidemark/internal/vault"
 )
 
@@ -46,6 +47,7 @@ type Node interface {
 	Healthy() error
 	ClusterID() string
 	browse.Node
+	rollout.Node
 	Gatherer() prometheus.Gatherer
 	Mirrors() Mirrors
 	Vault() Vault
@@ -95,6 +97,10 @@ type Server struct {
 	stop   context.CancelFunc
 	work   sync.WaitGroup
 
+	// closing ends when Close begins, and with it requests that only wait.
+	closing context.Context
+	probe   rollout.Probe
+
 	trends    browse.Trends
 	replaying sync.Mutex
 }
@@ -119,6 +125,9 @@ func Serve(ln net.Listener, node Node, access Access, log *slog.Logger) (*Server
 	s := &Server{node: node, access: access, log: log, ln: ln, stop: stop}
 	s.http = &http.Server{Handler: s.guardHosts(s.handler()), ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
+	closing, beginClosing := context.WithCancel(ctx)
+	s.closing = closing
+	s.http.RegisterOnShutdown(beginClosing)
 	s.work.Go(func() { s.trends.Run(ctx, node, node.Mirrors().List) })
 	s.work.Go(func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
@@ -152,6 +161,8 @@ func (s *Server) routes() []route {
 	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.browseRoutes(), []route{
 		{"GET", "/healthz", s.health},
 		{"GET", "/readyz", s.ready},
+		{"GET", "/insyncz", s.inSync},
+		{"GET", "/stopz", s.canStop},
 		{"GET", "/api/v1/cluster", s.cluster},
 		{"POST", "/api/v1/cluster/join", s.clusterJoin},
 		{"DELETE", "/api/v1/cluster/members/{id}", s.memberRemove},

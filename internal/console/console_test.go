@@ -46,16 +46,18 @@ type fakeNode struct {
 func (n *fakeNode) Partitions() iter.Seq[*partition.Partition] {
 	return slices.Values([]*partition.Partition{})
 }
-func (n *fakeNode) Groups() *coordinator.Coordinator { return coordinator.New(coordinator.Options{}) }
-func (n *fakeNode) Ready() error                     { return n.ready }
-func (n *fakeNode) Healthy() error                   { return n.healthy }
-func (n *fakeNode) ClusterID() string                { return "cluster" }
-func (n *fakeNode) NodeID() types.BrokerID           { return 3 }
-func (n *fakeNode) Image() *meta.Image               { return meta.Empty("cluster") }
-func (n *fakeNode) Gatherer() prometheus.Gatherer    { return n.registry }
-func (n *fakeNode) Mirrors() Mirrors                 { return &n.mirrors }
-func (n *fakeNode) Vault() Vault                     { return fakeVault{} }
-func (n *fakeNode) Membership() Membership           { return fakeMembership{} }
+func (n *fakeNode) Groups() *coordinator.Coordinator       { return coordinator.New(coordinator.Options{}) }
+func (n *fakeNode) Serving() error                         { return n.ready }
+func (n *fakeNode) BrokerEpoch() (types.BrokerEpoch, bool) { return 1, true }
+func (n *fakeNode) Ready() error                           { return n.ready }
+func (n *fakeNode) Healthy() error                         { return n.healthy }
+func (n *fakeNode) ClusterID() string                      { return "cluster" }
+func (n *fakeNode) NodeID() types.BrokerID                 { return 3 }
+func (n *fakeNode) Image() *meta.Image                     { return meta.Empty("cluster") }
+func (n *fakeNode) Gatherer() prometheus.Gatherer          { return n.registry }
+func (n *fakeNode) Mirrors() Mirrors                       { return &n.mirrors }
+func (n *fakeNode) Vault() Vault                           { return fakeVault{} }
+func (n *fakeNode) Membership() Membership                 { return fakeMembership{} }
 
 // fakeMembership is a quorum of one.
 type fakeMembership struct{}
@@ -313,6 +315,8 @@ func TestStatusCodes(t *testing.T) {
 	}
 	f(200, `"ok"`, "GET", "/healthz", "")
 	f(200, `"ok"`, "GET", "/readyz", "")
+	f(200, `"ok"`, "GET", "/stopz?wait=1s", "")
+	f(400, "at most an hour", "GET", "/stopz?wait=2h", "")
 	f(200, "", "GET", "/metrics", "")
 	f(200, `"clusterId":"cluster"`, "GET", "/api/v1/cluster", "")
 	f(200, `"members":[{"id":"a1"`, "GET", "/api/v1/cluster", "")
@@ -375,6 +379,7 @@ func TestStatusCodes(t *testing.T) {
 	f(500, "disk on fire", "POST", "/api/v1/mirrors/m/start", "")
 	n.ready, n.healthy = errors.New("reading the metadata"), errors.New("log dir offline")
 	f(503, "reading the metadata", "GET", "/readyz", "")
+	f(503, "reading the metadata", "GET", "/insyncz", "")
 	f(503, "log dir offline", "GET", "/healthz", "")
 }
 

@@ -14,7 +14,7 @@ import (
 
 var errStarting = errors.New("the node is starting; its log says what it is waiting for")
 
-// ServeStarting responds on a listener from Listen while there is no node yet: /healthz succeeds,
+// ServeStarting responds on a listener from Listen while there is no node yet: /healthz and /stopz succeed,
 // and everything else gets 503 with the node's state. stop leaves ln open for Serve.
 func ServeStarting(ln net.Listener, access Access, state func() seeds.State, log *slog.Logger) (stop func(), err error) {
 	file, err := ln.(*net.TCPListener).File()
@@ -37,9 +37,9 @@ func ServeStarting(ln net.Listener, access Access, state func() seeds.State, log
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(seeds.Header, state().Encode())
 		switch r.URL.Path {
-		case "/healthz":
+		case "/healthz", "/stopz":
 			_ = answerHealth(w, nil)
-		case "/readyz":
+		case "/readyz", "/insyncz":
 			_ = answerHealth(w, errStarting)
 		default:
 			writeJSON(w, http.StatusServiceUnavailable, Problem{Error: errStarting.Error()})

@@ -17,6 +17,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/iana/flags"
 	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/spnego"
 	"github.com/jcmturner/gokrb5/v8/types"
@@ -120,8 +121,10 @@ func (s *Server) verify(req *messages.APReq) error {
 		s.log.Error("cannot verify a Kerberos ticket", "error", err)
 		return errors.New("the broker cannot read its keytab")
 	}
+	named := req.Ticket.EncPart.KVNO
+	req.Ticket.EncPart.KVNO = keyVersion(keys, &req.Ticket)
 	if req.Ticket.DecryptEncPart(keys, &req.Ticket.SName) != nil {
-		return fmt.Errorf("the broker has no key that decrypts a ticket for %.200q, key version %d", req.Ticket.SName.PrincipalNameString(), req.Ticket.EncPart.KVNO)
+		return fmt.Errorf("the broker has no key that decrypts a ticket for %.200q, key version %d", req.Ticket.SName.PrincipalNameString(), named)
 	}
 	var address types.HostAddress // Java does not compare a ticket's addresses with the connection's either
 	if listed := req.Ticket.DecryptedEncPart.CAddr; len(listed) > 0 {
@@ -131,6 +134,35 @@ func (s *Server) verify(req *messages.APReq) error {
 		return fmt.Errorf("the Kerberos ticket is not valid: %v", err)
 	}
 	return s.replays.add(req.EncryptedAuthenticator.Cipher, 2*s.skew)
+}
+
+// keyVersion returns the ticket's key version if the keytab has it, and otherwise the highest, as
+// Java does. A keytab that was made from a password often has a guessed version.
+func keyVersion(keys *keytab.Keytab, ticket *messages.Ticket) (highest int) {
+	for _, e := range keys.Entries {
+		if e.Key.KeyType != ticket.EncPart.EType || e.Principal.Realm != ticket.Realm || !slices.Equal(e.Principal.Components, ticket.SName.NameString) {
+			continue
+		}
+		if int(e.KVNO) == ticket.EncPart.KVNO {
+			return ticket.EncPart.KVNO
+		}
+		highest = max(highest, int(e.KVNO))
+	}
+	return highest
+}
+
+// Problems reports a keytab with which no client can authenticate here.
+func (s *Server) Problems() []string {
+	keys, err := loadKeytab(s.keytab, s.principal)
+	if err != nil {
+		return []string{"every Kerberos client is rejected: " + err.Error()}
+	}
+	for _, e := range keys.Entries {
+		if checkKeyType(e.Key) == nil {
+			return nil
+		}
+	}
+	return []string{"the keytab has no AES key, and Kerberos clients are rejected unless their session key is AES; add AES keys to the principal"}
 }
 
 // mutualReply encodes the AP-REP token (RFC 4121, section 4.1), which gokrb5 can only decode.

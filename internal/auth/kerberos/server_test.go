@@ -33,10 +33,11 @@ func TestServer(t *testing.T) {
 	authtest.Check(t, err)
 
 	var first []byte
+	version := 1
 	authenticate := func(realm, service string, validity time.Duration, damage byte) string {
 		owner := credentials.New("app", "HOME") // whatever the ticket's realm is
 		end := now.Add(validity)
-		issued, key, err := messages.NewTicket(owner.CName(), realm, types.NewPrincipalName(1, service+"/localhost"), "HOME", types.NewKrbFlags(), keys, aes, 1, now, now, end, end)
+		issued, key, err := messages.NewTicket(owner.CName(), realm, types.NewPrincipalName(1, service+"/localhost"), "HOME", types.NewKrbFlags(), keys, aes, version, now, now, end, end)
 		authtest.Check(t, err)
 		c := &Client{turn: make(chan struct{}, 1), tickets: map[string]ticket{"localhost": {issued, key, owner, now, now.Add(time.Hour)}}}
 		session, message, err := c.Authenticate(t.Context(), "localhost:0")
@@ -72,4 +73,20 @@ func TestServer(t *testing.T) {
 		_, _, err = server.NewExchange().Step(t.Context(), first[:n])
 		expect(err, "malformed")
 	}
+
+	// The KDC has key versions that the node's keytab lacks: one of the same password, one of another.
+	authtest.Check(t, keys.AddEntry("kafka/localhost", "HOME", "secret", now, 7, aes))
+	authtest.Check(t, keys.AddEntry("kafka/localhost", "HOME", "changed", now, 8, aes))
+	version = 7
+	expect(authenticate("HOME", "kafka", time.Hour, 0), "user app")
+	version = 8
+	expect(authenticate("HOME", "kafka", time.Hour, 0), "key version 8")
+
+	expect(len(server.Problems()), "0")
+	weak := keytab.New()
+	authtest.Check(t, weak.AddEntry("kafka/localhost", "HOME", "secret", now, 1, etypeID.RC4_HMAC))
+	data, err = weak.Marshal()
+	authtest.Check(t, err)
+	server.keytab = authtest.File(t, string(data))
+	expect(server.Problems(), "no AES key")
 }

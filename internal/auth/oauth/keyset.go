@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +27,8 @@ type keySet struct {
 	log      *slog.Logger
 	now      func() time.Time
 	keys     atomic.Pointer[[]jose.JSONWebKey]
+	// problems name the keys that the last fetch skipped, or say why there is no key.
+	problems atomic.Pointer[[]string]
 
 	mu             sync.Mutex // held during a fetch; guards the following
 	tried, fetched time.Time
@@ -53,6 +57,9 @@ func (s *keySet) find(ctx context.Context, id string) []jose.JSONWebKey {
 	if now := s.now(); now.Sub(s.tried) >= keyFetchInterval && (len(found) == 0 || now.Sub(s.fetched) >= s.maxAge) {
 		if err := s.fetch(ctx); err != nil {
 			s.log.Warn("cannot load OAuth signing keys from "+JWKSURLKey, "error", err, "cachedKeys", len(s.cached("")))
+			if s.keys.Load() == nil {
+				s.problems.Store(&[]string{"every OAuth token is rejected, because no signing keys could be loaded from " + JWKSURLKey + "; the node's log has the cause"})
+			}
 		}
 		s.tried = s.now()
 	}
@@ -75,16 +82,56 @@ func (s *keySet) fetch(ctx context.Context) error {
 		return errors.New("not a JSON Web Key Set")
 	}
 	var keys []jose.JSONWebKey
+	var problems []string
 	for _, raw := range set.Keys {
 		// RFC 7517 says to ignore keys that are not understood.
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) == nil && key.Use != "enc" && key.Valid() {
+		if key, err := parseKey(raw); err != nil && len(problems) < problemsMax {
+			problems = append(problems, fmt.Sprintf("OAuth tokens signed with the key %.100q are rejected, because it cannot be read: %.200q", key.KeyID, err))
+		} else if err == nil && key.Use != "enc" {
 			keys = append(keys, key.Public())
 		}
+	}
+	if len(keys) == 0 {
+		problems = append(problems, "every OAuth token is rejected, because "+JWKSURLKey+" has no usable signing key")
+	}
+	if known := s.problems.Swap(&problems); known != nil && len(problems) > 0 && !slices.Equal(*known, problems) {
+		s.log.Warn(strings.Join(problems, "; ")) // the listener logs those of the first fetch
 	}
 	s.keys.Store(&keys)
 	if s.fetched = s.now(); len(keys) == 0 {
 		return errors.New("the key set has no usable signing key")
 	}
 	return nil
+}
+
+// problemsMax bounds how many skipped keys are named.
+const problemsMax = 5
+
+var toBase64URL = strings.NewReplacer("=", "", "+", "-", "/", "_")
+
+// parseKey reads a public key as leniently as Kafka does: padding and the standard base64 alphabet
+// are accepted. Certificates and thumbprints, which play no part in verifying a token, are ignored.
+func parseKey(raw json.RawMessage) (key jose.JSONWebKey, err error) {
+	var fields map[string]any
+	if json.Unmarshal(raw, &fields) != nil {
+		return key, errors.New("not a JSON object")
+	}
+	if key.Use, _ = fields["use"].(string); key.Use == "enc" {
+		return key, nil
+	}
+	for name, value := range fields {
+		if text, ok := value.(string); ok && slices.Contains([]string{"n", "e", "x", "y"}, name) {
+			fields[name] = toBase64URL.Replace(text)
+		} else if strings.HasPrefix(name, "x5") {
+			delete(fields, name)
+		}
+	}
+	if raw, err = json.Marshal(fields); err == nil {
+		err = key.UnmarshalJSON(raw)
+	}
+	if err == nil && !key.Valid() {
+		err = errors.New("not a public key")
+	}
+	key.KeyID, _ = fields["kid"].(string)
+	return key, err
 }

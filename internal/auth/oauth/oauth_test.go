@@ -1,8 +1,11 @@
 package oauth
 
 import (
+	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +34,8 @@ func TestValidator(t *testing.T) {
 	} {
 		expect(issuer.Token("app", claims), want)
 	}
+	expect(issuer.Token("app", map[string]any{"iat": now.Unix() + 60}), "")
+	expect(issuer.Token("app", map[string]any{"iat": nil}), "claims exp, iat")
 	old := issuer.Token("app", nil)
 	expect("eyJhbGciOiJub25lIn0."+strings.Split(old, ".")[1]+".", "public-key signature") // alg: none
 	expect("", "no bearer token")
@@ -46,6 +51,42 @@ func TestValidator(t *testing.T) {
 	issuer.Down.Store(true)
 	now = now.Add(2 * time.Hour)
 	expect(rotated, "")
+}
+
+func TestKeysThatKafkaAccepts(t *testing.T) {
+	issuer := authtest.NewIssuer(t, time.Hour)
+	response, err := http.Get(issuer.URL + "/jwks")
+	authtest.Check(t, err)
+	defer response.Body.Close()
+	var set struct {
+		Keys []map[string]string `json:"keys"`
+	}
+	authtest.Check(t, json.NewDecoder(response.Body).Decode(&set))
+	for _, name := range []string{"n", "x", "y"} {
+		if raw, _ := base64.RawURLEncoding.DecodeString(set.Keys[0][name]); len(raw) > 0 {
+			set.Keys[0][name] = base64.StdEncoding.EncodeToString(raw)
+		}
+	}
+	set.Keys[0]["x5t"] = base64.URLEncoding.EncodeToString(make([]byte, 20))
+	set.Keys = append(set.Keys, map[string]string{"kid": "odd", "kty": "EC", "crv": "secp256k1"}, map[string]string{"kid": "other", "use": "enc"})
+	file, err := json.Marshal(set)
+	authtest.Check(t, err)
+	props := map[string]string{JWKSURLKey: "file:" + authtest.File(t, string(file)), "sasl.oauthbearer.allow.unverified.audience": "true"}
+	v, err := NewValidator(t.Context(), props, jaas.Entry{}, slog.New(slog.DiscardHandler))
+	authtest.Check(t, err)
+	if _, err := v.validate(t.Context(), issuer.Token("app", nil)); err != nil {
+		t.Errorf("a key with padding: %v", err)
+	}
+	if problems := v.Problems(); len(problems) != 1 || !strings.Contains(problems[0], `"odd"`) {
+		t.Errorf("problems: %q", problems)
+	}
+
+	issuer.Down.Store(true)
+	v, err = NewValidator(t.Context(), map[string]string{JWKSURLKey: issuer.URL + "/jwks"}, jaas.Entry{}, slog.New(slog.DiscardHandler))
+	authtest.Check(t, err)
+	if problems := fmt.Sprint(v.Problems()); !strings.Contains(problems, "no signing keys") {
+		t.Errorf("problems while the issuer is down: %s", problems)
+	}
 }
 
 func TestClientRefresh(t *testing.T) {

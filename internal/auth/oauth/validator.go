@@ -72,6 +72,14 @@ func NewValidator(ctx context.Context, props map[string]string, login jaas.Entry
 	return v, nil
 }
 
+// Problems names the signing keys that cannot be used. It does not contact the issuer.
+func (v *Validator) Problems() []string {
+	if problems := v.keys.problems.Load(); problems != nil {
+		return *problems
+	}
+	return nil
+}
+
 var (
 	initialResponse = regexp.MustCompile(`^n,(?:a=([^,]*))?,\x01(?:[^\x01]+\x01)*?auth=(?i:bearer) +([^\x01]+)\x01(?:[^\x01]+\x01)*\x01$`)
 	saslName        = strings.NewReplacer("=2C", ",", "=3D", "=")
@@ -111,8 +119,10 @@ func (v *Validator) validate(ctx context.Context, value string) (*auth.Identity,
 	user, _ := all[v.subjectClaim].(string)
 	// Kafka also rejects a token that names an audience when none is expected.
 	unexpectedAudience := len(v.expected.AnyAudience) == 0 && len(claims.Audience) > 0 && !v.anyAudience
+	hasIssuedAt := claims.IssuedAt != nil
+	claims.IssuedAt = nil // Kafka requires iat, but does not compare it with the clock
 	switch err := claims.ValidateWithLeeway(v.expected.WithTime(now), v.skew); {
-	case claims.Expiry == nil || claims.IssuedAt == nil || properties.Trim(user) == "":
+	case claims.Expiry == nil || !hasIssuedAt || properties.Trim(user) == "":
 		return nil, fmt.Errorf("the token must have the claims exp, iat and %s", v.subjectClaim)
 	case errors.Is(err, jwt.ErrInvalidIssuer):
 		return nil, errors.New("the token's issuer is not sasl.oauthbearer.expected.issuer")

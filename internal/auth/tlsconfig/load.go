@@ -20,6 +20,8 @@ const (
 type material struct {
 	pairs   []tls.Certificate
 	trusted *x509.CertPool // nil for the system's roots
+	// authorities are the certificates in trusted.
+	authorities []*x509.Certificate
 }
 
 // stampOf changes when one of the stores does.
@@ -34,8 +36,15 @@ func stampOf(props map[string]string) (stamp string) {
 
 func load(props map[string]string) (material, error) {
 	pairs, keyErr := loadKeys(props)
-	trusted, trustErr := loadTrust(props)
-	return material{pairs, trusted}, errors.Join(keyErr, trustErr)
+	authorities, trustErr := loadTrust(props)
+	m := material{pairs: pairs, authorities: authorities}
+	if len(authorities) > 0 {
+		m.trusted = x509.NewCertPool()
+	}
+	for _, c := range authorities {
+		m.trusted.AddCert(c)
+	}
+	return m, errors.Join(keyErr, trustErr)
 }
 
 // content returns a file or its inline alternative, and the key that is set ("" for neither).
@@ -70,7 +79,7 @@ func loadKeys(props map[string]string) ([]tls.Certificate, error) {
 	return pairs, nil
 }
 
-func loadTrust(props map[string]string) (*x509.CertPool, error) {
+func loadTrust(props map[string]string) ([]*x509.Certificate, error) {
 	store, key, err := content(props, truststoreKey, "ssl.truststore.certificates")
 	if key == "" || err != nil {
 		return nil, err
@@ -85,9 +94,5 @@ func loadTrust(props map[string]string) (*x509.CertPool, error) {
 	if len(certs) == 0 {
 		return nil, properties.Errorf(key, "contains no certificate")
 	}
-	pool := x509.NewCertPool()
-	for _, c := range certs {
-		pool.AddCert(c)
-	}
-	return pool, nil
+	return certs, nil
 }

@@ -47,9 +47,6 @@ func NewServer(props map[string]string) (*Config, error) {
 	if len(c.loaded.pairs) == 0 {
 		return nil, properties.Errorf(keystoreKey, "must name a store with a private key")
 	}
-	if err := c.Expired(); err != nil {
-		c.Warnings = append(c.Warnings, err.Error())
-	}
 	return c, nil
 }
 

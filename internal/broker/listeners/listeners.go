@@ -31,10 +31,30 @@ type builder struct {
 	lookup  Lookup
 	log     *slog.Logger
 	replays kerberos.ReplayCache
+	checks  Credentials
 }
 
-// Build returns the node's listeners, ready to be bound. The error names every problem.
-func Build(ctx context.Context, cfg *config.Broker, lookup Lookup, log *slog.Logger) (all []net.Listener, err error) {
+// Credentials reports what in the listeners' stores, signing keys and keytabs locks clients out.
+type Credentials []credentialCheck
+
+type credentialCheck struct {
+	listener string
+	problems func() []string
+}
+
+// Problems returns one sentence per problem, as of now.
+func (c Credentials) Problems() (problems []string) {
+	for _, check := range c {
+		for _, p := range check.problems() {
+			problems = append(problems, "listener "+check.listener+": "+p)
+		}
+	}
+	return problems
+}
+
+// Build returns the node's listeners, ready to be bound, and logs the problems of their credentials.
+// The error names every problem.
+func Build(ctx context.Context, cfg *config.Broker, lookup Lookup, log *slog.Logger) (all []net.Listener, checks Credentials, err error) {
 	b := &builder{cfg: cfg, lookup: lookup, log: log}
 	for _, configured := range cfg.Listeners {
 		l := net.Listener{Name: configured.Name, Address: configured.Addr()}
@@ -46,7 +66,13 @@ func Build(ctx context.Context, cfg *config.Broker, lookup Lookup, log *slog.Log
 		}
 		all = append(all, l)
 	}
-	return all, errors.Join(err, checkJoin(cfg))
+	if err = errors.Join(err, checkJoin(cfg)); err != nil {
+		return nil, nil, err
+	}
+	for _, problem := range b.checks.Problems() {
+		log.Warn(problem)
+	}
+	return all, b.checks, nil
 }
 
 // locate adds the listener, and the file and line of each setting that err names.
@@ -79,6 +105,7 @@ func (b *builder) addTLS(l *net.Listener) error {
 	for _, w := range stores.Warnings {
 		log.Warn(w)
 	}
+	b.checks = append(b.checks, credentialCheck{l.Name, func() []string { return stores.Problems(b.cfg.ClientAuth(l.Name)) }})
 	var admit func(*x509.Certificate) error
 	if !b.cfg.HasSASL(l.Name) {
 		user := func(c *x509.Certificate) (string, error) {
@@ -120,10 +147,12 @@ func (b *builder) addMechanism(ctx context.Context, o *auth.Options, listener, m
 	case auth.OAuthBearer:
 		validator, err := oauth.NewValidator(ctx, props, login, log)
 		o.Exchanges[mechanism] = func() auth.Exchange { return validator }
+		b.checks = append(b.checks, credentialCheck{listener, validator.Problems})
 		return err
 	case auth.GSSAPI:
 		server, err := kerberos.NewServer(props, login, &b.replays, log)
 		o.Exchanges[mechanism] = server.NewExchange
+		b.checks = append(b.checks, credentialCheck{listener, server.Problems})
 		return err
 	}
 	return nil

@@ -35,6 +35,7 @@ type ClusterCmd struct {
 	Recover      clusterRecoverCmd      `cmd:"" help:"After a restore or reset, elect leaders without waiting for lost replicas."`
 	Elect        clusterElectCmd        `cmd:"" help:"Force an election of leaderless partitions without their missing replicas; records may be lost."`
 	Reset        clusterResetCmd        `cmd:"" help:"After permanent quorum loss, make this stopped node the only metadata member."`
+	Rejoin       clusterRejoinCmd       `cmd:"" help:"After a restore or reset on another node, set this stopped node's metadata aside so that it joins again."`
 }
 
 type clusterStatusCmd struct{ cmdenv.Target }
@@ -218,6 +219,9 @@ func (c *clusterResetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
+	if err := becomeOwner(s, cfg); err != nil {
+		return err
+	}
 	dir := broker.MetadataDir(cfg)
 	if err := embed.CanReset(ctx, broker.EmbedOptions(cfg)); err != nil {
 		return err
@@ -236,7 +240,7 @@ func (c *clusterResetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Out, "%s is the only metadata member now: start the node, and join the others with empty metadata directories and --join\n", dir)
+	fmt.Fprintf(s.Out, "%s is the only metadata member now: start the node, and run tidemark cluster rejoin on each of the others before starting it with its seeds or --join\n", dir)
 	fmt.Fprintln(s.Out, "partitions have leaders once all nodes with replicas are up; if one is permanently lost: tidemark cluster recover")
 	return nil
 }

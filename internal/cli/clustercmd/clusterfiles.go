@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -76,7 +77,7 @@ func writeWhole(path string, write func(*bufio.Writer) error) error {
 // clusterRestoreCmd works on the metadata of nodes that are stopped.
 type clusterRestoreCmd struct {
 	nodecmd.Flags
-	File    string `arg:"" optional:"" help:"Backup file to restore." type:"existingfile"`
+	File    string `arg:"" optional:"" help:"Backup file to restore, or - for standard input." type:"existingfile"`
 	InPlace bool   `help:"Accept the existing metadata after it was restored from an etcd or disk snapshot."`
 	salvageFlags
 	Yes bool `short:"y" help:"Do not ask for confirmation."`
@@ -90,14 +91,9 @@ func (c *clusterRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	var taken *backup.Backup
-	if !c.InPlace {
-		if taken, err = c.source(s, cfg, c.File); err != nil {
-			return err
-		}
-		if err := sameCluster(cfg, taken.ClusterID); err != nil {
-			return err
-		}
+	taken, err := c.load(s, cfg)
+	if err != nil {
+		return err
 	}
 	where := "the metadata of " + cfg.Metadata
 	if cfg.Metadata == "embedded" {
@@ -120,13 +116,35 @@ func (c *clusterRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return nil
 }
 
-func readBackup(path string) (*backup.Backup, error) {
-	f, err := os.Open(path)
-	if err != nil {
+// load returns what is to be restored, which is nil for --in-place. It gives up root's rights
+// after reading a backup file, which only root may be able to read.
+func (c *clusterRestoreCmd) load(s cmdenv.Streams, cfg *config.Broker) (taken *backup.Backup, err error) {
+	if c.File != "" {
+		if taken, err = readBackup(s.In, c.File); err != nil {
+			return nil, err
+		}
+	}
+	if err := becomeOwner(s, cfg); err != nil || c.InPlace {
 		return nil, err
 	}
-	defer f.Close()
-	taken, err := backup.Read(f)
+	if taken == nil {
+		if taken, err = c.salvage(s, cfg); err != nil {
+			return nil, err
+		}
+	}
+	return taken, sameCluster(cfg, taken.ClusterID)
+}
+
+func readBackup(in io.Reader, path string) (*backup.Backup, error) {
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		in = f
+	}
+	taken, err := backup.Read(in)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -219,7 +237,7 @@ func tellRestored(s cmdenv.Streams, cfg *config.Broker, sum backup.Summary, move
 		fmt.Fprintf(s.Out, "paused mirrors: %s; check each (tidemark mirror describe) before tidemark mirror resume\n", strings.Join(sum.Mirrors, ", "))
 	}
 	if cfg.Metadata == "embedded" {
-		fmt.Fprintf(s.Out, "next: start node %d; then start the others, each with an empty metadata directory (move the old one away) and --join to node %d's HTTP address\n", cfg.NodeID, cfg.NodeID)
+		fmt.Fprintf(s.Out, "next: start node %d; then run tidemark cluster rejoin on each of the others, and start it with its seeds or --join to node %d's HTTP address\n", cfg.NodeID, cfg.NodeID)
 	} else {
 		fmt.Fprintln(s.Out, "next: start the nodes")
 	}

@@ -34,11 +34,8 @@ func (f salvageFlags) given(others ...bool) (n int) {
 	return n
 }
 
-// source gives what is restored: a file's backup, or what is left of the node.
-func (f salvageFlags) source(s cmdenv.Streams, cfg *config.Broker, file string) (*backup.Backup, error) {
-	if !f.FromDatabase && !f.FromFolders {
-		return readBackup(file)
-	}
+// salvage builds a backup from what is left of the node.
+func (f salvageFlags) salvage(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) {
 	if cfg.Metadata != "embedded" {
 		return nil, fmt.Errorf("%w: the metadata is in %s, not on this node: restore that etcd with its own tools, then use --in-place", cmdenv.ErrUsage, cfg.Metadata)
 	}

@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
 	"tidemark/internal/console"
@@ -95,10 +97,11 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 
 // node is a running broker with its HTTP API.
 type node struct {
-	Broker *broker.Broker
-	API    *console.Server
-	log    *slog.Logger
-	cfg    *config.Broker
+	Broker   *broker.Broker
+	API      *console.Server
+	log      *slog.Logger
+	cfg      *config.Broker
+	declared []mirrorconfig.Spec
 }
 
 // Start brings a node up; the error names what is in the way.
@@ -113,6 +116,10 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	}
 	for _, w := range warnings {
 		logger.Warn("setting has no effect", "setting", w.String())
+	}
+	declared, err := declaredSpecs(cfg)
+	if err != nil {
+		return nil, err
 	}
 	opts := broker.Options{Logger: logger, Version: s.Version, Features: s.Features}
 	if err := harm(&opts); err != nil {
@@ -138,7 +145,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &node{Broker: opened, cfg: cfg, log: logger}
+	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared}
 	access.Audit = n.Broker.Audit()
 	if ln != nil {
 		if n.API, err = console.Serve(ln, console.NodeOf(n.Broker), access, logger); err != nil {
@@ -160,8 +167,11 @@ func (n *node) Close() error {
 	return errors.Join(err, n.Broker.Close(ctx))
 }
 
-// run serves until ctx ends or the broker fails.
+// run applies the declared mirrors, and serves until ctx ends or the broker fails.
 func (n *node) run(ctx context.Context) error {
+	applying, stopApplying := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	work.Go(func() { n.applyDeclared(applying) })
 	var failed error
 	select {
 	case <-ctx.Done():
@@ -169,12 +179,23 @@ func (n *node) run(ctx context.Context) error {
 	case <-n.Broker.Done():
 		failed = n.Broker.Health()
 	}
+	stopApplying()
+	work.Wait()
 	return errors.Join(failed, n.Close())
 }
 
-type ServeCmd struct{ Flags }
+type ServeCmd struct {
+	Flags
+	MaintenanceFile string `help:"Do not start while this file exists, so that offline commands can run in the node's container." placeholder:"FILE"`
+}
 
 func (c *ServeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	if err := awaitMaintenance(ctx, slog.New(slog.NewTextHandler(s.Err, nil)), c.MaintenanceFile); err != nil {
+		if ctx.Err() != nil {
+			return nil // stopped as requested
+		}
+		return err
+	}
 	n, err := Start(ctx, &c.Flags, s)
 	if err != nil {
 		return err
@@ -200,6 +221,9 @@ func (c *StandbyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	n, err := Start(ctx, &c.Flags, s)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(n.declared, func(d mirrorconfig.Spec) bool { return d.Name == standbyMirror }) {
+		return errors.Join(fmt.Errorf("%w: the configuration declares the mirror %s; use tidemark serve, or remove mirrors.%[2]s.*", cmdenv.ErrUsage, standbyMirror), n.Close())
 	}
 	n.warnOfOpenListeners(spec)
 	if err := n.ensureMirror(ctx, spec); err != nil {

@@ -61,6 +61,21 @@ func Replace(ctx context.Context, o Options, fill func(context.Context, metastor
 	return moved, nil
 }
 
+// SetAside takes a stopped node's member out of its directory, so that the node joins a cluster
+// again. It returns where the member's files are now, or "" if there were none.
+func SetAside(o Options) (moved string, err error) {
+	o = o.withDefaults()
+	lock, err := openFolder(o.Dir, o.Name)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, lock.release()) }()
+	if moved, err = moveAside(o.Dir); err != nil {
+		return moved, err
+	}
+	return moved, syncFolder(o.Dir)
+}
+
 // with runs a lone member for as long as a call takes.
 func with(ctx context.Context, o Options, call func(context.Context, metastore.Store) error) error {
 	s, err := Start(ctx, o)

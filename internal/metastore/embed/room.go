@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -30,6 +31,9 @@ func openFault(dir string, free int64, err error) error {
 	if free < roomBytes {
 		return fmt.Errorf("metadata directory %s can't be opened: its disk has %d MiB left and the metadata store needs %d MiB to begin: make room and start again (%w)",
 			dir, free>>20, roomBytes>>20, err)
+	}
+	if strings.Contains(err.Error(), "permission denied") { // etcd does not wrap every error
+		return fmt.Errorf("metadata directory %s can't be opened: %w; make the user that runs the node the owner of its files (chown -R)", dir, err)
 	}
 	return fmt.Errorf("metadata directory %s can't be opened: %w; if the directory is damaged, this member cannot start. %s", dir, err, waysOut)
 }

@@ -48,9 +48,14 @@ type Identity struct {
 }
 
 // NewCA returns a self-signed authority.
-func NewCA(t testing.TB) *Identity {
-	return (&Identity{t: t}).sign(&x509.Certificate{Subject: pkix.Name{CommonName: "test CA"}, NotAfter: time.Now().Add(24 * time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
+func NewCA(t testing.TB) *Identity { return NewCAWith(t, func(*x509.Certificate) {}) }
+
+// NewCAWith returns a self-signed authority whose template the caller has changed.
+func NewCAWith(t testing.TB, change func(*x509.Certificate)) *Identity {
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: "test CA"}, NotAfter: time.Now().Add(24 * time.Hour),
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	change(template)
+	return (&Identity{t: t}).sign(template)
 }
 
 // Issue signs a certificate for CN=name,O=Test. With a negative validity it has expired.

@@ -118,3 +118,9 @@ func (p *Process) Admin() *kadm.Client {
 	p.T.Helper()
 	return kadm.NewClient(p.Client())
 }
+
+// CurrentProgram returns the environment in which the test's executable acts as this version's binary.
+func CurrentProgram() []string {
+	levels := meta.SupportedFeatures()[meta.FeatureMetadata]
+	return []string{fmt.Sprintf("%s=%d-%d test", programVariable, levels.Min, levels.Max)}
+}

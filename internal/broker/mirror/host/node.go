@@ -127,6 +127,8 @@ type Options struct {
 	Jitter  func(n int64) int64
 	// Storage is nil on a node without real disks.
 	Storage Storage
+	// CredentialProblems names what locks clients out of this node's listeners; it may be nil.
+	CredentialProblems func() []string
 	// Secured: the listener that other clusters' mirrors are told of wants TLS or a log-in.
 	Secured bool
 	// IDs names starts, timelines, drills, and topics of sources that don't name them.

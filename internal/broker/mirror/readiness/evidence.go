@@ -46,6 +46,11 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 	if client, ok := c.link.Client.(inspect.Client); ok {
 		e.Notes = append(e.Notes, inspect.Listeners(o.Config, client.Config())...)
 	}
+	if o.CredentialProblems != nil {
+		for _, problem := range o.CredentialProblems() {
+			e.Notes = append(e.Notes, verdict.Note{Area: verdict.Listeners, Level: verdict.Warn, Detail: problem})
+		}
+	}
 	e.Notes = append(e.Notes, uncheckedFollowers(o.Node, c.link.Name)...)
 	if o.Storage != nil {
 		e.Notes = append(e.Notes, inspect.Disks(o.Node.NodeID(), o.Storage.Disks(), backlog)...)

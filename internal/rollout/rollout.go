@@ -1,0 +1,114 @@
+// Package rollout decides when an orchestrator may restart or evict the next node without
+// stopping acks=all writes. It reads the metadata only when it is asked.
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Node is the broker that is probed.
+type Node interface {
+	// Serving returns nil if the node responds to clients, even with a full disk.
+	Serving() error
+	NodeID() types.BrokerID
+	BrokerEpoch() (types.BrokerEpoch, bool)
+	Image() *meta.Image
+}
+
+// Probe holds what a node's probes remember. The zero value is ready to use.
+//
+// Its errors are shown without authentication, so they have counts but no names.
+type Probe struct {
+	// rejoinedIn is the registration in which the node was last found in all its ISRs.
+	rejoinedIn atomic.Int64
+}
+
+// Rejoined returns nil once a serving node has been in the ISR of all its partitions since it
+// registered. Later lag does not count: it could take every node out of a Service at once.
+func (p *Probe) Rejoined(n Node) error {
+	if err := n.Serving(); err != nil {
+		return err
+	}
+	epoch, registered := n.BrokerEpoch()
+	if !registered {
+		return errors.New("the node is not registered")
+	}
+	if p.rejoinedIn.Load() == int64(epoch) {
+		return nil
+	}
+	image, me := n.Image(), meta.ISRMember{ID: n.NodeID(), BrokerEpoch: epoch}
+	behind, leaderless := 0, 0
+	for partition := range image.Partitions() {
+		switch r := partition.Record; {
+		case r == nil || !slices.Contains(r.Target(), me.ID) || slices.Contains(r.Adding, me.ID):
+		case control.NeedsLeader(image, r):
+			leaderless++ // it may wait for an operator, who needs a ready node
+		case !slices.Contains(r.ISR, me):
+			behind++
+		}
+	}
+	if behind > 0 {
+		return fmt.Errorf("replicas that have not rejoined their ISR since the node registered: %d", behind)
+	}
+	if leaderless == 0 {
+		p.rejoinedIn.Store(int64(epoch))
+	}
+	return nil
+}
+
+// votersMax is the size of the largest embedded metadata quorum.
+const votersMax = 5
+
+// CanStop returns an error if stopping the node now would stop writes, and waiting for other
+// nodes would avoid that.
+func CanStop(n Node) error {
+	if n.Serving() != nil {
+		return nil
+	}
+	image, needed := n.Image(), 0
+	for partition := range image.Partitions() {
+		if r := partition.Record; r != nil && r.InISR(n.NodeID()) && len(r.ISR) == r.MinISRNow() && len(r.ISR) < len(r.Replicas) {
+			needed++
+		}
+	}
+	if needed > 0 {
+		return fmt.Errorf("partitions that would fall below min.insync.replicas without this node: %d", needed)
+	}
+	nodes, down := 0, 0
+	for node := range image.Nodes() {
+		if _, up := image.BrokerEpoch(node.ID); !up {
+			down++
+		}
+		nodes++
+	}
+	if down > 0 && down >= (min(nodes, votersMax)-1)/2 {
+		return fmt.Errorf("the metadata quorum may need this node: %d of %d nodes are down", down, nodes)
+	}
+	return nil
+}
+
+// AwaitCanStop waits until CanStop returns nil or ctx ends, and returns its last result.
+func AwaitCanStop(ctx context.Context, n Node) error {
+	poll := time.NewTicker(250 * time.Millisecond)
+	defer poll.Stop()
+	for {
+		err := CanStop(n)
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package rollout
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+// fakeNode is node 1 of three, with one partition. Each broker's epoch is 10 plus its id.
+type fakeNode struct {
+	serving error
+	epoch   types.BrokerEpoch
+	base    *meta.Image
+	record  meta.PartitionRecord
+	up      []types.BrokerID
+}
+
+func newNode(t *testing.T) *fakeNode {
+	store := mirrortest.NewNode(t, 1)
+	for id := types.BrokerID(1); id <= 3; id++ {
+		store.Put(t, store.Image().Keys().Node(id), meta.NodeRecord{ID: id}.Encode())
+	}
+	n := &fakeNode{epoch: 11, base: store.Image(), up: []types.BrokerID{1, 2, 3}}
+	n.record = meta.PartitionRecord{Replicas: n.up, MinISR: 2, Leader: 2, LeaderBrokerEpoch: 12, ISR: isr(1, 2, 3)}
+	return n
+}
+
+func isr(ids ...types.BrokerID) (members []meta.ISRMember) {
+	for _, id := range ids {
+		members = append(members, meta.ISRMember{ID: id, BrokerEpoch: types.BrokerEpoch(10 + id)})
+	}
+	return members
+}
+
+func (n *fakeNode) Serving() error                         { return n.serving }
+func (n *fakeNode) NodeID() types.BrokerID                 { return 1 }
+func (n *fakeNode) BrokerEpoch() (types.BrokerEpoch, bool) { return n.epoch, true }
+
+func (n *fakeNode) Image() *meta.Image {
+	var brokers []*meta.Broker
+	for _, id := range n.up {
+		brokers = append(brokers, &meta.Broker{ID: id, CreateRevision: meta.Revision(10 + id), Record: &meta.BrokerRecord{ID: id}})
+	}
+	stored := slices.Collect(n.base.Partitions())[0]
+	return n.base.With(&meta.Partition{ID: stored.ID, Record: &n.record}, brokers...)
+}
+
+func expect(t *testing.T, step string, err error, want string) {
+	t.Helper()
+	if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("%s: got %v, want %q", step, err, want)
+	}
+}
+
+func TestRejoined(t *testing.T) {
+	n, p := newNode(t), new(Probe)
+	n.record.ISR, n.record.Leader = isr(2, 3), types.NoBroker
+	expect(t, "no leader", p.Rejoined(n), "")
+	n.record.Leader = 2
+	expect(t, "behind the elected leader", p.Rejoined(n), "not rejoined")
+	n.record.Adding = []types.BrokerID{1}
+	expect(t, "added by a reassignment", new(Probe).Rejoined(n), "")
+	n.record.ISR, n.record.Adding = isr(1, 2, 3), nil
+	expect(t, "in sync", p.Rejoined(n), "")
+	n.record.ISR = isr(2, 3)
+	expect(t, "lagging later", p.Rejoined(n), "")
+	n.serving = errors.New("shutting down")
+	expect(t, "not serving", p.Rejoined(n), "shutting down")
+	n.serving, n.epoch, n.record.ISR = nil, 20, isr(1, 2, 3)
+	expect(t, "in the ISR under an earlier registration", p.Rejoined(n), "not rejoined")
+}
+
+func TestCanStop(t *testing.T) {
+	n := newNode(t)
+	expect(t, "all in sync", CanStop(n), "")
+	n.record.ISR = isr(1, 2)
+	expect(t, "another replica lags", CanStop(n), "min.insync.replicas")
+	n.record.ISR = isr(2, 3)
+	expect(t, "this replica lags", CanStop(n), "")
+	n.record.ISR, n.record.Replicas = isr(1, 2), []types.BrokerID{1, 2}
+	expect(t, "no replica to wait for", CanStop(n), "")
+	n.up = []types.BrokerID{1, 2}
+	expect(t, "another node is down", CanStop(n), "quorum")
+	n.serving = errors.New("the registration has expired")
+	expect(t, "not serving", CanStop(n), "")
+}
