@@ -111,7 +111,7 @@ fuzz: ## every fuzz target for T (default 60s) each
 sim-night: $(BIN) ## the simulator through all profiles and fresh seeds for T (8h, say): failures kept and shrunk in .cache/sim-night, figures, every probe required
 	$(BIN) sim --search --profile all --fresh --for $(T) -j 2 --all --out .cache/sim-night --probes require
 
-test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard (needs helm, docker-compose, prometheus, rpm and kcat)
+test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard (needs helm, kube-apiserver, etcd, docker-compose, prometheus, rpm and kcat)
 	$(TEST) -tags deploy -v -timeout 20m ./test/deploy/
 
 test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium (needs Node and kcat); SCREENSHOTS=DIR saves every view

@@ -4,14 +4,11 @@ package deploy_test
 
 import (
 	"crypto/rand"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"regexp"
 	"strings"
 	"testing"
-
-	"gopkg.in/yaml.v3"
 
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/process"
@@ -58,56 +55,6 @@ func startContainers(t *testing.T, containers []container) (nodes []*process.Nod
 		}
 	}
 	return nodes
-}
-
-type manifest struct {
-	Kind string
-	Data map[string]string
-	Spec struct {
-		Replicas    int
-		ServiceName string `yaml:"serviceName"`
-		Template    struct {
-			Spec struct {
-				Containers []struct {
-					Args   []string
-					Mounts []map[string]string `yaml:"volumeMounts"`
-				}
-			}
-		}
-	}
-}
-
-func TestHelmChart(t *testing.T) {
-	const chart = root + "/deploy/helm/tidemark"
-	run(t, "helm", "lint", "--strict", chart, "--set", "image=tidemark,tokenSecret=a,extraSecret=b,storage.className=c")
-	byKind := map[string]manifest{}
-	for text := range strings.SplitSeq(run(t, "helm", "template", "dr", chart, "-n", "kafka", "--set", "image=tidemark"), "\n---\n") {
-		var m manifest
-		must(t, yaml.Unmarshal([]byte(text), &m))
-		byKind[m.Kind] = m
-	}
-	set := byKind["StatefulSet"].Spec
-	pod, mounts := set.Template.Spec.Containers[0], map[string]string{}
-	for _, m := range pod.Mounts {
-		mounts[m["name"]] = m["mountPath"] + "/"
-	}
-	files := map[string]string{mounts["config"] + "server.properties": byKind["ConfigMap"].Data["server.properties"]}
-	for name, encoded := range byKind["Secret"].Data {
-		token, err := base64.StdEncoding.DecodeString(encoded)
-		must(t, err)
-		files[mounts["tokens"]+name] = string(token)
-	}
-	var pods []container
-	for i := range set.Replicas {
-		pods = append(pods, container{
-			host: fmt.Sprintf("dr-%d.%s.kafka.svc.cluster.local", i, set.ServiceName), files: files, tokenFile: mounts["tokens"] + "admin.token",
-			args: strings.Fields(strings.ReplaceAll(strings.Join(pod.Args, " "), "$(POD_INDEX)", fmt.Sprint(i))),
-		})
-	}
-	nodes := startContainers(t, pods)
-	source := mirrorSource(t, nodes[2])
-	t.Run("monitoring", func(t *testing.T) { monitor(t, nodes) })
-	failOver(t, nodes[1], source)
 }
 
 const secretPath = "/run/secrets/admin.token"

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -35,7 +34,7 @@ func TestAlertRules(t *testing.T) {
 }
 
 // monitor scrapes three healthy nodes: every query of the dashboard must return data, and no alert may be pending.
-func monitor(t *testing.T, nodes []*process.Node) {
+func monitor(t *testing.T, nodes []*process.Node, readToken string) {
 	run(t, nodes[0].Bin, "topic", "create", "local", "--bootstrap", nodes[0].Addr)
 	produce(t, nodes[0], "local", "one")
 	run(t, "kcat", "-C", "-e", "-b", nodes[0].Addr, "-t", "local")
@@ -44,8 +43,8 @@ func monitor(t *testing.T, nodes []*process.Node) {
 	write(t, dir+"/config.yml", fmt.Sprintf(`
 global: {scrape_interval: 2s, evaluation_interval: 1s}
 rule_files: [alerts.yml]
-scrape_configs: [{job_name: tidemark, authorization: {credentials_file: %q}, static_configs: [{targets: [%q, %q, %q]}]}]
-`, filepath.Dir(strings.TrimPrefix(nodes[0].Env[0], "TIDEMARK_TOKEN_FILE="))+"/read.token", nodes[0].HTTP, nodes[1].HTTP, nodes[2].HTTP))
+scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_configs: [{targets: [%q, %q, %q]}]}]
+`, readToken, nodes[0].HTTP, nodes[1].HTTP, nodes[2].HTTP))
 	start(t, &process.Process{Bin: "prometheus", Args: []string{"--config.file", dir + "/config.yml", "--storage.tsdb.path", dir + "/data", "--web.listen-address", address}})
 	awaitSeries := func(query string, wanted bool) {
 		await.NoError(t, patience, query, func() error {

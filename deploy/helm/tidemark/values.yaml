@@ -5,7 +5,7 @@ imagePullSecrets: []
 # At least 3. Run `tidemark cluster decommission` before you lower it.
 replicas: 3
 clusterDomain: cluster.local
-ports: {kafka: 9092, http: 9644, metadataClient: 2379, metadataPeer: 2380}
+ports: {kafka: 9092, external: 9094, http: 9644, metadataClient: 2379, metadataPeer: 2380}
 
 # A Secret with the keys admin.token and read.token. If empty, the chart generates one; tools
 # that only render the chart would generate new tokens each time, so they need this.
@@ -13,14 +13,53 @@ tokenSecret: ""
 # A Secret to mount at /etc/tidemark/secrets, for key stores and passwords.
 extraSecret: ""
 
+# Set tls and sasl when you install: nodes with different protocols cannot replicate.
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt. It secures the Kafka listeners, the admin API and
+  # the metadata quorum. docs/kubernetes.md lists the names that the certificate needs.
+  secret: ""
+sasl:
+  # A Secret with the username and password of the brokers' own SCRAM user, without quotes,
+  # backslashes or line breaks. It turns on SASL and ACLs, and makes that user a super user.
+  secret: ""
+# The listeners' protocol if tls.secret and sasl.secret are both empty.
 protocol: PLAINTEXT
+
+# For clients outside Kubernetes: a bootstrap Service, and one Service for each pod.
+external:
+  # HOST:PORT at which those clients reach each pod, in the order of the pods.
+  addresses: []
+  # LoadBalancer or NodePort. With NodePort, the ports in addresses are the node ports.
+  type: LoadBalancer
+  # $(SERVICE) in a value stands for the name of the Service.
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Required to expose a listener with neither TLS nor SASL.
+  allowPlaintext: false
+
+# Mirrors by name. Only source is required.
+mirrors: {}
+#  standby:
+#    source: kafka1:9092,kafka2:9092
+#    # A Secret with client.properties and the files it names, mounted at /etc/tidemark/mirrors/NAME.
+#    secret: kafka-source
+#    topics: orders\..*
+#    exclude: ""
+#    groups: ""
+#    config: {mirror.rpo.ms: 10000}
+
 # Lines of server.properties.
 config:
   default.replication.factor: "3"
   min.insync.replicas: "2"
-  # Relies on the chart's NetworkPolicy. If your cluster enforces none, set metadata.ssl.* instead.
+  # Without tls.secret or metadata.ssl.*, only the chart's NetworkPolicy protects the metadata.
   metadata.plaintext: "true"
   log.format: json
+
+# While true, a pod that starts does not start its node, so that offline commands can run in it.
+maintenance: false
+# How long a pod that is told to stop waits until acks=all writes no longer depend on it. At most 3600.
+stopWaitSeconds: 300
 
 storage: {size: 100Gi, className: ""}
 resources:

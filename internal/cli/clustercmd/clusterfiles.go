@@ -77,7 +77,7 @@ func writeWhole(path string, write func(*bufio.Writer) error) error {
 // clusterRestoreCmd works on the metadata of nodes that are stopped.
 type clusterRestoreCmd struct {
 	nodecmd.Flags
-	File    string `arg:"" optional:"" help:"Backup file to restore, or - for standard input." type:"existingfile"`
+	File    string `arg:"" optional:"" help:"Backup file to restore, or - for standard input." type:"path"`
 	InPlace bool   `help:"Accept the existing metadata after it was restored from an etcd or disk snapshot."`
 	salvageFlags
 	Yes bool `short:"y" help:"Do not ask for confirmation."`
@@ -138,7 +138,9 @@ func (c *clusterRestoreCmd) load(s cmdenv.Streams, cfg *config.Broker) (taken *b
 func readBackup(in io.Reader, path string) (*backup.Backup, error) {
 	if path != "-" {
 		f, err := os.Open(path)
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%w: there is no file %s: check the path", cmdenv.ErrUsage, path)
+		} else if err != nil {
 			return nil, err
 		}
 		defer f.Close()

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -60,7 +61,15 @@ func NewCAWith(t testing.TB, change func(*x509.Certificate)) *Identity {
 
 // Issue signs a certificate for CN=name,O=Test. With a negative validity it has expired.
 func (id *Identity) Issue(name string, validity time.Duration, hosts ...string) *Identity {
-	return id.sign(&x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: []string{"Test"}}, DNSNames: hosts, NotAfter: time.Now().Add(validity)})
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: []string{"Test"}}, NotAfter: time.Now().Add(validity)}
+	for _, host := range hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		} else {
+			template.DNSNames = append(template.DNSNames, host)
+		}
+	}
+	return id.sign(template)
 }
 
 func (id *Identity) sign(template *x509.Certificate) *Identity {

@@ -39,6 +39,9 @@ func RunProgram() {
 		return
 	}
 	p := Program{}
+	if text == "current" {
+		os.Exit(cli.Main(os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Version: "test"}))
+	}
 	if _, err := fmt.Sscanf(text, "%d-%d %s", &p.Levels.Min, &p.Levels.Max, &p.Name); err != nil {
 		fmt.Fprintf(os.Stderr, "%s=%q: %v\n", programVariable, text, err)
 		os.Exit(1)
@@ -120,7 +123,4 @@ func (p *Process) Admin() *kadm.Client {
 }
 
 // CurrentProgram returns the environment in which the test's executable acts as this version's binary.
-func CurrentProgram() []string {
-	levels := meta.SupportedFeatures()[meta.FeatureMetadata]
-	return []string{fmt.Sprintf("%s=%d-%d test", programVariable, levels.Min, levels.Max)}
-}
+func CurrentProgram() []string { return []string{programVariable + "=current"} }

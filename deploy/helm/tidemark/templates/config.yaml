@@ -1,18 +1,24 @@
+{{- $protocol := include "tidemark.protocol" . }}
+{{- $external := (.Values.external).addresses }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}
   labels: {{ include "tidemark.labels" . }}
 data:
-  server.properties: |
-    log.dirs=/var/lib/tidemark/data
-    listeners={{ .Values.protocol }}://0.0.0.0:{{ .Values.ports.kafka }}
-    http.listener=0.0.0.0:{{ .Values.ports.http }}
-    http.token.file=/etc/tidemark/tokens/admin.token
-    http.read.token.file=/etc/tidemark/tokens/read.token
-    metadata.seeds={{ range $i := until 3 }}{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}.{{ include "tidemark.domain" $ }}:{{ $.Values.ports.http }}{{ end }}
-    metadata.client.port={{ .Values.ports.metadataClient }}
-    metadata.peer.port={{ .Values.ports.metadataPeer }}
-    {{- range $key, $value := .Values.config }}
-    {{ $key }}={{ if kindIs "string" $value }}{{ $value }}{{ else }}{{ toJson $value }}{{ end }}
+  {{- range $i := until (int .Values.replicas) }}
+  server-{{ $i }}.properties: |
+    node.id={{ $i }}
+    advertised.listeners={{ $protocol }}://{{ $.Release.Name }}-{{ $i }}.{{ include "tidemark.domain" $ }}:{{ $.Values.ports.kafka }}{{ if $external }},EXTERNAL://{{ index $external $i }}{{ end }}
+    {{- include "tidemark.properties" $ | nindent 4 }}
+  {{- end }}
+  client.properties: |
+    security.protocol={{ $protocol }}
+    {{- if (.Values.sasl).secret }}
+    sasl.mechanism=SCRAM-SHA-512
+    config.providers=chart
     {{- end }}
+    {{- include "tidemark.credentials" . | indent 4 }}
+  {{- if .Values.maintenance }}
+  maintenance: ""
+  {{- end }}

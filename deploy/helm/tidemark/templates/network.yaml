@@ -35,6 +35,9 @@ spec:
     - ports:
         - port: {{ .Values.ports.kafka }}
         - port: {{ .Values.ports.http }}
+        {{- if (.Values.external).addresses }}
+        - port: {{ .Values.ports.external }}
+        {{- end }}
     # Only the nodes may reach the metadata ports.
     - from:
         - podSelector:

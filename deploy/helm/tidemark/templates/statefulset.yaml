@@ -1,5 +1,11 @@
 {{- if lt (int .Values.replicas) 3 }}{{ fail "replicas must be at least 3" }}{{ end }}
-{{- $scheme := ternary "HTTPS" "HTTP" (hasKey .Values.config "http.ssl.keystore.location") }}
+{{- $scheme := include "tidemark.scheme" . }}
+{{- $host := printf "%s-$(POD_INDEX).%s" .Release.Name (include "tidemark.domain" .) }}
+{{- $stopWait := int (dig "stopWaitSeconds" 300 .Values.AsMap) }}
+{{- if or (lt $stopWait 0) (gt $stopWait 3600) }}{{ fail "stopWaitSeconds must be from 0 to 3600" }}{{ end }}
+{{- /* Secrets by their directory under /etc/tidemark. */}}
+{{- $secrets := dict "tokens" (include "tidemark.tokenSecret" .) "secrets" .Values.extraSecret "tls" (.Values.tls).secret "sasl" (.Values.sasl).secret }}
+{{- range $name, $mirror := .Values.mirrors }}{{ $_ := set $secrets (print "mirrors/" $name) $mirror.secret }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -17,11 +23,12 @@ spec:
     metadata:
       labels: {{ include "tidemark.labels" . }}
       annotations:
-        checksum/config: {{ include (print .Template.BasePath "/config.yaml") . | sha256sum | quote }}
+        # It leaves out maintenance, because pods in that mode would stall a rolling update.
+        checksum/config: {{ print (include "tidemark.properties" .) (.Values.external).addresses | sha256sum | quote }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: {{ add $stopWait 60 }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
@@ -43,23 +50,35 @@ spec:
           image: {{ required "set image to your build of deploy/Dockerfile" .Values.image | quote }}
           args:
             - serve
-            - --config=/etc/tidemark/config/server.properties
-            - --node-id=$(POD_INDEX)
-            - --set=advertised.listeners={{ .Values.protocol }}://{{ .Release.Name }}-$(POD_INDEX).{{ include "tidemark.domain" . }}:{{ .Values.ports.kafka }}
+            - --config=/etc/tidemark/config/server-$(POD_INDEX).properties
+            - --maintenance-file=/etc/tidemark/config/maintenance
           env:
             - name: POD_INDEX
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
             - {name: TIDEMARK_TOKEN_FILE, value: /etc/tidemark/tokens/admin.token}
+            - {name: TIDEMARK_API, value: "{{ $scheme }}://{{ $host }}:{{ .Values.ports.http }}"}
+            - {name: TIDEMARK_BOOTSTRAP, value: "{{ $host }}:{{ .Values.ports.kafka }}"}
+            - {name: TIDEMARK_COMMAND_CONFIG, value: /etc/tidemark/config/client.properties}
+            {{- if (.Values.tls).secret }}
+            - {name: TIDEMARK_CA_FILE, value: /etc/tidemark/tls/ca.crt}
+            {{- end }}
           ports:
             - {name: kafka, containerPort: {{ .Values.ports.kafka }}}
             - {name: http, containerPort: {{ .Values.ports.http }}}
+            {{- if (.Values.external).addresses }}
+            - {name: external, containerPort: {{ .Values.ports.external }}}
+            {{- end }}
           # There is no liveness probe: a failed node exits, and log recovery may take long.
           readinessProbe:
-            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+            httpGet: {path: /insyncz, port: http, scheme: {{ upper $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 3
+          # Readiness alone is not enough: an update may delete a pod while another is down.
+          lifecycle:
+            preStop:
+              httpGet: {path: "/stopz?wait={{ $stopWait }}s", port: http, scheme: {{ upper $scheme }}}
           resources: {{ toJson .Values.resources }}
           securityContext:
             allowPrivilegeEscalation: false
@@ -69,20 +88,17 @@ spec:
             - {name: data, mountPath: /var/lib/tidemark}
             - {name: tmp, mountPath: /tmp}
             - {name: config, mountPath: /etc/tidemark/config}
-            - {name: tokens, mountPath: /etc/tidemark/tokens}
-            {{- if .Values.extraSecret }}
-            - {name: secrets, mountPath: /etc/tidemark/secrets}
-            {{- end }}
+            {{- range $dir, $secret := $secrets }}{{ if $secret }}
+            - {name: {{ include "tidemark.volume" $dir }}, mountPath: /etc/tidemark/{{ $dir }}}
+            {{- end }}{{ end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         - name: config
           configMap: {name: {{ .Release.Name }}}
-        - name: tokens
-          secret: {secretName: {{ include "tidemark.tokenSecret" . }}, defaultMode: 0440}
-        {{- with .Values.extraSecret }}
-        - name: secrets
-          secret: {secretName: {{ . }}, defaultMode: 0440}
-        {{- end }}
+        {{- range $dir, $secret := $secrets }}{{ if $secret }}
+        - name: {{ include "tidemark.volume" $dir }}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+        {{- end }}{{ end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
