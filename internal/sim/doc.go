@@ -15,7 +15,7 @@
 // says. Each is tested by mutations: rules switched off.
 //
 // This package runs, searches, shrinks and reports. A profile selects one System:
-// standby, cluster or mirrors. They are built on kernel, kafkamodel and workload.
+// cluster or mirrors. They are built on kernel, kafkamodel and workload.
 //
 // docs/internals/simulation.md tells how to replay, search and read a story.
 package sim

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"tidemark/internal/sim/cluster"
-	"tidemark/internal/sim/standby"
 )
 
 // run makes a run and fails the test, with the story's end, if anything is found.
@@ -146,7 +145,7 @@ func TestSeedsFindNothing(t *testing.T) {
 
 // TestProfilesFindNothing runs a few seeds of each mixture.
 func TestProfilesFindNothing(t *testing.T) {
-	for _, name := range (standby.System{}).Profiles() {
+	for _, name := range []string{"swarm", "calm", "divergence", "contradiction", "elections", "crashes"} {
 		t.Run(name, func(t *testing.T) {
 			for seed := range seeds(6) {
 				run(t, Run{Seed: seed, Profile: name})
@@ -166,7 +165,7 @@ func TestProfilesFindNothing(t *testing.T) {
 // can't fail is no check.
 func TestMutationsAreFound(t *testing.T) {
 	const runsMost = 120
-	quick := []string{"no-raise", "epoch-unsynced", "mirrors-no-raise"} // one of each system
+	quick := []string{"no-raise", "epoch-unsynced"} // one of each system
 	for _, m := range Mutations() {
 		t.Run(m.Name, func(t *testing.T) {
 			if !slices.Contains(quick, m.Name) {

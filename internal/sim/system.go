@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/mirrors"
-	"tidemark/internal/sim/standby"
 )
 
 // System is one arrangement of production code, models and checkers. Names of profiles
@@ -23,7 +22,7 @@ type System interface {
 	Build(kernel.Spec) (*kernel.Simulation, error)
 }
 
-var systems = []System{standby.System{}, cluster.System{}, mirrors.System{}}
+var systems = []System{cluster.System{}, mirrors.System{}}
 
 // systemOf finds the system that has a profile.
 func systemOf(profile string) (System, bool) {

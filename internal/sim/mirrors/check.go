@@ -154,6 +154,8 @@ type siteLog struct {
 	grewFrom         types.Offset // the log end before it grew last
 	checkpoint       string
 	applied          timeline.List
+	synced           types.Offset // the recovery point, as last seen
+	circle           circle
 }
 
 // last is the newest batch that lay in a log, one that its start has passed too.
@@ -222,6 +224,7 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 		s.epochs(m, h, l, v)
 		s.besideForks(m)
 	}
+	l.synced = v.RecoveryPoint
 	s.owned(m, h, l)
 	e, err := h.Part.LeaderEpoch()
 	s.marks(m, h, l, v)
@@ -412,7 +415,7 @@ func (s *siteJudge) wrote(m *cluster.Machine, h *cluster.Held, b *workload.Batch
 // before it heard what the image shows: a client's, or a marker by which a leader that
 // began to serve ended what its promotion had left open (R23).
 func (s *siteJudge) unseen(m *cluster.Machine, h *cluster.Held, g *grain) bool {
-	if hd, err := batch.ParseHeader(g.raw); err == nil && hd.IsControl() && s.a.w.authors != nil {
+	if hd, err := batch.ParseHeader(g.raw); err == nil && hd.IsControl() && (s.a.w.authors != nil || s.a.w.o.KafkaTransactions) {
 		if rec := s.records[h.ID]; rec != nil && len(rec.Promotions) > 0 {
 			g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
 			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
@@ -545,13 +548,11 @@ func (s *siteJudge) gone(m *cluster.Machine, h *cluster.Held, l *siteLog, old []
 	if !first {
 		s.jumped(m, h, l, oldEnd)
 	}
+	if first {
+		cut = s.survivors(s.before[logKey(m, h.ID)], cut)
+	}
 	if len(cut) == 0 {
 		return
-	}
-	if first {
-		if b := s.before[logKey(m, h.ID)]; s.a.w.k.Exempts(kernel.UnsyncedAtPowerLoss, b == nil || b.lostPower) {
-			return // what was not synced may be gone
-		}
 	}
 	s.a.cuts++
 	s.a.w.k.Note(m.Name, "%s: %d batches went, %v to %v; the log is [%d, %d)", h.Part.Name(), len(cut), cut[0], cut[len(cut)-1], l.start, l.end)
@@ -562,6 +563,7 @@ func (s *siteJudge) gone(m *cluster.Machine, h *cluster.Held, l *siteLog, old []
 	if r, _ := m.Node.Image().Partition(h.ID.Topic, h.ID.Number); r != nil && r.Leader == m.ID && r.LeaderEpoch == l.servedIn && cut[0].next <= l.served {
 		s.a.fail("CutHasEpoch", "%s %s: %v went in epoch %d, in which clients could read up to %d (R20)", m.Name, h.Part.Name(), cut[0], l.servedIn, l.served)
 	}
+	s.circled(m, h, l)
 	s.ahead(m, h, l, cut)
 	s.release(m, h, l, cut)
 }
@@ -682,6 +684,9 @@ func (s *siteJudge) epochs(m *cluster.Machine, h *cluster.Held, l *siteLog, v lo
 			return
 		}
 		prev = g
+	}
+	if rec := s.records[h.ID]; s.a.w.o.Standby && prev != nil && i < len(entries)-1 && rec != nil && len(rec.Promotions) == 0 {
+		s.a.fail("EpochHistory", "%s %s: the entries %v of log [%d, %d) have no records", m.Name, h.Part.Name(), entries[i+1:], v.LogStart, v.LogEnd)
 	}
 }
 

@@ -73,6 +73,13 @@ var exemptionCases = []struct {
 		s.a.w.o.VaultBytes, s.a.w.k.Probes["action: disk-full"] = -1, pick(within, 1, 0)
 		return s.mayDrop(s.g, func() bool { return true })
 	}},
+	{kernel.UnsyncedAtPowerLoss, func(s scene, within bool) bool {
+		return len(s.survivors(&siteLog{lostPower: within}, []*grain{s.g})) == 0
+	}},
+	{kernel.UnsyncedAtPowerLoss, func(s scene, within bool) bool {
+		s.a.w.o.Standby = true
+		return len(s.survivors(&siteLog{lostPower: true, synced: pick[types.Offset](within, 0, 1)}, []*grain{s.g})) == 0
+	}},
 	{kernel.TruncatedLikeItsSource, func(s scene, within bool) bool {
 		source := s.a.w.sites[1]
 		s.a.begun[s.c.ID+"start"], source.judge.shrunk = 5, pick[time.Duration](within, 5, 4)

@@ -150,7 +150,7 @@ func (f kafkaFar) read(id types.BrokerID, asked []src.FetchPartition) (list []sr
 		case !f.s.Exists || p.TopicID != f.s.Topic || int(p.Partition) >= len(f.s.Parts):
 			one.Code = src.CodeUnknownTopicID
 		default:
-			answerTo(f.s.Parts[p.Partition], int(id), p, &one)
+			f.answerTo(f.s.Parts[p.Partition], int(id), p, &one)
 		}
 		empty = empty && one.Code == 0 && one.Diverging == nil && len(one.Records) == 0
 		list = append(list, one)
@@ -159,8 +159,11 @@ func (f kafkaFar) read(id types.BrokerID, asked []src.FetchPartition) (list []sr
 }
 
 // answerTo puts what the model answers into the client's form.
-func answerTo(p *kafkamodel.Partition, broker int, q src.FetchPartition, out *src.FetchedPartition) {
+func (f kafkaFar) answerTo(p *kafkamodel.Partition, broker int, q src.FetchPartition, out *src.FetchedPartition) {
 	a := p.Fetch(broker, q.TopicID, replica.Request{Offset: q.Offset, LastEpoch: q.LastEpoch, LeaderEpoch: q.CurrentEpoch}, int(q.MaxBytes))
+	if d := f.w.k.Dice("corrupt responses"); f.w.o.CorruptResponse > 0 && !f.w.healed && d.Chance(f.w.o.CorruptResponse) {
+		a.Damage(d)
+	}
 	switch {
 	case a.Failed != "":
 		out.Code = src.CodeNotLeaderOrFollower

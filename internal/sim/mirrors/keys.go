@@ -59,11 +59,17 @@ func (f kafkaFar) rawOf(id meta.PartitionID) (raws [][]byte, start types.Offset)
 	}
 	p := f.s.Parts[id.Number]
 	r := p.Replicas[p.Leader]
-	for _, b := range r.Batches {
-		if b.Next <= r.HighWatermark {
+	aborted := false // the model has one transactional producer, so the next marker decides
+	for _, b := range slices.Backward(r.Batches) {
+		h, _ := batch.ParseHeader(b.Raw)
+		if marker, err := batch.ParseMarker(b.Raw); err == nil {
+			aborted = marker.Kind == batch.Abort
+		}
+		if b.Next <= r.HighWatermark && !(aborted && h.IsTransactional()) {
 			raws = append(raws, b.Raw)
 		}
 	}
+	slices.Reverse(raws)
 	return raws, r.Start
 }
 

@@ -251,7 +251,6 @@ type linkSession struct {
 	l      *link
 	broker types.BrokerID
 	wanted map[types.TopicPartition]src.FetchPartition
-	last   *src.FetchAnswer // an earlier answer, for the mutation of R13
 }
 
 // Set implements mirror.Session.
@@ -266,6 +265,9 @@ func (s *linkSession) Fetch(ctx context.Context, lim src.FetchLimits) (*src.Fetc
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	a, err := s.l.fetch(ctx, s.broker, asked, lim.MaxWait)
+	if err == nil && s.l.w.mutation.acceptLate {
+		s.l.w.late.substitute(a.Partitions)
+	}
 	if err == nil {
 		for _, p := range a.Partitions {
 			a.RecordBytes += int64(len(p.Records))

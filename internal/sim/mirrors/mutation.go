@@ -26,6 +26,8 @@ type mutation struct {
 	gapsAtOnce bool
 	// noVault and vaultLate (R1): nothing is kept, or after the cut.
 	noVault, vaultLate bool
+	// acceptLate (R13) hands the mirror late fetch responses.
+	acceptLate bool
 	// change, if not nil, changes a transaction on its way to a cluster's store.
 	change func(s *cluster.StoreLink, txn metastore.Txn) metastore.Txn
 	adjust func(*Options)

@@ -51,6 +51,11 @@ type Options struct {
 	PlainFailovers bool
 	// Distant has mirrors fetch parallel ranges.
 	Distant bool
+	// Standby is set in the profiles of one node that mirrors Kafka, which alone use the next three fields.
+	Standby           bool
+	CorruptResponse   float64 // the share of Kafka's fetch responses with a flipped bit
+	KafkaTransactions bool
+	RetentionBytes    int64 // mirror.retention.bytes; 0: as at the source
 
 	Rates map[string]float64
 }
@@ -119,6 +124,9 @@ var mirrorsProfiles = map[string]func(*Options){
 // Swarm draws a run's options from its seed.
 func Swarm(seed uint64, profile string) (Options, error) {
 	adjust, ok := mirrorsProfiles[profile]
+	if standby, isStandby := standbyProfiles[profile]; isStandby {
+		adjust, ok = func(o *Options) { oneStandby(o, kernel.NewDice(seed, 0x7377_6172_6d), standby) }, true
+	}
 	if !ok {
 		return Options{}, fmt.Errorf("no profile %q", profile)
 	}
@@ -168,6 +176,9 @@ func (o *Options) String() string {
 		o.Sites, o.Brokers, o.Kafka, o.KIP1279, o.Partitions, o.Replicas, o.MinISR, o.Length.Round(time.Second), o.Lease, o.SegmentBytes, o.FlushEvery, o.Unclean, o.Compacted, o.Headroom, o.PromotionStep, o.ContinueOverGap, o.VaultBytes)
 	fmt.Fprintf(&b, "messages: slow %.3f lost %.3f twice %.3f; verbs again %.2f; fetches up to %d bytes; store: slow watch %.2f txn fault %.2f; producers %d, loyal %.2f\n",
 		o.SlowMessage, o.DropMessage, o.DuplicateMessage, o.LateVerbs, o.FetchBytes, o.SlowWatch, o.TxnFault, o.Producers, o.Loyal)
+	if o.Standby {
+		fmt.Fprintf(&b, "corrupt responses %.4f, transactions at Kafka %v, retention here %d\n", o.CorruptResponse, o.KafkaTransactions, o.RetentionBytes)
+	}
 	if o.TxnIDs > 0 {
 		fmt.Fprintf(&b, "transactional ids %d, transactions of up to %v\n", o.TxnIDs, o.TxnTimeout)
 	}

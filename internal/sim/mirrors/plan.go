@@ -83,6 +83,7 @@ func init() {
 		{Name: "txn-dies", Rate: 0, Do: (*world).txnDies},
 		{Name: "txn-replaced", Rate: 0, Do: (*world).txnReplaced},
 		{Name: "kafka-relax", Rate: 0, Do: (*world).relax},
+		{Name: "kafka-contradict", Rate: 0, Do: kafka((*kafkamodel.Source).Contradict)},
 	}
 }
 

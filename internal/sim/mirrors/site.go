@@ -62,6 +62,9 @@ func (c *site) Configure(cfg *config.Broker) {
 	if o.GroupSync > 0 {
 		m.GroupSyncMs = types.Millis(o.GroupSync.Milliseconds())
 	}
+	if o.RetentionBytes > 0 {
+		m.RetentionBytes, cfg.LogRetentionCheckIntervalMs = o.RetentionBytes, 4000
+	}
 	cfg.Vault.MaxBytes = o.VaultBytes
 	cfg.Offsets.TopicPartitions, cfg.Offsets.TopicReplicationFactor = 1, int16(c.Options.Replicas)
 }

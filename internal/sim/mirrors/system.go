@@ -12,11 +12,13 @@ import (
 type System struct{}
 
 // Profiles lists the system's profiles.
-func (System) Profiles() []string { return slices.Sorted(maps.Keys(mirrorsProfiles)) }
+func (System) Profiles() []string {
+	return append(slices.Sorted(maps.Keys(mirrorsProfiles)), slices.Sorted(maps.Keys(standbyProfiles))...)
+}
 
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
-	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation()}, drillMutations(), adoptionMutations())
+	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation()}, drillMutations(), adoptionMutations(), standbyMutations())
 }
 
 // Build draws a run's options and plan and creates its world.
@@ -39,6 +41,9 @@ func (System) Build(s kernel.Spec) (*kernel.Simulation, error) {
 
 // Probes lists the rare branches that a long search of a profile must reach.
 func (System) Probes(profile string) []string {
+	if standbyProfiles[profile] != nil {
+		return append(kernel.CodeProbes(true), knownStandbyProbes...)
+	}
 	switch profile {
 	case "mirrors-drills":
 		return knownDrillProbes
@@ -52,6 +57,18 @@ func (System) Probes(profile string) []string {
 		return knownCrossingProbes
 	}
 	return nil
+}
+
+// knownStandbyProbes are the branches of the profiles with one standby, in which its past defects lay.
+var knownStandbyProbes = []string{
+	"broker says: event FAILED", "broker says: event GAP_ACCEPTED", "broker says: event LOG_RESET", "broker says: event REALIGNED", "broker says: event RECOVERED",
+	"broker says: log truncated during recovery", "broker says: partition can't be opened", "broker says: retention removed segments",
+	"broker says: the registration has expired; registering again", "broker says: transactions left open at the promotion were aborted",
+	"disk: crash before a create", "disk: crash before a mkdir", "disk: crash before a remove", "disk: crash before a rename", "disk: crash before a sync",
+	"disk: crash before a sync folder", "disk: crash before a truncate", "disk: crash before a write", "disk: full", "disk: power lost", "disk: process killed",
+	"end: mirror equals its source", "end: mirror stays FAILED, SOURCE_REWRITTEN", "end: mirror stays FAILED, TOPIC_ID_MISMATCH", "promotion",
+	"source: contradicts its batches", "source: look at a deposed leader", "source: unclean election", "source: unsynced tail lost",
+	"store: late transaction applied", "store: outcome unknown", "store: watch compacted", "store: watch lags",
 }
 
 // knownDrillProbes are those of drills.

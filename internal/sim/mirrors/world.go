@@ -39,13 +39,13 @@ type world struct {
 	healed   bool
 	healedAt time.Duration
 	verbs    map[string]int // that operators asked for, by name
-	paused   map[string]bool
+	late     lateResponses
 }
 
 func newMirrors(seed uint64, o *Options, m *mutation, s *kernel.Story) *world {
 	k := kernel.New(seed, s)
 	k.Buggify = o.Buggify
-	w := &world{k: k, o: o, mutation: m, pids: 1000, verbs: map[string]int{}}
+	w := &world{k: k, o: o, mutation: m, pids: 1000, verbs: map[string]int{}, late: lateResponses{}}
 	w.net = kernel.NewNetwork(k, &o.Messages)
 	w.check = newArbiter(w)
 	if o.Kafka {
@@ -71,7 +71,7 @@ func newMirrors(seed uint64, o *Options, m *mutation, s *kernel.Story) *world {
 }
 
 func (w *world) addKafka() {
-	w.kafka = kafkamodel.New(w.k, kafkamodel.Options{Partitions: w.o.Partitions, SlowReplica: w.o.SlowReplica, Zombie: w.o.Zombie, Compacted: w.o.Compacted})
+	w.kafka = kafkamodel.New(w.k, kafkamodel.Options{Partitions: w.o.Partitions, SlowReplica: w.o.SlowReplica, Zombie: w.o.Zombie, Compacted: w.o.Compacted, Transactions: w.o.KafkaTransactions})
 	w.fars = append(w.fars, kafkaFar{w: w, s: w.kafka})
 }
 
