@@ -33,7 +33,6 @@ func (s *Story) Add(at time.Duration, who, text string) {
 const Legend = `  time      virtual, minutes:seconds.milliseconds
   PLAN      what was ordered from outside: clients, operators, faults (with its number in the plan)
   source    the source cluster: elections, cuts, retention, its end as consumers see it
-  standby   the node: start, registration, image, what its partition does and is told
   broker N  a broker of the cluster: its own log, start and end
   operator  what an operator's request came to
   disk      crashes and injected errors
