@@ -87,8 +87,14 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	if err := flock(f); err != nil {
 		return nil, errors.Join(&fs.PathError{Op: "lock", Path: name, Err: err}, f.Close())
 	}
-	return f, nil
+	return heldLock{f}, nil
 }
+
+// heldLock unlocks before it closes. A child process that has not yet called exec shares the
+// descriptor, and would otherwise keep the lock.
+type heldLock struct{ file *os.File }
+
+func (l heldLock) Close() error { return errors.Join(unlock(l.file), l.file.Close()) }
 
 func (osFS) FreeBytes(dir string) (int64, error) { return freeBytes(dir) }
 

@@ -11,6 +11,7 @@ import (
 // preallocation, a full fsync for SyncData.
 
 func flock(*os.File) error                     { return nil }
+func unlock(*os.File) error                    { return nil }
 func syncData(f *os.File) error                { return f.Sync() }
 func preallocate(*os.File, int64, int64) error { return nil }
 func freeBytes(string) (int64, error)          { return math.MaxInt64, nil }

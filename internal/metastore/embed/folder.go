@@ -79,8 +79,11 @@ func acquire(dir string) (*folderLock, error) {
 	return &folderLock{file: f}, nil
 }
 
-// release lets other processes in. The file stays: removing it would let two of them hold a lock each.
-func (l *folderLock) release() error { return l.file.Close() }
+// release unlocks explicitly, because a starting child process may share the descriptor. The file
+// stays: removing it would let two processes hold a lock each.
+func (l *folderLock) release() error {
+	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
+}
 
 // claim writes the member's name into a new folder, or compares it.
 func claim(dir, name string) error {
