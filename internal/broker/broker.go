@@ -30,6 +30,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/history"
 	"tidemark/internal/journal"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
@@ -94,6 +95,7 @@ type Broker struct {
 	fresh    ids.Source               // of whatever the node names
 	services atomic.Pointer[services] // nil until they were started
 	vault    *vault.Vault
+	history  *history.Store   // nil in the simulator
 	events   *journal.Journal // nil until the mirrors are started
 	chores   *chores
 
@@ -181,6 +183,7 @@ func (b *Broker) start(ctx context.Context) error {
 		{"find the cluster", b.adoptCluster},
 		{"read the metadata", b.readImage},
 		{"open the vault", b.openVault},
+		{"open the history", b.openHistory},
 		{"open the partitions", b.openPartitions},
 		{"register", b.register},
 		{"set up inter-broker authentication", b.settleOwnLogIn},

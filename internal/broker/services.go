@@ -30,7 +30,7 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 		Config: b.cfg, LogLevel: telemetry.LevelOf(b.logger), IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
 	})
 	b.ids = admin.NewProducerIDs(b.session, b.fresh, b.logger)
-	b.partitions.Start(b.session, b.vault, b.fetchers)
+	b.partitions.Start(b.session, b.vault, b.history, b.fetchers)
 	image := b.Image()
 	b.dirs.Sweep(image)
 	b.dirs.RecordRestore(image)
@@ -53,6 +53,7 @@ func (b *Broker) startServices(ctx context.Context) error {
 	b.showAllCoordinators(s)
 	b.startChores()
 	b.startMonitors()
+	b.startHistory(s.mirrors)
 	b.registerMetrics()
 	b.gate.release(b.newHandler(handovers))
 	return ctx.Err()

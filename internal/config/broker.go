@@ -213,6 +213,10 @@ type Mirror struct {
 	VerifyIntervalMs    types.Millis // -1: only on command
 	VerifyBytesPerSec   int64        // -1: no bound
 	WatchSourceMs       types.Millis // -1: the old source isn't watched after a failover
+	HistoryMs           types.Millis // 0: no history
+	HistoryTopics       []string     // PATTERN=MS
+	HistoryIntervalMs   types.Millis
+	HistoryMaxBytes     int64 // -1: only the free space limits it
 }
 
 // Vault bounds what cuts leave behind (DESIGN §7, R29).

@@ -105,6 +105,9 @@ func (b *Broker) relations(fault func(name, allowed string)) []error {
 		fault("mirror.retry.backoff.ms", "at most mirror.retry.backoff.max.ms")
 	}
 	b.checkRoute(fault)
+	if _, err := b.Mirror.HistoryWindow(); err != nil {
+		fault("mirror.history.topics", "a list of TOPIC=MILLISECONDS")
+	}
 	return nil
 }
 

@@ -158,7 +158,7 @@ type route struct {
 }
 
 func (s *Server) routes() []route {
-	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.browseRoutes(), []route{
+	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.historyRoutes(), s.browseRoutes(), []route{
 		{"GET", "/healthz", s.health},
 		{"GET", "/readyz", s.ready},
 		{"GET", "/insyncz", s.inSync},

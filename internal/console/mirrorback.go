@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/restore"
 )
 
 // Changes are the verbs that change sides.
@@ -24,6 +25,7 @@ type Changes interface {
 	// Returns is the service that returns topics to Apache Kafka.
 	Returns() *kafkareturn.Service
 	Arrivals() *arrivals.Service
+	Restores() *restore.Service
 }
 
 // Done is what a verb did, in words.

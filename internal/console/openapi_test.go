@@ -166,7 +166,8 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("GroupPast", mirror.GroupPast{})
 	f("PreviewRequest", mirror.PreviewRequest{})
 	f("SwitchoverRequest", mirror.SwitchoverRequest{})
-	for _, v := range returnSchemas {
+	f("MirrorHistory", status.History{})
+	for _, v := range slices.Concat(returnSchemas, historySchemas) {
 		f(reflect.TypeOf(v).Name(), v)
 	}
 	f("TopicsRequest", TopicsRequest{})

@@ -83,6 +83,9 @@ const deletedFolderSuffix = "-delete"
 // <topic>-<partition>.<32 hex digits>-delete, as Kafka does, so that the name is
 // free at once. RemoveDeleted removes it after file.delete.delay.ms.
 func (l *Log) Delete() (renamed string, err error) {
+	if !l.closed {
+		l.archive(len(l.segs))
+	}
 	l.CloseUnclean()
 	var id [16]byte
 	if fill := l.o.Random; fill != nil {

@@ -271,6 +271,11 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 		c.discard()
 		return c.counters, err
 	}
+	replaced := first
+	for _, g := range c.groups {
+		replaced += len(g.old)
+	}
+	l.archive(replaced)
 	// What is compacted must be covered by a recovery point on disk: recovery
 	// takes gaps above it for lost data. And the disk must say how far compaction has
 	// come before anything goes: a cut below asks for it (ADR 27). A crash in between

@@ -153,7 +153,7 @@ func (l *Log) planRanges(plan *cutPlan) error {
 		}
 		plan.bytes += s.size - pos
 		plan.ranges = append(plan.ranges, RemovedRange{
-			Path: s.path(logSuffix), File: f, BaseOffset: s.base, From: from, To: s.next, Pos: pos, Len: s.size - pos, Whole: i > 0 || plan.all,
+			Path: s.path(logSuffix), File: f, BaseOffset: s.base, From: from, To: s.next, Pos: pos, Len: s.size - pos, Whole: (i > 0 || plan.all) && s.limit == 0,
 		})
 	}
 	return nil
@@ -276,7 +276,7 @@ func (l *Log) dropTail(plan cutPlan, history *epoch.History) (gone []*segment, e
 	l.size -= s.size - cut.size
 	s.size, s.next, s.maxTs, s.maxTsLast, s.firstTs = cut.size, cut.next, cut.maxTs, cut.maxTsLast, cut.firstTs
 	s.entries, s.stamps, s.unindexed, s.aborted = cut.entries, cut.stamps, cut.unindexed, cut.aborted
-	s.sealed, s.indexCount, s.timeCount = false, 0, 0
+	s.sealed, s.indexCount, s.timeCount, s.limit = false, 0, 0, 0
 	l.marks.end = plan.at
 	l.marks.high = min(l.marks.high, plan.at)
 	l.producers, l.history = plan.state, history

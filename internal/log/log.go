@@ -24,6 +24,8 @@ type Log struct {
 	cfg Config
 	log *slog.Logger
 
+	archiver Archiver // may be nil
+
 	// leads is set by AssignEpoch and cleared by what only followers do: a
 	// leader's own last history entry survives a log start at the log end.
 	leads bool
@@ -100,7 +102,7 @@ func (l *Log) View() View {
 func (l *Log) viewLocked() View {
 	v := View{
 		LogStart: l.marks.start, LogEnd: l.marks.end, HighWatermark: l.marks.high, LastStable: l.marks.stable,
-		RecoveryPoint: l.marks.recovery, History: l.history, Size: l.size, Segments: len(l.segs), Offline: l.offline,
+		RecoveryPoint: l.marks.recovery, History: l.history, Size: l.size, Segments: len(l.segs), Offline: l.offline, Cleaned: l.cleaned,
 		LastEpoch: types.NoLeaderEpoch,
 	}
 	if v.LogEnd > v.LogStart {

@@ -33,6 +33,7 @@ func (l *Log) RaiseLogStart(o types.Offset, vouched bool, c CutReason) (CutResul
 		}
 		res.KeptID = id
 	}
+	l.reportDeletion(o)
 	if err := l.raise(o); err != nil {
 		return res, err
 	}

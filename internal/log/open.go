@@ -242,6 +242,7 @@ func (p *opening) loadSegments(names []string) error {
 		}
 	}
 	slices.SortFunc(l.segs, func(a, b *segment) int { return cmpInt(int64(a.base), int64(b.base)) })
+	l.markRestoredEnd(names)
 	for _, name := range names {
 		base, suffix, ok := parseFileName(name)
 		if ok && (suffix == indexSuffix || suffix == timeSuffix || suffix == txnSuffix) && !bases[base] {

@@ -114,7 +114,7 @@ func (p *opening) scan(s *segment, f vfs.File, size int64) (reason, err error) {
 	var raw []byte
 	w := walk(f, 0, size)
 	defer w.done()
-	for w.next() {
+	for w.next() && !s.excludes(w.h.LastOffset()) {
 		p.leaveDeleted(s, &w.h)
 		if err := p.plausible(s, &w.h); err != nil {
 			return err, nil
@@ -266,6 +266,9 @@ func (p *opening) loadSealed(s *segment, next types.Offset) error {
 		return err
 	}
 	if ok {
+		if err := s.findLimit(); err != nil {
+			return err
+		}
 		s.aborted, err = loadAborted(p.l.fs, s.path(txnSuffix), next)
 		var corrupt *CorruptError
 		if !errors.As(err, &corrupt) {
@@ -303,7 +306,7 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	s.forget()
 	w := walk(f, 0, size)
 	defer w.done()
-	for w.next() {
+	for w.next() && !s.excludes(w.h.LastOffset()) {
 		s.noteBatch(&w.h, w.at, l.cfg.IndexIntervalBytes)
 	}
 	if isReadError(w.err) {
@@ -332,7 +335,9 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	}
 	s.seal()
 	p.r.IndexesRebuilt++
-	p.l.log.Warn("indexes rebuilt", "partition", l.o.TopicPartition.String(), "segment", int64(s.base))
+	if s.limit == 0 {
+		p.l.log.Warn("indexes rebuilt", "partition", l.o.TopicPartition.String(), "segment", int64(s.base))
+	}
 	return l.writeAborted(s)
 }
 

@@ -120,6 +120,7 @@ func (l *Log) FinishRefetch(r *Refetch) error {
 			return err
 		}
 	}
+	l.archive(slices.IndexFunc(l.segs, func(s *segment) bool { return s.base >= r.End }))
 	// The copy is uncompacted. The checkpoints also keep the old log start until the swap is durable.
 	l.reachesCleaned(0, max(l.cleaned, l.evidence))
 	if err := l.writeCheckpoints(); err != nil {

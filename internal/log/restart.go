@@ -23,6 +23,9 @@ func (l *Log) Restart(at types.Offset, c CutReason) (CutResult, error) {
 	if err := l.usable(); err != nil {
 		return CutResult{}, err
 	}
+	if at > l.marks.end {
+		l.reportDeletion(at)
+	}
 	plan := cutPlan{at: l.segs[0].base, all: true}
 	if err := l.planRanges(&plan); err != nil {
 		return CutResult{}, l.fail("read for a restart", err)
@@ -122,6 +125,7 @@ func withoutDeleted(ranges []RemovedRange, start types.Offset) []RemovedRange {
 
 // empty makes the log an empty one at the offset, in memory.
 func (l *Log) empty(at types.Offset, history *epoch.History, producers *txn.State) (s *segment, gone []*segment) {
+	l.archive(len(l.segs))
 	l.untouched = false
 	s = newSegment(l.fs, l.dir, at)
 	s.created = l.now()

@@ -102,6 +102,7 @@ func (l *Log) removeHead(n int, start types.Offset) error {
 			return err
 		}
 	}
+	l.archive(n)
 	l.mu.Lock()
 	gone := l.segs[:n:n]
 	l.segs = append([]*segment(nil), l.segs[n:]...)

@@ -51,6 +51,8 @@ type segment struct {
 	stale    []vfs.File // data handles replaced while readers may have used them
 	// shared: a fork has linked the data file, or is about to (own.go).
 	shared bool
+	// limit is the offset at which a restored log leaves the file, or 0 (pastfork.go).
+	limit types.Offset
 }
 
 func newSegment(fsys vfs.FS, dir string, base types.Offset) *segment {

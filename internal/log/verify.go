@@ -79,7 +79,11 @@ func VerifyDir(fsys vfs.FS, dir string) (Report, error) {
 	}
 	slices.Sort(bases)
 	for i, base := range bases {
-		if err := v.segment(base, i == len(bases)-1); err != nil {
+		limit := types.NoOffset
+		if i+1 < len(bases) && slices.Contains(names, FileName(bases[i+1], restoredSuffix)) {
+			limit = bases[i+1]
+		}
+		if err := v.segment(base, limit, i == len(bases)-1); err != nil {
 			return v.r, err
 		}
 	}
@@ -110,8 +114,8 @@ func (v *verifier) corrupt(name string, pos int64, format string, args ...any) {
 	v.problem(&CorruptError{File: join(v.dir, name), Pos: types.Position(pos), Reason: fmt.Sprintf(format, args...)})
 }
 
-// segment walks one segment's data and then its indexes.
-func (v *verifier) segment(base types.Offset, last bool) error {
+// segment verifies one segment's data, up to limit unless that is NoOffset, and then its indexes.
+func (v *verifier) segment(base, limit types.Offset, last bool) error {
 	name := FileName(base, logSuffix)
 	f, err := v.fs.Open(join(v.dir, name))
 	if err != nil {
@@ -121,6 +125,11 @@ func (v *verifier) segment(base types.Offset, last bool) error {
 	size, err := f.Size()
 	if err != nil {
 		return err
+	}
+	if limit != types.NoOffset {
+		if _, at, ok, _ := find(f, 0, size, limit); ok { // the walk below reports damage
+			size = at
+		}
 	}
 	s := SegmentReport{Base: base, Next: base, MaxTimestamp: types.NoTimestamp}
 	v.marks = v.marks[:0]

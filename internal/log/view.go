@@ -21,7 +21,8 @@ type View struct {
 	History       *epoch.History // immutable; Clone before changing
 	Size          int64          // bytes of all segments
 	Segments      int
-	Offline       error // not nil: the log takes no more writes
+	Cleaned       types.Offset // where the last compaction stopped
+	Offline       error        // not nil: the log takes no more writes
 }
 
 // ReadLimit bounds a Read.

@@ -34,7 +34,8 @@ type question struct {
 	resource        acl.ResourceType
 	name            string
 	any             bool   // on at least one resource of the type
-	original        string // what a drill's resource is a copy of
+	original        string // what the resource is a copy of
+	namespace       string // see originalOf
 }
 
 const (
@@ -54,7 +55,7 @@ func NewAccess(rules acl.Rules) *Access {
 func (a *Access) allows(image *meta.Image, q question) bool {
 	acls := image.ACLs()
 	at := acls.Revision()
-	q.original = drillOriginal(image, q.name)
+	q.original, q.namespace = originalOf(image, q.resource, q.name)
 	keeps := len(q.principal)+len(q.host)+len(q.name) <= questionBytesMax
 	if keeps {
 		a.mu.RLock()
@@ -82,9 +83,21 @@ func (a *Access) decide(acls meta.ACLs, q question) bool {
 		return a.rules.MayOnAny(acls, who, q.op, q.resource)
 	}
 	if q.original != "" {
-		return a.rules.MayOnCopy(acls, who, q.op, q.resource, q.name, q.original, mirror.DrillPrefix)
+		return a.rules.MayOnCopy(acls, who, q.op, q.resource, q.name, q.original, q.namespace)
 	}
 	return a.rules.May(acls, who, q.op, q.resource, q.name)
+}
+
+// originalOf returns the resource that name is a copy of, if any, and how an ACL's pattern must
+// start to grant access to the copy. The operator chooses a restore's prefix, which existing ACLs
+// may match by chance, so only the whole name counts there.
+func originalOf(image *meta.Image, resource acl.ResourceType, name string) (original, namespace string) {
+	if t, ok := image.TopicByName(name); ok && resource == acl.Topic && t.Record.Drill != nil {
+		if d, ok := image.Drill(t.Record.Drill.Name); ok && d.Record.IsRestore() {
+			return strings.TrimPrefix(name, d.Record.Prefix), name
+		}
+	}
+	return drillOriginal(image, name), mirror.DrillPrefix
 }
 
 // drillOriginal returns a name without the prefix of an existing drill; empty for any other name.

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/broker/mirror/switchover"
 )
@@ -113,3 +114,6 @@ func (m *Mirrors) Returns() *kafkareturn.Service { return m.returns }
 
 // Arrivals reports which clients have moved here.
 func (m *Mirrors) Arrivals() *arrivals.Service { return m.arrivals }
+
+// Restores reads the history and restores from it.
+func (m *Mirrors) Restores() *restore.Service { return m.restores }

@@ -21,6 +21,7 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 	if link := m.linkOf(name); link != nil {
 		check.Items = append(check.Items, routeChecker{m.routes, m.peers}.notes(ctx, link)...)
 	}
+	check.Items = append(check.Items, m.restores.Notes(ctx, name)...)
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/broker/mirror/verify"
@@ -34,6 +35,7 @@ type Mirrors struct {
 	switchovers *switchover.Service
 	drills      *drill.Service
 	arrivals    *arrivals.Service
+	restores    *restore.Service
 	returns     *kafkareturn.Service
 	producers   *adopter.Service
 	routes      *route.Service

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/broker/mirror/verify"
@@ -34,6 +35,9 @@ func assemble(env *host.Env) *Mirrors {
 		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain, Routes: m.routes, WriteAbortMarker: env.WriteAbortMarker,
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
+	m.restores = restore.New(restore.Deps{
+		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,
+	})
 	m.producers = m.newProducers()
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes)
 	registerRouteChecks(env, peers, m.routes)

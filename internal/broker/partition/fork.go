@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
@@ -26,6 +27,11 @@ func (set *Set) Fork(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize
 	if !ok {
 		return mirror.ForkSize{}, errors.New("this broker doesn't hold the partition")
 	}
+	return set.forkOnceIn(ctx, p.dir, r, func() (mirror.ForkSize, error) { return p.fork(ctx, r) })
+}
+
+// forkOnceIn calls create for the first request for a fork, and returns its outcome to all.
+func (set *Set) forkOnceIn(ctx context.Context, dir *logdir.Dir, r mirror.ForkRequest, create func() (mirror.ForkSize, error)) (mirror.ForkSize, error) {
 	// An image that doesn't know the drill yet can't tell it from one that is over.
 	if err := set.session.Await(ctx, r.Begun); err != nil {
 		return mirror.ForkSize{}, err
@@ -37,19 +43,19 @@ func (set *Set) Fork(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize
 		return mirror.ForkSize{}, fmt.Errorf("topic %s exists", r.Name.Topic)
 	}
 	// A deleted topic of that name may have its folder and its marks still.
-	if err := set.passed(ctx, p, r.Name); err != nil {
+	if err := set.passed(ctx, r.Name); err != nil {
 		return mirror.ForkSize{}, err
 	}
-	making, first, err := p.dir.ClaimFork(r.As, r.Name, r.Run)
+	making, first, err := dir.ClaimFork(r.As, r.Name, r.Run)
 	switch {
 	case err != nil:
 		return mirror.ForkSize{}, err
 	case first:
-		size, err := set.makeFork(ctx, p, r)
+		size, err := set.makeFork(dir, r, create)
 		making.Linked, making.Copied, making.Err = size.Linked, size.Copied, err
 		close(making.Done)
 	default:
-		if _, err := p.shard.wait(ctx, clock.Forever, making.Done); err != nil {
+		if _, err := set.shardOf(r.Name).wait(ctx, clock.Forever, making.Done); err != nil {
 			return mirror.ForkSize{}, err
 		}
 	}
@@ -57,23 +63,23 @@ func (set *Set) Fork(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize
 }
 
 // makeFork makes a fork that the caller has claimed, or removes what it made of it.
-func (set *Set) makeFork(ctx context.Context, p *Partition, r mirror.ForkRequest) (mirror.ForkSize, error) {
+func (set *Set) makeFork(dir *logdir.Dir, r mirror.ForkRequest, create func() (mirror.ForkSize, error)) (mirror.ForkSize, error) {
 	// Gone before the claim, it may be that its forks are forgotten (ended).
 	if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
-		p.dir.CancelFork(r.As)
+		dir.CancelFork(r.As)
 		return mirror.ForkSize{}, fmt.Errorf("drill %s has since been canceled", r.Run.Name)
 	}
-	size, err := p.fork(ctx, r)
+	size, err := create()
 	if err == nil {
 		// In this order: either the image tells now that the drill is over, or whoever
 		// shows a later one finds a fork that is made.
-		p.dir.FinishFork(r.As)
+		dir.FinishFork(r.As)
 		if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
 			err = fmt.Errorf("drill %s has since been canceled", r.Run.Name)
 		}
 	}
 	if err != nil {
-		set.dirs.DropFork(p.dir, r.As)
+		set.dirs.DropFork(dir, r.As)
 	}
 	return size, forkFault(err)
 }
@@ -92,9 +98,9 @@ func forkFault(err error) error {
 }
 
 // passed returns once what was queued for a name's partition has run.
-func (set *Set) passed(ctx context.Context, on *Partition, tp types.TopicPartition) error {
+func (set *Set) passed(ctx context.Context, tp types.TopicPartition) error {
 	s, done := set.shardOf(tp), make(chan struct{})
-	if err := s.send(ctx, event{p: on, f: func() { close(done) }}); err != nil {
+	if err := s.send(ctx, event{f: func() { close(done) }}); err != nil {
 		return err
 	}
 	_, err := s.wait(ctx, clock.Forever, done)
@@ -117,11 +123,15 @@ func (p *Partition) fork(ctx context.Context, r mirror.ForkRequest) (mirror.Fork
 	}
 }
 
-func (p *Partition) forkOnce(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize, error) {
-	f := log.Fork{
-		Dir: p.dir.ForkPath(r.As), TopicID: r.As.Topic, Start: r.Start,
+func logFork(dir *logdir.Dir, r mirror.ForkRequest) log.Fork {
+	return log.Fork{
+		Dir: dir.ForkPath(r.As), TopicID: r.As.Topic, Start: r.Start,
 		Timelines: timeline.Checkpoint{List: timeline.FreshRoot(r.TimelineID), LeaderEpoch: r.Epoch}.Format(),
 	}
+}
+
+func (p *Partition) forkOnce(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize, error) {
+	f := logFork(p.dir, r)
 	var job *log.ForkJob
 	err := p.Do(ctx, func(*Owned) error {
 		if err := p.mayFork(r); err != nil {

@@ -148,6 +148,9 @@ func (p *Partition) delete() string {
 	}
 	p.dir.Checkpoints.Detach(p.tp)
 	folder, err := p.log.Delete()
+	if p.history != nil {
+		p.history.Detach()
+	}
 	if err != nil {
 		p.env.logger.Error("directory of a deleted partition was not removed", "partition", p.tp.String(), "err", err)
 		if vfs.IsDiskFault(err) {

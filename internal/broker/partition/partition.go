@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/history"
 	"tidemark/internal/log"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/wire"
@@ -31,10 +32,11 @@ type environment struct {
 	logger    *slog.Logger
 	metrics   *telemetry.Metrics
 	fresh     ids.Source
-	keeper    log.Keeper // the vault; nil drops what cuts remove (tests only)
-	oneDisk   bool       // the node has one log dir
-	flushAcks bool       // log.flush.acks
-	rules     Rules      // switched off by the simulator alone
+	keeper    log.Keeper     // the vault; nil drops what cuts remove (tests only)
+	history   *history.Store // nil in the simulator
+	oneDisk   bool           // the node has one log dir
+	flushAcks bool           // log.flush.acks
+	rules     Rules          // switched off by the simulator alone
 	firstCut  *timeline.Rules
 	// ticks is a clock in milliseconds that no step of the wall clock moves:
 	// who is in sync is judged by it (KAFKA-20609).
@@ -101,7 +103,8 @@ type Partition struct {
 
 	dir        *logdir.Dir
 	log        *log.Log
-	showAgain  func() // what the image said last of a partition whose log waits for room to be opened
+	history    *history.Replica // nil unless the partition is or was mirrored
+	showAgain  func()           // what the image said last of a partition whose log waits for room to be opened
 	topic      config.Topic
 	record     *meta.PartitionRecord
 	revision   meta.Revision

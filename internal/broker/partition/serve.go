@@ -30,6 +30,7 @@ func (p *Partition) shown(rec *meta.PartitionRecord, rev meta.Revision, topic co
 		p.setChoreFlags()
 	}
 	p.noteSourceConfig()
+	p.attachHistory()
 	if changed {
 		p.abandon(errNotLeader(fmt.Sprintf("%s has a new leader epoch", p.tp)))
 		p.assigned = -1
@@ -183,6 +184,9 @@ func (p *Partition) refresh() {
 	}
 	if hw := p.highWatermark(v); hw > v.HighWatermark {
 		v = p.log.SetHighWatermark(hw)
+	}
+	if p.history != nil {
+		p.history.Observe(v)
 	}
 	republished := p.publish()
 	p.asks.Store(p.attention())

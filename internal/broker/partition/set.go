@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/history"
 	"tidemark/internal/log"
 	"tidemark/internal/telemetry"
 )
@@ -72,13 +73,14 @@ func NewSet(o Options) *Set {
 }
 
 // Start starts the shards and begins to open the partitions of the session's image; Settle waits for them.
-// Truncated records go to vault, and followers fetch through fetching. Pass later images to Apply.
-func (set *Set) Start(session *metadata.Session, vault log.Keeper, fetching Fetching) {
+// Truncated records go to vault and removed segments to past, which may be nil. Followers fetch
+// through fetching. Pass later images to Apply.
+func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history.Store, fetching Fetching) {
 	set.session = session
 	env := set.env
 	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
 	env.image = session.Image
-	env.keeper, env.fetching = vault, fetching
+	env.keeper, env.history, env.fetching = vault, past, fetching
 	env.repairs = repair.NewQueue(env.ctx, func(f func()) { clock.Go(env.ctx, env.background, f) })
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
 		env.keeper = wrap(vault)

@@ -36,6 +36,8 @@ type MirrorCmd struct {
 	AcceptRemovals mirrorAcceptRemovalsCmd `cmd:"" name:"accept-removals" help:"Copy removals that were held because the source appeared to have lost its state."`
 
 	Drill     mirrorDrillCmd     `cmd:"" help:"Rehearse a failover on a disposable, writable fork."`
+	History   mirrorHistoryCmd   `cmd:"" help:"List destructive changes at the source, and how far back a restore can go."`
+	Restore   mirrorRestoreCmd   `cmd:"" help:"Restore topics, group offsets or ACLs as they were at an earlier time."`
 	Reopen    mirrorReopenCmd    `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
 	Failover  mirrorFailoverCmd  `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
 	Status    mirrorStatusCmd    `cmd:"" help:"Show each partition's state and lag."`

@@ -84,8 +84,19 @@ func IsAbandoned(image *meta.Image, r *meta.DrillRecord) bool {
 	return r.State == meta.DrillMaking && !(ok && epoch == r.BrokerEpoch)
 }
 
-// TidyDrills is the controller's part: it drops drills whose makers are gone, and
-// deletes what belongs to dropped ones; their records go when nothing else is left.
+// isEmptyRestore reports whether every topic of a restore has been deleted.
+func isEmptyRestore(image *meta.Image, r *meta.DrillRecord) bool {
+	if !r.IsRestore() || r.State != meta.DrillReady {
+		return false
+	}
+	for range image.DrillTopics(r.Mark()) {
+		return false
+	}
+	return true
+}
+
+// TidyDrills drops abandoned drills and empty restores, and deletes the topics and then the
+// records of dropped ones.
 // No two plans depend on each other; those that are due afterwards come from a later image.
 func TidyDrills(image *meta.Image, me Me, limits Limits) []meta.Plan {
 	var plans []meta.Plan
@@ -93,7 +104,7 @@ func TidyDrills(image *meta.Image, me Me, limits Limits) []meta.Plan {
 		if d.Fault != nil {
 			continue
 		}
-		if IsAbandoned(image, d.Record) {
+		if IsAbandoned(image, d.Record) || isEmptyRestore(image, d.Record) {
 			if plan, ok, err := DropDrill(image, d, me); ok && err == nil {
 				plans = append(plans, plan)
 			}

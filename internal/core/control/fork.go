@@ -27,7 +27,7 @@ func WriteForks(image *meta.Image, run meta.DrillMark, topics []ForkedTopic, me 
 	keys := image.Keys()
 	var plans []meta.Plan
 	for _, t := range topics {
-		if err := t.check(image); err != nil {
+		if err := t.check(image, d.Record.IsRestore()); err != nil {
 			return nil, err
 		}
 		record := meta.TopicRecord{ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions)), Configs: t.Configs, Drill: &run}
@@ -99,7 +99,8 @@ func FinishDrill(image *meta.Image, run meta.DrillMark, topics []ForkedTopic, me
 	return checked(plan), nil
 }
 
-func (t ForkedTopic) check(image *meta.Image) error {
+// check validates the topic. A restore may start from one replica, which the others copy.
+func (t ForkedTopic) check(image *meta.Image, restore bool) error {
 	if err := ValidTopicName(t.Name); err != nil {
 		return err
 	}
@@ -115,7 +116,7 @@ func (t ForkedTopic) check(image *meta.Image) error {
 		// it, in an epoch above all of its records'.
 		assert.That(p.Writable && p.Mirror == nil && len(p.Timelines) == 1 && p.InISR(p.Leader) && len(p.Promotions) > 0 &&
 			p.LeaderEpoch == p.Promotions[0].PromotedEpoch, "I-311: fork %s-%d begins as %+v", t.Name, n, p)
-		if len(p.ISR) < p.MinISRNow() {
+		if len(p.ISR) < p.MinISRNow() && !restore {
 			return fmt.Errorf("%w: %s-%d has %d of %d in-sync replicas", ErrInvalidReplication, t.Name, n, len(p.ISR), p.MinISRNow())
 		}
 	}

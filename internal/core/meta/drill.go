@@ -41,7 +41,13 @@ type DrillRecord struct {
 	Broker      types.BrokerID    `json:"broker"`
 	BrokerEpoch types.BrokerEpoch `json:"brokerEpoch"`
 	At          types.Millis      `json:"at"` // when it began
+	// Prefix and RestoredTo are set if the topics are a restore from the history, not a drill.
+	Prefix     string       `json:"prefix,omitempty" level:"6"`
+	RestoredTo types.Millis `json:"restoredTo,omitempty" level:"6"`
 }
+
+// IsRestore reports whether the topics were restored from the history.
+func (r *DrillRecord) IsRestore() bool { return r.Prefix != "" }
 
 // DrillMark says of which drill's run a topic is a part.
 type DrillMark struct {

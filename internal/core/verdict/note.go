@@ -30,6 +30,8 @@ const (
 	Features    Area = "features"
 	// Routing is checked only where it is configured.
 	Routing Area = "routing"
+	// History is checked unless it is turned off.
+	History Area = "history"
 )
 
 // Kind says what a note means for completeness. Notes without one concern readiness only.

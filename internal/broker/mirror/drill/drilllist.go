@@ -27,6 +27,9 @@ func drillsOf(image *meta.Image) []status.Drill {
 	list := []status.Drill{}
 	place := map[string]int{}
 	for e := range image.Drills() {
+		if e.Record.IsRestore() {
+			continue
+		}
 		d := status.Drill{Drill: e.ID, Mirror: e.Record.Mirror, At: e.Record.At, State: e.Record.State, Topics: []string{}}
 		for t := range image.DrillTopics(e.Record.Mark()) {
 			d.Topics = append(d.Topics, t.Record.Name)

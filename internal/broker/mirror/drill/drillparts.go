@@ -233,7 +233,7 @@ func (svc *Service) offsetsHere(ctx context.Context, p peer.Request) []peer.Outc
 		list := make([]coordinator.OffsetAndMeta, 0, len(p.Drill.Offsets[name]))
 		ends := map[types.TopicPartition]types.Offset{}
 		for _, o := range p.Drill.Offsets[name] {
-			list = append(list, coordinator.OffsetAndMeta{TopicPartition: o.TopicPartition, Offset: o.Offset, LeaderEpoch: types.NoLeaderEpoch})
+			list = append(list, coordinator.OffsetAndMeta{TopicPartition: o.TopicPartition, Offset: o.Offset, LeaderEpoch: types.NoLeaderEpoch, Metadata: o.Metadata})
 			ends[o.TopicPartition] = o.Offset // at or below the fork's end, which no cut takes back
 		}
 		res, err := svc.env.Groups.SyncOffsetsWithin(ctx, name, list, ends)

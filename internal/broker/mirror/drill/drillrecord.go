@@ -69,8 +69,12 @@ func drillRefusal(err error) error {
 
 // begin writes the drill's record.
 func (d *drill) begin(ctx context.Context) error {
+	return d.reserve(ctx, meta.DrillRecord{Name: d.run.Name, Run: d.run.Run, Mirror: d.mirror, At: d.report.At})
+}
+
+func (d *drill) reserve(ctx context.Context, record meta.DrillRecord) error {
 	n := d.svc.env.Node
-	plan, err := control.BeginDrill(n.Image(), meta.DrillRecord{Name: d.run.Name, Run: d.run.Run, Mirror: d.mirror, At: d.report.At}, n.Me())
+	plan, err := control.BeginDrill(n.Image(), record, n.Me())
 	if err != nil {
 		return drillRefusal(err)
 	}
@@ -87,11 +91,15 @@ func (d *drill) begin(ctx context.Context) error {
 
 // commit writes the fork's topics, which nobody sees, and then shows them.
 func (d *drill) commit(ctx context.Context) error {
-	n := d.svc.env.Node
 	topics, err := d.forked()
 	if err != nil {
 		return err
 	}
+	return d.publish(ctx, topics)
+}
+
+func (d *drill) publish(ctx context.Context, topics []control.ForkedTopic) error {
+	n := d.svc.env.Node
 	plans, err := control.WriteForks(n.Image(), d.run, topics, n.Me(), n.Limits())
 	if err != nil {
 		return drillRefusal(err)

@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/history"
 	"tidemark/internal/source"
 )
 
@@ -20,6 +22,7 @@ type groupRound struct {
 	// final is a switchover's last round, which waits for offsets in open transactions.
 	final bool
 
+	idle                                       map[string]bool // groups without members
 	visible                                    int
 	filtered, share, streams, denied, withheld []string
 	faults                                     []error
@@ -30,7 +33,7 @@ const faultsShown = 5
 
 // sync runs one round and reports whether any broker listed its groups.
 func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error) {
-	r := &groupRound{Syncer: g, number: g.rounds.Add(1), final: final}
+	r := &groupRound{Syncer: g, number: g.rounds.Add(1), final: final, idle: map[string]bool{}}
 	listed, err := g.link.Client.Groups(ctx)
 	if err != nil && len(listed) == 0 {
 		return false, err
@@ -38,6 +41,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	names := r.selectGroups(listed)
 	if r.fail(err); err == nil {
 		g.forgetOthers(names)
+		g.link.Past.KeepGroups(g.link.Name, names)
 	}
 	g.beginRound()
 	for chunk := range slices.Chunk(names, groupsPerRound) {
@@ -80,7 +84,7 @@ func (r *groupRound) selectGroups(listed []source.GroupListing) (names []string)
 		case kind == "streams":
 			r.streams = append(r.streams, l.ID)
 		}
-		names = append(names, l.ID)
+		names, r.idle[l.ID] = append(names, l.ID), l.State == "Empty" || l.State == ""
 		r.note(l.ID, func(s *syncedGroup) { s.kind = kind })
 	}
 	return names
@@ -104,6 +108,7 @@ func (r *groupRound) copyGroups(ctx context.Context, names []string) error {
 			changed[name] = at.Offsets
 		}
 	}
+	r.record(names, fetched)
 	if err := r.withholdForeign(ctx, changed); err != nil {
 		return err
 	}
@@ -113,6 +118,24 @@ func (r *groupRound) copyGroups(ctx context.Context, names []string) error {
 		}
 	}
 	return nil
+}
+
+// record gives the history the offsets that were read.
+func (r *groupRound) record(names []string, fetched map[string]source.GroupOffsets) {
+	if !r.link.Past.IsOn(r.link.Name) {
+		return
+	}
+	for _, name := range names {
+		if at := fetched[name]; at.Err == nil {
+			r.link.Past.SeeGroup(r.link.Name, name, r.idle[name], func(yield func(types.TopicPartition, history.Offset) bool) {
+				for tp, o := range at.Offsets {
+					if !yield(tp, history.Offset{Offset: o.Offset, Metadata: o.Metadata, HasEpoch: o.Epoch >= 0}) {
+						return
+					}
+				}
+			})
+		}
+	}
 }
 
 func (r *groupRound) report() []verdict.Note {

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/history"
 	"tidemark/internal/log"
 	"tidemark/internal/source"
 	"tidemark/internal/telemetry"
@@ -115,6 +116,9 @@ type Options struct {
 	Archive    Archive
 	GroupTable GroupTable
 	Clients    Clients
+	// Past is the node's history, and ForkPast creates a fork from it. The simulator has neither.
+	Past     *history.Store
+	ForkPast func(context.Context, *history.Past, ForkRequest) error
 	// WriteAbortMarker appends to a partition that this node leads.
 	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
 	// Version is told to sources as the client's software version.

@@ -102,6 +102,7 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 		syncer.noteUnlisted(host.SyncACLs, verdict.ACLs, "ACLs", err)
 		return "", err
 	}
+	syncer.recordACLs(listed)
 	image := syncer.link.Node.Image()
 	d := syncer.compareACLs(image, f, listed)
 	keep, err := syncer.hold(ctx, aclRemovals, syncer.aclListing(image, listed))
@@ -175,6 +176,17 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 func bindingOf(a source.ACL) acl.Binding {
 	return acl.Binding{Resource: acl.ResourceType(a.Resource), Pattern: acl.PatternType(a.Pattern), Name: a.Name,
 		Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.Permission)}
+}
+
+// recordACLs gives the history all of the source's ACLs, also those that are not copied.
+func (syncer *Syncer) recordACLs(listed []source.ACL) {
+	var bindings []acl.Binding
+	for _, a := range listed {
+		if b := bindingOf(a); b.Validate() == nil {
+			bindings = append(bindings, b)
+		}
+	}
+	syncer.link.Past.SeeACLs(syncer.link.Name, bindings)
 }
 
 // aclName avoids double quotes, which a list of names would escape.

@@ -54,7 +54,8 @@ type ForkPoint struct {
 // DrillOffset is a committed offset of the fork.
 type DrillOffset struct {
 	types.TopicPartition
-	Offset types.Offset `json:"offset"`
+	Offset   types.Offset `json:"offset"`
+	Metadata string       `json:"metadata,omitempty"`
 }
 
 // DrillAnswer is what a broker says of one partition, or of one group.

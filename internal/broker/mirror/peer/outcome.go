@@ -49,6 +49,8 @@ type Outcome struct {
 	Arrivals json.RawMessage `json:"arrivals,omitempty"`
 	// Return is the result of an operation of package kafkareturn.
 	Return json.RawMessage `json:"return,omitempty"`
+	// Restore is the result of an operation of package restore.
+	Restore json.RawMessage `json:"restore,omitempty"`
 }
 
 // Sentence is the refusal in words.

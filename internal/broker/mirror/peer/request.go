@@ -67,6 +67,8 @@ type Request struct {
 	Producer *adoption.Producer `json:"producer,omitempty"`
 	// Return is the body of an operation of package kafkareturn.
 	Return json.RawMessage `json:"return,omitempty"`
+	// Restore is the body of an operation of package restore.
+	Restore json.RawMessage `json:"restore,omitempty"`
 
 	Heard bool `json:"-"` // this node has heard of the start StartID: where its image shows another, that is a later one
 }

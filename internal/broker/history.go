@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"context"
+	"errors"
+
+	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/history"
+	"tidemark/internal/telemetry"
+	"tidemark/internal/vfs"
+)
+
+func (b *Broker) openHistory(context.Context) (err error) {
+	if b.opts.virtual != nil {
+		return nil
+	}
+	o := history.Options{FS: b.fs, Config: b.cfg, Image: b.Image, Now: b.opts.Now, Logger: b.logger}
+	for _, d := range b.dirs.Opened() {
+		o.LogDirs = append(o.LogDirs, d.Path)
+	}
+	o.TotalBytes = func(string) (int64, error) { return 0, errors.ErrUnsupported }
+	if sized, ok := b.fs.(vfs.Sized); ok {
+		o.TotalBytes = sized.TotalBytes
+	}
+	o.Window = func(rec *meta.MirrorRecord) config.HistoryWindow {
+		return mirrorconfig.HistoryWindow(b.cfg.Mirror, rec)
+	}
+	b.history, err = history.Open(o)
+	return err
+}
+
+// startHistory records until the background tasks stop.
+func (b *Broker) startHistory(mirrors *mirror.Mirrors) {
+	if b.history == nil {
+		return
+	}
+	if err := b.metrics.Register(telemetry.NewHistoryCollector(b.history.Stats)); err != nil {
+		b.logger.Error("metrics are missing", "err", err)
+	}
+	b.chores.work.Go(func() {
+		b.history.Run(b.chores.ctx, mirrors.Restores().Announce)
+		if err := b.history.Close(); err != nil {
+			b.logger.Warn("cannot sync the history", "err", err)
+		}
+	})
+}

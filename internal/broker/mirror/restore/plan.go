@@ -1,0 +1,268 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/history"
+)
+
+var opPlan = operation[planRequest, []offer]{"history-plan", peer.OperationTimeout}
+
+type planRequest struct {
+	At     types.Millis    `json:"at"`
+	Topics []history.Topic `json:"topics"`
+}
+
+// offer is what one node can restore of a partition.
+type offer struct {
+	Topic     types.TopicID `json:"topic"`
+	Partition int32         `json:"partition"`
+	history.Extent
+	Fault string `json:"fault,omitempty"`
+
+	node types.BrokerID
+}
+
+func (s *Service) planHere(_ context.Context, mirror string, r planRequest) (offers []offer, err error) {
+	past, err := s.d.History.At(mirror, r.At)
+	if errors.Is(err, history.ErrNoHistory) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	for _, t := range r.Topics {
+		for n := range t.Partitions {
+			extent, err := past.Extent(meta.PartitionID{Topic: t.ID, Number: n})
+			if errors.Is(err, history.ErrNotHeld) {
+				continue
+			}
+			if offers = append(offers, offer{Topic: t.ID, Partition: n, Extent: extent}); err != nil {
+				offers[len(offers)-1].Fault = err.Error()
+			}
+		}
+	}
+	return offers, nil
+}
+
+// plan is a restore that has been worked out.
+type plan struct {
+	status.Restore
+	topics []plannedTopic // in the order of Topics
+}
+
+type plannedTopic struct {
+	history.Topic
+	partitions []plannedPartition
+}
+
+type plannedPartition struct {
+	history.Extent
+	// holders can restore it. The first has the extent itself; the others may have been behind.
+	holders []types.BrokerID
+}
+
+// choose takes the offer that reaches furthest. High is the highest that any replica had.
+func choose(offers []offer) (p plannedPartition, fault string) {
+	fault = "no node that responded had a replica of it"
+	high, transactional := types.Offset(0), false
+	for _, o := range offers {
+		high, transactional = max(high, o.High), transactional || o.Transactional
+		switch {
+		case o.Fault != "":
+			fault = fmt.Sprintf("broker %d: %s", o.node, o.Fault)
+		case len(p.holders) == 0 || o.End > p.End || o.End == p.End && o.Start < p.Start:
+			p.Extent, p.holders = o.Extent, slices.Insert(p.holders, 0, o.node)
+		default:
+			p.holders = append(p.holders, o.node)
+		}
+	}
+	if p.High, p.Transactional = high, transactional; len(p.holders) > 0 {
+		fault = ""
+	}
+	return p, fault
+}
+
+func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreRequest) (*plan, error) {
+	if r.Prefix == "" {
+		return nil, fmt.Errorf("%w: a restore on the standby needs a prefix for its topics and groups, such as --prefix old.", mirrorconfig.ErrSpec)
+	}
+	all, at, state, err := s.stateAt(ctx, mirror, r.At, r.Topics)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{Restore: status.Restore{Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{}, Warnings: []string{}, Message: []string{}}}
+	topics, err := p.selectTopics(all, state.Topics, r.Topics)
+	if err != nil {
+		return nil, err
+	}
+	nodes, missing := opPlan.askAll(ctx, s, mirror, planRequest{at, topics})
+	if missing != nil {
+		p.Warnings = append(p.Warnings, leftOut(missing))
+	}
+	offers := map[meta.PartitionID][]offer{}
+	for _, n := range nodes {
+		for _, o := range n.Body {
+			id := meta.PartitionID{Topic: o.Topic, Number: o.Partition}
+			o.node = n.Node
+			offers[id] = append(offers[id], o)
+		}
+	}
+	for _, t := range topics {
+		switch err := s.addTopic(p, t, offers); {
+		case errors.Is(err, errIncomplete) && len(r.Topics) == 0:
+			p.Warnings = append(p.Warnings, fmt.Sprintf("Topic %s is left out: %v.", t.Name, err))
+		case err != nil:
+			return nil, errors.Join(err, missing)
+		}
+	}
+	if len(p.topics) == 0 {
+		return nil, fmt.Errorf("no topic can be restored to %s: %w. %s", TimeText(at), status.ErrState, p.Warnings[len(p.Warnings)-1])
+	}
+	p.addGroups(state.Offsets)
+	p.warn()
+	return p, nil
+}
+
+func (p *plan) selectTopics(all survey, then []history.Topic, names []string) (topics []history.Topic, err error) {
+	for _, name := range names {
+		if !slices.ContainsFunc(then, func(t history.Topic) bool { return t.Name == name }) {
+			return nil, fmt.Errorf("topic %s was not being mirrored at %s: %w", name, TimeText(p.At), status.ErrState)
+		}
+	}
+	var short []string
+	for _, t := range then {
+		switch reach, ok := all.topic(t.Name); {
+		case len(names) > 0 && !slices.Contains(names, t.Name):
+		case !ok || reach.From > p.At:
+			short = append(short, t.Name)
+		default:
+			topics = append(topics, t)
+		}
+	}
+	p.warnOf(short, "These topics are left out, because their history does not reach that far: %s.")
+	return topics, nil
+}
+
+var errIncomplete = fmt.Errorf("%w", status.ErrState)
+
+func (s *Service) addTopic(p *plan, t history.Topic, offers map[meta.PartitionID][]offer) error {
+	shown := status.RestoredTopic{Topic: p.Prefix + t.Name, Of: t.Name, TopicID: t.ID, Configs: map[string]string{}, Overrides: map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}}
+	if err := s.checkName(shown.Topic, p.Prefix); err != nil {
+		return err
+	}
+	if maps.Copy(shown.Configs, t.Configs); s.d.Config.Topic(t.Configs).Compact {
+		never := fmt.Sprint(int64(math.MaxInt64))
+		shown.Overrides["min.compaction.lag.ms"], shown.Overrides["max.compaction.lag.ms"] = never, never
+	}
+	planned := plannedTopic{Topic: t}
+	for n := range t.Partitions {
+		part, fault := choose(offers[meta.PartitionID{Topic: t.ID, Number: n}])
+		if fault != "" {
+			return fmt.Errorf("cannot restore %s-%d to %s (%s): %w", t.Name, n, TimeText(p.At), fault, errIncomplete)
+		}
+		planned.partitions = append(planned.partitions, part)
+		shown.Partitions = append(shown.Partitions, status.RestoredPartition{Partition: n, Start: part.Start, End: part.End})
+	}
+	p.topics, p.Topics = append(p.topics, planned), append(p.Topics, shown)
+	return nil
+}
+
+func (s *Service) checkName(name, prefix string) error {
+	image := s.d.Node.Image()
+	if err := control.ValidTopicName(name); err != nil {
+		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
+	}
+	if name[0] == '_' && name[1] == '_' {
+		return fmt.Errorf("%w: names that start with two underscores are for internal topics; choose another prefix", mirrorconfig.ErrSpec)
+	}
+	if _, taken := image.NameEntry(name); taken {
+		return fmt.Errorf("topic %s exists: %w; choose another prefix, or delete an earlier restore with --prefix %s --discard", name, status.ErrState, shellWord(prefix))
+	}
+	return nil
+}
+
+// addGroups adds the offsets in the restored topics, none of them beyond a partition's end.
+func (p *plan) addGroups(offsets map[string][]status.PastOffset) {
+	partitions := map[string][]plannedPartition{}
+	for _, t := range p.topics {
+		partitions[t.Name] = t.partitions
+	}
+	for _, name := range slices.Sorted(maps.Keys(offsets)) {
+		g := status.RestoredGroup{Group: p.Prefix + name, Of: name}
+		for _, o := range offsets[name] {
+			if parts := partitions[o.Topic]; o.Partition >= 0 && int(o.Partition) < len(parts) {
+				o.Offset = min(o.Offset, parts[o.Partition].End)
+				g.Offsets = append(g.Offsets, o)
+			}
+		}
+		if len(g.Offsets) > 0 {
+			p.Groups = append(p.Groups, g)
+		}
+	}
+}
+
+// warn says how the copy may differ from the source at the chosen time.
+func (p *plan) warn() {
+	var transactional, short, unchecked, deleted []string
+	for _, t := range p.topics {
+		for n, part := range t.partitions {
+			name := fmt.Sprintf("%s-%d", t.Name, n)
+			if part.End < part.High {
+				short = append(short, fmt.Sprintf("%s (%d instead of %d)", name, part.End, part.High))
+			}
+			if part.Unchecked {
+				unchecked = append(unchecked, name)
+			}
+		}
+		if slices.ContainsFunc(t.partitions, func(part plannedPartition) bool { return part.Transactional }) {
+			transactional = append(transactional, t.Name)
+		}
+		if t.Deleted {
+			deleted = append(deleted, t.Name)
+		}
+	}
+	p.warnOf(transactional, "Transactions may not be whole across partitions: one that was open in a partition is aborted there, and may be committed in another. Transactional topics: %s.")
+	p.warnOf(short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
+	p.warnOf(unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
+	p.warnOf(deleted, "The source had already deleted these topics, which are restored as they were before that: %s.")
+}
+
+func (p *plan) warnOf(names []string, format string) {
+	if len(names) > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf(format, verdict.Names(names)))
+	}
+}
+
+// record returns a restored partition's record. It keeps the original's replicas where it can.
+func (p *plan) record(image *meta.Image, t plannedTopic, n int32, r core.ForkRequest) meta.PartitionRecord {
+	replicas := make([]types.BrokerID, 0, t.ReplicationFactor)
+	for _, m := range r.InSync {
+		replicas = append(replicas, m.ID)
+	}
+	var others []types.BrokerID
+	if original, _ := image.Partition(t.ID, n); original != nil {
+		others = original.Target()
+	}
+	for b := range image.Brokers() {
+		others = append(others, b.ID)
+	}
+	for _, id := range others {
+		if len(replicas) < t.ReplicationFactor && !slices.Contains(replicas, id) {
+			replicas = append(replicas, id)
+		}
+	}
+	return core.Fork(&meta.PartitionRecord{Replicas: replicas, MinISR: t.MinISR}, r)
+}

@@ -1,0 +1,151 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+func restoresOf(image *meta.Image, mirror string) []status.RestoredCopy {
+	list := []status.RestoredCopy{}
+	for e := range image.Drills() {
+		if r := e.Record; r.IsRestore() && r.Mirror == mirror {
+			c := status.RestoredCopy{ID: r.Name, Prefix: r.Prefix, At: r.RestoredTo, State: r.State, Topics: []string{}}
+			for t := range image.DrillTopics(r.Mark()) {
+				c.Topics = append(c.Topics, t.Record.Name)
+			}
+			slices.Sort(c.Topics)
+			list = append(list, c)
+		}
+	}
+	return list
+}
+
+// dropUnfinished frees the names that an interrupted restore still holds. The caller holds restoring.
+func (s *Service) dropUnfinished(ctx context.Context, prefix string) {
+	image := s.d.Node.Image()
+	for e := range image.Drills() {
+		r := e.Record
+		unfinished := r.State == meta.DrillDropping || r.State == meta.DrillMaking && (control.IsAbandoned(image, r) || r.Broker == s.d.Node.Me().ID)
+		if r.IsRestore() && r.Prefix == prefix && unfinished {
+			_, _ = s.d.Forks.DeleteDrill(ctx, r.Name, false) // the plan reports a name that stays taken
+		}
+	}
+}
+
+// Discard deletes the topics that were restored under a prefix, with their groups' offsets.
+func (s *Service) Discard(ctx context.Context, mirror, prefix string, dryRun bool) ([]string, error) {
+	var topics []string
+	found := false
+	for _, c := range restoresOf(s.d.Node.Image(), mirror) {
+		if c.Prefix != prefix {
+			continue
+		}
+		if _, err := s.d.Forks.DeleteDrill(ctx, c.ID, dryRun); err != nil && !errors.Is(err, status.ErrUnknownDrill) {
+			return nil, err
+		}
+		topics, found = append(topics, c.Topics...), true
+	}
+	if !found {
+		return nil, fmt.Errorf("mirror %s has no restore with the prefix %q: %w", mirror, prefix, ErrNoRestore)
+	}
+	verb := "Deleted"
+	if dryRun {
+		verb = "This deletes"
+	}
+	return []string{fmt.Sprintf("%s %s and everything written there since: %s.", verb, verdict.Count(len(topics), "restored topic"), verdict.Names(topics))}, nil
+}
+
+// ErrNoRestore is matched by the error of a Discard that finds nothing.
+var ErrNoRestore = fmt.Errorf("%w", status.ErrState)
+
+var opPurge = operation[purgeRequest, struct{}]{"history-purge", peer.OperationTimeout}
+
+type purgeRequest struct {
+	Topic string       `json:"topic"`
+	At    types.Millis `json:"at"`
+}
+
+// purgeHere waits until the node's metadata has the purge, and applies it.
+func (s *Service) purgeHere(ctx context.Context, mirror string, r purgeRequest) (struct{}, error) {
+	ctx, cancel := clock.WithTimeout(ctx, peer.QueryTimeout)
+	defer cancel()
+	for {
+		if rec, err := s.mirror(mirror); err == nil && rec.Purges[r.Topic] >= r.At {
+			break
+		}
+		if !host.Sleep(ctx, 20*time.Millisecond) {
+			return struct{}{}, ctx.Err()
+		}
+	}
+	if !s.d.History.Purged(mirror, r.Topic, r.At) {
+		return struct{}{}, errors.New("cannot erase the history; see the node's log")
+	}
+	return struct{}{}, nil
+}
+
+// purgeKeptMs is how long a purge stays in the metadata after all that it erases has expired anyway.
+const purgeKeptMs types.Millis = 24 * 3600 * 1000
+
+// Purge erases a topic's history on every node. A node that is down does so when it starts.
+func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeRequest) ([]string, error) {
+	all, err := s.survey(ctx, mirror)
+	if err != nil {
+		return nil, err
+	}
+	t, ok := all.topic(r.Topic)
+	if _, exists := s.d.Node.Image().TopicByName(r.Topic); all.To == 0 || !ok && (!exists && len(all.Incomplete) == 0 || control.ValidTopicName(r.Topic) != nil) {
+		return nil, fmt.Errorf("%w: mirror %s has no history of topic %q", mirrorconfig.ErrSpec, mirror, r.Topic)
+	}
+	lines := []string{fmt.Sprintf("This erases the history of topic %s (%d bytes) on every node. It cannot be undone.", r.Topic, t.Bytes)}
+	if !r.DryRun {
+		if err := s.purge(ctx, mirror, r.Topic); err != nil {
+			return nil, err
+		}
+		lines = []string{fmt.Sprintf("Erased the history of topic %s (%d bytes) on every node.", r.Topic, t.Bytes)}
+	}
+	var copies []string
+	for _, c := range all.Restores {
+		if slices.Contains(c.Topics, c.Prefix+r.Topic) {
+			copies = append(copies, c.Prefix+r.Topic)
+		}
+	}
+	if len(copies) > 0 {
+		lines = append(lines, "These restored copies keep their records until you delete them: "+verdict.Names(copies)+".")
+	}
+	return append(lines, "Drills and vault entries are not part of the history."), nil
+}
+
+func (s *Service) purge(ctx context.Context, mirror, topic string) error {
+	at := s.d.Node.Now()
+	err := s.d.Update(ctx, mirror, func(rec *meta.MirrorRecord) error {
+		window := mirrorconfig.HistoryWindow(s.d.Config.Mirror, rec)
+		at = max(at, rec.Purges[topic]+1)
+		purges := map[string]types.Millis{}
+		maps.Copy(purges, rec.Purges)
+		maps.DeleteFunc(purges, func(name string, then types.Millis) bool { return at-then-purgeKeptMs > window.Of(name) })
+		purges[topic], rec.Purges = at, purges
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s.d.Emit(status.Event{At: at, Mirror: mirror, Kind: "HISTORY_PURGED", Topic: topic, From: types.NoOffset, To: types.NoOffset, Message: "the history of topic " + topic + " was purged"})
+	if _, missing := opPurge.askAll(ctx, s, mirror, purgeRequest{topic, at}); missing != nil {
+		return fmt.Errorf("the history of %s can no longer be restored, but is not erased on every node yet: %w; a node that is down erases it when it starts (%w)", topic, status.ErrState, missing)
+	}
+	return nil
+}

@@ -1,0 +1,100 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/types"
+	"tidemark/internal/history"
+)
+
+var opSource = operation[sourceRequest, sourceState]{"history-source", peer.OperationTimeout}
+
+type sourceRequest struct {
+	At types.Millis `json:"at"`
+	// Whole asks for more than Changed.
+	Whole bool `json:"whole"`
+}
+
+// sourceState is what a node had recorded of the source. Every node records all of it.
+type sourceState struct {
+	// Changed is 0 if the node has no record of that time.
+	Changed   types.Millis                   `json:"changed"`
+	Topics    []history.Topic                `json:"topics,omitempty"`
+	Offsets   map[string][]status.PastOffset `json:"offsets,omitempty"`
+	ACLs      []acl.Binding                  `json:"acls,omitempty"`
+	ACLsKnown bool                           `json:"aclsKnown,omitempty"`
+}
+
+func (s *Service) sourceHere(_ context.Context, mirror string, r sourceRequest) (sourceState, error) {
+	past, err := s.d.History.At(mirror, r.At)
+	if errors.Is(err, history.ErrNoHistory) {
+		return sourceState{}, nil
+	} else if err != nil {
+		return sourceState{}, err
+	}
+	state := sourceState{Changed: past.Changed}
+	if !r.Whole {
+		return state, nil
+	}
+	state.Topics, state.Offsets = past.Topics(), map[string][]status.PastOffset{}
+	state.ACLs, state.ACLsKnown = past.ACLs()
+	past.EachOffset(func(group string, tp types.TopicPartition, o history.Offset) {
+		state.Offsets[group] = append(state.Offsets[group], status.PastOffset{Topic: tp.Topic, Partition: tp.Partition, Offset: o.Offset, Metadata: o.Metadata})
+	})
+	for _, list := range state.Offsets {
+		slices.SortFunc(list, func(a, b status.PastOffset) int {
+			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+		})
+	}
+	return state, nil
+}
+
+// sourceAt reads the state from the node that had recorded last before that time, so not from one that was down.
+func (s *Service) sourceAt(ctx context.Context, mirror string, at types.Millis) (sourceState, error) {
+	nodes, missing := opSource.askAll(ctx, s, mirror, sourceRequest{At: at})
+	slices.SortFunc(nodes, func(a, b response[sourceState]) int { return cmp.Compare(b.Body.Changed, a.Body.Changed) })
+	for _, n := range nodes {
+		if n.Body.Changed == 0 {
+			break
+		}
+		whole, err := opSource.ask(ctx, s, []types.BrokerID{n.Node}, mirror, sourceRequest{At: at, Whole: true})
+		if missing = errors.Join(missing, err); err == nil && len(whole[0].Body.Topics) > 0 {
+			return whole[0].Body, nil
+		}
+	}
+	return sourceState{}, errors.Join(fmt.Errorf("mirror %s was not mirroring any topic at %s, or no node has its history of that time: %w", mirror, TimeText(at), status.ErrState), missing)
+}
+
+// stateAt resolves a time for some topics, and reads the source's state then.
+func (s *Service) stateAt(ctx context.Context, mirror, text string, topics []string) (all survey, at types.Millis, state sourceState, err error) {
+	if all, err = s.survey(ctx, mirror); err == nil {
+		at, err = all.resolve(text, topics)
+	}
+	if err == nil {
+		state, err = s.sourceAt(ctx, mirror, at)
+	}
+	return all, at, state, err
+}
+
+// OffsetsAt returns the time that text names, and each group's offsets at the source then.
+func (s *Service) OffsetsAt(ctx context.Context, mirror, text string) (types.Millis, map[string][]status.PastOffset, error) {
+	_, at, state, err := s.stateAt(ctx, mirror, text, nil)
+	return at, state.Offsets, err
+}
+
+// ACLsAt returns the time that text names, and the source's ACLs then.
+func (s *Service) ACLsAt(ctx context.Context, mirror, text string) (types.Millis, []acl.Binding, error) {
+	_, at, state, err := s.stateAt(ctx, mirror, text, nil)
+	if err == nil && !state.ACLsKnown {
+		err = fmt.Errorf("mirror %s had not read the source's ACLs at %s: %w", mirror, TimeText(at), status.ErrState)
+	}
+	return at, state.ACLs, err
+}

@@ -1,0 +1,212 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/history"
+)
+
+var opReport = operation[struct{}, history.Report]{"history-report", 3 * peer.StatusTimeout}
+
+func (s *Service) reportHere(_ context.Context, mirror string, _ struct{}) (history.Report, error) {
+	s.d.History.Record()
+	return s.d.History.Report(mirror), nil
+}
+
+// survey is the history of all nodes together.
+type survey struct {
+	status.History
+	// earliest is how far back any node has groups and ACLs.
+	earliest types.Millis
+}
+
+// History reports what a mirror can restore. It lists the nodes that do not respond, instead of failing.
+func (s *Service) History(ctx context.Context, mirror string) (status.History, error) {
+	all, err := s.survey(ctx, mirror)
+	return all.History, err
+}
+
+func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
+	rec, err := s.mirror(mirror)
+	if err != nil {
+		return survey{}, err
+	}
+	image, window := s.d.Node.Image(), mirrorconfig.HistoryWindow(s.d.Config.Mirror, rec)
+	all := survey{History: status.History{
+		Mirror: mirror, Now: s.d.Node.Now(), WantedMs: window.Default, PrecisionMs: s.d.Config.Mirror.HistoryIntervalMs,
+		Topics: []status.HistoryTopic{}, Changes: []status.DestructiveChange{}, Restores: restoresOf(image, mirror), Incomplete: []string{},
+	}}
+	switch {
+	case window.Longest() == 0:
+		all.Incomplete = append(all.Incomplete, "The history is off: mirror.history.ms is 0.")
+		return all, nil
+	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair:
+		all.Incomplete = append(all.Incomplete, fmt.Sprintf("The history needs feature level %d: run `tidemark cluster upgrade`.", meta.LevelRepair))
+		return all, nil
+	}
+	reports, missing := opReport.askAll(ctx, s, mirror, struct{}{})
+	if missing != nil {
+		all.Incomplete = append(all.Incomplete, leftOut(missing))
+	}
+	all.Now = s.d.Node.Now()
+	var notices []history.Notice
+	for _, r := range reports {
+		if notices = append(notices, r.Body.Notices...); r.Body.From > 0 && (all.earliest == 0 || r.Body.From < all.earliest) {
+			all.earliest, all.To = r.Body.From, max(all.Now, r.Body.From)
+		}
+		if r.Body.Failing {
+			all.Incomplete = append(all.Incomplete, fmt.Sprintf("Broker %d cannot write its history; see its log.", r.Node))
+		}
+	}
+	all.From, all.Changes = all.earliest, changesOf(notices)
+	for _, t := range topicsOf(reports) {
+		if t.WantedMs = window.Of(t.Topic); rec.Purges[t.Topic] > t.From {
+			t.From, t.Limit = rec.Purges[t.Topic], history.LimitPurge
+		}
+		if all.Topics, all.Bytes = append(all.Topics, t), all.Bytes+t.Bytes; t.Limit == history.LimitSpace {
+			all.From = min(max(all.From, t.From), all.To)
+		}
+	}
+	return all, nil
+}
+
+func leftOut(missing error) string {
+	return fmt.Sprintf("The history of some nodes is left out: %s.", strings.ReplaceAll(missing.Error(), "\n", "; "))
+}
+
+// topicsOf combines the replicas: a partition reaches as far as its best replica, and a topic as its worst partition.
+func topicsOf(reports []response[history.Report]) []status.HistoryTopic {
+	best, topics := map[types.TopicPartition]history.Reach{}, map[string]status.HistoryTopic{}
+	for _, report := range reports {
+		for _, r := range report.Body.Replicas {
+			if other, ok := best[r.TopicPartition]; !ok || r.From < other.From {
+				best[r.TopicPartition] = r
+			}
+			topics[r.Topic] = status.HistoryTopic{Topic: r.Topic, Bytes: topics[r.Topic].Bytes + r.Bytes}
+		}
+	}
+	for _, r := range best {
+		// A partition that was added later does not shorten the history.
+		if t := topics[r.Topic]; r.From > t.From && (r.Limit != "" || r.Partition == 0) {
+			t.From, t.Limit = r.From, r.Limit
+			topics[r.Topic] = t
+		}
+	}
+	return slices.SortedFunc(maps.Values(topics), func(a, b status.HistoryTopic) int { return strings.Compare(a.Topic, b.Topic) })
+}
+
+// changesOf joins the notices that several nodes have of one change.
+func changesOf(notices []history.Notice) []status.DestructiveChange {
+	slices.SortFunc(notices, func(a, b history.Notice) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), strings.Compare(a.Subject(), b.Subject()))
+	})
+	var joined []*history.Notice
+	latest := map[string]*history.Notice{}
+	for _, n := range notices {
+		first := latest[n.Subject()]
+		if first == nil || n.At-first.Last > history.JoinWithin {
+			joined, latest[n.Subject()] = append(joined, &n), &n
+			continue
+		}
+		first.Before, first.Last = min(first.Before, n.Before), max(first.Last, n.Last)
+		for part, size := range n.Sizes {
+			first.Sizes[part] = max(first.Sizes[part], size)
+		}
+	}
+	changes := make([]status.DestructiveChange, len(joined))
+	for i, n := range joined {
+		changes[i] = status.DestructiveChange{At: n.At, Before: n.Before, Kind: n.Kind, Topic: n.Topic, Group: n.Group, Detail: n.Detail, Command: command(*n)}
+		for _, size := range n.Sizes {
+			changes[i].Size += size
+		}
+	}
+	return changes
+}
+
+// TimeText writes a time as --at reads it.
+func TimeText(at types.Millis) string {
+	return time.UnixMilli(int64(at)).UTC().Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+func command(n history.Notice) string {
+	text := fmt.Sprintf("tidemark mirror restore %s --at %s ", shellWord(n.Mirror), TimeText(n.Before))
+	switch n.Kind {
+	case history.ACLsRemoved:
+		return text + "--acls --to-source"
+	case history.OffsetsReset:
+		return text + flag("group", n.Group) + " --to-source"
+	}
+	return text + flag("topic", n.Topic) + " --prefix old."
+}
+
+func flag(name, value string) string {
+	if strings.HasPrefix(value, "-") {
+		return "--" + name + "=" + shellWord(value)
+	}
+	return "--" + name + " " + shellWord(value)
+}
+
+// shellWord quotes a name that a client has chosen.
+func shellWord(word string) string {
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r)
+	}
+	if word != "" && !strings.ContainsFunc(word, func(r rune) bool { return !plain(r) }) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// Announce records the event of a destructive change.
+func (s *Service) Announce(n history.Notice) {
+	subject := "at the source"
+	if name := n.Topic + n.Group; name != "" {
+		subject = "to " + verdict.Names([]string{name}) + " at the source"
+	}
+	s.d.Emit(status.Event{
+		At: n.At, Mirror: n.Mirror, Kind: "DESTRUCTIVE_CHANGE", Topic: n.Topic, Group: n.Group, From: types.NoOffset, To: types.NoOffset,
+		Message: fmt.Sprintf("destructive change %s: %s; if it was a mistake, run `%s`", subject, n.Detail, command(n)),
+	})
+}
+
+// Notes returns the history's item of `mirror check`.
+func (s *Service) Notes(ctx context.Context, mirror string) []verdict.Note {
+	if s.d.History == nil {
+		return nil
+	}
+	h, err := s.History(ctx, mirror)
+	note := verdict.Note{Area: verdict.History, Level: verdict.Pass}
+	var short []string
+	for _, t := range h.Topics {
+		if t.Limit == history.LimitSpace {
+			short = append(short, t.Topic)
+		}
+	}
+	switch reach := (time.Duration(h.Now-h.From) * time.Millisecond).Round(time.Second); {
+	case err != nil:
+		return nil
+	case h.From == 0:
+		note.Detail = strings.TrimSuffix(strings.Join(append(h.Incomplete, "Nothing can be restored"), " "), ".")
+		if h.WantedMs > 0 && len(h.Incomplete) > 0 {
+			note.Level = verdict.Warn
+		}
+	case len(short) > 0:
+		note.Level, note.Fix = verdict.Warn, "add disk space, raise mirror.history.max.bytes, or shorten mirror.history.ms"
+		note.Detail = fmt.Sprintf("for lack of space the history reaches back only %s for %s", reach, verdict.Names(short))
+	default:
+		note.Detail = fmt.Sprintf("the history reaches back %s of the configured %s", reach, time.Duration(h.WantedMs)*time.Millisecond)
+	}
+	return []verdict.Note{note}
+}

@@ -1,0 +1,132 @@
+package status
+
+import "tidemark/internal/core/types"
+
+// History is what a mirror can restore, and the destructive changes that it has seen.
+type History struct {
+	Mirror string       `json:"mirror"`
+	Now    types.Millis `json:"now"`
+	// From and To bound the history; both are 0 if there is none. A topic's own From is later if it
+	// is new, has been purged or has a shorter setting, and can be earlier if space is short.
+	From types.Millis `json:"from"`
+	To   types.Millis `json:"to"`
+	// WantedMs is mirror.history.ms.
+	WantedMs types.Millis `json:"wantedMs"`
+	// PrecisionMs is how much earlier than the chosen time a restored state can be.
+	PrecisionMs types.Millis `json:"precisionMs"`
+	// Bytes is the disk space of the removed segments, on all nodes together.
+	Bytes  int64          `json:"bytes"`
+	Topics []HistoryTopic `json:"topics"`
+	// Changes are the destructive changes, oldest first.
+	Changes []DestructiveChange `json:"changes"`
+	// Restores are the restored copies that exist here or are being created.
+	Restores []RestoredCopy `json:"restores"`
+	// Incomplete says why the history is off, or which nodes are left out.
+	Incomplete []string `json:"incomplete"`
+}
+
+// HistoryTopic is the history of one topic name.
+type HistoryTopic struct {
+	Topic string `json:"topic"`
+	// From is 0 if the topic has no history.
+	From     types.Millis `json:"from"`
+	WantedMs types.Millis `json:"wantedMs"`
+	Bytes    int64        `json:"bytes"`
+	// Limit is "space" or "purge" if that has shortened the history.
+	Limit string `json:"limit,omitempty"`
+}
+
+// DestructiveChange is a change at the source that removed something, or will.
+type DestructiveChange struct {
+	// At is when the standby saw it, and Before the time to restore to.
+	At     types.Millis `json:"at"`
+	Before types.Millis `json:"before"`
+	// Kind is RETENTION_SHORTENED, POLICY_CHANGED, RECORDS_DELETED, TOPIC_DELETED, OFFSETS_RESET or ACLS_REMOVED.
+	Kind  string `json:"kind"`
+	Topic string `json:"topic,omitempty"`
+	Group string `json:"group,omitempty"`
+	// Size counts the offsets that are affected, or the ACLs.
+	Size   int64  `json:"size"`
+	Detail string `json:"detail"`
+	// Command restores the state at Before.
+	Command string `json:"command"`
+}
+
+// RestoredCopy is the set of topics that one restore created here.
+type RestoredCopy struct {
+	ID     string       `json:"id"`
+	Prefix string       `json:"prefix"`
+	At     types.Millis `json:"at"`
+	// State is making, ready or dropping.
+	State  string   `json:"state"`
+	Topics []string `json:"topics"`
+}
+
+// RestoreRequest asks for a copy of topics as they were at an earlier time.
+type RestoreRequest struct {
+	// At is an RFC 3339 time, or a duration before now such as 90m.
+	At string `json:"at"`
+	// Topics are names. If empty, every topic with history is restored.
+	Topics []string `json:"topics,omitempty"`
+	Prefix string   `json:"prefix"`
+	DryRun bool     `json:"dryRun,omitempty"`
+}
+
+// Restore is the preview or the result of a restore on the standby.
+type Restore struct {
+	Mirror string `json:"mirror"`
+	// ID is empty in a preview.
+	ID     string          `json:"id,omitempty"`
+	At     types.Millis    `json:"at"`
+	Prefix string          `json:"prefix"`
+	DryRun bool            `json:"dryRun"`
+	Topics []RestoredTopic `json:"topics"`
+	Groups []RestoredGroup `json:"groups"`
+	// Warnings are the ways in which the copy may differ from the state at At.
+	Warnings []string `json:"warnings"`
+	Message  []string `json:"message"`
+}
+
+// RestoredTopic is one topic of a restore.
+type RestoredTopic struct {
+	Topic string `json:"topic"`
+	Of    string `json:"of"`
+	// TopicID is the id that the original had here.
+	TopicID types.TopicID `json:"topicId"`
+	// Configs are the topic's settings at the chosen time.
+	Configs map[string]string `json:"configs"`
+	// Overrides are applied over Configs, so that nothing removes the restored records.
+	Overrides  map[string]string   `json:"overrides"`
+	Partitions []RestoredPartition `json:"partitions"`
+}
+
+// RestoredPartition has the offsets from Start up to, but excluding, End. Markers that
+// abort the transactions open at End follow it.
+type RestoredPartition struct {
+	Partition int32        `json:"partition"`
+	Start     types.Offset `json:"start"`
+	End       types.Offset `json:"end"`
+}
+
+// RestoredGroup is one group of a restore. Its offsets name the original topics.
+type RestoredGroup struct {
+	Group   string       `json:"group"`
+	Of      string       `json:"of"`
+	Offsets []PastOffset `json:"offsets"`
+	// Fault says why the offsets were not written.
+	Fault string `json:"fault,omitempty"`
+}
+
+// PastOffset is an offset that a group had committed.
+type PastOffset struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	Offset    types.Offset `json:"offset"`
+	Metadata  string       `json:"metadata,omitempty"`
+}
+
+// PurgeRequest asks for the history of a topic to be erased.
+type PurgeRequest struct {
+	Topic  string `json:"topic"`
+	DryRun bool   `json:"dryRun,omitempty"`
+}

@@ -1,0 +1,101 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"tidemark/internal/broker/mirror/restore"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/console"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+type mirrorHistoryCmd struct {
+	named
+	Topics bool   `help:"List how far back each topic's history reaches." xor:"mode"`
+	Purge  string `help:"Erase this topic's history on every node." placeholder:"TOPIC" xor:"mode"`
+	DryRun bool   `help:"With --purge, only show what would be erased."`
+	Yes    bool   `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *mirrorHistoryCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	if c.Purge != "" {
+		return c.confirmed(s, c.DryRun, c.Yes, c.Purge, func(dryRun bool) (console.Done, error) {
+			return cl.PurgeHistory(ctx, c.Name, status.PurgeRequest{Topic: c.Purge, DryRun: dryRun})
+		})
+	}
+	h, err := cl.MirrorHistory(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	return c.Print(s.Out, h, func() cmdenv.Table {
+		printReach(s, h)
+		if c.Topics {
+			return historyTopicsTable(h)
+		}
+		return changesTable(h)
+	})
+}
+
+// confirmed runs an operation as a dry run, asks for confirmation, and runs it again.
+func (n named) confirmed(s cmdenv.Streams, dryRun, yes bool, word string, run func(dryRun bool) (console.Done, error)) error {
+	if err := cmdenv.Askable(s, yes || dryRun); err != nil {
+		return err
+	}
+	done, err := run(true)
+	if err == nil && !dryRun {
+		if err = cmdenv.Confirm(s, yes, cmdenv.Escape(strings.Join(done.Message, " ")), word); err == nil {
+			done, err = run(false)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return n.Print(s.Out, done, func() cmdenv.Table { return cmdenv.Table{Columns: []string{strings.Join(done.Message, " ")}} })
+}
+
+func span(ms types.Millis) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func printReach(s cmdenv.Streams, h status.History) {
+	printLines(s, "", h.Incomplete...)
+	if h.To == 0 {
+		return
+	}
+	printLines(s, "", fmt.Sprintf("The history reaches back to %s (%s of the configured %s), with a precision of %s. It takes %s.",
+		restore.TimeText(h.From), span(h.To-h.From).Round(time.Second), span(h.WantedMs), span(h.PrecisionMs), cmdenv.BytesText(h.Bytes)))
+	for _, r := range h.Restores {
+		printLines(s, "", fmt.Sprintf("Restored to %s (%s): %s", restore.TimeText(r.At), r.State, verdict.Names(r.Topics)))
+	}
+}
+
+func changesTable(h status.History) cmdenv.Table {
+	if len(h.Changes) == 0 {
+		return cmdenv.Table{Columns: []string{"No destructive changes."}}
+	}
+	t := cmdenv.Table{Columns: []string{"SEEN", "NAME", "CHANGE", "SIZE", "RESTORE WITH"}}
+	for _, c := range h.Changes {
+		unit := "offset"
+		if c.Topic == "" && c.Group == "" {
+			unit = "ACL"
+		}
+		t.Rows = append(t.Rows, []string{cmdenv.MillisText(int64(c.At)), cmp.Or(c.Topic, c.Group, "-"), c.Detail, verdict.Count(c.Size, unit), c.Command})
+	}
+	return t
+}
+
+func historyTopicsTable(h status.History) cmdenv.Table {
+	t := cmdenv.Table{Columns: []string{"TOPIC", "FROM", "CONFIGURED", "SIZE", "SHORTENED BY"}}
+	for _, topic := range h.Topics {
+		t.Rows = append(t.Rows, []string{topic.Topic, restore.TimeText(topic.From), span(topic.WantedMs).String(), cmdenv.BytesText(topic.Bytes), cmdenv.OrDash(topic.Limit)})
+	}
+	return t
+}

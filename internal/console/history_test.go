@@ -1,0 +1,24 @@
+package console
+
+import (
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/restore"
+	"tidemark/internal/broker/mirror/status"
+)
+
+func (*fakeMirrors) Restores() *restore.Service {
+	return restore.New(restore.Deps{Node: withoutMirrors{}, Peers: peer.NewRouter(nil)})
+}
+
+var historySchemas = []any{
+	status.HistoryTopic{},
+	status.DestructiveChange{},
+	status.RestoredCopy{},
+	status.RestoreRequest{},
+	status.Restore{},
+	status.RestoredTopic{},
+	status.RestoredPartition{},
+	status.RestoredGroup{},
+	status.PastOffset{},
+	status.PurgeRequest{},
+}

@@ -1,0 +1,111 @@
+package history
+
+import (
+	"errors"
+	"testing"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// fillAndEmpty returns a time at which the log had records that it has lost since.
+func fillAndEmpty(l *testLog) types.Millis {
+	l.write(make([]int, 200)...)
+	at := l.n.tick()
+	l.deleteBefore(l.View().LogEnd - 1)
+	l.n.tick()
+	return at
+}
+
+func wantRestorable(t *testing.T, l *testLog, at types.Millis, want bool) {
+	t.Helper()
+	if _, _, err := l.restore(at); (err == nil) != want || err != nil && !errors.Is(err, ErrNoHistory) {
+		t.Errorf("restore of %s: %v; should succeed: %v", l.TopicPartition(), err, want)
+	}
+}
+
+func TestHistoryExpiresByTopic(t *testing.T) {
+	n := newNode(t, config.Setting{Key: "mirror.history.topics", Value: "secret*=0,long=172800000"})
+	secret, long, usual := n.newLog("secrets", nil), n.newLog("long", nil), n.newLog("usual", nil)
+	n.tick()
+	wantRestorable(t, long, fillAndEmpty(long), true)
+	if fillAndEmpty(secret); len(n.archive.of(secret.id)) > 0 {
+		t.Error("a topic without history keeps segments")
+	}
+	atLong, atUsual := fillAndEmpty(long), fillAndEmpty(usual)
+	for range 5 {
+		n.clock += 7 * hour
+		usual.write(1)
+		n.tick()
+	}
+	wantRestorable(t, long, atLong, true)
+	wantRestorable(t, usual, atUsual, false)
+	wantRestorable(t, usual, n.clock-23*hour, true)
+	n.clock += 60 * hour
+	if n.tick(); n.archive.size("/d") != 0 || len(n.journal.files) > 2 || len(n.notices) > 0 {
+		t.Errorf("left: %d bytes, %d journal files, %d notices", n.archive.size("/d"), len(n.journal.files), len(n.notices))
+	}
+}
+
+func TestHistoryOfAMistakeGivesWayLast(t *testing.T) {
+	n := newNode(t)
+	mistake, routine := n.newLog("orders", nil), n.newLog("app-repartition", nil)
+	n.tick()
+	atMistake, older, newer := fillAndEmpty(mistake), fillAndEmpty(routine), fillAndEmpty(routine)
+	n.disk.free = n.archive.size("/d") - 1000
+	n.tick()
+	n.disk.free = 1 << 40
+	wantRestorable(t, routine, older, false)
+	wantRestorable(t, routine, newer, true)
+
+	n.disk.free = 1001 // just above a tenth of the disk
+	n.tick()
+	wantRestorable(t, routine, newer, false)
+	wantRestorable(t, mistake, atMistake, true)
+	if stat := n.Stats()[0]; !stat.Limited || stat.ReachMs > n.clock-newer {
+		t.Errorf("the metrics say %+v", stat)
+	}
+
+	n.disk.free = 999
+	if n.tick(); n.archive.size("/d") != 0 {
+		t.Errorf("%d bytes are kept on a full disk", n.archive.size("/d"))
+	}
+	wantRestorable(t, mistake, atMistake, false)
+}
+
+func TestHistoryObeysItsSizeLimit(t *testing.T) {
+	n := newNode(t, config.Setting{Key: "mirror.history.max.bytes", Value: "40000"})
+	l := n.newLog("orders", nil)
+	n.tick()
+	first, last := fillAndEmpty(l), types.Millis(0)
+	for range 4 {
+		last = fillAndEmpty(l)
+	}
+	if size := n.archive.size("/d") + n.journal.size(); size > 40000 {
+		t.Errorf("the history has %d bytes", size)
+	}
+	wantRestorable(t, l, first, false)
+	wantRestorable(t, l, last, true)
+}
+
+func TestPurgeErasesOnceAndKeepsRecording(t *testing.T) {
+	n := newNode(t)
+	l, other := n.newLog("orders", nil), n.newLog("other", nil)
+	n.tick()
+	before, atOther := fillAndEmpty(l), fillAndEmpty(other)
+	e, _ := n.image.Mirror("m")
+	rec := *e.Record
+	rec.Purges = map[string]types.Millis{"orders": n.clock}
+	n.put(n.image.Keys().Mirror("m"), meta.MirrorRecord.Encode(rec))
+	if !n.Purged("m", "orders", n.clock) || len(n.archive.of(l.id)) > 0 {
+		t.Fatal("the purge left segments")
+	}
+	after := fillAndEmpty(l)
+	n.open()
+	l.attach()
+	other.attach()
+	wantRestorable(t, l, before, false)
+	wantRestorable(t, l, after, true)
+	wantRestorable(t, other, atOther, true)
+}

@@ -1,0 +1,210 @@
+package history
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"strings"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// The kinds of destructive changes.
+const (
+	RetentionShortened = "RETENTION_SHORTENED"
+	PolicyChanged      = "POLICY_CHANGED"
+	RecordsDeleted     = "RECORDS_DELETED"
+	TopicDeleted       = "TOPIC_DELETED"
+	OffsetsReset       = "OFFSETS_RESET"
+	ACLsRemoved        = "ACLS_REMOVED"
+)
+
+const (
+	// JoinWithin is how soon a change must follow another of its kind and subject to count as part of it.
+	JoinWithin types.Millis = 30_000
+	// maxNotices bounds a node's notices. Beyond it the oldest is dropped.
+	maxNotices = 10_000
+	// clockSlack allows for a source whose clock is ahead.
+	clockSlack types.Millis = 10_000
+	// pollsWithin is the longest time between two polls in which a group can be known to have stayed idle.
+	pollsWithin types.Millis = 10_000
+)
+
+// Notice is a destructive change, as one node saw it.
+type Notice struct {
+	Mirror string `json:"mirror"`
+	Kind   string `json:"kind"`
+	Topic  string `json:"topic,omitempty"`
+	Group  string `json:"group,omitempty"`
+	Detail string `json:"detail"`
+	// Before is the last recorded time without the change. It was seen from At to Last.
+	Before types.Millis `json:"before"`
+	At     types.Millis `json:"at"`
+	Last   types.Millis `json:"last"`
+	// Sizes counts the affected offsets by partition, or the ACLs.
+	Sizes map[string]int64 `json:"sizes"`
+	// Follower is set while another node is to announce the change: a partition's leader, or the controller.
+	Follower bool `json:"-"`
+}
+
+// Subject is the same for notices of one kind about the same thing.
+func (n *Notice) Subject() string { return n.Mirror + sep + n.Kind + sep + n.Topic + sep + n.Group }
+
+func (s *Store) loadNotices() {
+	for key, value := range withPrefix(s.journal.state, noticeKeys) {
+		if n := new(Notice); json.Unmarshal([]byte(value), n) == nil {
+			s.notices[key] = n
+		}
+	}
+}
+
+// notice records one part of a change.
+func (s *Store) notice(n Notice, part string, size int64, now types.Millis) {
+	if n.Before == 0 {
+		n.Before = types.Millis(s.recorded.Load())
+	}
+	key, oldest, subject := "", "", n.Subject()
+	for k, other := range s.notices {
+		if now-other.Last <= JoinWithin && other.Subject() == subject {
+			key = k
+		}
+		if oldest == "" || other.At < s.notices[oldest].At {
+			oldest = k
+		}
+	}
+	if key == "" {
+		if len(s.notices) >= maxNotices {
+			s.dropNotice(oldest)
+		}
+		key, n.At, n.Sizes = fmt.Sprint(now, sep, subject), now, map[string]int64{}
+		stored := n
+		stored.Follower = true
+		s.notices[key] = &stored
+	}
+	joined := s.notices[key]
+	joined.Last, joined.Before = now, min(joined.Before, n.Before)
+	joined.Sizes[part] += size
+	if joined.Follower && !n.Follower && len(s.announce) < maxNotices {
+		joined.Follower = false
+		n.Before, n.At, n.Sizes = joined.Before, joined.At, nil
+		s.announce = append(s.announce, n)
+	}
+	s.unsaved[key] = true
+}
+
+// saveNotices writes the notices that have changed.
+func (s *Store) saveNotices() {
+	for key := range s.unsaved {
+		if n := s.notices[key]; n != nil {
+			s.journal.setJSON(noticeKeys+key, n)
+			s.mustSync = true
+		}
+	}
+	clear(s.unsaved)
+}
+
+func (s *Store) dropNotice(key string) {
+	delete(s.notices, key)
+	s.journal.set(noticeKeys+key, "")
+}
+
+func (s *Store) expireNotices(now types.Millis) {
+	for key, n := range s.notices {
+		if now-n.Before > s.window(n.Mirror, n.Topic) {
+			s.dropNotice(key)
+		}
+	}
+}
+
+// neededByNotices returns, for each mirror and topic, the earliest time that undoes a change, and the earliest of all.
+func (s *Store) neededByNotices() (needed map[string]types.Millis, oldest types.Millis) {
+	needed, oldest = map[string]types.Millis{}, math.MaxInt64
+	for _, n := range s.notices {
+		key := n.Mirror + sep + n.Topic
+		if at, ok := needed[key]; !ok || n.Before < at {
+			needed[key] = n.Before
+		}
+		oldest = min(oldest, n.Before)
+	}
+	return needed, oldest
+}
+
+func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
+	was, is := old.settings, next.settings
+	report := func(kind, detail string) {
+		n := Notice{Mirror: next.Mirror, Kind: kind, Topic: next.Name, Detail: detail, Follower: !s.isController()}
+		s.notice(n, "0", 0, now)
+		for number := range next.Partitions {
+			if m, ok := decodeMark(s.journal.state[markKeys+partitionKey(meta.PartitionID{Topic: next.ID, Number: number})]); ok {
+				s.notice(n, fmt.Sprint(number), int64(m.High-m.Start), now)
+			}
+		}
+	}
+	shorter := func(from, to int64) bool { return is.Delete && to >= 0 && (from < 0 || to < from) }
+	switch {
+	case next.Deleted && !old.Deleted:
+		report(TopicDeleted, "the topic was deleted")
+	case is.Delete && !was.Delete || is.Compact && !was.Compact:
+		report(PolicyChanged, fmt.Sprintf("cleanup.policy changed from %s to %s", policyOf(was), policyOf(is)))
+	case shorter(int64(was.RetentionMs), int64(is.RetentionMs)):
+		report(RetentionShortened, fmt.Sprintf("retention.ms changed from %d to %d", was.RetentionMs, is.RetentionMs))
+	case shorter(was.RetentionBytes, is.RetentionBytes):
+		report(RetentionShortened, fmt.Sprintf("retention.bytes changed from %d to %d", was.RetentionBytes, is.RetentionBytes))
+	}
+}
+
+func (s *Store) isController() bool {
+	c, ok := s.o.Image().Controller()
+	return ok && c.Record.Broker == s.o.Config.NodeID
+}
+
+func policyOf(t config.Topic) string {
+	switch {
+	case t.Compact && t.Delete:
+		return "compact,delete"
+	case t.Compact:
+		return "compact"
+	case t.Delete:
+		return "delete"
+	}
+	return "none"
+}
+
+func (s *Store) assessDeletions(id meta.PartitionID, open Log, deletions []deletion, now types.Millis) {
+	t := s.topics[id.Topic]
+	for _, d := range deletions {
+		if t != nil && !isRoutine(t.Name, t.settings, d, now) {
+			s.notice(Notice{
+				Mirror: t.Mirror, Kind: RecordsDeleted, Topic: t.Name, Before: d.before, Follower: !open.Leads,
+				Detail: "the log start moved further than retention explains",
+			}, fmt.Sprint(id.Number), int64(d.To-d.From), now)
+		}
+	}
+}
+
+// isRoutine reports whether retention explains a deletion, or Kafka Streams, which purges its
+// repartition topics. The size is halved because the standby may lag.
+func isRoutine(topic string, c config.Topic, d deletion, now types.Millis) bool {
+	byAge := c.RetentionMs >= 0 && now+clockSlack-d.Newest > c.RetentionMs
+	bySize := c.RetentionBytes >= 0 && d.Remaining >= c.RetentionBytes/2
+	return c.Delete && (byAge || bySize) || strings.HasSuffix(topic, "-repartition")
+}
+
+// assessOffsets looks for a reset, which Kafka allows only in a group without members. A move
+// forward counts if it lacks the leader epoch that the group's consumers had committed.
+func (s *Store) assessOffsets(id groupID, g *seenGroup, next map[types.TopicPartition]Offset, idle bool, now types.Millis) {
+	stayedIdle := g.idle && idle && now-g.at <= pollsWithin
+	for tp, is := range next {
+		was, known := g.offsets[tp]
+		back := is.Offset < was.Offset && (g.idle || idle)
+		forward := is.Offset > was.Offset && stayedIdle && was.HasEpoch && !is.HasEpoch
+		if known && (back || forward) {
+			s.notice(Notice{
+				Mirror: id.mirror, Kind: OffsetsReset, Group: id.name, Follower: !s.isController(),
+				Detail: fmt.Sprintf("the offset of %s moved from %d to %d", tp, was.Offset, is.Offset),
+			}, tp.String(), int64(max(is.Offset-was.Offset, was.Offset-is.Offset)), now)
+		}
+	}
+}

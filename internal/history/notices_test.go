@@ -1,0 +1,78 @@
+package history
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/types"
+)
+
+func TestNotices(t *testing.T) {
+	type configs = map[string]string
+	set := func(c configs) func(*testLog) {
+		return func(l *testLog) { l.n.setTopic(l.id.Topic, l.TopicPartition().Topic, c) }
+	}
+	deleteAfter := func(age types.Millis) func(*testLog) {
+		return func(l *testLog) { l.n.clock += age; l.deleteBefore(10) }
+	}
+	commits := func(idle bool, offsets ...Offset) func(*testLog) {
+		return func(l *testLog) {
+			for _, o := range offsets {
+				l.n.SeeGroup("m", "g", idle, maps.All(map[types.TopicPartition]Offset{{Topic: "orders"}: o}))
+			}
+		}
+	}
+	acls := func(then, now []acl.Binding) func(*testLog) {
+		return func(l *testLog) { l.n.SeeACLs("m", then); l.n.SeeACLs("m", now) }
+	}
+	read := acl.Binding{Resource: acl.Topic, Pattern: acl.Literal, Name: "orders", Principal: "User:a", Host: "*", Operation: acl.Read, Permission: acl.Allow}
+	short := configs{"retention.ms": "3600000"}
+	for name, c := range map[string]struct {
+		topic   string
+		configs configs
+		do      func(*testLog)
+		want    string
+	}{
+		"shorter retention":     {do: set(short), want: RetentionShortened},
+		"a first size limit":    {do: set(configs{"retention.bytes": "1"}), want: RetentionShortened},
+		"longer retention":      {configs: short, do: set(nil)},
+		"compaction turned on":  {do: set(configs{"cleanup.policy": "compact"}), want: PolicyChanged},
+		"deletion turned on":    {configs: configs{"cleanup.policy": "compact"}, do: set(nil), want: PolicyChanged},
+		"deletion turned off":   {configs: configs{"cleanup.policy": "compact,delete"}, do: set(configs{"cleanup.policy": "compact"})},
+		"retention by age":      {configs: short, do: deleteAfter(hour)},
+		"retention by size":     {configs: configs{"retention.bytes": "800"}, do: deleteAfter(0)},
+		"young records deleted": {configs: short, do: deleteAfter(hour / 2), want: RecordsDeleted},
+		"a purge by Streams":    {topic: "a-repartition", do: deleteAfter(0)},
+		"a reset backward":      {do: commits(true, Offset{Offset: 9}, Offset{Offset: 1}), want: OffsetsReset},
+		"a reset forward":       {do: commits(true, Offset{Offset: 1, HasEpoch: true}, Offset{Offset: 9}), want: OffsetsReset},
+		"manual assignment":     {do: commits(true, Offset{Offset: 1}, Offset{Offset: 9})},
+		"a member that seeks":   {do: commits(false, Offset{Offset: 9}, Offset{Offset: 1})},
+		"an ACL removed":        {do: acls([]acl.Binding{read}, nil), want: ACLsRemoved},
+		"an ACL added":          {do: acls(nil, []acl.Binding{read})},
+	} {
+		n := newNode(t)
+		if c.topic == "" {
+			c.topic = "orders"
+		}
+		l := n.newLog(c.topic, c.configs)
+		l.write(make([]int, 20)...)
+		before := n.tick()
+		c.do(l)
+		n.tick()
+		n.open()
+		var got, want []string
+		for _, notice := range n.Report("m").Notices {
+			if got = append(got, notice.Kind); notice.Before != before {
+				t.Errorf("%s: the time to restore is %d, not %d", name, notice.Before, before)
+			}
+		}
+		if c.want != "" {
+			want = []string{c.want}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: %v, want %v", name, got, want)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package history
+
+import (
+	"maps"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/telemetry"
+)
+
+// Report is one node's history of a mirror.
+type Report struct {
+	// From is the earliest time of which the node has groups and ACLs, or 0.
+	From     types.Millis `json:"from"`
+	Replicas []Reach      `json:"replicas"`
+	Notices  []Notice     `json:"notices"`
+	// Failing is set while the journal cannot be written.
+	Failing bool `json:"failing,omitempty"`
+}
+
+// Reach is how far back one replica's history goes.
+type Reach struct {
+	types.TopicPartition
+	From  types.Millis `json:"from"`
+	Limit string       `json:"limit,omitempty"`
+	Bytes int64        `json:"bytes,omitempty"`
+}
+
+// Report describes the history of a mirror as of the last Record.
+func (s *Store) Report(mirror string) Report {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, start := s.o.Now(), s.journal.start()
+	out := Report{Failing: s.failingSince > 0}
+	if start == 0 || !s.IsOn(mirror) {
+		return out
+	}
+	out.From = max(start, now-(*s.windows.Load())[mirror].Longest())
+	for _, r := range s.allReplicas() {
+		if r.info.Mirror != mirror || r.info.Since == 0 {
+			continue
+		}
+		reach := Reach{TopicPartition: types.TopicPartition{Topic: r.info.Topic, Partition: r.id.Number}, From: max(start, r.info.Since), Limit: r.info.Limit}
+		if wanted := now - s.window(mirror, r.info.Topic); wanted >= reach.From {
+			reach.From, reach.Limit = wanted, ""
+		}
+		for _, removal := range s.archive.of(r.id) {
+			reach.Bytes += removal.bytes
+		}
+		out.Replicas = append(out.Replicas, reach)
+	}
+	for _, n := range s.notices {
+		if n.Mirror == mirror {
+			out.Notices = append(out.Notices, *n)
+			out.Notices[len(out.Notices)-1].Sizes = maps.Clone(n.Sizes)
+		}
+	}
+	return out
+}
+
+// Stats returns the metrics of each mirror whose history is on.
+func (s *Store) Stats() (stats []telemetry.HistoryStat) {
+	for mirror := range *s.windows.Load() {
+		report, now := s.Report(mirror), s.o.Now()
+		stat, from := telemetry.HistoryStat{Mirror: mirror, LastChange: map[string]types.Millis{}}, report.From
+		for _, r := range report.Replicas {
+			if stat.Bytes += r.Bytes; r.Limit == LimitSpace {
+				stat.Limited, from = true, max(from, r.From)
+			}
+		}
+		if from > 0 && !report.Failing {
+			stat.ReachMs = max(0, now-from)
+		}
+		for _, n := range report.Notices {
+			stat.LastChange[n.Kind] = max(stat.LastChange[n.Kind], n.At)
+		}
+		stats = append(stats, stat)
+	}
+	return stats
+}

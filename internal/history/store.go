@@ -1,0 +1,215 @@
+package history
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/vfs"
+)
+
+// DirName is the history's directory in each log directory.
+const DirName = "history"
+
+// The prefixes of the journal's keys. Their parts are joined by sep.
+const (
+	markKeys    = "m/" // partition
+	replicaKeys = "r/" // partition
+	topicKeys   = "t/" // topic id
+	offsetKeys  = "g/" // mirror, topic, group
+	aclKeys     = "a/" // mirror
+	noticeKeys  = "n/" // time, mirror, kind, subject
+	purgeKeys   = "p/" // mirror, topic
+	gapKeys     = "x/" // time
+	sep         = "\x00"
+)
+
+// Options are what a Store needs of its node.
+type Options struct {
+	FS vfs.FS
+	// TotalBytes returns the size of a directory's disk.
+	TotalBytes func(dir string) (int64, error)
+	// LogDirs are the log directories. The first has the journal.
+	LogDirs []string
+	Config  *config.Broker
+	Image   func() *meta.Image
+	// Window returns a mirror's history settings.
+	Window func(*meta.MirrorRecord) config.HistoryWindow
+	Now    func() types.Millis
+	Logger *slog.Logger
+}
+
+// Store is the history of one node. Its methods may be called from any goroutine.
+type Store struct {
+	o Options
+	// windows has the mirrors whose history is on.
+	windows atomic.Pointer[map[string]config.HistoryWindow]
+	// recorded is when Record last ended. Every change seen since is later.
+	recorded atomic.Int64
+	archive  *archive
+
+	// The partitions' owners take only this lock and the archive's, neither of which is held during I/O.
+	replicasMu sync.Mutex
+	replicas   map[meta.PartitionID]*Replica
+	dirty      []*Replica
+
+	mu       sync.Mutex // guards the following
+	journal  *journal
+	settings map[string]meta.Revision // of each mirror's record when windows was made
+	revision meta.Revision
+	topics   map[types.TopicID]*seenTopic
+	groups   map[groupID]*seenGroup
+	notices  map[string]*Notice
+	unsaved  map[string]bool // keys of notices
+	// announce has the notices that Run has not passed on yet.
+	announce     []Notice
+	mustSync     bool
+	failingSince types.Millis
+	nextExpiry   types.Millis
+}
+
+// Open reads the node's history. It creates no file until there is something to record.
+func Open(o Options) (*Store, error) {
+	s := &Store{o: o, replicas: map[meta.PartitionID]*Replica{}, topics: map[types.TopicID]*seenTopic{}, groups: map[groupID]*seenGroup{}, notices: map[string]*Notice{}, unsaved: map[string]bool{}}
+	var err error
+	s.journal, err = openJournal(o.FS, filepath.Join(o.LogDirs[0], DirName, "journal"))
+	if errors.Is(err, errDamaged) {
+		o.Logger.Error("part of the history cannot be restored from this node", "err", err)
+	} else if err != nil {
+		return nil, err
+	}
+	s.recorded.Store(int64(s.journal.last))
+	s.archive = openArchive(o)
+	s.loadReplicas()
+	s.loadSource()
+	s.loadNotices()
+	s.readWindows(o.Image())
+	return s, nil
+}
+
+// Interval is the time between two records.
+func (s *Store) Interval() types.Millis { return s.o.Config.Mirror.HistoryIntervalMs }
+
+// Run records until ctx ends, and calls announce for each new destructive change.
+func (s *Store) Run(ctx context.Context, announce func(Notice)) {
+	ticker := time.NewTicker(time.Duration(s.Interval()) * time.Millisecond)
+	defer ticker.Stop()
+	for running := true; running; {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			running = false
+		}
+		s.Record()
+		s.mu.Lock()
+		notices := s.announce
+		s.announce = nil
+		s.mu.Unlock()
+		for _, n := range notices {
+			announce(n)
+		}
+	}
+}
+
+// Close syncs the journal. Call it after Run has returned.
+func (s *Store) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.journal.close()
+}
+
+// Record writes what has changed since the last call, and removes what has expired or must give way.
+// It returns the earliest time whose state includes those changes.
+func (s *Store) Record() types.Millis {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	image, began := s.o.Image(), s.now()
+	settingsChanged := s.readWindows(image)
+	if image.Revision() != s.revision {
+		s.revision = image.Revision()
+		s.recordTopics(image, began)
+	}
+	if settingsChanged {
+		s.touchAll()
+	}
+	s.recordReplicas(began)
+	if settingsChanged {
+		s.applyPurges(image, began)
+	}
+	if settingsChanged || began >= s.nextExpiry {
+		s.expire(image, began)
+	}
+	s.makeRoom()
+	s.saveNotices()
+	at := s.now() // only now, so that the state has nothing from after its time
+	s.commit(at)
+	s.recorded.Store(int64(at))
+	return at
+}
+
+// now never returns a time that has been recorded, even if the clock was set back.
+func (s *Store) now() types.Millis { return max(s.o.Now(), types.Millis(s.recorded.Load())+1) }
+
+func (s *Store) commit(at types.Millis) {
+	gap := fmt.Sprint(gapKeys, s.failingSince)
+	if s.failingSince > 0 {
+		s.journal.set(gap, fmt.Sprint(at))
+	}
+	err := s.journal.commit(at)
+	if removed := s.archive.sync(); err == nil && (removed || s.mustSync) {
+		err, s.mustSync = s.journal.sync(), false
+	}
+	switch {
+	case err == nil:
+		s.failingSince = 0
+	case s.failingSince == 0:
+		s.failingSince = at
+		s.o.Logger.Warn("cannot record the history; retrying", "err", err)
+	}
+}
+
+// readWindows updates windows, and reports whether a mirror's record or the feature level has changed.
+func (s *Store) readWindows(image *meta.Image) (changed bool) {
+	settings := map[string]meta.Revision{}
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
+		for e := range image.Mirrors() {
+			settings[e.ID] = e.ModRevision
+			changed = changed || s.settings[e.ID] != e.ModRevision
+		}
+	}
+	if !changed && s.settings != nil && len(settings) == len(s.settings) && s.nextExpiry > 0 {
+		return false
+	}
+	windows := map[string]config.HistoryWindow{}
+	for name := range settings {
+		e, _ := image.Mirror(name)
+		if w := s.o.Window(e.Record); w.Longest() > 0 {
+			windows[name] = w
+		}
+	}
+	s.settings = settings
+	s.windows.Store(&windows)
+	return true
+}
+
+// window is how far back a topic's history should reach; 0 if it is off.
+func (s *Store) window(mirror, topic string) types.Millis {
+	return (*s.windows.Load())[mirror].Of(topic)
+}
+
+// IsOn reports whether a mirror has a history. A nil Store has none.
+func (s *Store) IsOn(mirror string) bool {
+	if s == nil {
+		return false
+	}
+	_, on := (*s.windows.Load())[mirror]
+	return on
+}
