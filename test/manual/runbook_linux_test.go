@@ -62,6 +62,8 @@ func (h *host) run(s *step) {
 	case command == "systemctl restart tidemark":
 		h.node.End(syscall.SIGTERM)
 		h.start()
+	case command == "secured-source":
+		h.startSecuredSource()
 	case command == "crash":
 		h.node.End(syscall.SIGKILL)
 	case words[0] == "export":
