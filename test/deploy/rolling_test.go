@@ -46,6 +46,12 @@ func TestRollingUpdate(t *testing.T) {
 		early := make(chan error, 1)
 		if i == 1 {
 			go func() { early <- r.terminate(next) }()
+			for n := range 100 {
+				must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: int32(n % rollingPartitions)}).FirstErr())
+			}
+			if err := r.ready(next); err != nil || r.ready(i) == nil {
+				t.Fatalf("pod %d must keep serving while pod %d is behind: %v", next, i, err)
+			}
 		} else {
 			early <- nil
 		}

@@ -86,6 +86,21 @@ func TestAlertsUseRealMetrics(t *testing.T) {
 	}
 }
 
+// helpTexts caches helpOf, which has to build the whole grammar.
+var helpTexts = map[string]string{}
+
+func helpOf(command []string) (string, error) {
+	key := strings.Join(command, " ")
+	if helpTexts[key] == "" {
+		var out strings.Builder
+		if cli.Main(append(slices.Clone(command), "--help"), cli.Streams{Out: &out, Err: &out}) != 0 {
+			return "", fmt.Errorf("%s", out.String())
+		}
+		helpTexts[key] = out.String()
+	}
+	return helpTexts[key], nil
+}
+
 // checkCommand checks a command and its flags against the help. Arguments may be placeholders.
 func checkCommand(line string) error {
 	var words []string
@@ -94,16 +109,16 @@ func checkCommand(line string) error {
 			break
 		}
 		words = append(words, word)
-		var out strings.Builder
-		if cli.Main(append(slices.Clone(words), "--help"), cli.Streams{Out: &out, Err: &out}) != 0 {
-			return fmt.Errorf("%s", out.String())
+		out, err := helpOf(words)
+		if err != nil {
+			return err
 		}
-		if usage, _, _ := strings.Cut(out.String(), "\n"); strings.Contains(usage, "<command>") {
+		if usage, _, _ := strings.Cut(out, "\n"); strings.Contains(usage, "<command>") {
 			continue
 		}
 		const flag = `\s(--[a-z][a-z0-9-]*)`
 		for _, name := range captures(flag, line) {
-			if !slices.Contains(captures(flag, out.String()), name) {
+			if !slices.Contains(captures(flag, out), name) {
 				return fmt.Errorf("unknown flag %s", name)
 			}
 		}
