@@ -156,6 +156,9 @@ exactly-once: $(BIN) jars-3.9 ## Kafka Streams and a franz-go copier through KIL
 kafka-return: $(BIN) jars-3.9 ## three round trips between three-node Kafka 3.9 and 4.4 and Tidemark, with kills and elections (long)
 	TIDEMARK_RETURN_MATRIX=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" $(KAFKA_TEST) 90m -v -run '^TestReturn' ./test/kafka/
 
+kafka-restore: $(BIN) jars-3.9 ## restores at Kafka 3.9 and 4.4, also from three nodes that are killed in each phase
+	TIDEMARK_RESTORE_KILLS=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" $(KAFKA_TEST) 40m -v -run '^TestRestore$$' ./test/kafka/
+
 V ?= 2.1 2.8 3.9
 kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9

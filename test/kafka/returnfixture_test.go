@@ -28,6 +28,8 @@ type roundTrip struct {
 	here  string
 	nodes []*node
 	api   *console.Client
+	// progress reports the operation that watch follows.
+	progress func(context.Context, string) (status.ReturnStatus, error)
 }
 
 func newRoundTrip(t testing.TB, kafka string, nodes int) *roundTrip {
@@ -56,6 +58,7 @@ func newRoundTripOf(t testing.TB, bin, kafka string, nodes int) *roundTrip {
 	r.here = strings.Join(addresses, ",")
 	r.api, err = console.NewClient("http://"+r.nodes[0].http, console.Credentials{})
 	r.must(err)
+	r.progress = r.api.ReturnStatus
 	return r
 }
 

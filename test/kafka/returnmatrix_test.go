@@ -40,7 +40,7 @@ func (r *roundTrip) watch(killed map[string]bool, until func(status.ReturnStatus
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(2 * leastPatience); ; <-tick.C {
-		st, err := r.api.ReturnStatus(r.ctx, "standby")
+		st, err := r.progress(r.ctx, "standby")
 		switch {
 		case st.Halted != "" || time.Now().After(deadline):
 			r.t.Fatalf("%v %.3000s", err, fmt.Sprintf("%+v", st))

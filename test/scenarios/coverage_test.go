@@ -27,6 +27,8 @@ var features = []string{
 	"event: topic deleted", "event: topic recreated", "event: source came back empty", "event: unmirrored tail",
 	"event: DeleteRecords", "event: partition added", "event: compaction ran", "event: retention removed records",
 
+	"restore: copy on the standby", "restore: new topic at Kafka", "restore: replace", "restore: offsets",
+
 	"failover: plain", "failover: consistent", "failover: switchover",
 	"return: continue", "return: create", "return: append", "return: rebuild", "return: to a new cluster",
 	"return: copy first", "return: aborted and repeated", "return: through coordinators",

@@ -31,6 +31,8 @@ func (s *scenario) name(short string) string { return fmt.Sprintf("s%d.%s", s.se
 type generator struct {
 	*scenario
 	rand *rand.Rand
+	// mistakes decides the restores, so that they leave the other steps of a seed as they are.
+	mistakes *rand.Rand
 	// emphasis multiplies the weight of each choice, so that scenarios differ in kind and not only in order.
 	emphasis map[string]int
 	// topics are those that the cluster being written to has, and open its producers with an open transaction.
@@ -84,7 +86,7 @@ var takeovers = []choice{
 
 // generate builds a scenario of one or two rounds from Kafka to Tidemark and back.
 func generate(seed uint64) *scenario {
-	g := &generator{scenario: &scenario{seed: seed}, rand: rand.New(rand.NewPCG(seed, 0)), emphasis: map[string]int{},
+	g := &generator{scenario: &scenario{seed: seed}, rand: rand.New(rand.NewPCG(seed, 0)), mistakes: rand.New(rand.NewPCG(seed, 2)), emphasis: map[string]int{},
 		topics: map[string]topicSpec{}, kept: map[string]topicSpec{}, open: map[producerID]bool{}}
 	g.repeat(1, 3, func() { g.createTopic() })
 	g.changeAccess()
@@ -99,6 +101,7 @@ func generate(seed uint64) *scenario {
 			g.some(1, 1, sourceEvents)
 			g.some(0, 2, workload)
 		})
+		g.mistakeAndRestore()
 		g.some(1, 1, takeovers)
 		g.some(2, 6, workload)
 		if !g.percent(80) {

@@ -30,6 +30,7 @@ var nodeSettings = []string{
 	"authorizer=acl", "super.users=User:" + admin,
 	"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
 	"log.retention.check.interval.ms=300", "log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=2097152",
+	fmt.Sprint("mirror.history.interval.ms=", historyInterval.Milliseconds()),
 	"mirror.metadata.refresh.ms=500", "mirror.config.sync.ms=500", "mirror.group.sync.ms=500", "mirror.acl.sync.ms=1000", "mirror.retry.backoff.max.ms=500",
 }
 

@@ -409,19 +409,24 @@ func mentions(sentences []string, topic, phrase string) bool {
 // checkVault checks that what a rebuild has deleted at Kafka still exists.
 func (r *returning) checkVault() {
 	for name, old := range r.replaced {
-		var entries []struct {
-			ID        string
-			Partition int
-		}
-		r.must(r.command(&entries, "vault", "list", "--topic", name).err())
-		saved := make([][]judge.Record, maxPartitions)
-		for _, e := range entries {
-			saved[e.Partition] = append(saved[e.Partition], r.export(e.ID)...)
-		}
-		for n := range old.Partitions {
-			if err := old.CheckSaved(int32(n), r.source.ledger[name].Partitions[n], saved[n], time.Now()); err != nil {
-				r.t.Fatalf("WRONG after the rebuild of %s-%d: %v", name, n, err)
-			}
+		r.checkSaved(name, old, r.source.ledger[name])
+	}
+}
+
+// checkSaved checks that the records of a topic that was deleted at Kafka are in its successor or in the vault.
+func (r *run) checkSaved(name string, old, successor *judge.Topic) {
+	var entries []struct {
+		ID        string
+		Partition int
+	}
+	r.must(r.command(&entries, "vault", "list", "--topic", name).err())
+	saved := make([][]judge.Record, maxPartitions)
+	for _, e := range entries {
+		saved[e.Partition] = append(saved[e.Partition], r.export(e.ID)...)
+	}
+	for n := range old.Partitions {
+		if err := old.CheckSaved(int32(n), successor.Partitions[n], saved[n], time.Now()); err != nil {
+			r.t.Fatalf("WRONG after %s-%d was recreated: %v", name, n, err)
 		}
 	}
 }

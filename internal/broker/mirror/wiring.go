@@ -39,7 +39,7 @@ func assemble(env *host.Env) *Mirrors {
 		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,
 	})
 	m.producers = m.newProducers()
-	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes)
+	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
 	registerRouteChecks(env, peers, m.routes)
 	m.arrivals = arrivals.New(arrivals.Deps{
 		Node: env.Node, Peers: peers, Groups: env.GroupTable, Clients: env.Clients, LedHere: env.LedHere, Dial: env.DialWriter, TransactionalIDs: m.producers.TransactionalIDs,

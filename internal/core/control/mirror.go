@@ -76,6 +76,9 @@ func DeleteMirror(image *meta.Image, name string, me Me) (meta.Plan, error) {
 	if old.Record.Return.Active() {
 		return meta.Plan{}, fmt.Errorf("mirror %s is returning to Kafka; finish or abort that first: %w", name, ErrInvalidRequest)
 	}
+	if old.Record.SourceRestore.Active() {
+		return meta.Plan{}, fmt.Errorf("mirror %s is restoring its source; finish or abort that first: %w", name, ErrInvalidRequest)
+	}
 	following := 0
 	for p := range image.Partitions() {
 		if p.Record != nil && p.Record.IsMirror() && p.Record.Mirror.Name == name {

@@ -248,6 +248,8 @@ type MirrorRecord struct {
 	PendingStart *PendingStart `json:"pendingStart,omitempty" level:"5"`
 	// Return is the newest return to Apache Kafka, nil if there was none.
 	Return *Return `json:"return,omitempty" level:"5"`
+	// SourceRestore is the newest restore at the source, nil if there was none.
+	SourceRestore *Return `json:"sourceRestore,omitempty" level:"6"`
 	// SourceFence is nil unless a switchover has added ACLs to the source.
 	SourceFence *SourceFence `json:"sourceFence,omitempty" level:"5"`
 	// SourceBrokers is nil until the source has named its brokers.

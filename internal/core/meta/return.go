@@ -71,6 +71,9 @@ type Return struct {
 	ReleasedAt  types.Millis `json:"releasedAt,omitempty" level:"6"`
 	HeldUntil   types.Millis `json:"heldUntil,omitempty" level:"6"`
 
+	// ToSource is set in a mirror's SourceRestore only.
+	ToSource *ToSource `json:"toSource,omitempty" level:"6"`
+
 	StartedAt types.Millis `json:"startedAt"`
 	FencedAt  types.Millis `json:"fencedAt,omitempty"`
 	OpenedAt  types.Millis `json:"openedAt,omitempty"`
@@ -104,6 +107,8 @@ type ReturnTopic struct {
 	Replicas   int16  `json:"replicas,omitempty"`
 	// MayExpire is set if the operator accepted that Kafka deletes records which this cluster would keep.
 	MayExpire bool `json:"mayExpire,omitempty" level:"6"`
+	// Past is set in a restore at the source.
+	Past *PastTopic `json:"past,omitempty" level:"6"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
@@ -243,6 +248,10 @@ func (r *MirrorRecord) hideWriteCredentials() {
 	if r.Return != nil {
 		c := *r.Return
 		c.ClientConfig, c.MirrorConfig, r.Return = hideSecrets(c.ClientConfig), hideSecrets(c.MirrorConfig), &c
+	}
+	if r.SourceRestore != nil {
+		c := *r.SourceRestore
+		c.ClientConfig, r.SourceRestore = hideSecrets(c.ClientConfig), &c
 	}
 	if r.SourceFence != nil {
 		c := *r.SourceFence

@@ -192,3 +192,33 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 		}
 	}
 }
+
+// Restored returns what a restore of the topic's present state must hold. Open transactions are
+// aborted, groups get a prefix, and no setting is checked or removes a record from now on.
+func (t *Topic) Restored(groupPrefix string, now time.Time) *Topic {
+	l := Ledger{"": t}.Clone()
+	l.AbortOpen()
+	past := l[""]
+	past.Returned(now)
+	past.Configure(map[string]string{}, now)
+	for _, p := range past.Partitions {
+		commits := map[string][]commit{}
+		for group, list := range p.commits {
+			commits[groupPrefix+group] = list
+		}
+		p.commits = commits
+	}
+	return past
+}
+
+// RaiseOffsets moves the groups that are below a partition's log start up to it.
+func (p *Partition) RaiseOffsets(start int64) {
+	for _, commits := range p.commits {
+		for i := range commits {
+			commits[i].offset = max(commits[i].offset, start)
+		}
+	}
+}
+
+// Offset returns a group's last committed position, or NoOffset.
+func (p *Partition) Offset(group string) int64 { return acceptable(p.commits[group])[0] }

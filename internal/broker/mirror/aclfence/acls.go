@@ -3,6 +3,7 @@
 package aclfence
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,6 +21,18 @@ const (
 	propagationPoll    = 50 * time.Millisecond
 	aclsPerRequest     = 1000
 )
+
+// BindingOf converts a source's ACL.
+func BindingOf(a source.ACL) acl.Binding {
+	return acl.Binding{Resource: acl.ResourceType(a.Resource), Pattern: acl.PatternType(a.Pattern), Name: a.Name,
+		Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.Permission)}
+}
+
+// SourceACL is the inverse of BindingOf.
+func SourceACL(b acl.Binding) source.ACL {
+	return source.ACL{Resource: int8(b.Resource), Pattern: int8(b.Pattern), Name: b.Name,
+		Principal: b.Principal, Host: b.Host, Operation: int8(b.Operation), Permission: int8(b.Permission)}
+}
 
 func forEveryone(permission acl.Permission, operation acl.Operation, topics []string) (list []source.ACL) {
 	for _, topic := range topics {
@@ -110,6 +123,16 @@ func allowsEveryone(ctx context.Context, admin, reader source.Writer, name strin
 		readable[i] = access[name].Allows(int8(acl.Read))
 	}
 	return !readable[0] && readable[1], nil
+}
+
+// IsExempt reports whether admin can write despite a recorded fence. It tries that on an unused name.
+func IsExempt(ctx context.Context, admin source.Writer, f *meta.SourceFence) (bool, error) {
+	name := probeName(f)
+	if err := change(ctx, admin, denials(name), true); err != nil {
+		return false, err
+	}
+	access, err := admin.TopicAccess(ctx, []string{name})
+	return access[name].Allows(int8(acl.Write)), cmp.Or(err, change(ctx, admin, denials(name), false))
 }
 
 // Remove deletes a fence's ACLs and waits until no broker enforces them. f may be nil.

@@ -20,8 +20,9 @@ const (
 	// retryPause also lets a request with an unknown outcome reach Kafka before its log is read.
 	retryPause = 500 * time.Millisecond
 	// shortRound is the duration of a round after which the copy counts as caught up.
-	shortRound = time.Second
-	eventKind  = "RETURN"
+	shortRound       = time.Second
+	eventKind        = "RETURN"
+	restoreEventKind = "RESTORE_TO_SOURCE"
 )
 
 // driver carries out one phase of one version of a return.
@@ -42,7 +43,7 @@ type driver struct {
 
 // drive repeats the phase until it succeeds, halts or is replaced.
 func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
-	d := &driver{Service: svc, rec: e.Record, revision: e.ModRevision, ret: e.Record.Return, shown: svc.progressOf(e.Record)}
+	d := &driver{Service: svc, rec: e.Record, revision: e.ModRevision, ret: e.Record.Writing(), shown: svc.progressOf(e.ID, e.Record.Writing())}
 	for _, t := range d.ret.Topics {
 		for n := range t.Partitions {
 			d.parts = append(d.parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID})
@@ -71,9 +72,16 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 			return
 		}
 		if previous = err; d.shown.wait(err, false) {
-			svc.env.Logger.Warn("retrying a step of the return to Kafka", "mirror", e.ID, "phase", d.ret.Phase, "err", err)
+			svc.env.Logger.Warn("retrying a step of the "+d.operation(), "mirror", e.ID, "phase", d.ret.Phase, "err", err)
 		}
 	}
+}
+
+func (d *driver) operation() string {
+	if d.ret.ToSource != nil {
+		return "restore at Kafka"
+	}
+	return "return to Kafka"
 }
 
 func halt(r *meta.Return, cause error) {
@@ -89,12 +97,16 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 	}
 	restored := d.ret.Restore != host.RestoreOf(d.env.Node.Image())
 	switch {
+	case d.ret.Phase == meta.ReturnAborting && d.ret.ToSource != nil:
+		return d.abortRestore(ctx, restored)
 	case d.ret.Phase == meta.ReturnAborting:
 		return d.abort(ctx, restored)
 	case d.ret.Halted != "" && d.ret.Phase == meta.ReturnDraining && !restored:
 		return d.reopen(ctx)
 	case d.ret.Halted != "":
 		return nil
+	case restored && d.ret.ToSource != nil:
+		return permanentf("the metadata was restored from a backup, so this restore may have finished since; check the source, and abort it with --force")
 	case restored:
 		return permanentf("the metadata was restored from a backup, so this return may have finished since; find out which cluster is the primary before you abort it")
 	}
@@ -106,6 +118,9 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 		meta.ReturnSaving: d.save, meta.ReturnPreparing: d.prepare, meta.ReturnCopying: d.copy, meta.ReturnVerifying: d.follow,
 		meta.ReturnDraining: d.cutOver, meta.ReturnRestoring: d.restore, meta.ReturnMirroring: d.becomeStandby,
 	}[d.ret.Phase]
+	if d.ret.ToSource != nil {
+		step = d.restoreStep()
+	}
 	if step == nil {
 		return permanentf("unknown phase %q", d.ret.Phase)
 	}
@@ -123,34 +138,59 @@ func (d *driver) run(ctx context.Context, kind string, parts []part) (report, er
 
 // update changes the return unless somebody else has.
 func (d *driver) update(ctx context.Context, change func(*meta.Return)) error {
-	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) { change(rec.Return) })
+	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) { change(*d.slot(rec)) })
+}
+
+// slot returns the field of a mirror's record that holds the driver's return.
+func (d *driver) slot(rec *meta.MirrorRecord) **meta.Return {
+	if d.ret.ToSource != nil {
+		return &rec.SourceRestore
+	}
+	return &rec.Return
+}
+
+// cloneReturn copies the parts of a return that its phases change.
+func cloneReturn(r *meta.Return) *meta.Return {
+	next := *r
+	next.Topics, next.Notes = slices.Clone(r.Topics), slices.Clone(r.Notes)
+	for i, t := range next.Topics {
+		if next.Topics[i].Partitions = slices.Clone(t.Partitions); t.Past != nil {
+			next.Topics[i].Past = new(*t.Past)
+		}
+	}
+	if r.ToSource != nil {
+		next.ToSource = new(*r.ToSource)
+		next.ToSource.Offsets = slices.Clone(r.ToSource.Offsets)
+	}
+	return &next
 }
 
 func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecord)) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	var next meta.Return
+	var next *meta.Return
 	err := d.env.Update(d.env.Ctx, d.rec.Name, func(rec *meta.MirrorRecord) error { // its own success cancels ctx
-		if !sameReturn(rec.Return, d.ret) {
+		if !sameReturn(*d.slot(rec), d.ret) {
 			return errors.New("the return has changed")
 		}
-		next, rec.Return = *d.ret, &next
-		next.Topics, next.Notes = slices.Clone(next.Topics), slices.Clone(next.Notes)
-		for i := range next.Topics {
-			next.Topics[i].Partitions = slices.Clone(next.Topics[i].Partitions)
-		}
+		next = cloneReturn(d.ret)
+		*d.slot(rec) = next
 		if change(rec); !next.Active() {
 			next.ClientConfig, next.MirrorConfig = nil, nil
 		}
 		return nil
 	})
 	if err == nil && (next.Phase != d.ret.Phase || next.Halted != d.ret.Halted) {
-		message := fmt.Sprintf("return to Kafka cluster %s, plan %s: %s", next.ClusterID, next.Plan, next.Phase)
+		message := fmt.Sprintf("%s cluster %s, plan %s: %s", d.operation(), next.ClusterID, next.Plan, next.Phase)
 		if next.Halted != "" {
 			message += ", halted: " + next.Halted
 		}
-		d.env.Emit(status.Event{At: d.env.Node.Now(), Mirror: d.rec.Name, Kind: eventKind, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: message})
+		kind := eventKind
+		if next.ToSource != nil {
+			kind = restoreEventKind
+		}
+		d.env.Emit(status.Event{At: d.env.Node.Now(), Mirror: d.rec.Name, Kind: kind, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: message})
 	}
 	return err
 }
@@ -160,6 +200,9 @@ func (d *driver) checkTopics() error {
 	image := d.env.Node.Image()
 	for _, t := range d.ret.Topics {
 		if now, ok := image.Topic(t.ID); !ok || int(now.Record.Partitions) != len(t.Partitions) {
+			if t.Past != nil {
+				return permanentf("the staged copy of topic %s has been deleted or changed here; abort the restore and start a new one", t.Name)
+			}
 			return permanentf("topic %s has been deleted or given more partitions here; abort the return and start a new one, which keeps what was copied", t.Name)
 		}
 	}

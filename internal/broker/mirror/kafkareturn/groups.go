@@ -95,7 +95,7 @@ func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafk
 		if _, moves := slices.BinarySearch(set.names, l.ID); !moves {
 			continue
 		}
-		if !strings.EqualFold(l.State, "Empty") && !strings.EqualFold(l.State, "Dead") {
+		if isActive(l) {
 			set.activeAtKafka, set.occupied = append(set.activeAtKafka, l.ID), append(set.occupied, l)
 		}
 		if l.ProtocolType != "" && (l.Type == "" || strings.EqualFold(l.Type, "classic")) {

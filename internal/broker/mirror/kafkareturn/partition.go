@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 )
 
@@ -39,6 +40,10 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	switch {
 	case gone && kind == taskClose, v.bounds == nil && kind == taskSave && c.Plan.End == 0:
 		return nil
+	case gone && ret.ToSource != nil && v.isStale(topic.KafkaID):
+		return errors.New("the source's brokers do not agree on the topic yet")
+	case gone && ret.ToSource != nil:
+		return permanentError{errTopicReplaced}
 	case v.bounds == nil:
 		return errors.New("the partition is missing at Kafka")
 	case gone:
@@ -68,8 +73,25 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	case kind == taskArchive:
 		return v.archive(topic, c.Plan, local)
 	}
+	if ret.ToSource != nil { // records that follow the restored ones do no harm
+		local.End, v.marks.LastStable, v.marks.HighWatermark = c.Plan.Goal, min(v.marks.LastStable, c.Plan.Goal), c.Plan.Goal
+		if b := *v.bounds; b.High >= c.Plan.Goal {
+			b.High, b.End, v.bounds = c.Plan.Goal, c.Plan.Goal, &b
+		}
+	}
 	defer c.Progress()
 	return v.copy(kind, k, c, local)
+}
+
+// isStale reports whether the view may have missed a topic with this id, because a broker's metadata lagged.
+func (v *visit) isStale(id types.TopicID) bool {
+	for range 3 {
+		host.Sleep(v.ctx, retryPause)
+		if view, err := viewKafka(v.ctx, v.client, []string{v.Topic}); err != nil || view.topics[v.Topic] != nil && view.topics[v.Topic].ID == id {
+			return true
+		}
+	}
+	return false
 }
 
 func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log) error {

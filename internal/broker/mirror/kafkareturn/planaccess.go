@@ -145,6 +145,9 @@ func (p *planner) checkMirror(ctx context.Context) error {
 		if other := e.Record.Return; other.Active() && (other.ClusterID == p.ret.ClusterID || slices.ContainsFunc(p.topics, p.image.IsReturning)) {
 			p.blockers.about("Wait for the return of another mirror", e.ID)
 		}
+		if other := e.Record.SourceRestore; other.Active() && (other.ClusterID == p.ret.ClusterID || e.ID == p.rec.Name) {
+			p.blockers.add(fmt.Sprintf("A restore at the source is in progress. Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", e.ID))
+		}
 	}
 	if p.rec.Want == meta.WantPaused {
 		p.blockers.add("The mirror is paused. Resume it first.")

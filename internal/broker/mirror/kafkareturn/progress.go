@@ -23,13 +23,16 @@ type progress struct {
 	caughtUp bool
 }
 
-func (svc *Service) progressOf(rec *meta.MirrorRecord) *progress {
+func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
+	if !ret.Active() {
+		return &progress{}
+	}
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
-	if p := svc.progress[rec.Name]; p == nil || p.returnID != rec.Return.ID {
-		svc.progress[rec.Name] = &progress{returnID: rec.Return.ID, results: map[types.TopicPartition]result{}}
+	if p := svc.progress[mirror]; p == nil || p.returnID != ret.ID {
+		svc.progress[mirror] = &progress{returnID: ret.ID, results: map[types.TopicPartition]result{}}
 	}
-	return svc.progress[rec.Name]
+	return svc.progress[mirror]
 }
 
 func (p *progress) observe(results []result) {
@@ -59,20 +62,28 @@ func (p *progress) wait(reason error, caughtUp bool) bool {
 // Status reports a mirror's newest return. Any node can be asked.
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
 	st, err := svc.statusHere(name)
-	controller := controllerOf(svc.env.Node.Image())
-	if err != nil || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || controller == svc.env.Node.NodeID() {
+	if err != nil {
 		return st, err
+	}
+	return svc.withProgress(ctx, opStatus, st), nil
+}
+
+// withProgress returns the driving node's version of a status.
+func (svc *Service) withProgress(ctx context.Context, op string, st status.ReturnStatus) status.ReturnStatus {
+	controller := controllerOf(svc.env.Node.Image())
+	if st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || controller == svc.env.Node.NodeID() {
+		return st
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.StatusTimeout)
 	defer cancel()
 	var remote status.ReturnStatus
 	st.CaughtUp, st.Waiting = false, ""
-	if err := svc.ask(ctx, controller, opStatus, name, nil, &remote); err != nil {
+	if err := svc.ask(ctx, controller, op, st.Mirror, nil, &remote); err != nil {
 		st.Waiting = "no progress report from the controller: " + err.Error()
 	} else if remote.StartedAt == st.StartedAt && remote.Phase == st.Phase && remote.Halted == st.Halted && remote.CopyOnly == st.CopyOnly {
 		st = remote
 	}
-	return st, nil
+	return st
 }
 
 func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
@@ -84,10 +95,14 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 	if ret == nil {
 		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
 	}
+	return svc.statusOf(name, ret, advice(name, ret)), nil
+}
+
+func (svc *Service) statusOf(name string, ret *meta.Return, message []string) status.ReturnStatus {
 	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, CopyOnly: ret.CopyOnly,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
-		Message: slices.Concat(advice(name, ret), ret.Notes)}
-	p := svc.progressOf(rec)
+		Message: slices.Concat(message, ret.Notes)}
+	p := svc.progressOf(name, ret)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ret.Active() && ret.Halted == "" {
@@ -108,7 +123,7 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 			st.Verified += int64(shown.Verified - plan.Begin)
 		}
 	}
-	return st, nil
+	return st
 }
 
 // advice says which cluster clients belong on.

@@ -39,6 +39,7 @@ type Service struct {
 	failback Failback
 	routes   Routes
 	worker   *worker
+	restorer *Restorer
 
 	supervising sync.Once
 	wake        chan struct{}
@@ -48,8 +49,9 @@ type Service struct {
 }
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
-func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes) *Service {
+func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, history History) *Service {
 	svc := &Service{env: env, peers: peers, failback: failback, routes: routes, worker: newWorker(env), wake: make(chan struct{}, 1), progress: map[string]*progress{}}
+	svc.restorer = newRestorer(svc, history)
 	peers.Handle(opTask, svc.worker.serve)
 	peers.Handle(opConfirm, svc.serveConfirm)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
@@ -128,7 +130,7 @@ func (svc *Service) begin(ctx context.Context, rec *meta.MirrorRecord, r status.
 	}
 	p.ret.StartedAt = svc.env.Node.Now()
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
-		if now.StartID != rec.StartID || !sameReturn(now.Return, rec.Return) {
+		if now.StartID != rec.StartID || now.SourceRestore.Active() || !sameReturn(now.Return, rec.Return) {
 			return stalePlan(rec.Name, r.Plan)
 		}
 		now.Return = p.ret
@@ -187,16 +189,23 @@ func checkNumbers(r status.ReturnRequest) error {
 	return nil
 }
 
-// amend changes a copy of the return in progress, and replaces its credentials if there are new ones.
-func (svc *Service) amend(ctx context.Context, rec *meta.MirrorRecord, props map[string]string, change func(*meta.MirrorRecord) error) error {
+// checkCredentials validates client properties without connecting.
+func (svc *Service) checkCredentials(rec *meta.MirrorRecord, props map[string]string) error {
 	if err := svc.env.CheckProperties(props); err != nil {
 		return err
 	}
 	w, err := svc.env.DialWriter(rec.Bootstrap, props, "")
-	if err != nil {
+	if err == nil {
+		w.Close()
+	}
+	return err
+}
+
+// amend changes a copy of the return in progress, and replaces its credentials if there are new ones.
+func (svc *Service) amend(ctx context.Context, rec *meta.MirrorRecord, props map[string]string, change func(*meta.MirrorRecord) error) error {
+	if err := svc.checkCredentials(rec, props); err != nil {
 		return err
 	}
-	w.Close()
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 		if !now.Return.Active() {
 			return fmt.Errorf("mirror %s: no return is in progress: %w", rec.Name, status.ErrState)

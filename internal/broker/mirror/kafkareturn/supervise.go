@@ -19,7 +19,7 @@ const (
 
 // Notice is called with a mirror's record whenever it may have changed. It does not block.
 func (svc *Service) Notice(rec *meta.MirrorRecord) {
-	if rec.Return == nil && rec.SourceFence == nil {
+	if rec.Return == nil && rec.SourceRestore == nil && rec.SourceFence == nil {
 		return
 	}
 	svc.supervising.Do(func() {
@@ -73,7 +73,7 @@ func (svc *Service) supervise() {
 		}
 		svc.worker.closeSessions(func(mirror string) bool {
 			rec, err := svc.mirror(mirror)
-			return err != nil || !rec.Return.Active()
+			return err != nil || rec.Writing() == nil
 		})
 	}
 }
@@ -84,8 +84,8 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 		return due
 	}
 	for e := range image.Mirrors() {
-		if e.Record.Return.Active() {
-			due["return/"+e.ID] = routine{version: e.Record.Return, run: func(ctx context.Context) { svc.drive(ctx, e) }}
+		if ret := e.Record.Writing(); ret != nil {
+			due["return/"+e.ID] = routine{version: ret, run: func(ctx context.Context) { svc.drive(ctx, e) }}
 		}
 		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
 			due["fence/"+e.ID] = routine{version: f.ID, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}

@@ -38,6 +38,10 @@ const (
 	taskGroups   = "groups"
 	taskCount    = "count"
 	taskClients  = "clients"
+	// A restore at the source measures its staged logs, and saves the source's and the standby's newer records.
+	taskMeasure   = "measure"
+	taskSaveNewer = "save-newer"
+	taskSaveCopy  = "save-copy"
 )
 
 // Tasks of a driver. Each first ends the broker's previous one.
@@ -80,6 +84,7 @@ type part struct {
 	Ranges  []writeback.Range     `json:",omitempty"`
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
+	Newer   *newer                `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
 	Final *writeback.Retention `json:",omitempty"`
 }

@@ -162,6 +162,12 @@ func (w *worker) inspect(ctx context.Context, j *job) error {
 		switch {
 		case j.Kind == taskCount:
 			return v.count()
+		case j.Kind == taskMeasure:
+			return v.measure()
+		case j.Kind == taskSaveNewer && v.Newer != nil:
+			return v.saveNewerAtSource()
+		case j.Kind == taskSaveCopy && v.Newer != nil:
+			return v.saveNewerHere()
 		case v.Follower != nil && len(v.Ranges) == 1:
 			return v.saveTail(v.Ranges[0].From, v.Ranges[0].To)
 		}
@@ -177,10 +183,10 @@ func (w *worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		}
 		return nil
 	}, mirror)
-	if e == nil || !e.Record.Return.Active() {
+	if e == nil || e.Record.Writing() == nil {
 		return errors.New("the return is not in this broker's metadata")
 	}
-	ret := e.Record.Return
+	ret := e.Record.Writing()
 	switch j.Kind {
 	case taskQuiesce:
 		return nil

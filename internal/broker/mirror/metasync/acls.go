@@ -89,9 +89,9 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 	if err != nil {
 		return "", err
 	}
-	fence := syncer.link.Record().SourceFence
+	fences := syncer.fences()
 	listed, err := src.ACLs(ctx)
-	listed = aclfence.Without(listed, fence, syncer.link.Record().SourceFence)
+	listed = aclfence.Without(listed, append(fences, syncer.fences()...)...)
 	if hasSourceCode(err, errcode.SecurityDisabled) { // entries copied earlier are kept
 		const detail = "the source has no authorizer"
 		syncer.link.Health.Note(host.SyncACLs, []verdict.Note{{Area: verdict.ACLs, Level: verdict.Pass, Detail: detail}})
@@ -143,7 +143,7 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 	var d aclDifference
 	want := make(map[acl.Binding]bool, len(listed))
 	for _, a := range listed {
-		switch b := bindingOf(a); {
+		switch b := aclfence.BindingOf(a); {
 		case b.Validate() != nil:
 			d.unknown++
 		case !f.Copies(b):
@@ -173,16 +173,20 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 	return d
 }
 
-func bindingOf(a source.ACL) acl.Binding {
-	return acl.Binding{Resource: acl.ResourceType(a.Resource), Pattern: acl.PatternType(a.Pattern), Name: a.Name,
-		Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.Permission)}
+// fences returns the ACL fences at the source, which are not copied.
+func (syncer *Syncer) fences() []*meta.SourceFence {
+	fences := []*meta.SourceFence{syncer.link.Record().SourceFence}
+	if e, ok := syncer.link.Node.Image().Mirror(syncer.link.Name); ok {
+		fences = append(fences, e.Record.RestoreFence())
+	}
+	return fences
 }
 
 // recordACLs gives the history all of the source's ACLs, also those that are not copied.
 func (syncer *Syncer) recordACLs(listed []source.ACL) {
 	var bindings []acl.Binding
 	for _, a := range listed {
-		if b := bindingOf(a); b.Validate() == nil {
+		if b := aclfence.BindingOf(a); b.Validate() == nil {
 			bindings = append(bindings, b)
 		}
 	}
@@ -197,7 +201,7 @@ func aclName(b acl.Binding) string { return strings.ReplaceAll(b.String(), `"`, 
 func (syncer *Syncer) aclListing(image *meta.Image, listed []source.ACL) sourceloss.Listing {
 	atSource := make(map[acl.Binding]bool, len(listed))
 	for _, a := range listed {
-		atSource[bindingOf(a)] = true
+		atSource[aclfence.BindingOf(a)] = true
 	}
 	var l sourceloss.Listing
 	for e := range image.ACLs().All() {

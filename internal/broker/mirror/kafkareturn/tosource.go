@@ -1,0 +1,338 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// A restore at the source is a return of topics that were taken from the history, while the
+// mirror keeps running. See docs/internals/restore-to-source.md.
+
+const opRestoreStatus = "source-restore-status"
+
+// History reproduces earlier states of a mirror (restore.Service).
+type History interface {
+	Restore(ctx context.Context, mirror string, r status.RestoreRequest) (status.Restore, error)
+	Discard(ctx context.Context, mirror, prefix string, dryRun bool) ([]string, error)
+	OffsetsAt(ctx context.Context, mirror, at string) (types.Millis, map[string][]status.PastOffset, error)
+	ACLsAt(ctx context.Context, mirror, at string) (types.Millis, []acl.Binding, error)
+}
+
+// Restorer restores topics, group offsets and ACLs at a mirror's source.
+type Restorer struct {
+	svc     *Service
+	history History
+}
+
+// ToSource returns the operations of restores at the source.
+func (svc *Service) ToSource() *Restorer { return svc.restorer }
+
+func newRestorer(svc *Service, history History) *Restorer {
+	r := &Restorer{svc: svc, history: history}
+	svc.peers.Handle(opRestoreStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
+		st, err := r.statusHere(p.Mirror)
+		if err != nil {
+			return nil, err
+		}
+		return encodeOutcome(st)
+	})
+	return r
+}
+
+// normalize validates a request and sorts its names.
+func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, error) {
+	set := func(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+	q.Topics, q.Replace, q.Groups = set(q.Topics), set(q.Replace), set(q.Groups)
+	if len(q.Topics) == 0 {
+		q.Topics = q.Replace
+	}
+	forms := slices.DeleteFunc([]bool{q.Prefix != "", len(q.Replace) > 0, len(q.Groups) > 0, q.ACLs}, func(chosen bool) bool { return !chosen })
+	var problem string
+	switch {
+	case len(forms) != 1:
+		problem = "a restore at the source needs exactly one of --prefix, --replace, --group and --acls"
+	case len(q.Replace) > 0 && !slices.Equal(q.Topics, q.Replace):
+		problem = "--topic and --replace must name the same topics"
+	case q.ACLs && len(q.Topics) > 0:
+		problem = "--topic does not apply to --acls"
+	case q.KeepNewACLs && !q.ACLs:
+		problem = "--keep-new-acls applies only with --acls"
+	case q.FenceACL && len(q.Replace) == 0:
+		problem = "--fence-acl applies only with --replace"
+	case q.ReplicationFactor < 0:
+		problem = "the replication factor cannot be negative"
+	case (q.ReplicationFactor > 0 || q.KeepBrokerSettings) && (q.ACLs || len(q.Groups) > 0):
+		problem = "--replication-factor and --keep-broker-settings apply only to topics"
+	default:
+		return q, nil
+	}
+	return q, fmt.Errorf("%w: %s", mirrorconfig.ErrSpec, problem)
+}
+
+// fingerprint identifies a normalized request, apart from its time and credentials.
+func fingerprint(q status.SourceRestoreRequest) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t %t %t %d %t", q.Topics, q.Prefix, q.Replace, q.Groups, q.ACLs, q.KeepNewACLs, q.FenceACL, q.ReplicationFactor, q.KeepBrokerSettings))
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+func timeText(at types.Millis) string {
+	return time.UnixMilli(int64(at)).UTC().Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+// checkSameRestore rejects a request for something other than the restore in progress. A
+// duration means another time whenever it is repeated, so any is accepted.
+func checkSameRestore(rec *meta.MirrorRecord, q status.SourceRestoreRequest) error {
+	ret := rec.SourceRestore
+	at, notAbsolute := time.Parse(time.RFC3339, q.At)
+	switch {
+	case ret.Phase == meta.ReturnAborting:
+		return fmt.Errorf("mirror %s: the previous restore is still being aborted: %w", rec.Name, status.ErrState)
+	case fingerprint(q) != ret.ToSource.Request || notAbsolute == nil && types.Millis(at.UnixMilli()) != ret.ToSource.At:
+		return fmt.Errorf("mirror %s is restoring its source to %s with other options (plan %s): %w; repeat that command, or run `tidemark mirror restore %s --to-source --abort`",
+			rec.Name, timeText(ret.ToSource.At), ret.Plan, status.ErrState, rec.Name)
+	}
+	return nil
+}
+
+// Preview plans a restore, or shows the plan in progress. It changes nothing.
+func (r *Restorer) Preview(ctx context.Context, name string, q status.SourceRestoreRequest) (status.SourceRestorePlan, error) {
+	q, invalid := normalize(q)
+	rec, err := r.svc.mirror(name)
+	if err = cmp.Or(err, invalid); err != nil {
+		return status.SourceRestorePlan{}, err
+	}
+	if ret := rec.SourceRestore; ret.Active() {
+		return begunRestore(rec), checkSameRestore(rec, q)
+	} else if ret != nil && ret.Phase == meta.ReturnDone && q.Plan == ret.Plan {
+		return begunRestore(rec), nil
+	}
+	p, err := r.plan(ctx, rec, q)
+	if err != nil {
+		return status.SourceRestorePlan{}, err
+	}
+	if p.isRepeat() {
+		return begunRestore(rec), nil
+	}
+	return p.preview, nil
+}
+
+func begunRestore(rec *meta.MirrorRecord) status.SourceRestorePlan {
+	ret := rec.SourceRestore
+	plan := describeRestore(rec.Name, ret)
+	plan.Resumes, plan.Message = true, []string{"This restore is already in the phase " + ret.Phase + "; no new one would be started."}
+	if startsOver(ret) {
+		plan.Message = append(plan.Message, "Resuming starts the copy over: what other clients wrote is saved in the vault, and the topics are deleted and created again. Stop those clients first.")
+	}
+	return plan
+}
+
+// startsOver reports whether resuming must recreate the topics.
+func startsOver(ret *meta.Return) bool {
+	return ret.Halted != "" && (ret.Phase == meta.ReturnCopying || ret.Phase == meta.ReturnVerifying) && isSpoiled(ret.Halted)
+}
+
+// Start records a confirmed plan, or resumes the one in progress. The restore continues in the background.
+func (r *Restorer) Start(ctx context.Context, name string, q status.SourceRestoreRequest) (status.ReturnStatus, error) {
+	q, invalid := normalize(q)
+	rec, err := r.svc.mirror(name)
+	switch err = cmp.Or(err, invalid); {
+	case err != nil:
+	case q.Plan == "":
+		err = fmt.Errorf("mirror %s: %s: preview the restore and pass its plan: %w", name, core.PlanRequired, status.ErrPlan)
+	case rec.SourceRestore.Active():
+		err = r.amend(ctx, rec, q.AdminConfig, func(now *meta.MirrorRecord) error {
+			ret := now.SourceRestore
+			if q.Plan != ret.Plan {
+				return staleRestore(name, q.Plan)
+			}
+			if startsOver(ret) {
+				ret.Phase = meta.ReturnSaving
+			}
+			ret.Halted, ret.ToSource.Repeats = "", 0
+			return checkSameRestore(now, q)
+		})
+	case rec.SourceRestore != nil && rec.SourceRestore.Phase == meta.ReturnDone && rec.SourceRestore.Plan == q.Plan:
+	default:
+		err = r.begin(ctx, rec, q)
+	}
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	return r.statusHere(name)
+}
+
+func staleRestore(name, plan string) error {
+	return fmt.Errorf("mirror %s: %s: plan %q is out of date; preview the restore again: %w", name, core.PlanStale, plan, status.ErrPlan)
+}
+
+func (r *Restorer) begin(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) error {
+	p, err := r.plan(ctx, rec, q)
+	switch {
+	case err != nil:
+		return err
+	case len(p.preview.Blockers) > 0:
+		return fmt.Errorf("mirror %s: %s: %w", rec.Name, p.preview.Blockers[0], status.ErrRefusedParts)
+	case q.Plan != p.ret.Plan:
+		return staleRestore(rec.Name, q.Plan)
+	}
+	p.ret.StartedAt = r.svc.env.Node.Now()
+	return r.svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+		if now.StartID != rec.StartID || now.Want == meta.WantStopped || now.Writing() != nil || !sameReturn(now.SourceRestore, rec.SourceRestore) {
+			return staleRestore(rec.Name, q.Plan)
+		}
+		now.SourceRestore = p.ret
+		return nil
+	})
+}
+
+// amend changes a copy of the restore in progress, and replaces its credentials if there are new ones.
+func (r *Restorer) amend(ctx context.Context, rec *meta.MirrorRecord, props map[string]string, change func(*meta.MirrorRecord) error) error {
+	if err := r.svc.checkCredentials(rec, props); err != nil {
+		return err
+	}
+	return r.svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+		if !now.SourceRestore.Active() {
+			return fmt.Errorf("mirror %s: no restore at the source is in progress: %w", rec.Name, status.ErrState)
+		}
+		if now.SourceRestore = cloneReturn(now.SourceRestore); len(props) > 0 {
+			now.SourceRestore.ClientConfig = props
+		}
+		return change(now)
+	})
+}
+
+// Abort ends a restore in the background. It does not bring back a topic that has been deleted.
+func (r *Restorer) Abort(ctx context.Context, name string, q status.ReturnAbort) (status.ReturnStatus, error) {
+	rec, err := r.svc.mirror(name)
+	if err == nil {
+		err = r.amend(ctx, rec, q.AdminConfig, func(now *meta.MirrorRecord) error {
+			ret := now.SourceRestore
+			if ret.Phase != meta.ReturnAborting {
+				ret.Notes = append(ret.Notes, abortedState(name, ret))
+			}
+			ret.Phase, ret.Halted, ret.Force = meta.ReturnAborting, "", ret.Force || q.Force
+			return nil
+		})
+	}
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	return r.statusHere(name)
+}
+
+// abortedState says what an abort in the present phase leaves at the source.
+func abortedState(name string, ret *meta.Return) string {
+	switch {
+	case len(ret.Topics) == 0:
+		return "Some of the offsets or ACLs may have been restored."
+	case !ret.ToSource.Changed:
+		return "No topic was changed at the source."
+	case ret.Committed():
+		return fmt.Sprintf("The topics are complete at the source. If `tidemark mirror status %s` shows TOPIC_ID_MISMATCH, drop the old copies with `tidemark mirror drop-kept %s --topic T`.", name, name)
+	}
+	return "The topics are INCOMPLETE or missing at the source, and may have the temporary settings. Keep clients away from them, and restore them again or delete them."
+}
+
+// Status reports a mirror's newest restore at the source. Any node can be asked.
+func (r *Restorer) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
+	st, err := r.statusHere(name)
+	if err != nil {
+		return st, err
+	}
+	return r.svc.withProgress(ctx, opRestoreStatus, st), nil
+}
+
+func (r *Restorer) statusHere(name string) (status.ReturnStatus, error) {
+	rec, err := r.svc.mirror(name)
+	if err != nil {
+		return status.ReturnStatus{}, err
+	}
+	ret := rec.SourceRestore
+	if ret == nil {
+		return status.ReturnStatus{}, fmt.Errorf("restore at the source of mirror %s: %w", name, status.ErrNone)
+	}
+	st := r.svc.statusOf(name, ret, restoreAdvice(ret))
+	for i := range st.Partitions {
+		st.Partitions[i].Mode = restoreMode(ret)
+	}
+	return st, nil
+}
+
+func restoreMode(ret *meta.Return) string {
+	if ret.ToSource.Replace {
+		return "replace"
+	}
+	return meta.ModeCreate
+}
+
+// restoreAdvice says what has been done, and whether clients may use the topics.
+func restoreAdvice(ret *meta.Return) []string {
+	to := ret.ToSource
+	switch {
+	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0:
+		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s. Start the clients.", timeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
+	case ret.Phase == meta.ReturnDone && len(to.Offsets) > 0:
+		return []string{fmt.Sprintf("Restored to %s: %s of %s. Start the consumers.", timeText(to.At), verdict.Count(len(to.Offsets), "offset"), verdict.Count(ret.Groups, "group"))}
+	case ret.Phase == meta.ReturnDone:
+		return []string{fmt.Sprintf("Restored to %s: %s added and %d removed.", timeText(to.At), verdict.Count(len(to.AddACLs), "ACL"), len(to.RemoveACLs))}
+	case ret.Phase == meta.ReturnAborting:
+		return []string{"The restore is being aborted. If the source is lost, add --force."}
+	case ret.Phase == meta.ReturnAborted && ret.Force:
+		lines := []string{"The restore was aborted."}
+		if to.Changed {
+			lines = append(lines, leftovers(ret)...)
+		}
+		if to.Fence != nil {
+			lines = append(lines, "Remove DENY Write for User:* from the topics at the source.")
+		}
+		return lines
+	case ret.Phase == meta.ReturnAborted:
+		return []string{"The restore was aborted."}
+	case to.Fence != nil:
+		return []string{"The ACL fence denies writes to the topics until the restore ends or is aborted. Keep consumers away too."}
+	case len(ret.Topics) > 0 && ret.Phase != meta.ReturnMirroring:
+		return []string{"Keep clients away from the restored topics at the source for now."}
+	}
+	return nil
+}
+
+// checkFollows fails if the mirror's source is no longer the primary.
+func checkFollows(image *meta.Image, name string, topics []meta.ReturnTopic, replace bool) error {
+	e, ok := image.Mirror(name)
+	if !ok || e.Record.Want != meta.WantRunning && e.Record.Want != meta.WantPaused || e.Record.SourceClusterID == "" {
+		return fmt.Errorf("mirror %s has been failed over or never started", name)
+	}
+	for _, t := range topics {
+		if _, here := image.TopicByName(t.Name); replace && here && !isReadOnlyCopy(image, name, t.Name) {
+			return fmt.Errorf("topic %s here is writable or is not a copy of mirror %s", t.Name, name)
+		}
+	}
+	return nil
+}
+
+func isReadOnlyCopy(image *meta.Image, mirror, topic string) bool {
+	t, ok := image.TopicByName(topic)
+	if !ok {
+		return false
+	}
+	for p := range image.PartitionsOf(t.ID) {
+		if p.Record == nil || !p.Record.IsMirror() {
+			return false
+		}
+	}
+	return host.IsMirrored(image, mirror, topic)
+}

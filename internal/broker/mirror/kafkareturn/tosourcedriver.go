@@ -1,0 +1,298 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// repeatsMax bounds how often a restore saves and deletes topics that clients keep creating or writing.
+const repeatsMax = 3
+
+// restoreStep returns the work of a restore's present phase, or nil.
+func (d *driver) restoreStep() func(context.Context) error {
+	if err := checkFollows(d.env.Node.Image(), d.rec.Name, d.ret.Topics, d.ret.ToSource.Replace); err != nil {
+		return func(context.Context) error { return permanentf("%w; abort the restore", err) }
+	}
+	return map[string]func(context.Context) error{
+		meta.RestoreStaging: d.stage, meta.ReturnSaving: d.saveReplaced, meta.ReturnPreparing: d.recreate, meta.ReturnCopying: d.copy,
+		meta.ReturnVerifying: d.verifyRestored, meta.ReturnRestoring: d.openRestored, meta.ReturnMirroring: d.mirrorRestored,
+	}[d.ret.Phase]
+}
+
+// isSpoiled reports whether a halt means that a topic at the source can no longer be completed.
+func isSpoiled(halted string) bool {
+	return strings.Contains(halted, logcopy.Interference) || strings.Contains(halted, logcopy.Mismatch) || strings.Contains(halted, errTopicReplaced.Error())
+}
+
+var errTopicReplaced = errors.New("somebody has deleted the topic at the source")
+
+// discardStaged deletes the staged topics, if there are any.
+func (d *driver) discardStaged(ctx context.Context) error {
+	for e := range d.env.Node.Image().Drills() {
+		if staging := d.ret.ToSource.Staging; staging != "" && e.Record.Prefix == staging {
+			_, err := d.restorer.history.Discard(ctx, d.rec.Name, staging, false)
+			return err
+		}
+	}
+	return nil
+}
+
+// stage takes the topics from the history, and adapts the plan to their batches.
+func (d *driver) stage(ctx context.Context) error {
+	to, topics := d.ret.ToSource, slices.Clone(d.ret.Topics)
+	request := status.RestoreRequest{At: timeText(to.At), Prefix: to.Staging}
+	for _, t := range topics {
+		request.Topics = append(request.Topics, t.Past.Of)
+	}
+	if err := d.discardStaged(ctx); err != nil { // what an earlier attempt staged may be incomplete
+		return err
+	}
+	staged, err := d.restorer.history.Restore(ctx, d.rec.Name, request)
+	if errors.Is(err, mirrorconfig.ErrSpec) {
+		return permanentError{err}
+	} else if err != nil {
+		return err
+	}
+	var parts []part
+	var moved findings
+	for i := range topics {
+		t, planned := &topics[i], d.ret.Topics[i]
+		found := slices.IndexFunc(staged.Topics, func(s status.RestoredTopic) bool { return s.Of == t.Past.Of })
+		local, ok := d.env.Node.Image().TopicByName(to.Staging + t.Past.Of)
+		if found < 0 || !ok || int(local.Record.Partitions) != len(t.Partitions) {
+			return permanentf("the history no longer has topic %s as the plan describes it", t.Past.Of)
+		}
+		place(t, staged.Topics[found])
+		if t.ID = local.ID; !slices.Equal(t.Past.Ends, planned.Past.Ends) || !slices.EqualFunc(t.Partitions, planned.Partitions, func(a, b meta.ReturnPartition) bool { return a.Trim == b.Trim }) {
+			moved.about("Another replica's history was used, so the offsets differ slightly from the preview for", t.Name)
+		}
+		for n := range t.Partitions {
+			parts = append(parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID})
+		}
+	}
+	backlog, err := d.measureStaged(ctx, topics, parts)
+	if err != nil {
+		return err
+	}
+	if backlog.Transactional || backlog.Gaps > 0 && !d.ret.Markers {
+		if allowed, err := d.kafka.MayTransact(ctx, transactionalPrefix+d.ret.ID); err != nil || !allowed {
+			return cmp.Or(err, permanentf("%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed", d.kafka.Config().Principal(), transactionalPrefix))
+		}
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		if r.Phase, r.Topics, r.Notes = meta.ReturnSaving, topics, append(r.Notes, moved.lines()...); !backlog.Transactional {
+			r.Settings = nil
+		}
+		for i, o := range r.ToSource.Offsets {
+			t := r.Topic(o.Topic)
+			r.ToSource.Offsets[i].Offset = max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition]))
+		}
+	})
+}
+
+// measureStaged completes the topics' plans with what only their logs show.
+func (d *driver) measureStaged(ctx context.Context, topics []meta.ReturnTopic, parts []part) (all writeback.Backlog, err error) {
+	var found report
+	if err = propagated(ctx, func() (err error) { found, err = d.inspect(ctx, taskMeasure, parts); return err }); err != nil {
+		return all, err
+	}
+	largest, plan := map[string]int64{}, meta.Return{Topics: topics}
+	for _, r := range found.Results {
+		all.Add(r.Survey.Backlog)
+		largest[r.Topic] = max(largest[r.Topic], r.Survey.Forecast.LargestBatch)
+		plan.Topic(r.Topic).Partitions[r.Partition].Goal = r.Survey.End
+	}
+	for i, t := range topics {
+		local, ok := d.env.Node.Image().Topic(t.ID)
+		if !ok {
+			return all, errDeletedHere
+		}
+		topics[i].Settings = admitBatch(t.Settings, d.env.Config.Topic(local.Record.Configs), largest[t.Name])
+	}
+	return all, nil
+}
+
+// inspect runs a task that writes nothing to the source.
+func (d *driver) inspect(ctx context.Context, kind string, parts []part) (report, error) {
+	r, err := d.dispatch(ctx, d.rec.Name, task{Kind: kind, Kafka: connection{d.ret.ClusterID, d.ret.Bootstrap, d.ret.ClientConfig}, Parts: parts}, nil)
+	return r, cmp.Or(err, r.failure())
+}
+
+// measure surveys a staged log alone.
+func (v *visit) measure() error {
+	local, err := v.openLocal()
+	if err == nil && v.marks.LastStable < local.End {
+		err = errors.New("its staged copy is not yet replicated, or has an open transaction")
+	}
+	if err != nil {
+		return err
+	}
+	v.bounds, v.Rebuild, v.Final = nil, true, &writeback.Retention{Ms: -1, Bytes: -1}
+	return v.surveyLog(local, false)
+}
+
+// recreate deletes the saved topics and creates empty ones. The source has no rename and creates
+// topics on demand, so a client can get in between; what it wrote is then saved in turn.
+func (d *driver) recreate(ctx context.Context) error {
+	names := topicsOf(d.parts)
+	groups, err := affectedGroups(ctx, d.kafka, d.ret)
+	if err != nil {
+		return err
+	}
+	if _, later := groups.withLaterGroups(d.ret); len(later) > 0 || groups.checkIdle(d.ret.ToSource.Offsets) != nil {
+		return d.saveAgain(ctx, "consumers have started")
+	}
+	for _, t := range d.ret.Topics {
+		view, err := viewKafka(ctx, d.kafka, []string{t.Name})
+		if err != nil {
+			return err
+		}
+		at := view.topics[t.Name]
+		if at != nil && at.ID == t.Past.Saved.ID {
+			if spans, err := view.spans(ctx, d.kafka, []string{t.Name}); err != nil {
+				return err
+			} else if !slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
+				return d.saveAgain(ctx, "producers write to "+t.Name)
+			}
+			if err, at = d.kafka.DeleteTopic(ctx, view.Controller, at.ID), nil; err != nil {
+				return err
+			}
+		}
+		if at == nil {
+			if err := d.createTopic(ctx, view, t, writeback.During); err != nil {
+				return err
+			}
+		}
+	}
+	var spans map[string]meta.SavedTopic
+	var access map[string]source.TopicAccess
+	err = propagated(ctx, func() error {
+		view, err := viewKafka(ctx, d.kafka, names)
+		if err == nil {
+			spans, err = view.spans(ctx, d.kafka, names)
+		}
+		if i := slices.IndexFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { id := spans[t.Name].ID; return id.IsZero() || id == t.Past.Saved.ID }); i >= 0 || err != nil {
+			return cmp.Or(err, fmt.Errorf("topic %s is not ready at the source", names[max(i, 0)]))
+		}
+		access, err = d.kafka.TopicAccess(ctx, names)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, t := range d.ret.Topics {
+		if ends := spans[t.Name].Ends; len(ends) != len(t.Partitions) || slices.Max(ends) > 0 || access[t.Name].Replicas != t.Replicas {
+			return d.saveAgain(ctx, "a client creates or writes to "+t.Name)
+		}
+	}
+	return d.prepare(ctx)
+}
+
+func (d *driver) saveAgain(ctx context.Context, why string) error {
+	return d.update(ctx, func(r *meta.Return) {
+		if r.Phase, r.ToSource.Repeats = meta.ReturnSaving, r.ToSource.Repeats+1; r.ToSource.Repeats > repeatsMax {
+			r.Halted = why + " at the source; stop the clients and repeat the command"
+		}
+	})
+}
+
+// verifyRestored reads the topics back.
+func (d *driver) verifyRestored(ctx context.Context) error {
+	verified, err := d.run(ctx, taskVerify, d.parts)
+	if err != nil {
+		return err
+	}
+	for _, r := range verified.Results {
+		if goal := d.ret.Topic(r.Topic).Partitions[r.Partition].Goal; r.Verified != goal {
+			return fmt.Errorf("%s is complete at the source up to offset %d instead of %d", r.TopicPartition, r.Verified, goal)
+		}
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		r.Phase = meta.ReturnRestoring
+		recordResults(r, verified)
+	})
+}
+
+// openRestored sets the offsets, the final settings and the ACLs, and lifts the fence.
+func (d *driver) openRestored(ctx context.Context) error {
+	to := d.ret.ToSource
+	if len(d.ret.Topics) > 0 {
+		if err := d.restoreSettings(ctx); err != nil {
+			return err
+		}
+	}
+	if len(to.Offsets) > 0 && !to.OffsetsSet {
+		groups, err := affectedGroups(ctx, d.kafka, d.ret)
+		if err != nil {
+			return err
+		}
+		if err := groups.checkIdle(to.Offsets); err != nil {
+			return permanentError{err} // waiting would rewind them whenever they next stop
+		}
+		if err := commitRestored(ctx, d.kafka, to.Offsets); err != nil {
+			return err
+		}
+		return d.update(ctx, func(r *meta.Return) { r.ToSource.OffsetsSet, r.Groups = true, len(groupsOf(to.Offsets)) })
+	}
+	if err := cmp.Or(d.restoreACLs(ctx), aclfence.Remove(ctx, d.kafka, to.Fence)); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) { r.Phase, r.ToSource.Fence = meta.ReturnMirroring, nil })
+}
+
+// abortRestore removes what a restore has set temporarily.
+func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
+	var notes []string
+	if !d.ret.Force {
+		if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
+			return err
+		}
+		defer d.kafka.Close()
+		if notes, err = d.closeRestored(ctx, restored); err != nil {
+			return err
+		}
+	}
+	if err := d.discardStaged(ctx); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		if r.Phase, r.Notes = meta.ReturnAborted, append(r.Notes, notes...); !r.Force {
+			r.ToSource.Fence = nil
+		}
+	})
+}
+
+func (d *driver) closeRestored(ctx context.Context, restored bool) (notes []string, err error) {
+	to := d.ret.ToSource
+	if d.ret.Prepared && !restored {
+		if _, err := d.run(ctx, taskClose, d.parts); isPermanent(err) {
+			notes = append(notes, fmt.Sprintf("Padding or an open transaction may remain at the source: %v.", err))
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if to.Changed {
+		written, ret := *d, *d.ret
+		written.ret, ret.Prepared = &ret, true // touches only the topics that this restore has created
+		if err := written.restoreSettings(ctx); err != nil {
+			return nil, err
+		}
+		if len(to.Offsets) > 0 && !to.OffsetsSet {
+			notes = append(notes, "The groups' offsets were not set, so auto.offset.reset would apply to the restored topics.")
+		}
+	}
+	return notes, aclfence.Remove(ctx, d.kafka, to.Fence)
+}

@@ -1,0 +1,271 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// sourceGroups is the state of the groups at the source.
+type sourceGroups struct {
+	offsets map[string]source.GroupOffsets
+	active  map[string]bool
+	// denied are those whose offsets the user may not read.
+	denied []string
+}
+
+// readGroups reads the groups that selected accepts.
+func readGroups(ctx context.Context, kafka source.Writer, selected func(group string) bool) (g sourceGroups, err error) {
+	err = propagated(ctx, func() error { // rides out a coordinator's move
+		if _, err := kafka.Metadata(ctx, []string{}); err != nil {
+			return err
+		}
+		listed, err := kafka.Groups(ctx)
+		var names []string
+		g.active, g.denied = map[string]bool{}, nil
+		for _, l := range listed {
+			if selected(l.ID) && !strings.EqualFold(l.Type, "share") {
+				names, g.active[l.ID] = append(names, l.ID), isActive(l)
+			}
+		}
+		g.offsets = kafka.GroupOffsets(ctx, names, false)
+		for _, name := range names {
+			if failed := g.offsets[name].Err; source.CodeOf(failed) == source.CodeGroupAuthorizationFailed {
+				g.denied = append(g.denied, name)
+			} else if failed != nil {
+				err = cmp.Or(err, fmt.Errorf("cannot read the offsets of group %q: %w", name, failed))
+			}
+		}
+		return err
+	})
+	return g, err
+}
+
+// affectedGroups reads the groups whose offsets a restore sets or deletes.
+func affectedGroups(ctx context.Context, kafka source.Writer, ret *meta.Return) (sourceGroups, error) {
+	names := groupsOf(ret.ToSource.Offsets)
+	return readGroups(ctx, kafka, func(group string) bool {
+		_, planned := slices.BinarySearch(names, group)
+		return planned || ret.ToSource.Replace
+	})
+}
+
+// groupsOf returns the groups of sorted offsets.
+func groupsOf(offsets []meta.RestoredOffset) (names []string) {
+	for _, o := range offsets {
+		names = append(names, o.Group)
+	}
+	return slices.Compact(names)
+}
+
+func compareOffsets(a, b meta.RestoredOffset) int {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+func partitionOf(o meta.RestoredOffset) types.TopicPartition {
+	return types.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+}
+
+// running returns the groups of the offsets that have members.
+func (g sourceGroups) running(offsets []meta.RestoredOffset) []string {
+	return slices.DeleteFunc(groupsOf(offsets), func(name string) bool { return !g.active[name] })
+}
+
+func (g sourceGroups) checkIdle(offsets []meta.RestoredOffset) error {
+	if running := g.running(offsets); len(running) > 0 {
+		return fmt.Errorf("stop the consumers of these groups at the source, or wait for their sessions to time out: %s", verdict.Names(running))
+	}
+	return nil
+}
+
+// withLaterGroups adds the offsets that groups have on replaced topics only since the chosen time.
+// They would be deleted with the topics, so those groups start at the first restored record.
+func (g sourceGroups) withLaterGroups(ret *meta.Return) (all []meta.RestoredOffset, added []string) {
+	planned := ret.ToSource.Offsets
+	all = slices.Clone(planned)
+	for _, group := range slices.Sorted(maps.Keys(g.offsets)) {
+		for tp := range g.offsets[group].Offsets {
+			t := ret.Topic(tp.Topic)
+			if t == nil || !ret.ToSource.Replace || int(tp.Partition) >= len(t.Partitions) {
+				continue
+			}
+			o := meta.RestoredOffset{Group: group, Topic: t.Name, Partition: tp.Partition, Before: types.NoOffset, Offset: t.Partitions[tp.Partition].Trim}
+			if _, known := slices.BinarySearchFunc(planned, o, compareOffsets); !known {
+				all, added = append(all, o), append(added, group)
+			}
+		}
+	}
+	slices.SortFunc(all, compareOffsets)
+	return all, slices.Compact(added)
+}
+
+const noteLaterGroups = "These groups start at the first restored record of the partitions for which the history has no offset of theirs"
+
+// pastOffsets returns the offsets of a restore's groups, kept within the restored logs.
+func pastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup) (offsets []meta.RestoredOffset) {
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
+				offsets = append(offsets, meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
+					Offset: max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition])), Metadata: o.Metadata})
+			}
+		}
+	}
+	slices.SortFunc(offsets, compareOffsets)
+	return offsets
+}
+
+// planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
+func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup) error {
+	p.to.Offsets = pastOffsets(p.ret, p.query.Prefix, groups)
+	present, err := affectedGroups(ctx, p.kafka, p.ret)
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
+	var later []string
+	p.to.Offsets, later = present.withLaterGroups(p.ret)
+	p.notes.about(noteLaterGroups, later...)
+	if p.to.Replace {
+		p.notes.about(p.lacks(acl.Describe, "these groups. If they read the topics, they lose their offsets, and auto.offset.reset applies"), present.denied...)
+		if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
+			return err
+		} else if !p.cluster.Allows(int8(acl.Describe)) {
+			p.notes.add(p.lacks(acl.Describe, "the cluster. Groups that it cannot see lose their offsets on the topics, and auto.offset.reset applies."))
+		}
+	}
+	return p.checkGroups(ctx, present)
+}
+
+// checkGroups notes the groups' present offsets, and checks that new ones can be committed.
+func (p *restorePlanner) checkGroups(ctx context.Context, present sourceGroups) error {
+	for i, o := range p.to.Offsets {
+		if now, ok := present.offsets[o.Group].Offsets[partitionOf(o)]; ok {
+			p.to.Offsets[i].Before = now.Offset
+		}
+	}
+	p.blockers.about("Stop the consumers of these groups at the source, or wait for their sessions to time out", present.running(p.to.Offsets)...)
+	for _, name := range groupsOf(p.to.Offsets) {
+		allowed, err := p.kafka.MayCommit(ctx, name)
+		if err != nil {
+			return err
+		} else if !allowed {
+			p.blockers.about(p.lacks(acl.Read, "groups"), name)
+		}
+	}
+	return nil
+}
+
+// planOffsets plans a restore of group offsets alone.
+func (p *restorePlanner) planOffsets(ctx context.Context) error {
+	at, past, err := p.history.OffsetsAt(ctx, p.rec.Name, p.query.At)
+	if p.to.At = at; err != nil {
+		return err
+	}
+	for _, group := range p.query.Groups {
+		before := len(p.to.Offsets)
+		for _, o := range past[group] {
+			if len(p.query.Topics) == 0 || slices.Contains(p.query.Topics, o.Topic) {
+				p.to.Offsets = append(p.to.Offsets, meta.RestoredOffset{Group: group, Topic: o.Topic, Partition: o.Partition, Before: types.NoOffset, Offset: o.Offset, Metadata: o.Metadata})
+				p.topics = append(p.topics, o.Topic)
+			}
+		}
+		if len(p.to.Offsets) == before {
+			return fmt.Errorf("%w: the history has no offsets of group %q on the selected topics at %s", mirrorconfig.ErrSpec, group, timeText(at))
+		}
+	}
+	slices.SortFunc(p.to.Offsets, compareOffsets)
+	p.topics = slices.Compact(slices.Sorted(slices.Values(p.topics)))
+	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
+		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, verdict.Names(unread), timeText(at))
+	}
+	if p.access, err = p.kafka.TopicAccess(ctx, p.topics); err != nil {
+		return err
+	}
+	for _, name := range p.topics {
+		p.require(name, acl.Read)
+	}
+	if len(p.blockers.order) > 0 {
+		return nil
+	}
+	if err := p.fitOffsets(ctx); err != nil {
+		return err
+	}
+	present, err := affectedGroups(ctx, p.kafka, p.ret)
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
+	for _, group := range p.query.Groups {
+		if len(p.query.Topics) == 0 && len(present.offsets[group].Offsets) > len(past[group]) {
+			p.notes.about("These groups keep their present offsets on the partitions for which the history has none", group)
+		}
+	}
+	return p.checkGroups(ctx, present)
+}
+
+// fitOffsets checks that the offsets still mean the same records at the source. One that is out
+// of range would let auto.offset.reset skip records.
+func (p *restorePlanner) fitOffsets(ctx context.Context) (err error) {
+	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
+		return err
+	}
+	spans, err := p.view.spans(ctx, p.kafka, p.topics)
+	if err != nil {
+		return err
+	}
+	const otherLog = "The source has deleted, recreated or truncated these topics since, so the offsets would mean other records. Restore the topics with --replace, or choose the others with --topic"
+	var others []string
+	for _, name := range p.view.existing(p.topics) {
+		past, _, err := p.pastTopics(ctx, timeText(p.to.At), []string{name})
+		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
+			p.notes.about("Cannot tell whether the source has recreated these topics, because they have no history at that time", name)
+		} else if err != nil {
+			return err
+		} else if !isSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID) {
+			others = append(others, name)
+		}
+	}
+	for i, o := range p.to.Offsets {
+		switch span := spans[o.Topic]; {
+		case int(o.Partition) >= len(span.Ends) || o.Offset > span.Ends[o.Partition]:
+			others = append(others, o.Topic)
+		case o.Offset < span.Starts[o.Partition]:
+			p.to.Offsets[i].Offset = span.Starts[o.Partition]
+			p.notes.about("The source has deleted records that were unread then, so these start at the log start. To read them, restore the topic", fmt.Sprintf("%s on %s", o.Group, partitionOf(o)))
+		}
+	}
+	p.blockers.about(otherLog, slices.Compact(slices.Sorted(slices.Values(others)))...)
+	return nil
+}
+
+// commitRestored sets the offsets at the source, and reads them back.
+func commitRestored(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) error {
+	names, byGroup := groupsOf(offsets), map[string][]source.GroupPosition{}
+	for _, o := range offsets {
+		byGroup[o.Group] = append(byGroup[o.Group], source.GroupPosition{TopicPartition: partitionOf(o), Offset: o.Offset, Metadata: o.Metadata})
+	}
+	errs := make([]error, len(names))
+	err := clock.Each(ctx, len(names), lanes, func(i int) { errs[i] = kafka.CommitOffsets(ctx, names[i], byGroup[names[i]]) })
+	if err = cmp.Or(append(errs, err)...); err != nil {
+		return err
+	}
+	stored := kafka.GroupOffsets(ctx, names, false)
+	for _, o := range offsets {
+		if got, ok := stored[o.Group].Offsets[partitionOf(o)]; !ok || got.Offset != o.Offset {
+			return cmp.Or(stored[o.Group].Err, fmt.Errorf("group %q does not have offset %d on %s after the commit; stop whatever else commits for it", o.Group, o.Offset, partitionOf(o)))
+		}
+	}
+	return nil
+}

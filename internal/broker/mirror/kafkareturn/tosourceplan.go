@@ -1,0 +1,319 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// restorePlanner builds the plan of a restore at the source. It changes nothing.
+type restorePlanner struct {
+	*planner
+	history History
+	query   status.SourceRestoreRequest
+	to      *meta.ToSource
+	newer   map[string]int64
+	preview status.SourceRestorePlan
+}
+
+func (r *Restorer) plan(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) (*restorePlanner, error) {
+	p, err := r.newPlanner(rec, q)
+	if err != nil {
+		return nil, err
+	}
+	defer p.kafka.Close()
+	step := p.planRestoredTopics
+	if q.ACLs {
+		step = p.planACLs
+	} else if len(q.Groups) > 0 {
+		step = p.planOffsets
+	}
+	if err = p.kafka.CheckVersion(ctx); err == nil {
+		err = step(ctx)
+	}
+	if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("mirror %s: cannot plan the restore: %w: %w", rec.Name, err, status.ErrState)
+	}
+	for e := range p.image.Mirrors() {
+		if other := e.Record.Writing(); other != nil && other.ClusterID == p.ret.ClusterID {
+			p.blockers.about("Wait for the return or restore of mirror", e.ID)
+		}
+	}
+	if encoded, _ := json.Marshal([]*meta.Return{p.ret, rec.Return}); len(encoded) > planBytesMax {
+		p.blockers.add("The plan is too large to store. Restore fewer topics or groups at a time.")
+	}
+	if len(p.blockers.order) == 0 {
+		p.ret.Plan = p.planID()
+	}
+	p.preview = describeRestore(rec.Name, p.ret)
+	for i, t := range p.preview.Topics {
+		p.preview.Topics[i].Newer = p.newer[t.Topic]
+	}
+	p.preview.Blockers, p.preview.Message = p.blockers.lines(), append(p.notes.lines(), p.ret.Notes...)
+	return p, nil
+}
+
+func (r *Restorer) newPlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequest) (p *restorePlanner, err error) {
+	env := r.svc.env
+	image := env.Node.Image()
+	if !storesSafeguards(image) {
+		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelRepair, status.ErrState)
+	}
+	if err := checkFollows(image, rec.Name, nil, false); err != nil {
+		return nil, fmt.Errorf("%w: %w; restore a copy here, without --to-source", err, status.ErrState)
+	}
+	if err := cmp.Or(host.NotReturning(rec), env.CheckProperties(q.AdminConfig)); err != nil {
+		return nil, err
+	}
+	to := &meta.ToSource{Request: fingerprint(q), Replace: len(q.Replace) > 0}
+	p = &restorePlanner{history: r.history, query: q, to: to, newer: map[string]int64{}, planner: &planner{Service: r.svc, image: image, rec: rec,
+		request: status.ReturnRequest{KeepBrokerSettings: q.KeepBrokerSettings, ReplicationFactor: q.ReplicationFactor},
+		ret: &meta.Return{ID: env.IDs.Fresh(), Phase: meta.ReturnRestoring, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
+			ClientConfig: q.AdminConfig, ToSource: to},
+	}}
+	if len(q.AdminConfig) == 0 {
+		p.ret.ClientConfig = rec.ClientConfig
+	}
+	p.kafka, err = env.DialWriter(p.ret.Bootstrap, p.ret.ClientConfig, p.ret.ClusterID)
+	return p, err
+}
+
+// planID identifies what a restore does to the source. It leaves out the time, which a duration
+// moves, and covers the previous restore, so that the same change can be made twice.
+func (p *restorePlanner) planID() string {
+	h := sha256.New()
+	if last := p.rec.SourceRestore; last != nil {
+		fmt.Fprintln(h, last.ID)
+	}
+	fmt.Fprintf(h, "%q %q %t %t %#v %q %q\n", p.ret.ClusterID, p.to.Request, p.ret.Markers, p.ret.Direct, p.ret.Settings, p.to.AddACLs, p.to.RemoveACLs)
+	for _, t := range p.ret.Topics {
+		if at := p.view.topics[t.Name]; at != nil {
+			fmt.Fprintln(h, at.ID)
+		}
+		fmt.Fprintf(h, "%q %d %d %#v\n", t.Name, t.Replicas, t.Past.Ends, t.Settings)
+	}
+	for _, o := range p.to.Offsets {
+		fmt.Fprintf(h, "%q %q %d %d\n", o.Group, o.Topic, o.Partition, o.Offset)
+	}
+	return fmt.Sprintf("%x", h.Sum(nil)[:6])
+}
+
+// isRepeat reports whether the last restore has created exactly the requested topics.
+func (p *restorePlanner) isRepeat() bool {
+	last := p.rec.SourceRestore
+	return p.query.Prefix != "" && last != nil && last.Phase == meta.ReturnDone && last.ToSource.Request == p.to.Request && last.ToSource.At == p.to.At &&
+		!slices.ContainsFunc(last.Topics, func(t meta.ReturnTopic) bool { at := p.view.topics[t.Name]; return at == nil || at.ID != t.KafkaID })
+}
+
+func describeRestore(mirror string, ret *meta.Return) status.SourceRestorePlan {
+	to := ret.ToSource
+	plan := status.SourceRestorePlan{Mirror: mirror, ClusterID: ret.ClusterID, At: to.At, Plan: ret.Plan, Settings: ret.Settings,
+		Topics: []status.SourceRestoreTopic{}, Offsets: append([]meta.RestoredOffset{}, to.Offsets...)}
+	for _, t := range ret.Topics {
+		shown := status.SourceRestoreTopic{Topic: t.Name, Of: t.Past.Of, Mode: restoreMode(ret), Partitions: len(t.Partitions), Replicas: t.Replicas, Settings: t.Settings}
+		for n, part := range t.Partitions {
+			shown.Offsets += int64(t.Past.Ends[n] - part.Trim)
+		}
+		plan.Topics = append(plan.Topics, shown)
+	}
+	for _, b := range to.AddACLs {
+		plan.AddACLs = append(plan.AddACLs, b.String())
+	}
+	for _, b := range to.RemoveACLs {
+		plan.RemoveACLs = append(plan.RemoveACLs, b.String())
+	}
+	return plan
+}
+
+// pastTopics previews the copy that a restore would stage.
+func (p *restorePlanner) pastTopics(ctx context.Context, at string, topics []string) (status.Restore, string, error) {
+	sum := sha256.Sum256([]byte(p.ret.ID))
+	staging := core.ForkPrefix(fmt.Sprintf("restore-%x", sum[:4]))
+	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{At: at, Topics: topics, Prefix: staging, DryRun: true})
+	slices.SortFunc(past.Topics, func(a, b status.RestoredTopic) int { return strings.Compare(a.Of, b.Of) })
+	return past, staging, err
+}
+
+// place plans the partitions of a topic as the history has them.
+func place(t *meta.ReturnTopic, past status.RestoredTopic) {
+	t.Past = &meta.PastTopic{Of: past.Of, OfID: past.TopicID, Ends: make([]types.Offset, len(past.Partitions))}
+	t.Partitions = make([]meta.ReturnPartition, len(past.Partitions))
+	for _, part := range past.Partitions {
+		t.Past.Ends[part.Partition], t.Partitions[part.Partition] = part.End, meta.ReturnPartition{Trim: part.Start, Goal: part.End}
+	}
+}
+
+func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
+	past, staging, err := p.pastTopics(ctx, p.query.At, p.query.Topics)
+	if err != nil {
+		return err
+	}
+	p.ret.Phase, p.to.At, p.to.Staging = meta.RestoreStaging, past.At, staging
+	p.notes.add(past.Warnings...)
+	var originals []string
+	for _, t := range past.Topics {
+		planned := meta.ReturnTopic{Name: p.query.Prefix + t.Of, Mode: meta.ModeCreate}
+		if err := control.ValidTopicName(planned.Name); err != nil {
+			return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
+		}
+		place(&planned, t)
+		p.ret.Topics, p.topics, originals = append(p.ret.Topics, planned), append(p.topics, planned.Name), append(originals, t.Of)
+	}
+	if len(p.topics) == 0 {
+		return fmt.Errorf("%w: mirror %s had no topic at %s", mirrorconfig.ErrSpec, p.rec.Name, timeText(past.At))
+	}
+	if err := checkFollows(p.image, p.rec.Name, p.ret.Topics, p.to.Replace); err != nil {
+		return fmt.Errorf("%w: %w", err, status.ErrState)
+	}
+	if p.access, err = p.kafka.TopicAccess(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.topics, originals))))); err != nil {
+		return err
+	}
+	if p.checkTopicAccess(); len(p.blockers.order) > 0 {
+		return nil
+	}
+	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
+		return err
+	}
+	if existing := p.view.existing(p.topics); len(existing) > 0 && !p.to.Replace {
+		p.blockers.about("Choose another --prefix, or delete these topics at the source", existing...)
+		return nil
+	}
+	for i, t := range past.Topics {
+		if err := p.blockIfRejected(p.planRestoredSettings(ctx, &p.ret.Topics[i], t)); err != nil {
+			return err
+		}
+	}
+	p.explainMirroring()
+	return cmp.Or(p.planMarkers(ctx), p.planRestoredGroups(ctx, past.Groups), p.planReplacement(ctx))
+}
+
+func (p *restorePlanner) checkTopicAccess() {
+	for _, t := range p.ret.Topics {
+		for _, operation := range []acl.Operation{acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs} {
+			p.require(t.Name, operation)
+		}
+		if p.to.Replace || slices.ContainsFunc(t.Partitions, func(part meta.ReturnPartition) bool { return part.Trim > 0 }) {
+			p.require(t.Name, acl.Delete)
+		}
+	}
+}
+
+// existing returns those of the topics that Kafka has.
+func (view kafkaView) existing(topics []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return view.topics[name] == nil })
+}
+
+// planMarkers decides how markers would be written. Staging shows whether any are needed.
+func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
+	if p.view.Tidemark { // it accepts transactional records only through its coordinators
+		return nil
+	}
+	if p.ret.Markers, err = p.kafka.MayAppendMarkers(ctx, p.topics[0]); err != nil {
+		return err
+	}
+	if !p.ret.Markers {
+		p.notes.add(p.lacks(acl.ClusterAction, "the cluster, so each compacted offset takes an empty transaction, which is very slow."))
+	}
+	direct := *p.planner
+	direct.notes = findings{}
+	obstacle, err := direct.planDirect(ctx)
+	if p.ret.Direct = obstacle == ""; !p.ret.Direct {
+		p.notes.add("Any transactions are replayed through Kafka's coordinators, which is slower, and an election there can make the copy start over. The reason is that " + obstacle + ".")
+	} else if len(p.ret.Settings) > 0 {
+		p.notes.add("If the records have transactions, " + p.ret.Settings[0].Key + " is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
+	}
+	return err
+}
+
+// planReplacement checks that nobody writes to the topics that are deleted, and counts what they lose.
+func (p *restorePlanner) planReplacement(ctx context.Context) error {
+	if !p.to.Replace {
+		return nil
+	}
+	p.notes.about("The restore DELETES and recreates these topics at the source. Newer records are saved in the vault first. An abort does not bring the old topics back", p.topics...)
+	p.notes.add("Stop every consumer of the topics, also those without a group, and start them afterwards: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
+	spans, err := p.view.spans(ctx, p.kafka, p.topics)
+	if err != nil {
+		return err
+	}
+	for _, t := range p.ret.Topics {
+		span := spans[t.Name]
+		same := p.view.topics[t.Name] != nil && isSameTopic(p.image, t.Past.OfID, span.ID)
+		for n, end := range span.Ends {
+			from := span.Starts[n]
+			if same && n < len(t.Past.Ends) {
+				from = max(from, t.Past.Ends[n])
+			}
+			p.newer[t.Name] += int64(max(0, end-from))
+		}
+		if len(span.Ends) > 0 && len(span.Ends) != len(t.Partitions) {
+			p.notes.add(fmt.Sprintf("Topic %s has %d partitions now, and gets its earlier %d.", t.Name, len(span.Ends), len(t.Partitions)))
+		}
+	}
+	if p.query.FenceACL {
+		return p.planFence(ctx)
+	}
+	if _, err = awaitQuiet(ctx, p.kafka, p.view, p.topics); errors.As(err, new(busyError)) {
+		p.blockers.add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(err.(busyError))))
+		return nil
+	}
+	p.notes.add("Producers must stay stopped until the restore ends. A stray record halts it.")
+	return err
+}
+
+func (p *restorePlanner) planFence(ctx context.Context) (err error) {
+	if p.to.Fence, err = aclfence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics); err != nil {
+		p.blockers.add(fmt.Sprintf("Cannot fence the topics: %v.", err))
+		return nil
+	}
+	p.to.Fence.ClientConfig = nil
+	p.notes.add("The topics get DENY Write for User:* until the restore ends, so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
+		p.kafka.Config().Principal() + " is a super user.")
+	return nil
+}
+
+// isSameTopic reports whether a local topic, which may have been deleted, is a copy of the source's.
+func isSameTopic(image *meta.Image, local, atSource types.TopicID) bool {
+	_, exists := image.Topic(local)
+	return local == atSource || exists && host.IsSourceOfAll(image, local, atSource)
+}
+
+// explainMirroring says whether the standby will protect the restored topics.
+func (p *restorePlanner) explainMirroring() {
+	filter, err := mirrorconfig.NewFilter(p.rec)
+	for _, name := range p.topics {
+		_, here := p.image.TopicByName(name)
+		switch {
+		case err != nil || !filter.Topic(name):
+			p.notes.about("These topics are outside the mirror's filter, so the standby will not copy them", name)
+		case here && !isReadOnlyCopy(p.image, p.rec.Name, name):
+			p.notes.about(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)", p.rec.Name, p.query.Prefix), name)
+		case here:
+			p.notes.about("The standby stops with TOPIC_ID_MISMATCH meanwhile, then saves the newer records of its old copies in the vault and mirrors these topics again in full", name)
+		}
+	}
+}
+
+// isActive reports whether a group has members.
+func isActive(g source.GroupListing) bool {
+	return !strings.EqualFold(g.State, "Empty") && !strings.EqualFold(g.State, "Dead")
+}

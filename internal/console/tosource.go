@@ -1,0 +1,43 @@
+package console
+
+import (
+	"context"
+	"net/http"
+
+	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/status"
+)
+
+func restorerHandler[In, Out any](s *Server, call func(*kafkareturn.Restorer, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {
+	return returnHandler(s, func(svc *kafkareturn.Service, ctx context.Context, name string, in In) (Out, error) {
+		return call(svc.ToSource(), ctx, name, in)
+	})
+}
+
+func sourceRestoreStatus(r *kafkareturn.Restorer, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
+	return r.Status(ctx, name)
+}
+
+// PreviewSourceRestore plans a restore at a mirror's source.
+func (c *Client) PreviewSourceRestore(ctx context.Context, name string, r status.SourceRestoreRequest) (p status.SourceRestorePlan, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/source-restore/preview"), r, &p)
+	return p, err
+}
+
+// StartSourceRestore starts or resumes a restore at the source, which continues in the background.
+func (c *Client) StartSourceRestore(ctx context.Context, name string, r status.SourceRestoreRequest) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/source-restore"), r, &st)
+	return st, err
+}
+
+// SourceRestoreStatus reports a mirror's newest restore at the source.
+func (c *Client) SourceRestoreStatus(ctx context.Context, name string) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/source-restore"), nil, &st)
+	return st, err
+}
+
+// AbortSourceRestore begins to abort a restore at the source.
+func (c *Client) AbortSourceRestore(ctx context.Context, name string, r status.ReturnAbort) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/source-restore/abort"), r, &st)
+	return st, err
+}
