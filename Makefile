@@ -177,6 +177,9 @@ bench-distance: $(BIN) mirrormaker ## mirroring at an 80 ms round trip: F=Relay,
 bench-release: $(BIN) $(RELEASE_BIN) jars ## catch-up speed, memory and CPU as ratios to the last release
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench AgainstRelease
 
+bench-history: $(BIN) jars ## the history: F=CatchUp (against the history off), Restore (against a drill) or Disk; all without
+	$(BENCH) 60m -bench 'History$(F)'
+
 bench-cpu: $(BIN) jars ## broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
 	$(BENCH) 30m -bench 'BrokerCPU/$(F)'
 

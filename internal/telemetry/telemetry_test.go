@@ -35,6 +35,9 @@ func full(t *testing.T) *Metrics {
 		m.Register(NewReadinessCollector(func() []ReadinessStat {
 			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0}}}
 		})),
+		m.Register(NewHistoryCollector(func() []HistoryStat {
+			return []HistoryStat{{Mirror: "m", LastChange: map[string]types.Millis{"TOPIC_DELETED": 1}}}
+		})),
 		m.Register(NewVaultCollector(func() VaultStat { return VaultStat{Entries: 2, Bytes: 30, MaxBytes: -1} })),
 		m.Register(NewNetCollector(func() NetStat { return NetStat{Open: 7, BytesIn: 5} })),
 		m.Register(NewGroupCollector(func() []GroupStat { return []GroupStat{{Type: "consumer", State: "Stable", Groups: 2}} })),

@@ -15,15 +15,20 @@ import (
 	"tidemark/test/process"
 )
 
-// BenchmarkCatchUpAgainstRelease alternates this build and the last release on one backlog,
-// and reports the median of each round's ratio after two warm-up rounds. The machine's speed
-// drifts more between rounds than within one.
+// BenchmarkCatchUpAgainstRelease reports this build's catch-up as ratios to the last release.
 func BenchmarkCatchUpAgainstRelease(b *testing.B) {
-	const warmUps, rounds = 2, 15
 	binaries := [2]string{os.Getenv("TIDEMARK_OLD_BIN"), binary(b)}
 	if binaries[0] == "" {
 		b.Skip("run make bench-release")
 	}
+	compareCatchUp(b, func(n *node, side int) { n.Bin = binaries[side] })
+}
+
+// compareCatchUp alternates two standbys on one backlog, and reports the median of each round's
+// ratio of side 1 to side 0 after two warm-up rounds. The machine's speed drifts more between
+// rounds than within one.
+func compareCatchUp(b *testing.B, configure func(n *node, side int)) {
+	const warmUps, rounds = 2, 15
 	mib := benchMiB(b)
 	kafka := cluster.Start(b, cluster.Options{})
 	cl := client(b, kafka.Bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -34,7 +39,7 @@ func BenchmarkCatchUpAgainstRelease(b *testing.B) {
 		for run := range 2 * (warmUps + rounds) {
 			side := (run + run/2) % 2 // each goes first in turn
 			n := newNode(b, "standby", "--source", kafka.Bootstrap())
-			n.Bin = binaries[side]
+			configure(n, side)
 			syscall.Sync()
 			began := time.Now()
 			n.start()
@@ -52,11 +57,11 @@ func BenchmarkCatchUpAgainstRelease(b *testing.B) {
 	}
 	for name, runs := range map[string][2][]float64{"speed": speed, "memory": memory, "cpu": cpu} {
 		var ratios []float64
-		for i, release := range runs[0] {
-			ratios = append(ratios, runs[1][i]/release)
+		for i, peer := range runs[0] {
+			ratios = append(ratios, runs[1][i]/peer)
 		}
 		slices.Sort(ratios)
-		b.Logf("%s: release %.2f, this build %.2f, ratios %.2f", name, runs[0], runs[1], ratios)
+		b.Logf("%s: peer %.2f, measured %.2f, ratios %.2f", name, runs[0], runs[1], ratios)
 		b.ReportMetric(ratios[len(ratios)/2], name+"-ratio")
 	}
 }

@@ -27,8 +27,8 @@ type system struct {
 	name      string
 	bootstrap []string
 	nodes     []systemNode // ids from 1
-	folders   []string // Tidemark's data folders
-	http      []string // and its HTTP APIs
+	folders   []string     // Tidemark's data folders
+	http      []string     // and its HTTP APIs
 	adm       *kadm.Client
 }
 

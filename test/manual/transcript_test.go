@@ -40,8 +40,8 @@ func parseSteps(page string) []*step {
 	return steps
 }
 
-// variable matches what differs between runs: an id (the first group), a time, a duration, a size or "...".
-var variable = regexp.MustCompile(`\b([0-9a-f]{12,}|[0-9A-Za-z]{22})\b|` + measurement + `|\.\.\.`)
+// variable matches what differs between runs: an id or a time to restore (the first group), another time, a duration, a size or "...".
+var variable = regexp.MustCompile(`\b([0-9a-f]{12,}|[0-9A-Za-z]{22}|\d{4}-[\d-]+T[\d:]+\.\d{3}Z)\b|` + measurement + `|\.\.\.`)
 
 const measurement = `\d{4}-\d\d-\d\d[ T][\d:.]+|[\d.]+ ?(?:ms|s|B|KiB)\b`
 
@@ -53,7 +53,7 @@ func linePattern(line string) (pattern *regexp.Regexp, ids []string) {
 		end = m[1]
 		switch text := line[m[0]:end]; {
 		case m[2] >= 0:
-			expr += `([\w-]+)`
+			expr += `([\w:.-]+)`
 			ids = append(ids, text)
 		case text == "...":
 			expr += ".*"

@@ -1,0 +1,122 @@
+//go:build bench && kafka
+
+package kafka_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/broker/mirror/restore"
+	"tidemark/internal/broker/mirror/status"
+)
+
+// BenchmarkHistoryCatchUp reports catch-up with the history on as ratios to the history off.
+func BenchmarkHistoryCatchUp(b *testing.B) {
+	compareCatchUp(b, func(n *node, side int) {
+		if side == 0 {
+			n.Set("mirror.history.ms=0")
+		}
+	})
+}
+
+func produceEach(b *testing.B, cl *kgo.Client, n int, record func(i int) *kgo.Record) {
+	for i := range n {
+		cl.Produce(b.Context(), record(i), func(_ *kgo.Record, err error) {
+			if err != nil {
+				b.Error(err)
+			}
+		})
+	}
+	if err := cl.Flush(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+}
+
+func plainProducer(b *testing.B, n *node) *kgo.Client {
+	return client(b, n.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+}
+
+// BenchmarkHistoryRestore alternates restores and drills of 1,000 partitions. Each restore ends
+// inside a segment that is still being written.
+func BenchmarkHistoryRestore(b *testing.B) {
+	const partitions, rounds = 1000, 3
+	source := startNode(b, "serve")
+	source.waitReady()
+	cl, value := plainProducer(b, source), make([]byte, 16<<10)
+	createTopic(b.Context(), b, cl, "fill", partitions, 1)
+	standby := startNode(b, "standby", "--source", source.kafka)
+	write := func(records int) {
+		produceEach(b, cl, records, func(i int) *kgo.Record {
+			return &kgo.Record{Topic: "fill", Partition: int32(i % partitions), Value: value}
+		})
+		standby.waitCaughtUp(20*time.Minute, ends(b.Context(), b, cl, "fill"))
+	}
+	timed := func(args ...string) float64 {
+		began := time.Now()
+		standby.Run(args...)
+		return time.Since(began).Seconds()
+	}
+	write(int(benchMiB(b) << 6))
+	var restores, drills []float64
+	for b.Loop() {
+		for range rounds {
+			var h status.History
+			standby.decode(&h, "mirror", "history", "standby")
+			write(partitions)
+			restores = append(restores, timed("mirror", "restore", "standby", "--at", restore.TimeText(h.To), "--prefix", "old."))
+			standby.Run("mirror", "restore", "standby", "--prefix", "old.", "--discard", "--yes")
+			write(partitions)
+			drills = append(drills, timed("mirror", "drill", "standby", "d"))
+			standby.Run("mirror", "drill", "delete", "d", "--yes")
+		}
+	}
+	b.Logf("restores %.2f s, drills %.2f s", restores, drills)
+	slices.Sort(restores)
+	slices.Sort(drills)
+	b.ReportMetric(restores[len(restores)/2], "s/restore")
+	b.ReportMetric(restores[len(restores)/2]/drills[len(drills)/2], "drill-ratio")
+}
+
+// BenchmarkHistoryDisk reports the history's size per byte written during its window, which is
+// 30 seconds here. Each topic gets 1 MiB a second, in segments of 1 MiB.
+func BenchmarkHistoryDisk(b *testing.B) {
+	const window, perSecond = 30, 1024
+	topics := map[string]struct {
+		keys    int
+		configs []string
+	}{
+		"retained":        {1 << 30, []string{"retention.ms=5000"}},
+		"compacted-100":   {100, []string{"cleanup.policy=compact"}},
+		"compacted-5000":  {5000, []string{"cleanup.policy=compact"}},
+		"compacted-eager": {5000, []string{"cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01"}},
+	}
+	quick := []string{"log.retention.check.interval.ms=500", "log.cleaner.backoff.ms=500"}
+	source := newNode(b, "serve")
+	source.Set(quick...).StartReady()
+	cl, value := plainProducer(b, source), make([]byte, 1000)
+	for name, t := range topics {
+		createTopic(b.Context(), b, cl, name, 1, 1, append(t.configs, "segment.bytes=1048576")...)
+	}
+	standby := newNode(b, "standby", "--source", source.kafka)
+	standby.Set(append(quick, fmt.Sprint("mirror.history.ms=", window*1000), "mirror.history.interval.ms=100")...).StartReady()
+	for b.Loop() {
+		pace := time.NewTicker(time.Second)
+		for second := range 3 * window {
+			for name, t := range topics {
+				produceEach(b, cl, perSecond, func(i int) *kgo.Record {
+					return &kgo.Record{Topic: name, Key: fmt.Append(nil, (second*perSecond+i)%t.keys), Value: value}
+				})
+			}
+			<-pace.C
+		}
+	}
+	var h status.History
+	standby.decode(&h, "mirror", "history", "standby")
+	for _, t := range h.Topics {
+		b.ReportMetric(float64(t.Bytes)/(window*perSecond*1024), t.Topic+"-ratio")
+	}
+}
