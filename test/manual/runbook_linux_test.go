@@ -44,7 +44,7 @@ func TestRunbooks(t *testing.T) {
 }
 
 // readOnly matches commands that an operator repeats until they show the expected state.
-var readOnly = regexp.MustCompile(`^tidemark (events|\w+ (status|list|describe|groups|check|verify|preview))\b|--dry-run`)
+var readOnly = regexp.MustCompile(`^tidemark (events|\w+ (status|list|describe|groups|check|verify|preview))\b|--dry-run|mirror history \w+$`)
 
 func (h *host) run(s *step) {
 	t := h.site.t
