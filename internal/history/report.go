@@ -31,7 +31,7 @@ func (s *Store) Report(mirror string) Report {
 	defer s.mu.Unlock()
 	now, start := s.o.Now(), s.journal.start()
 	out := Report{Failing: s.failingSince > 0}
-	if start == 0 || !s.IsOn(mirror) {
+	if start == 0 || !s.isOn(mirror) {
 		return out
 	}
 	out.From = max(start, now-(*s.windows.Load())[mirror].Longest())

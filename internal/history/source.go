@@ -231,9 +231,9 @@ func decodeACLs(value string) (bindings []acl.Binding) {
 
 // expireSource forgets the groups and ACLs of mirrors whose history is off.
 func (s *Store) expireSource() {
-	s.dropGroups(func(id groupID) bool { return !s.IsOn(id.mirror) })
+	s.dropGroups(func(id groupID) bool { return !s.isOn(id.mirror) })
 	for mirror := range withPrefix(s.journal.state, aclKeys) {
-		if !s.IsOn(mirror) {
+		if !s.isOn(mirror) {
 			s.journal.set(aclKeys+mirror, "")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -70,10 +71,11 @@ type Store struct {
 	notices  map[string]*Notice
 	unsaved  map[string]bool // keys of notices
 	// announce has the notices that Run has not passed on yet.
-	announce     []Notice
-	mustSync     bool
-	failingSince types.Millis
-	nextExpiry   types.Millis
+	announce        []Notice
+	settingsChanged bool
+	mustSync        bool
+	failingSince    types.Millis
+	nextExpiry      types.Millis
 }
 
 // Open reads the node's history. It creates no file until there is something to record.
@@ -132,7 +134,9 @@ func (s *Store) Record() types.Millis {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	image, began := s.o.Image(), s.now()
-	settingsChanged := s.readWindows(image)
+	s.readWindows(image)
+	settingsChanged := s.settingsChanged
+	s.settingsChanged = false
 	if image.Revision() != s.revision {
 		s.revision = image.Revision()
 		s.recordTopics(image, began)
@@ -176,17 +180,16 @@ func (s *Store) commit(at types.Millis) {
 	}
 }
 
-// readWindows updates windows, and reports whether a mirror's record or the feature level has changed.
-func (s *Store) readWindows(image *meta.Image) (changed bool) {
+// readWindows updates windows if a mirror's record or the feature level has changed.
+func (s *Store) readWindows(image *meta.Image) {
 	settings := map[string]meta.Revision{}
 	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
 		for e := range image.Mirrors() {
 			settings[e.ID] = e.ModRevision
-			changed = changed || s.settings[e.ID] != e.ModRevision
 		}
 	}
-	if !changed && s.settings != nil && len(settings) == len(s.settings) && s.nextExpiry > 0 {
-		return false
+	if s.settings != nil && maps.Equal(settings, s.settings) {
+		return
 	}
 	windows := map[string]config.HistoryWindow{}
 	for name := range settings {
@@ -195,9 +198,8 @@ func (s *Store) readWindows(image *meta.Image) (changed bool) {
 			windows[name] = w
 		}
 	}
-	s.settings = settings
+	s.settings, s.settingsChanged = settings, true
 	s.windows.Store(&windows)
-	return true
 }
 
 // window is how far back a topic's history should reach; 0 if it is off.
@@ -210,6 +212,13 @@ func (s *Store) IsOn(mirror string) bool {
 	if s == nil {
 		return false
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.readWindows(s.o.Image()) // a new mirror polls its source before the next Record
+	return s.isOn(mirror)
+}
+
+func (s *Store) isOn(mirror string) bool {
 	_, on := (*s.windows.Load())[mirror]
 	return on
 }

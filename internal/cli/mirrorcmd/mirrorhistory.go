@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -37,13 +38,12 @@ func (c *mirrorHistoryCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.Print(s.Out, h, func() cmdenv.Table {
-		printReach(s, h)
-		if c.Topics {
-			return historyTopicsTable(h)
+	if c.Output != "json" && c.Output != "yaml" {
+		if printReach(s, h); !c.Topics {
+			return printChanges(s.Out, h.Changes)
 		}
-		return changesTable(h)
-	})
+	}
+	return c.Print(s.Out, h, func() cmdenv.Table { return historyTopicsTable(h) })
 }
 
 // confirmed runs an operation as a dry run, asks for confirmation, and runs it again.
@@ -70,26 +70,28 @@ func printReach(s cmdenv.Streams, h status.History) {
 	if h.To == 0 {
 		return
 	}
-	printLines(s, "", fmt.Sprintf("The history reaches back to %s (%s of the configured %s), with a precision of %s. It takes %s.",
+	printLines(s, "", fmt.Sprintf("The history reaches back to %s (%s of %s). Precision: %s. Size: %s.",
 		restore.TimeText(h.From), span(h.To-h.From).Round(time.Second), span(h.WantedMs), span(h.PrecisionMs), cmdenv.BytesText(h.Bytes)))
 	for _, r := range h.Restores {
 		printLines(s, "", fmt.Sprintf("Restored to %s (%s): %s", restore.TimeText(r.At), r.State, verdict.Names(r.Topics)))
 	}
 }
 
-func changesTable(h status.History) cmdenv.Table {
-	if len(h.Changes) == 0 {
-		return cmdenv.Table{Columns: []string{"No destructive changes."}}
-	}
-	t := cmdenv.Table{Columns: []string{"SEEN", "NAME", "CHANGE", "SIZE", "RESTORE WITH"}}
-	for _, c := range h.Changes {
-		unit := "offset"
-		if c.Topic == "" && c.Group == "" {
-			unit = "ACL"
+// printChanges is no table, which would wrap the commands.
+func printChanges(w io.Writer, changes []status.DestructiveChange) error {
+	var text strings.Builder
+	for _, c := range changes {
+		subject, unit := "ACLs", "ACL"
+		if c.Topic != "" {
+			subject, unit = "topic "+c.Topic, "offset"
+		} else if c.Group != "" {
+			subject, unit = "group "+c.Group, "offset"
 		}
-		t.Rows = append(t.Rows, []string{cmdenv.MillisText(int64(c.At)), cmp.Or(c.Topic, c.Group, "-"), c.Detail, verdict.Count(c.Size, unit), c.Command})
+		text.WriteString(cmdenv.Wrap(cmdenv.MillisText(int64(c.At))+"  ", fmt.Sprintf("%s: %s (%s)", subject, c.Detail, verdict.Count(c.Size, unit))))
+		text.WriteString("    " + cmdenv.Escape(c.Command) + "\n")
 	}
-	return t
+	_, err := io.WriteString(w, cmp.Or(text.String(), "No destructive changes.\n"))
+	return err
 }
 
 func historyTopicsTable(h status.History) cmdenv.Table {

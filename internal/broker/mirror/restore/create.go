@@ -76,11 +76,11 @@ func (s *Service) Restore(ctx context.Context, mirror string, r status.RestoreRe
 		return status.Restore{}, fmt.Errorf("restore of mirror %s: %w", mirror, err)
 	}
 	p.ID = record.Name
-	discard := fmt.Sprintf("`tidemark mirror restore %s --prefix %s --discard`", shellWord(mirror), shellWord(p.Prefix))
+	discard := fmt.Sprintf("tidemark mirror restore %s --prefix %s --discard", shellWord(mirror), shellWord(p.Prefix))
 	if err := s.open(ctx, p, topics); err != nil {
-		return status.Restore{}, fmt.Errorf("the topics were restored, but not their groups: %w; run %s and repeat the restore", err, discard)
+		return status.Restore{}, fmt.Errorf("the topics were restored, but not their groups: %w; run `%s` and repeat the restore", err, discard)
 	}
-	p.Message = append(p.Message, p.summary("were"), "Retention and compaction are off for the copy. "+discard+" deletes it.")
+	p.Message = append(p.Message, p.summary("were"), "Retention and compaction are off for the copy. To delete it, run:", discard)
 	s.d.Emit(status.Event{At: record.At, Mirror: mirror, Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset, Message: p.summary("were")})
 	return p.Restore, nil
 }
