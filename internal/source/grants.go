@@ -13,7 +13,20 @@ type Resource string
 const ClusterResource Resource = "--cluster"
 
 // TopicResource names one topic, or all with "*".
-func TopicResource(name string) Resource { return Resource("--topic " + shellWord(name)) }
+func TopicResource(name string) Resource { return Resource("--topic " + ShellWord(name)) }
+
+// Resources names several resources of a kind, such as "topic" or "group".
+func Resources(kind string, names []string) Resource {
+	var options []string
+	for _, name := range names {
+		separator := " "
+		if strings.HasPrefix(name, "-") {
+			separator = "="
+		}
+		options = append(options, "--"+kind+separator+ShellWord(name))
+	}
+	return Resource(strings.Join(options, " "))
+}
 
 // Principal returns the mirror's principal at the source. Without SASL the broker
 // derives it from a certificate by rules unknown here, so a placeholder is returned.
@@ -30,13 +43,13 @@ func (c *Config) Principal() string {
 // GrantCommand returns the command that allows the mirror an operation at the source.
 func (c *Config) GrantCommand(operation string, on Resource) string {
 	return fmt.Sprintf("kafka-acls.sh --bootstrap-server %s --command-config admin.properties --add --allow-principal %s --operation %s %s",
-		shellWord(strings.Join(c.Bootstrap, ",")), shellWord(c.Principal()), operation, on)
+		ShellWord(strings.Join(c.Bootstrap, ",")), ShellWord(c.Principal()), operation, on)
 }
 
 var plainWord = regexp.MustCompile(`^[\w.,:@=/-]+$`)
 
-// shellWord quotes s for a POSIX shell, because operators paste these commands.
-func shellWord(s string) string {
+// ShellWord quotes s for a POSIX shell, because operators paste these commands.
+func ShellWord(s string) string {
 	if plainWord.MatchString(s) {
 		return s
 	}

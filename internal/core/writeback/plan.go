@@ -24,6 +24,7 @@ type Survey struct {
 	Undecided bool
 	// TailRecords and TailBytes measure what only Kafka has.
 	TailRecords, TailBytes int64
+	TailTransactional      bool
 	Backlog                Backlog
 	// Forecast is nil if none was requested.
 	Forecast *Forecast

@@ -15,7 +15,7 @@ const (
 		"those past the failover point skip the tail, and the others read it. Offsets stored outside Kafka need the map, and exactly-once applications may miss the tail or count it twice"
 	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, and a key whose tombstone has expired here comes back"
 	noteRebuild         = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
-		"The topic gets a new id, groups unknown here lose their offsets, and an abort does not bring the old topic back"
+		"The topic gets a new id and new replica assignments, groups unknown here lose their offsets, and an abort does not bring the old topic back"
 	noteOlderRecords    = "Kafka has records below this cluster's log start. They are saved in the vault and DELETED at Kafka, unless you choose --append"
 	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
 	noteOlderAtKafka    = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
@@ -32,8 +32,7 @@ const (
 		"that halts the return and calls for a rebuild. The reason is that "
 	noteOffsetExpiry = "Kafka counts offsets.retention.minutes (7 days by default) from when a group last had members there, and the return does not reset that. " +
 		"The offsets can expire right after the cutover, so start these groups at once"
-	noteClients  = "Keep all clients away from these topics at Kafka until the return says otherwise. Consumers must then RESTART there: one that keeps running loses its position."
-	noteSecurity = "ACLs, users, quotas and topic deletions are not copied to Kafka."
+	noteClients = "Keep all clients away from these topics at Kafka until the return says otherwise. Consumers must then RESTART there: one that keeps running loses its position."
 )
 
 // findings collects sentences in order, each once, with the names that it applies to.

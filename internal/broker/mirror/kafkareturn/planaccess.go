@@ -23,6 +23,7 @@ func (p *planner) require(topic string, operation acl.Operation) bool {
 	allowed := p.access[topic].Allows(int8(operation))
 	if !allowed {
 		p.blockers.about(p.lacks(operation, "topics"), topic)
+		p.needed.add(onTopic(topic), operation)
 	}
 	return allowed
 }
@@ -48,6 +49,7 @@ func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
 		}
 		if !p.cluster.Allows(int8(acl.Alter)) {
 			p.blockers.add(p.lacks(acl.Alter, "the cluster, to remove the switchover's ACL fence."))
+			p.needed.add(onCluster, acl.Alter)
 		}
 		if p.access[name].Allows(int8(acl.Write)) {
 			p.notes.add("The switchover's ACL fence keeps other writers out during the copy, and is removed at the end.")
@@ -67,6 +69,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	slowGaps := p.backlog.Gaps > 0 && !p.ret.Markers
 	if slowGaps {
 		p.notes.add(p.lacks(acl.ClusterAction, "the cluster, so each compacted offset takes an empty transaction, which is very slow."))
+		p.helpful.add(onCluster, acl.ClusterAction)
 	}
 	_, inUse := p.image.TopicByName(transactions.StateTopic)
 	if !inUse && !p.backlog.Transactional && !slowGaps {
@@ -77,7 +80,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 		return err
 	}
 	if !allowed {
-		p.blockers.add(p.lacks(acl.Write, "transactional ids with the prefix "+transactionalPrefix))
+		p.blockOnTransactionalIDs()
 	}
 	obstacle, err := p.planDirect(ctx)
 	if p.ret.Direct = obstacle == ""; !p.ret.Direct {
@@ -112,6 +115,7 @@ func (p *planner) planDirect(ctx context.Context) (obstacle string, err error) {
 	case verifies && p.request.KeepBrokerSettings:
 		return "you passed --keep-broker-settings", nil
 	case len(missing) > 0:
+		p.helpful.add(onCluster, acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs)
 		return fmt.Sprintf("%s (see --admin-config) lacks %s on the cluster", p.kafka.Config().Principal(), strings.Join(missing, ", ")), nil
 	case pinned:
 		return "a broker has its own " + writeback.Verification + "=true", nil
@@ -167,10 +171,13 @@ func (p *planner) checkMirror(ctx context.Context) error {
 	if err != nil {
 		p.blockers.add(fmt.Sprintf("The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
 	}
+	var missing grants
 	for name, a := range access {
 		if !a.Allows(int8(acl.Read)) || !a.Allows(int8(acl.DescribeConfigs)) {
 			p.blockers.about("The mirror's own user needs Read and DescribeConfigs to mirror", name)
+			missing.add(onTopic(name), acl.Read, acl.DescribeConfigs)
 		}
 	}
+	p.shown.Grants = missing.commands(reader.Config())
 	return nil
 }

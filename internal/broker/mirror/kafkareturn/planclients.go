@@ -9,7 +9,6 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/mirror/status"
-	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -89,7 +88,7 @@ func (p *planner) checkMarkers(ctx context.Context) error {
 	}
 	allowed, err := p.kafka.MayTransact(ctx, transactionalPrefix+p.ret.ID)
 	if err == nil && !allowed {
-		p.blockers.add(p.lacks(acl.Write, "transactional ids with the prefix "+transactionalPrefix))
+		p.blockOnTransactionalIDs()
 	}
 	return err
 }
@@ -151,6 +150,7 @@ func (svc *Service) previewResume(ctx context.Context, rec *meta.MirrorRecord, r
 	if err != nil {
 		return p.shown, fmt.Errorf("mirror %s: cannot plan the move of the clients: %w: %w", rec.Name, err, status.ErrState)
 	}
+	p.showGrants()
 	p.shown.Blockers, p.shown.Message = p.blockers.lines(), append(p.shown.Message, p.notes.lines()...)
 	return p.shown, nil
 }

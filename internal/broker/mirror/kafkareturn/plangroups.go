@@ -10,7 +10,6 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
-	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -34,14 +33,8 @@ func (p *planner) planGroups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range groups.names {
-		allowed, err := p.kafka.MayCommit(ctx, name)
-		if err != nil {
-			return err
-		}
-		if !allowed {
-			p.blockers.about(p.lacks(acl.Read, "groups"), name)
-		}
+	if err := p.requireGroups(ctx, groups.names); err != nil {
+		return err
 	}
 	p.shown.Groups = groups.names
 	p.notes.about("Offsets at Kafka are replaced for these groups", groups.names...)

@@ -45,6 +45,7 @@ type planner struct {
 	ret             *meta.Return
 	shown           status.ReturnPlan
 	notes, blockers findings
+	needed, helpful grants // of the return's user
 }
 
 // returnable lists the writable topics in a mirror's filter, and the writable ones outside it.
@@ -222,7 +223,10 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	defer p.kafka.Close()
 	p.shown = status.ReturnPlan{Mirror: rec.Name, ClusterID: p.ret.ClusterID, Topics: []status.ReturnTopicPlan{}}
 	readable, err := p.checkAccess(ctx)
-	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror} {
+	if err == nil && !readable {
+		err = p.anticipateGrants(ctx)
+	}
+	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror, p.planDifferences} {
 		if err == nil && readable {
 			err = step(ctx)
 		}
@@ -233,7 +237,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
 		p.blockers.add("The plan is too large to store. Return fewer topics at a time with --topic.")
 	}
-	p.notes.add(noteSecurity)
+	p.showGrants()
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
 	if len(p.shown.Blockers) == 0 {
 		p.ret.Plan = writeback.PlanID(p.ret)

@@ -48,6 +48,7 @@ func (p *planner) draftSettings(ctx context.Context) error {
 			p.drafts[name] = d
 		case source.CodeOf(err) == errcode.TopicAuthorizationFailed:
 			p.blockers.about(p.lacks(acl.Create, "topics"), name)
+			p.needed.add(onTopic(name), acl.Create)
 		case p.blockIfRejected(err) != nil:
 			return err
 		}

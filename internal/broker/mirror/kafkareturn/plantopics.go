@@ -46,6 +46,9 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 	local, _ := p.image.TopicByName(name)
 	t := meta.ReturnTopic{Name: name, ID: local.ID, Promotions: p.promotions(local.ID), Mode: p.chooseMode(local, surveys)}
 	shown := status.ReturnTopicPlan{Topic: name, Mode: t.Mode, Partitions: len(surveys), Compacted: p.env.Config.Topic(local.Record.Configs).Compact}
+	if t.Mode == "" {
+		shown.Recommended, shown.Why = p.recommend(local, surveys)
+	}
 	var backlog writeback.Backlog
 	for _, s := range surveys {
 		backlog.Add(s.Backlog)
@@ -74,18 +77,22 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 	} else if slices.Contains(p.request.Append, name) {
 		chosen = meta.ModeAppend
 	}
-	settings := p.env.Config.Topic(local.Record.Configs)
-	expire := settings.Compact // a topic that is no longer compacted still has the gaps
-	if rec, _ := p.image.Partition(local.ID, 0); len(rec.Promotions) > 0 {
-		expire = p.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At >= settings.DeleteRetentionMs
-	}
-	mode, err := writeback.Mode(p.view.topics[name] != nil, chosen, surveys, expire)
+	mode, err := writeback.Mode(p.view.topics[name] != nil, chosen, surveys, p.tombstonesExpire(local))
 	if err != nil && slices.Contains(p.request.Append, allTopics) {
 		return meta.ModeAppend
 	} else if err != nil {
 		p.blockers.about(fmt.Sprintf("Choose --append or --rebuild for each topic that %v", err), name)
 	}
 	return mode
+}
+
+// tombstonesExpire reports whether compaction may have removed tombstones that were written here.
+func (p *planner) tombstonesExpire(local *meta.Topic) bool {
+	settings := p.env.Config.Topic(local.Record.Configs)
+	if rec, _ := p.image.Partition(local.ID, 0); len(rec.Promotions) > 0 { // a topic that is no longer compacted still has the gaps
+		return p.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At >= settings.DeleteRetentionMs
+	}
+	return settings.Compact
 }
 
 // place plans a topic's partitions, and checks what that requires.

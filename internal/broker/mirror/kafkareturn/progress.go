@@ -38,13 +38,17 @@ func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
 func (p *progress) observe(results []result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	advanced := false
 	for _, r := range results {
 		if old := p.results[r.TopicPartition]; r.End == 0 { // it did not get as far as the logs
 			old.Error = r.Error
 			p.results[r.TopicPartition] = old
 		} else {
-			p.results[r.TopicPartition] = r
+			p.results[r.TopicPartition], advanced = r, advanced || r.Copied > old.Copied
 		}
+	}
+	if advanced && !p.caughtUp && !slices.ContainsFunc(results, func(r result) bool { return r.Error != "" }) {
+		p.waiting = "" // the retry is making progress
 	}
 }
 
@@ -62,6 +66,9 @@ func (p *progress) wait(reason error, caughtUp bool) bool {
 // Status reports a mirror's newest return. Any node can be asked.
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
 	st, err := svc.statusHere(name)
+	if err == nil && st.Phase == meta.ReturnDone {
+		err = svc.addUnrecovered(ctx, &st)
+	}
 	if err != nil {
 		return st, err
 	}
@@ -99,7 +106,7 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 }
 
 func (svc *Service) statusOf(name string, ret *meta.Return, message []string) status.ReturnStatus {
-	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, CopyOnly: ret.CopyOnly,
+	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, CopyOnly: ret.CopyOnly,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
 		Message: slices.Concat(message, ret.Notes)}
 	p := svc.progressOf(name, ret)

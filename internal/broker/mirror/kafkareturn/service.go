@@ -40,6 +40,7 @@ type Service struct {
 	routes   Routes
 	worker   *worker
 	restorer *Restorer
+	previews previews
 
 	supervising sync.Once
 	wake        chan struct{}
@@ -54,6 +55,8 @@ func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, hi
 	svc.restorer = newRestorer(svc, history)
 	peers.Handle(opTask, svc.worker.serve)
 	peers.Handle(opConfirm, svc.serveConfirm)
+	peers.Handle(opRecall, svc.previews.serve)
+	peers.Handle(opTails, svc.serveTails)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
 		st, err := svc.statusHere(p.Mirror)
 		if err != nil {
@@ -84,11 +87,10 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 	if svc.isFinished(rec, r) {
 		return planInProgress(rec), nil
 	}
-	p, err := svc.plan(ctx, rec, r)
-	if err != nil {
+	if r, err = svc.recall(ctx, name, r); err != nil {
 		return status.ReturnPlan{}, err
 	}
-	return p.shown, nil
+	return svc.preview(ctx, rec, r)
 }
 
 // Start records a confirmed plan, or resumes the one in progress. The return continues in the background.
@@ -119,6 +121,10 @@ func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) b
 }
 
 func (svc *Service) begin(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	r, err := svc.recall(ctx, rec.Name, r)
+	if err != nil {
+		return err
+	}
 	p, err := svc.plan(ctx, rec, r)
 	switch {
 	case err != nil:

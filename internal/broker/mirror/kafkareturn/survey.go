@@ -38,7 +38,7 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		if err != nil {
 			return err
 		}
-		s.TailRecords, s.TailBytes = tail.Records, tail.Bytes
+		s.TailRecords, s.TailBytes, s.TailTransactional = tail.Records, tail.Bytes, tail.Transactional
 	}
 	if v.result.Survey = s; save {
 		return v.saveTail(s.Tail, s.KafkaEnd)

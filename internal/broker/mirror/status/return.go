@@ -32,7 +32,7 @@ type ReturnRequest struct {
 	MoveClients bool `json:"moveClients,omitempty"`
 	// TimeoutMs bounds the time for which this cluster is fenced. 0: one minute.
 	TimeoutMs types.Millis `json:"timeoutMs,omitempty"`
-	// Plan is the preview's id, which a start or resume must quote.
+	// Plan is the preview's id, which a start or resume must quote. The preview's options need not be repeated, except for credentials.
 	Plan string `json:"plan,omitempty"`
 }
 
@@ -59,6 +59,22 @@ type ReturnPlan struct {
 	Waits []ReturnWait `json:"waits,omitempty"`
 	// Message states the consequences.
 	Message []string `json:"message,omitempty"`
+	// Grants are the kafka-acls.sh commands for the missing permissions.
+	Grants      []string     `json:"grants,omitempty"`
+	Differences []Difference `json:"differences,omitempty"`
+	// Recommendation is present if topics need a choice. It is the plan with the recommended modes.
+	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
+}
+
+// Difference is something that only one of the two clusters has.
+type Difference struct {
+	// Kind is acl, user or topic.
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+	// OnlyAt is here or kafka.
+	OnlyAt string `json:"onlyAt"`
+	// Effect says what holds after the return.
+	Effect string `json:"effect"`
 }
 
 // ClientRestart is a connected client that will not continue at Kafka by itself.
@@ -81,9 +97,12 @@ type ReturnWait struct {
 type ReturnTopicPlan struct {
 	Topic string `json:"topic"`
 	// Mode is continue, create, append or rebuild, or empty if the operator must choose.
-	Mode       string `json:"mode"`
-	Partitions int    `json:"partitions"`
-	Compacted  bool   `json:"compacted,omitempty"`
+	Mode string `json:"mode"`
+	// Recommended is append or rebuild for a topic whose mode the request left open, and Why the reason.
+	Recommended string `json:"recommended,omitempty"`
+	Why         string `json:"why,omitempty"`
+	Partitions  int    `json:"partitions"`
+	Compacted   bool   `json:"compacted,omitempty"`
 	// Records and Bytes are the backlog.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
@@ -100,7 +119,9 @@ type ReturnTopicPlan struct {
 type ReturnStatus struct {
 	Mirror    string `json:"mirror"`
 	ClusterID string `json:"clusterId"`
-	Plan      string `json:"plan"`
+	// Bootstrap holds Kafka's addresses.
+	Bootstrap []string `json:"bootstrap,omitempty"`
+	Plan      string   `json:"plan"`
 	// Phase is saving, preparing, copying, verifying, draining, restoring, mirroring, done, aborting or aborted.
 	Phase string `json:"phase"`
 	// Halted says why the return stopped. Start it again to resume, or abort it.
@@ -124,6 +145,8 @@ type ReturnStatus struct {
 	// GroupEffects are those of the plan.
 	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
 	Message      []string           `json:"message,omitempty"`
+	// Unrecovered lists the tails that a finished return deleted at Kafka, and that are only in the vault.
+	Unrecovered []SavedTail `json:"unrecovered,omitempty"`
 }
 
 // ReturnProgress is one partition of a return, in Kafka's offsets.

@@ -1,0 +1,88 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/vault"
+)
+
+const opTails = "return-tails"
+
+// savedTail is one node's copy of a tail that a return deleted at Kafka.
+type savedTail struct {
+	status.SavedTail
+	Replayed bool
+}
+
+// serveTails lists this node's vault entries with the tails that the newest return deleted. An
+// aborted return before it may have saved them.
+func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
+	rec, err := svc.mirror(r.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := svc.env.Vault.List()
+	if err != nil {
+		return nil, err
+	}
+	var tails []savedTail
+	for _, e := range entries {
+		t := rec.Return.Topic(e.Topic)
+		if e.Cause != vault.CauseSourceTail || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+			continue
+		}
+		if p := t.Partitions[e.Partition]; deletes(t.Mode, p) && e.To <= p.End && e.Records > 0 {
+			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID}, len(e.Replays) > 0})
+		}
+	}
+	return encodeOutcome(tails)
+}
+
+// addUnrecovered adds the deleted tails that no node has replayed or purged.
+func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
+	rec, err := svc.mirror(st.Mirror)
+	if err != nil || rec.Return == nil || !slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
+		return slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return deletes(t.Mode, p) })
+	}) {
+		return err
+	}
+	outcomes, err := svc.peers.Everywhere(ctx, opTails, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
+	if err != nil {
+		st.Message = append(st.Message, "Some vaults were not searched for records to recover: "+verdict.Brief(err.Error()))
+	}
+	var all []savedTail
+	for _, o := range outcomes {
+		var tails []savedTail
+		if err := json.Unmarshal(o.Return, &tails); err != nil {
+			return err
+		}
+		all = append(all, tails...)
+	}
+	st.Unrecovered = unreplayed(all)
+	return nil
+}
+
+// unreplayed returns one entry for each range that no node has replayed, without those inside another.
+func unreplayed(all []savedTail) (left []status.SavedTail) {
+	replayed := map[bool]int{true: 1}
+	slices.SortFunc(all, func(a, b savedTail) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(b.To, a.To), replayed[b.Replayed]-replayed[a.Replayed])
+	})
+	var last savedTail
+	for _, t := range all {
+		if t.Topic == last.Topic && t.Partition == last.Partition && t.To <= last.To {
+			continue
+		}
+		if last = t; !t.Replayed {
+			left = append(left, t.SavedTail)
+		}
+	}
+	return left
+}
