@@ -110,7 +110,7 @@ func commandDeps(more ...string) []string {
 var mirrorLayers = [][]string{
 	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"status", "logcopy"},
-	{"eventlog"},
+	{"eventlog", "situation"},
 	{"host"},
 	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},

@@ -43,7 +43,22 @@ groups:
         expr: max by (job, mirror) (tidemark_mirror_split_brain_partitions) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The old source of {{ $labels.mirror }} is active after the failover. Stop its producers."
+          summary: "The old source of {{ $labels.mirror }} has accepted writes since the failover. Stop its producers."
+      - alert: TidemarkRecordsOnlyAtSource
+        expr: max by (job, mirror) (tidemark_mirror_only_at_source_records) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Up to {{ $value }} records exist only at the old source. Run tidemark mirror status {{ $labels.mirror }}."
+      - alert: TidemarkReturnHalted
+        expr: max by (job, mirror) (tidemark_mirror_situation{state="halted"})
+        labels: {severity: critical}
+        annotations:
+          summary: "The return to Kafka has halted, and retention is suspended. Run tidemark mirror status {{ $labels.mirror }}."
+      - alert: TidemarkReturnTakesLong
+        expr: time() - max by (job, mirror) (tidemark_mirror_return_start_timestamp_seconds > 0) > 4 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "A return has suspended retention for {{ $value | humanizeDuration }}. Run tidemark mirror status {{ $labels.mirror }}."
       - alert: TidemarkCopyDiffers
         expr: max by (job, mirror) (tidemark_mirror_verify_different_partitions) > 0
         labels: {severity: critical}
@@ -56,8 +71,9 @@ groups:
         annotations:
           summary: "The last verification of {{ $labels.mirror }} did not finish."
       - alert: TidemarkSourceLostRecords
-        # The counter appears with its first value, which increase() would miss.
-        expr: sum by (job) ((tidemark_log_cut_records_total{ordered_by="SOURCE"} - tidemark_log_cut_records_total{ordered_by="SOURCE"} offset 15m) > 0 or (tidemark_log_cut_records_total{ordered_by="SOURCE"} unless tidemark_log_cut_records_total{ordered_by="SOURCE"} offset 15m)) > 0
+        # The counter appears with its first value, which increase() would miss. A return or a
+        # failback truncates with the cause TIMELINE, and retention with LOG_START.
+        expr: sum by (job) ((tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} - tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} offset 15m) > 0 or (tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} unless tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} offset 15m)) > 0
         labels: {severity: warning}
         annotations:
           summary: "The source lost records that were already mirrored. Run tidemark vault list."

@@ -65,7 +65,8 @@ tests:
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkVerifyIncomplete",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
-      - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE"}', values: _x10 7x30}
+      - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE",cause="DIVERGENCE"}', values: _x10 7x30}
+      - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE",cause="TIMELINE"}', values: _x5 7x35}
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkSourceLostRecords"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkSourceLostRecords",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
@@ -106,3 +107,21 @@ tests:
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkUnderReplicated"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkUnderReplicated",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_only_at_source_records{job="tidemark",instance="a",mirror="m"}', values: 0x9 78x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkRecordsOnlyAtSource"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkRecordsOnlyAtSource",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="m",state="halted"}', values: _x10 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkReturnHalted"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkReturnHalted",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_return_start_timestamp_seconds{job="tidemark",instance="a",mirror="m"}', values: 0x9 600x260}
+    promql_expr_test:
+      - {eval_time: 249m, expr: 'ALERTS{alertname="TidemarkReturnTakesLong"}'}
+      - {eval_time: 255m, expr: 'count(ALERTS{alertname="TidemarkReturnTakesLong",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

@@ -26,10 +26,15 @@ type Sample struct {
 	LossMs         int64 `json:"lossMs"`
 	LagRecords     int64 `json:"lagRecords"`
 	BytesPerSecond int64 `json:"bytesPerSecond"`
+	// WrittenPerSecond and ReadPerSecond are the clients' bytes in the topics that have failed over.
+	WrittenPerSecond int64 `json:"writtenPerSecond"`
+	ReadPerSecond    int64 `json:"readPerSecond"`
 	// Mirroring is the number of partitions that the sample covers.
 	Mirroring int `json:"mirroring"`
 
-	copied float64
+	// The counters behind the rates. promoted counts the topics in the last two.
+	copied, written, read float64
+	promoted              int
 }
 
 // Trends keeps the last hour of each mirror in memory. The zero value is ready.
@@ -70,7 +75,11 @@ func (t *Trends) add(samples map[string]Sample) {
 	for name, s := range samples {
 		list := slices.DeleteFunc(t.samples[name], func(old Sample) bool { return old.At >= s.At }) // the clock was set back
 		if n := len(list); n > 0 {
-			s.BytesPerSecond = int64(max(s.copied-list[n-1].copied, 0) * 1000 / float64(s.At-list[n-1].At))
+			last := list[n-1]
+			rate := func(now, before float64) int64 { return int64(max(now-before, 0) * 1000 / float64(s.At-last.At)) }
+			if s.BytesPerSecond = rate(s.copied, last.copied); s.promoted == last.promoted {
+				s.WrittenPerSecond, s.ReadPerSecond = rate(s.written, last.written), rate(s.read, last.read)
+			}
 		}
 		kept[name] = append(list[max(len(list)+1-maxSamples, 0):], s)
 	}
@@ -78,11 +87,18 @@ func (t *Trends) add(samples map[string]Sample) {
 }
 
 func measure(node Node, mirrors []status.Status, at types.Millis) map[string]Sample {
-	image, copied, out := node.Image(), sumByMirror(node.Metrics().Mirror.Bytes), map[string]Sample{}
+	image, copied, out := node.Image(), sumBy("mirror", node.Metrics().Mirror.Bytes), map[string]Sample{}
+	traffic := sync.OnceValues(func() (written, read map[string]float64) {
+		return sumBy("topic", node.Metrics().Topics.BytesIn), sumBy("topic", node.Metrics().Topics.BytesOut)
+	})
 	for _, st := range mirrors {
 		s := Sample{At: at, copied: copied[st.Mirror]}
 		for i := range st.Partitions {
 			p := &st.Partitions[i]
+			if p.Promotion != nil && p.Partition == 0 {
+				written, read := traffic()
+				s.written, s.read, s.promoted = s.written+written[p.Topic], s.read+read[p.Topic], s.promoted+1
+			}
 			leader, err := Leader(image, types.TopicPartition{Topic: p.Topic, Partition: p.Partition})
 			if p.Promotion != nil || err == nil && leader != node.NodeID() || p.Loss != nil && p.Loss.SourceDeleted {
 				continue
@@ -100,7 +116,7 @@ func measure(node Node, mirrors []status.Status, at types.Millis) map[string]Sam
 	return out
 }
 
-func sumByMirror(counters *prometheus.CounterVec) map[string]float64 {
+func sumBy(labelName string, counters *prometheus.CounterVec) map[string]float64 {
 	metrics, sums := make(chan prometheus.Metric, 64), map[string]float64{}
 	go func() { // ends when the loop below has drained it
 		defer close(metrics)
@@ -110,7 +126,7 @@ func sumByMirror(counters *prometheus.CounterVec) map[string]float64 {
 		var m dto.Metric
 		_ = metric.Write(&m) // never fails for a counter
 		for _, label := range m.Label {
-			if label.GetName() == "mirror" {
+			if label.GetName() == labelName {
 				sums[label.GetValue()] += m.Counter.GetValue()
 			}
 		}

@@ -121,8 +121,11 @@ type Credentials struct {
 }
 
 // Transport is a client's side of Access: it speaks HTTP or HTTPS and shows the token on each request.
-func (c Credentials) Transport() (http.RoundTripper, error) {
-	if c == (Credentials{}) {
+func (c Credentials) Transport() (http.RoundTripper, error) { return c.transport(false) }
+
+// transport gives up on a connection sooner if there are spare addresses.
+func (c Credentials) transport(spare bool) (http.RoundTripper, error) {
+	if c == (Credentials{}) && !spare {
 		return http.DefaultTransport, nil
 	}
 	cfg, err := tidenet.ClientTLS(c.CAFile)
@@ -130,7 +133,9 @@ func (c Credentials) Transport() (http.RoundTripper, error) {
 		return nil, err
 	}
 	plain := http.DefaultTransport.(*http.Transport).Clone()
-	plain.TLSClientConfig = cfg
+	if plain.TLSClientConfig = cfg; spare {
+		plain.DialContext = (&net.Dialer{Timeout: spareDialTimeout}).DialContext
+	}
 	if c.TokenFile == "" {
 		return plain, nil
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/types"
@@ -23,8 +21,8 @@ const lineBytesMax = 64 << 20
 
 // Client calls the API of a node.
 type Client struct {
-	base string
-	http *http.Client
+	nodes *addresses
+	http  *http.Client
 }
 
 // ResponseError is a failure that the node reported.
@@ -36,45 +34,34 @@ type ResponseError struct {
 func (e *ResponseError) Error() string { return e.Message }
 
 // NewClient prepares calls to a node's API at base, http://HOST:PORT or https://HOST:PORT.
+// With several, separated by commas, it uses the first that responds.
 func NewClient(base string, creds Credentials) (*Client, error) {
-	u, err := url.Parse(base)
-	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
-		return nil, fmt.Errorf("--api %q is not a valid address: want http://HOST:PORT", base)
-	}
-	if u.Scheme == "http" && creds.CAFile != "" {
-		return nil, fmt.Errorf("--api %s does not use TLS, but --ca-file is set: want https://%s", base, u.Host)
-	}
-	transport, err := creds.Transport()
+	nodes, err := parseAddresses(base, creds)
 	if err != nil {
 		return nil, err
 	}
-	return &Client{base: strings.TrimSuffix(base, "/"), http: &http.Client{Transport: transport}}, nil
+	transport, err := creds.transport(len(nodes.list) > 1)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{nodes: nodes, http: &http.Client{Transport: transport}}, nil
 }
 
 // Over gives a client of the same node that calls it by way of h.
-func (c *Client) Over(h *http.Client) *Client { return &Client{base: c.base, http: h} }
+func (c *Client) Over(h *http.Client) *Client { return &Client{nodes: c.nodes, http: h} }
 
 // request sends body (nil: none) and gives the answer's body if it was a success.
 func (c *Client) request(ctx context.Context, method, path string, body any) (io.ReadCloser, error) {
-	var payload io.Reader
+	var payload []byte
+	var err error
 	if body != nil {
-		b, err := json.Marshal(body)
-		if err != nil {
+		if payload, err = json.Marshal(body); err != nil {
 			return nil, err
 		}
-		payload = bytes.NewReader(b)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.base+path, payload)
+	resp, err := c.send(ctx, method, path, payload)
 	if err != nil {
 		return nil, err
-	}
-	resp, err := c.http.Do(req)
-	if err != nil {
-		var dial *url.Error
-		if errors.As(err, &dial) {
-			err = dial.Err
-		}
-		return nil, fmt.Errorf("no response from %s: %w (is the node running? --api names its HTTP address)", c.base, err)
 	}
 	if resp.StatusCode == http.StatusOK {
 		return resp.Body, nil
@@ -85,7 +72,7 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (io
 	if json.Unmarshal(b, &p) == nil && p.Error != "" {
 		return nil, &ResponseError{Status: resp.StatusCode, Message: p.Error}
 	}
-	return nil, fmt.Errorf("%s %s%s: %s", method, c.base, path, resp.Status)
+	return nil, fmt.Errorf("%s %s%s: %s", method, c.base(), path, resp.Status)
 }
 
 // call sends body and decodes the answer into out.
@@ -96,7 +83,7 @@ func (c *Client) call(ctx context.Context, method, path string, body, out any) e
 	}
 	defer answer.Close()
 	if err := json.NewDecoder(answer).Decode(out); err != nil {
-		return fmt.Errorf("response from %s%s: %w", c.base, path, err)
+		return fmt.Errorf("response from %s%s: %w", c.base(), path, err)
 	}
 	return nil
 }
@@ -200,7 +187,7 @@ func (c *Client) copyTo(ctx context.Context, path string, w io.Writer) error {
 	}
 	defer body.Close()
 	if _, err := io.Copy(w, body); err != nil {
-		return fmt.Errorf("response from %s%s: %w", c.base, path, err)
+		return fmt.Errorf("response from %s%s: %w", c.base(), path, err)
 	}
 	return nil
 }

@@ -284,7 +284,7 @@ func serve(t *testing.T) (*fakeNode, *Client) {
 // ask sends a raw request and gives status and body.
 func ask(t *testing.T, c *Client, method, path, body string) (int, string) {
 	t.Helper()
-	req, err := http.NewRequest(method, c.base+path, strings.NewReader(body))
+	req, err := http.NewRequest(method, c.base()+path, strings.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}

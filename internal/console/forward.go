@@ -95,5 +95,5 @@ func (s *Server) clientOf(id types.BrokerID, r *http.Request) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{base: address.String(), http: &http.Client{Transport: bearer{token: tokenOf(r), next: transport}}}, nil
+	return &Client{nodes: &addresses{list: []string{address.String()}}, http: &http.Client{Transport: bearer{token: tokenOf(r), next: transport}}}, nil
 }

@@ -18,6 +18,7 @@ func (s *Server) returnRoutes() []route {
 		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
 		{"GET", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, sourceRestoreStatus)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*kafkareturn.Restorer).Abort)},
+		{"POST", "/api/v1/client-properties", s.clientProperties},
 		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*kafkareturn.Service).SaveTail)},
 		{"GET", "/api/v1/mirrors/{name}/clients", s.mirrorClients},
 		{"POST", "/api/v1/mirrors/{name}/fence", returnHandler(s, fence)},

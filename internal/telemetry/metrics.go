@@ -187,7 +187,7 @@ type Mirror struct {
 	// what it found, and what all compared.
 	VerifyEnd, VerifyDifferent, VerifyUnproved *prometheus.GaugeVec   // mirror
 	VerifyBytes                                *prometheus.CounterVec // mirror
-	// SplitBrain counts the partitions whose old source moved after their failover.
+	// SplitBrain counts the partitions whose old source accepted writes after their failover.
 	SplitBrain *prometheus.GaugeVec // mirror
 }
 
@@ -203,7 +203,7 @@ func newMirror(r prometheus.Registerer) *Mirror {
 		VerifyDifferent: gaugeVec(r, p+"verify_different_partitions", "Partitions that differed in the last verification.", "mirror"),
 		VerifyUnproved:  gaugeVec(r, p+"verify_unproved_partitions", "Partitions that the last verification could not finish.", "mirror"),
 		VerifyBytes:     counterVec(r, p+"verify_bytes_total", "Bytes compared with the source.", "mirror"),
-		SplitBrain:      gaugeVec(r, p+"split_brain_partitions", "Promoted partitions whose old source has since accepted writes or elected a leader.", "mirror"),
+		SplitBrain:      gaugeVec(r, p+"split_brain_partitions", "Promoted partitions whose old source has since accepted writes.", "mirror"),
 		SourceThrottle:  counterVec(r, p+"source_throttle_seconds_total", "Time that fetchers waited because of a client quota at the source.", "mirror"),
 		EpochRaises:     counterVec(r, p+"epoch_raises_total", "Times the local leader epoch was raised above a mirrored batch's epoch.", "mirror"),
 	}

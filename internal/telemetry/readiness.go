@@ -1,17 +1,26 @@
 package telemetry
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
 
-// ReadinessStat is one mirror's verdict and readiness check.
+	"tidemark/internal/core/types"
+)
+
+// ReadinessStat is one mirror's verdict, readiness check and situation.
 type ReadinessStat struct {
 	Mirror, Verdict string
 	// Items holds each item's worst result: 0 pass, 1 warn, 2 fail.
-	Items map[string]int
+	Items        map[string]int
+	Situation    string
+	OnlyAtSource int64
+	// ReturnStartedAt is 0 unless a return is in progress.
+	ReturnStartedAt types.Millis
 }
 
 type readinessCollector struct {
-	assess                func() []ReadinessStat
-	verdict, ready, check *prometheus.Desc
+	assess                               func() []ReadinessStat
+	verdict, ready, check                *prometheus.Desc
+	situation, onlyAtSource, returnStart *prometheus.Desc
 }
 
 // NewReadinessCollector exports what assess returns at each scrape.
@@ -21,6 +30,10 @@ func NewReadinessCollector(assess func() []ReadinessStat) prometheus.Collector {
 		verdict: prometheus.NewDesc("tidemark_mirror_verdict", "1 for the mirror's completeness verdict (complete, incomplete or unknown), 0 for the others.", []string{"mirror", "state"}, nil),
 		ready:   prometheus.NewDesc("tidemark_mirror_ready", "1 if no item of mirror check fails.", []string{"mirror"}, nil),
 		check:   prometheus.NewDesc("tidemark_mirror_check", "Result of one item of mirror check: 0 pass, 1 warn, 2 fail.", []string{"mirror", "item"}, nil),
+
+		situation:    prometheus.NewDesc("tidemark_mirror_situation", "1 for the mirror's present situation, such as healthy, source-down or halted.", []string{"mirror", "state"}, nil),
+		onlyAtSource: prometheus.NewDesc("tidemark_mirror_only_at_source_records", "After a failover, an upper bound on the records that only the old source has.", []string{"mirror"}, nil),
+		returnStart:  prometheus.NewDesc("tidemark_mirror_return_start_timestamp_seconds", "When the return to Kafka that is in progress began; 0 if there is none.", []string{"mirror"}, nil),
 	}
 }
 
@@ -29,6 +42,9 @@ func (c *readinessCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.verdict
 	ch <- c.ready
 	ch <- c.check
+	ch <- c.situation
+	ch <- c.onlyAtSource
+	ch <- c.returnStart
 }
 
 // Collect implements prometheus.Collector.
@@ -44,5 +60,8 @@ func (c *readinessCollector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(c.check, prometheus.GaugeValue, float64(result), s.Mirror, item)
 		}
 		ch <- prometheus.MustNewConstMetric(c.ready, prometheus.GaugeValue, flag[worst < 2], s.Mirror)
+		ch <- prometheus.MustNewConstMetric(c.situation, prometheus.GaugeValue, 1, s.Mirror, s.Situation)
+		ch <- prometheus.MustNewConstMetric(c.onlyAtSource, prometheus.GaugeValue, float64(s.OnlyAtSource), s.Mirror)
+		ch <- prometheus.MustNewConstMetric(c.returnStart, prometheus.GaugeValue, float64(s.ReturnStartedAt)/1000, s.Mirror)
 	}
 }

@@ -21,7 +21,7 @@ test('a newcomer clicks through the demo', async (t) => {
 
   await t.test('search, shortcuts and links', async () => {
     await page.view('overview');
-    await page.see('Can I fail over now?');
+    await page.see('Ready for a failover');
     await page.keyboard.press('/');
     await page.getByRole('combobox', { name: 'Search' }).fill('bill');
     await page.getByRole('option', { name: 'billing Group', exact: true }).waitFor();
@@ -50,7 +50,7 @@ test('a newcomer clicks through the demo', async (t) => {
 
   await t.test('overview', async () => {
     await page.view('overview');
-    await page.see(/^Yes/);
+    await page.see('Ready for a failover');
     await page.see(/\d KiB\/s/);
     assert.equal(await page.locator('canvas').count(), 3);
     await page.see('Last verification');
@@ -91,20 +91,20 @@ test('a newcomer clicks through the demo', async (t) => {
     await page.getByLabel('Roll back').check();
     await perform(page, { preview: /moves [1-9]\d* records to the vault/, result: /a mirror again/, shot: 'failback' });
     await page.view('overview');
-    await page.see(/^Yes/);
+    await page.see('Ready for a failover');
     await page.view('operations?op=switchover');
     await perform(page, { preview: 'Writes move', result: /17 of 17 partitions writable/, shot: 'switchover' });
   });
 
   await t.test('a frozen node looks stale', async () => {
     await page.view('overview');
-    await page.see('Failed over: 17 of 17');
+    await page.see('Written since the failover');
     demo.signal('SIGSTOP');
     await page.see('Unknown: there is no current report');
     await page.see('Stale: last updated');
     await page.shot('stale');
     demo.signal('SIGCONT');
-    await page.see('Failed over: 17 of 17');
+    await page.see('Written since the failover');
   });
 
   assert.deepEqual(page.faults, []);

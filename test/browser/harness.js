@@ -1,8 +1,9 @@
 // Real nodes and a headless Chromium. `make test-browser` sets TIDEMARK_BIN.
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { chromium } from '../../tools/web/node_modules/playwright-core/index.mjs';
@@ -12,6 +13,13 @@ export const directory = mkdtempSync(join(tmpdir(), 'tidemark-browser-'));
 process.on('exit', () => rmSync(directory, { recursive: true, force: true }));
 
 export const tidemark = (...args) => execFileSync(binary, args, { encoding: 'utf8', stdio: 'pipe', maxBuffer: 1 << 26 });
+
+// Runs a program without blocking, which a relay in this process needs. It resolves to both outputs.
+export function finish(program, args, input) {
+  return new Promise((resolve, reject) => {
+    execFile(program === 'tidemark' ? binary : program, args, { timeout: 60_000 }, (error, out, err) => (error ? reject(error) : resolve(err + out))).stdin.end(input);
+  });
+}
 export const kcat = (node, args, input) => execFileSync('kcat', ['-b', node.kafka, '-q', ...args], { input, encoding: 'utf8', timeout: 60_000 });
 
 // Starts the binary. printed(pattern) resolves to the first match in its output.
@@ -43,6 +51,40 @@ export async function startNode(t, ...args) {
   const [, kafka] = await node.printed(/node is ready.*PLAINTEXT:\/\/([\d.:]+)"/);
   const [, http] = await node.printed(/HTTP API is up.*"addr":"([\d.:]+)"/);
   return { ...node, kafka, http, url: `http://${http}/` };
+}
+
+// Starts a node behind a relay that hides Tidemark's own APIs, so that a standby takes it for Apache Kafka.
+// While `down` is set, the relay drops every connection.
+export async function startAsKafka(t) {
+  const { kafka } = await startNode(t, '--set', 'advertised.listeners=PLAINTEXT://127.0.0.3:0');
+  const port = Number(kafka.split(':')[1]);
+  const open = new Set();
+  const site = {
+    kafka,
+    setDown(down) {
+      site.down = down;
+      open.forEach((socket) => socket.destroy());
+    },
+  };
+  const relay = createServer((client) => {
+    if (site.down) return client.destroy();
+    const broker = connect(port, '127.0.0.1');
+    for (const [socket, other] of [[client, broker], [broker, client]]) {
+      open.add(socket.setNoDelay().on('error', () => {}).on('close', () => open.delete(socket) && other.destroy()));
+    }
+    let rest = Buffer.alloc(0);
+    client.on('data', (data) => {
+      for (rest = Buffer.concat([rest, data]); rest.length >= 4 && rest.length >= 4 + rest.readInt32BE(); rest = rest.subarray(4 + rest.readInt32BE())) {
+        const frame = rest.subarray(0, 4 + rest.readInt32BE());
+        const apiVersions = frame.readInt16BE(4) === 18;
+        broker.write(apiVersions ? Buffer.from(frame.toString('latin1').replaceAll('tidemark', 'xxxxxxxx'), 'latin1') : frame);
+      }
+    });
+    return broker.pipe(client);
+  });
+  await once(relay.listen(port, '127.0.0.3'), 'listening');
+  t.after(() => relay.close(site.setDown(true)));
+  return site;
 }
 
 // Opens the console. page.faults collects script errors, policy violations and requests to other hosts.

@@ -31,19 +31,19 @@ test('history and return with Apache Kafka', async (t) => {
 
   await page.view('operations?op=return');
   await page.push('Preview');
-  await page.see('The return is blocked');
-  await page.shot('return-blocked');
+  await page.see('This plan has the recommended modes');
+  await page.shot('return-recommended');
   await page.push('Back');
-  await page.getByLabel('Append:').fill('orders');
   await page.getByLabel('Client properties').fill('# the writer\nsecurity.protocol = PLAINTEXT\n');
   await page.getByLabel('do not cut over').check();
   await perform(page, { preview: 'writes to Kafka cluster', result: /caught up/, shot: 'return-copy' });
-  await page.follow('Abort…');
+  await page.follow('Abort the return');
   await page.see('Stay on this cluster');
   await perform(page, { preview: 'restores Kafka', result: /is aborted/, shot: 'return-abort' });
 
   write(standby, 'e\n');
   await page.view('operations?op=return');
+  await page.getByText('More options').click();
   await page.getByLabel('Append:').fill('orders');
   await perform(page, { preview: 'become read-only', result: /Kafka is the primary again/, shot: 'return' });
   await page.see('from 2 → 3');

@@ -1,11 +1,16 @@
 package e2e
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
 
@@ -46,6 +51,9 @@ func TestOldSourceGoesOn(t *testing.T) {
 	if e := eventsOf(standby, mirror.SourceAhead)[0]; e.Topic != "t" || e.From != 2 || e.To != 4 || e.Records != 2 {
 		t.Errorf("ahead: %+v", e)
 	}
+	if p := statusOf(t, standby, "t", 0); p.SrcEnd != 4 || p.OldSource.Unmirrored != 2 {
+		t.Errorf("the tail is not shown: %+v", p)
+	}
 	if got := eventsOf(standby, mirror.SplitBrain); len(got) != 0 {
 		t.Errorf("an alarm without a move: %+v", got)
 	}
@@ -72,6 +80,52 @@ func TestOldSourceGoesOn(t *testing.T) {
 	if n := len(eventsOf(standby, mirror.SplitBrain)); n != 1 {
 		t.Errorf("%d events in a minute", n)
 	}
+}
+
+// A source that completes its open transactions, or elects a leader, has not accepted writes.
+func TestOldSourceEndsTransactions(t *testing.T) {
+	t.Parallel()
+	ctx, source := harness.Context(t), harness.StartBroker(t)
+	at := newProxy(t, source.Addr)
+	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))
+	source.CreateTopic(t, "t", 1, nil)
+	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	var producers []*kgo.Client
+	for _, id := range []string{"aborts", "commits"} {
+		cl := source.Client(t, kgo.TransactionalID(id))
+		if err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr()); err != nil {
+			t.Fatal(err)
+		}
+		producers = append(producers, cl)
+	}
+	awaitEnd(t, standby, "t", 0, 2)
+	failover(t, standby)
+	requireSeen := func(end types.Offset, unmirrored int64, after types.Millis) {
+		t.Helper()
+		var p mirror.PartitionStatus
+		harness.Eventually(t, "the source's end is seen", func() bool {
+			p = statusOf(t, standby, "t", 0)
+			return p.OldSource != nil && p.OldSource.End == end && p.OldSource.SeenAt > after
+		})
+		if p.SplitBrain != nil || p.OldSource.Unmirrored != unmirrored {
+			t.Fatalf("at end %d: %+v, alarm %+v", end, p.OldSource, p.SplitBrain)
+		}
+	}
+	for i, cl := range producers {
+		if err := cl.EndTransaction(ctx, i == 1); err != nil {
+			t.Fatal(err)
+		}
+		requireSeen(types.Offset(3+i), int64(i), 0) // only the commit is missing here
+	}
+	source.Stop(t)
+	source = source.Restart(t)
+	at.setTarget(source.Addr)
+	requireSeen(4, 1, types.Millis(time.Now().UnixMilli()))
+	source.Produce(t, "t", 0, "split")
+	harness.Eventually(t, "the alarm", func() bool {
+		a := statusOf(t, standby, "t", 0).SplitBrain
+		return a != nil && a.From == 4 && a.To == 5
+	})
 }
 
 // Records whose time is after the failover are an alarm at the first look.

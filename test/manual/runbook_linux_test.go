@@ -18,7 +18,7 @@ const timeout = time.Minute
 
 // TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
 func TestRunbooks(t *testing.T) {
-	required := []string{"install.md", "standby.md", "failover.md", "failback.md", "vault.md", "cluster.md", "security.md"}
+	required := []string{"install.md", "standby.md", "failover.md", "failback.md", "return.md", "vault.md", "cluster.md", "security.md"}
 	for _, page := range files(t, "docs", ".md") {
 		steps := parseSteps(read(t, page))
 		if len(steps) == 0 {
@@ -55,6 +55,8 @@ func (h *host) run(s *step) {
 	switch words := strings.Fields(command); {
 	case strings.HasPrefix(command, "tidemark serve"), strings.HasPrefix(command, "tidemark standby"):
 		h.serve(words[1:])
+	case command == "start-kafka":
+		h.serveAsKafka()
 	case command == "systemctl stop tidemark":
 		h.node.End(syscall.SIGTERM)
 	case command == "systemctl start tidemark":

@@ -132,7 +132,7 @@ func (h *host) serve(args []string) {
 			args = append(args, flag, h.localize(value))
 		}
 	}
-	h.node.Args = append(args, "--set=offsets.topic.num.partitions=2", "--set=mirror.metadata.refresh.ms=500")
+	h.node.Args = append(args, "--set=offsets.topic.num.partitions=2", "--set=mirror.metadata.refresh.ms=500", "--set=mirror.watch.source.ms=500")
 	h.start()
 }
 

@@ -34,7 +34,8 @@ func Readiness(m *Mirrors) func() []telemetry.ReadinessStat {
 			if err != nil {
 				continue // deleted meanwhile
 			}
-			stat := telemetry.ReadinessStat{Mirror: e.ID, Verdict: string(st.Verdict.State), Items: map[string]int{}}
+			stat := telemetry.ReadinessStat{Mirror: e.ID, Verdict: string(st.Verdict.State), Items: map[string]int{},
+				Situation: st.Situation.State, OnlyAtSource: st.Situation.OnlyAtSource, ReturnStartedAt: st.Situation.ReturnStartedAt}
 			for _, n := range st.Readiness {
 				stat.Items[string(n.Area)] = max(stat.Items[string(n.Area)], n.Level.Severity())
 			}

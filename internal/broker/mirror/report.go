@@ -84,6 +84,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 		if n := len(rec.Promotions); n > 0 {
 			p.Loss = status.LossOf(&rec.Promotions[n-1])
+			p.SrcEnd = max(p.SrcEnd, p.Loss.SrcEnd)
 		}
 		if r := m.run(mi.Name); r != nil {
 			if p.Promotion != nil {
@@ -91,7 +92,10 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 					p.Loss.Covering(cov)
 				}
 			}
-			if p.SplitBrain = r.watch.AlarmOf(e.ID); p.SplitBrain != nil {
+			if p.OldSource, p.SplitBrain = r.watch.Seen(e.ID); p.OldSource != nil {
+				p.SrcEnd = p.OldSource.End
+			}
+			if p.SplitBrain != nil {
 				p.Reason = "SPLIT_BRAIN: " + p.SplitBrain.Words()
 			}
 		}
@@ -152,7 +156,7 @@ func (m *Mirrors) summarize(s *status.Status, rec *meta.MirrorRecord) {
 	case meta.WantStopped:
 		s.State = status.StateStopped
 		if alarmed > 0 {
-			s.Reason = fmt.Sprintf("split brain: the old source accepted writes or elected a leader after the failover, in %d partitions", alarmed)
+			s.Reason = fmt.Sprintf("split brain: the old source accepted writes after the failover, in %d partitions", alarmed)
 		}
 		if promoted < len(s.Partitions) {
 			s.State = status.StateStopping

@@ -69,6 +69,9 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 		evidence = r.evidence
 	}
 	readiness.Assess(&st, len(topics) > 0, evidence, image, nodes, m.env.Node.Now())
+	if len(topics) == 0 {
+		st.Situation = m.situationOf(ctx, image, &st, nodes)
+	}
 	return st, nil
 }
 
@@ -88,7 +91,7 @@ func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 	}
 	if r := m.run(p.Mirror); r != nil {
 		evidence := r.evidence.NodeEvidence(backlog)
-		evidence.Transactional = r.history.TransactionalGroups()
+		evidence.Transactional, evidence.Activity = r.history.TransactionalGroups(), r.activity()
 		list = append(list, peer.Outcome{Evidence: evidence})
 	}
 	if e, ok := image.Mirror(p.Mirror); ok {

@@ -86,7 +86,7 @@ func levelsText(st console.Cluster) string {
 }
 
 func brokerTable(st console.Cluster) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"BROKER", "ADDRESS", "RACK", "STATE", "HTTP", "SOFTWARE", "FOLDER"}, WideFrom: 5}
+	out := cmdenv.Table{Columns: []string{"BROKER", "ADDRESS", "RACK", "STATE", "HTTP", "SOFTWARE", "DIRECTORY"}, WideFrom: 5}
 	for _, b := range st.Brokers {
 		var addrs []string
 		for _, e := range b.Endpoints {

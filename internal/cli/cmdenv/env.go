@@ -33,7 +33,7 @@ type Streams struct {
 
 // Target chooses the node that a command speaks to and how its answer is printed.
 type Target struct {
-	API           string `help:"URL of a node's HTTP API." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`
+	API           string `help:"URL of a node's HTTP API, or several separated by commas, which are tried in order." default:"http://127.0.0.1:9644" env:"TIDEMARK_API" placeholder:"http://HOST:PORT"`
 	Bootstrap     string `help:"Kafka bootstrap address." default:"127.0.0.1:9092" env:"TIDEMARK_BOOTSTRAP" placeholder:"HOST:PORT"`
 	CommandConfig string `help:"Kafka client properties for --bootstrap: security.protocol, sasl.* and ssl.*." env:"TIDEMARK_COMMAND_CONFIG" type:"path" placeholder:"FILE"`
 	TokenFile     string `help:"File containing the HTTP API token." env:"TIDEMARK_TOKEN_FILE" type:"path" placeholder:"FILE"`
@@ -61,7 +61,7 @@ func (t Target) Cluster(ctx context.Context) (*console.Client, console.Cluster, 
 
 // clientOf asks another node of the cluster, at HOST:PORT, in the way in which --api is asked.
 func (t Target) clientOf(hostPort string) (*console.Client, error) {
-	scheme, _, _ := strings.Cut(t.API, "://")
+	scheme, _, _ := strings.Cut(strings.TrimSpace(t.API), "://")
 	t.API = scheme + "://" + hostPort
 	return t.Client()
 }

@@ -22,7 +22,7 @@ func (t Target) EachNode(ctx context.Context, s Streams, f func(id types.BrokerI
 	if err != nil {
 		return err
 	}
-	if err := f(cluster.NodeID, first); err != nil {
+	if err := f(cluster.NodeID, first.Pinned()); err != nil {
 		return err
 	}
 	for _, b := range cluster.Brokers {

@@ -65,7 +65,11 @@ func passwordFrom(s Streams, name string) (string, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", fmt.Errorf("--password-file %s: %w", name, err)
 	}
-	return strings.TrimRight(line, "\r\n"), nil
+	line = strings.TrimRight(line, "\r\n")
+	if strings.TrimSpace(line) != line {
+		fmt.Fprintf(s.Err, "warning: the password in %s begins or ends with white space, which is part of it\n", name)
+	}
+	return line, nil
 }
 
 // askPassword asks on a terminal, without showing what is typed.

@@ -17,6 +17,7 @@ const Width = 120
 type Table struct {
 	Columns  []string
 	WideFrom int // 0: all columns are always shown
+	Limit    int // rows beyond it are shown with -o wide only; 0: no limit
 	Rows     [][]string
 }
 
@@ -27,7 +28,11 @@ func (t Table) Write(w io.Writer, wide bool) error {
 	if t.WideFrom > 0 && !wide {
 		shown = t.WideFrom
 	}
-	rows, widths := append([][]string{t.Columns}, t.Rows...), make([]int, shown)
+	hidden := 0
+	if t.Limit > 0 && !wide {
+		hidden = max(len(t.Rows)-t.Limit, 0)
+	}
+	rows, widths := append([][]string{t.Columns}, t.Rows[:len(t.Rows)-hidden]...), make([]int, shown)
 	for r, row := range rows {
 		rows[r] = slices.Clone(row[:shown])
 		for i, cell := range rows[r] {
@@ -53,6 +58,9 @@ func (t Table) Write(w io.Writer, wide bool) error {
 				out.WriteString(Wrap("    "+t.Columns[i]+": ", cell))
 			}
 		}
+	}
+	if hidden > 0 {
+		fmt.Fprintf(&out, "… and %d more; -o wide shows all\n", hidden)
 	}
 	_, err := io.WriteString(w, out.String())
 	return err

@@ -117,7 +117,7 @@ func (c *EventsCmd) line(s cmdenv.Streams, e mirror.Event) error {
 }
 
 func eventTable(list []mirror.Event) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"AT", "KIND", "MIRROR", "TOPIC", "PARTITION", "FROM", "TO", "RECORDS", "VAULT-ENTRY", "ORDERED-BY", "MESSAGE", "NODE", "SEQ"}, WideFrom: 11}
+	out := cmdenv.Table{Columns: []string{"AT", "KIND", "MIRROR", "TOPIC", "PARTITION", "FROM", "TO", "RECORDS", "VAULT-ENTRY", "REQUIRED-BY", "MESSAGE", "NODE", "SEQ"}, WideFrom: 11}
 	for _, e := range list {
 		out.Rows = append(out.Rows, []string{cmdenv.MillisText(int64(e.At)), e.Kind, cmdenv.OrDash(e.Mirror), cmdenv.OrDash(e.Topic), fmt.Sprint(e.Partition), fmt.Sprint(e.From), fmt.Sprint(e.To),
 			fmt.Sprint(e.Records), cmdenv.OrDash(e.VaultID), cmdenv.OrDash(string(e.OrderedBy)), e.Message, fmt.Sprint(e.Node), fmt.Sprint(e.Seq)})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
@@ -40,7 +41,7 @@ type MirrorCmd struct {
 	Restore   mirrorRestoreCmd   `cmd:"" help:"Restore topics, group offsets or ACLs as they were at an earlier time."`
 	Reopen    mirrorReopenCmd    `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
 	Failover  mirrorFailoverCmd  `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
-	Status    mirrorStatusCmd    `cmd:"" help:"Show each partition's state and lag."`
+	Status    mirrorStatusCmd    `cmd:"" help:"Show what is happening, what is at risk and what to do next, and each partition's lag."`
 	Check     mirrorCheckCmd     `cmd:"" help:"Check whether applications would work here if the source died now."`
 	Refetch   mirrorRefetchCmd   `cmd:"" help:"Restore old records that the source has and the standby has lost."`
 	Describe  mirrorDescribeCmd  `cmd:"" help:"Show a mirror's settings, the health of each sync, and group offsets."`
@@ -97,38 +98,32 @@ func nameIsFree(ctx context.Context, cl *console.Client, name string) error {
 	return err
 }
 
-// printStatus prints a mirror with its partitions.
+// printStatus prints a mirror's situation, and then its partitions.
 func printStatus(t cmdenv.Target, s cmdenv.Streams, st mirror.Status) error {
-	if t.Output != "json" && t.Output != "yaml" && (len(st.Partitions) > 0 || st.State == "RUNNING") {
-		printVerdict(s.Err, st.Verdict, st.Readiness)
-	}
-	if err := t.Print(s.Out, st, func() cmdenv.Table { return statusTable(overview(s.Err, t.Output, st)) }); err != nil {
-		return err
-	}
-	if st.Reason != "" || len(st.Partitions) == 0 {
+	if !isStructured(t) {
+		printLead(s.Err, st)
+	} else if st.Reason != "" || len(st.Partitions) == 0 {
 		fmt.Fprintln(s.Err, headline(st))
 	}
-	if t.Output == "json" || t.Output == "yaml" {
-		return nil
-	}
-	for _, line := range waysOut(st) {
-		fmt.Fprintln(s.Err, line)
-	}
-	if st.Switchover != nil && st.Switchover.Message != "" {
-		fmt.Fprintln(s.Err, st.Switchover.Message)
-	}
-	if st.Loss != nil {
-		fmt.Fprintln(s.Err, st.Loss.Statement)
-	}
-	return nil
+	return t.Print(s.Out, st, func() cmdenv.Table { return statusTable(st, t.Output) })
 }
 
-func statusTable(st mirror.Status) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "SRC-END", "END", "LAG", "LAG-MS", "REASON", "SRC-EPOCH", "EPOCH", "SRC-START", "START", "LAG-BYTES", "VERIFIED-TO", "LOSS-RECORDS", "LOSS-MS", "SOURCE-SEEN-AT"}, WideFrom: 8}
-	for _, p := range st.Partitions {
+func isStructured(t cmdenv.Target) bool { return t.Output == "json" || t.Output == "yaml" }
+
+func statusTable(st mirror.Status, output string) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "SOURCE-END", "END-HERE", "LAG", "LAG-MS", "REASON", "SOURCE-EPOCH", "EPOCH-HERE", "SOURCE-START", "START-HERE",
+		"LAG-BYTES", "VERIFIED-TO", "MAX-LOST-RECORDS", "MAX-LOST-MS", "SOURCE-LAST-SEEN"}, WideFrom: 8, Limit: statusRows}
+	for _, p := range worstFirst(st, nil, statusRows) {
 		row := []string{p.Topic, fmt.Sprint(p.Partition), stateText(p), fmt.Sprint(p.SrcEnd), fmt.Sprint(p.End), fmt.Sprint(p.LagRecords), fmt.Sprint(p.LagMs),
-			p.Reason, fmt.Sprint(p.SrcEpoch), fmt.Sprint(p.Epoch), fmt.Sprint(p.SrcStart), fmt.Sprint(p.Start), fmt.Sprint(p.LagBytes), fmt.Sprint(p.VerifiedTo)}
+			reasonText(st, p, output), fmt.Sprint(p.SrcEpoch), fmt.Sprint(p.Epoch), fmt.Sprint(p.SrcStart), fmt.Sprint(p.Start), fmt.Sprint(p.LagBytes), fmt.Sprint(p.VerifiedTo)}
 		out.Rows = append(out.Rows, append(row, lossColumns(p)...))
+	}
+	if st.State == status.StateStopped && output != "wide" { // nothing is mirrored, so there is no lag
+		out.Columns = []string{"TOPIC", "PARTITION", "STATE", "SOURCE-END", "END-HERE", "MAX-LOST-RECORDS", "REASON"}
+		for i, row := range out.Rows {
+			out.Rows[i] = append(row[:5:5], row[14], row[7])
+		}
+		out.WideFrom = 0
 	}
 	return out
 }
@@ -255,6 +250,9 @@ func (c *mirrorDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if c.Output == "table" || c.Output == "wide" {
+		if d.Situation != nil {
+			printSituation(s.Out, d.Situation)
+		}
 		fmt.Fprintln(s.Out, headline(d.Status))
 		fmt.Fprintf(s.Out, "source %s  topics %s  exclude %s  groups %s\n", strings.Join(d.Spec.Bootstrap, ","), cmdenv.OrDash(d.Spec.Topics), cmdenv.OrDash(d.Spec.Exclude), cmdenv.OrDash(d.Spec.Groups))
 		if w := d.Switchover; w != nil && w.Message != "" {
@@ -263,11 +261,7 @@ func (c *mirrorDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if d.Verdict != nil {
 			fmt.Fprintln(s.Out, verdictLine(d.Verdict))
 		}
-		for _, n := range d.Readiness {
-			if n.Level != verdict.Pass {
-				printNote(s.Out, strings.ToUpper(string(n.Level)), n)
-			}
-		}
+		printItems(s.Out, slices.DeleteFunc(slices.Clone(d.Readiness), func(n verdict.Note) bool { return n.Level == verdict.Pass }))
 		fmt.Fprintf(s.Out, "%s\n\n", replicationText(d.Replication))
 		for _, show := range []cmdenv.Table{syncTable(d), groupTable(d.Groups)} {
 			if err := show.Write(s.Out, c.Output == "wide"); err != nil {
@@ -276,7 +270,10 @@ func (c *mirrorDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			fmt.Fprintln(s.Out)
 		}
 	}
-	return c.Print(s.Out, d, func() cmdenv.Table { return statusTable(overview(s.Err, c.Output, d.Status)) })
+	if !isStructured(c.Target) {
+		d.Situation = nil // its causes were not printed, so the table needs the full reasons
+	}
+	return c.Print(s.Out, d, func() cmdenv.Table { return statusTable(d.Status, c.Output) })
 }
 
 func syncTable(d mirror.Description) cmdenv.Table {

@@ -1,14 +1,17 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -43,12 +46,24 @@ func (n named) printPreview(s cmdenv.Streams, p mirror.Preview, confirmed bool) 
 	if p.Plan != "" {
 		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
 	}
-	return n.Print(s.Out, p, func() cmdenv.Table { return previewTable(p) })
+	return n.Print(s.Out, p, func() cmdenv.Table { return previewTable(p, n.Output == "wide") })
 }
 
-func previewTable(p mirror.Preview) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "RELATION", "END", "CUT-AT", "RECORDS", "BYTES", "FROM", "TO", "GROUPS-PAST", "VAULT-OF", "REFUSED", "CUTS", "PRODUCERS", "MARKERS"}, WideFrom: 12}
-	for _, pp := range p.Partitions {
+func previewTable(p mirror.Preview, wide bool) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "RELATION", "END", "TRUNCATE-TO", "RECORDS", "BYTES", "GROUPS-MOVED-BACK", "REJECTED", "OLDEST", "NEWEST", "VAULT", "TRUNCATIONS", "PRODUCERS", "MARKERS"},
+		WideFrom: 9, Limit: previewRows}
+	list, seen := slices.Clone(p.Partitions), map[core.Reason]bool{}
+	if len(list) > previewRows {
+		slices.SortStableFunc(list, func(a, b mirror.PartitionPlan) int {
+			return cmp.Or(cmp.Compare(min(len(b.Refused), 1), min(len(a.Refused), 1)), cmp.Compare(b.Records, a.Records))
+		})
+	}
+	for _, pp := range list {
+		if code, _ := core.ReasonOf(pp.Refused); !wide && seen[code] {
+			pp.Refused = string(code) // an earlier row has the details
+		} else {
+			seen[code] = true
+		}
 		groups := make([]string, len(pp.Groups))
 		for i, g := range pp.Groups {
 			groups[i] = fmt.Sprintf("%s@%d", g.Group, g.Offset)
@@ -58,8 +73,8 @@ func previewTable(p mirror.Preview) cmdenv.Table {
 			cuts[i] = fmt.Sprintf("%s %d-%d epochs %d-%d", cut.Cause, cut.From, cut.To-1, cut.First, cut.Last)
 		}
 		out.Rows = append(out.Rows, []string{pp.Topic, fmt.Sprint(pp.Partition), cmdenv.OrDash(pp.Relation), fmt.Sprint(pp.LogEnd), fmt.Sprint(pp.CutAt), fmt.Sprint(pp.Records - pp.Markers),
-			cmdenv.BytesText(pp.Bytes), cmdenv.MillisText(int64(pp.MinTimestamp)), cmdenv.MillisText(int64(pp.MaxTimestamp)), cmdenv.OrDash(strings.Join(groups, " ")), brokerText(pp.Node),
-			cmdenv.OrDash(pp.Refused), cmdenv.OrDash(strings.Join(cuts, "; ")), fmt.Sprint(pp.Producers), fmt.Sprint(pp.Markers)})
+			cmdenv.BytesText(pp.Bytes), cmdenv.OrDash(strings.Join(groups, " ")), cmdenv.OrDash(pp.Refused), cmdenv.MillisText(int64(pp.MinTimestamp)), cmdenv.MillisText(int64(pp.MaxTimestamp)),
+			brokerText(pp.Node), cmdenv.OrDash(strings.Join(cuts, "; ")), fmt.Sprint(pp.Producers), fmt.Sprint(pp.Markers)})
 	}
 	return out
 }
@@ -154,6 +169,9 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	st, err := cl.Switchover(ctx, c.Name, req)
 	if err != nil {
 		return err
+	}
+	if st.Situation != nil && !c.DryRun {
+		printSituation(s.Err, st.Situation)
 	}
 	for _, line := range st.Message {
 		fmt.Fprintln(s.Err, line)

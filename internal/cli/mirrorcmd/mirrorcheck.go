@@ -26,14 +26,22 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		err = c.Print(s.Out, check, nil)
 	} else {
 		fmt.Fprintln(s.Out, verdictLine(&check.Verdict))
-		for _, item := range check.Items {
-			printNote(s.Out, strings.ToUpper(string(item.Level)), item)
-		}
+		printItems(s.Out, check.Items)
 	}
 	if err == nil && !check.Ready {
 		err = fmt.Errorf("%w: mirror %s is not ready for a failover: %s failed", cmdenv.ErrUnmet, c.Name, verdict.Count(len(check.Failures()), "item"))
 	}
 	return err
+}
+
+// printItems prints readiness items. A cause that several have in common is stated once.
+func printItems(w io.Writer, items []verdict.Note) {
+	for i, n := range items {
+		if at := slices.IndexFunc(items[:i], func(o verdict.Note) bool { return o.Detail == n.Detail }); at >= 0 && n.Level == verdict.Fail {
+			n.Detail, n.Fix = "the same as for "+string(items[at].Area), ""
+		}
+		printNote(w, strings.ToUpper(string(n.Level)), n)
+	}
 }
 
 func verdictLine(v *verdict.Verdict) string {

@@ -52,7 +52,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if n := unproved(report); n > 0 {
-		return fmt.Errorf("%d partitions or groups failed the drill: see FAULT", n)
+		return fmt.Errorf("%d partitions or groups failed the drill: see the column ERROR", n)
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func unproved(r mirror.DrillReport) int {
 }
 
 func drillStepTable(r mirror.DrillReport) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"STEP", "MS", "OF-A-FAILOVER"}}
+	out := cmdenv.Table{Columns: []string{"STEP", "MS", "PART-OF-FAILOVER"}}
 	for _, st := range r.Steps {
 		out.Rows = append(out.Rows, []string{st.Name, fmt.Sprintf("%.1f", st.Ms), fmt.Sprint(st.Failover)})
 	}
@@ -82,7 +82,7 @@ func drillStepTable(r mirror.DrillReport) cmdenv.Table {
 }
 
 func drillGroupTable(r mirror.DrillReport) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"GROUP", "OFFSETS", "CLAMPED", "FAULT"}}
+	out := cmdenv.Table{Columns: []string{"GROUP", "OFFSETS", "LOWERED", "ERROR"}}
 	for _, g := range r.Groups {
 		out.Rows = append(out.Rows, []string{g.Group, fmt.Sprint(g.Offsets), fmt.Sprint(g.Clamped), cmdenv.OrDash(g.Fault)})
 	}
@@ -90,7 +90,7 @@ func drillGroupTable(r mirror.DrillReport) cmdenv.Table {
 }
 
 func drillTable(r mirror.DrillReport) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "END", "AT-MOST-RECORDS", "AT-MOST-MS", "IN-SYNC", "PROVED", "FAULT", "START", "EPOCH", "LEADER", "OF"}, WideFrom: 8}
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "END", "MAX-LOST-RECORDS", "MAX-LOST-MS", "IN-SYNC", "WRITABLE", "ERROR", "START", "EPOCH", "LEADER", "FORK-OF"}, WideFrom: 8}
 	for _, p := range r.Partitions {
 		inSync := make([]string, len(p.InSync))
 		for i, id := range p.InSync {
@@ -119,7 +119,7 @@ func (c *mirrorDrillListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 
 func printDrills(t cmdenv.Target, s cmdenv.Streams, list []mirror.Drill) error {
 	err := t.Print(s.Out, list, func() cmdenv.Table {
-		out := cmdenv.Table{Columns: []string{"DRILL", "MIRROR", "STATE", "BEGUN-AT", "TOPICS", "PARTITIONS", "OFFLINE", "TOPIC-NAMES"}, WideFrom: 7}
+		out := cmdenv.Table{Columns: []string{"DRILL", "MIRROR", "STATE", "STARTED", "TOPICS", "PARTITIONS", "OFFLINE", "TOPIC-NAMES"}, WideFrom: 7}
 		for _, d := range list {
 			out.Rows = append(out.Rows, []string{d.Drill, d.Mirror, d.State, cmdenv.MillisText(int64(d.At)), fmt.Sprint(len(d.Topics)), fmt.Sprint(d.Partitions), fmt.Sprint(d.Offline), strings.Join(d.Topics, " ")})
 		}

@@ -59,10 +59,10 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
+	printLead(s.Err, st)
 	for _, line := range st.Message {
 		fmt.Fprintln(s.Err, line)
 	}
-	printVerdict(s.Err, st.Verdict, st.Readiness)
 	if err := c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) }); err != nil {
 		return err
 	}
@@ -93,13 +93,15 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, order
 
 // explain shows what the failover would lose, and proposes a consistent one where groups need it.
 func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st mirror.Status) error {
-	printVerdict(s.Err, st.Verdict, st.Readiness)
+	printLead(s.Err, st)
+	if st.Situation == nil && st.Loss != nil {
+		fmt.Fprintln(s.Err, st.Loss.Statement)
+	}
 	for _, n := range st.Readiness {
 		if n.Area == verdict.ExactlyOnce && !c.Consistent {
 			printNote(s.Err, "note", n)
 		}
 	}
-	tellLoss(s, st, c.Topic)
 	propose := len(c.groupsAtRisk(st)) > 0 && !c.Consistent && !c.NoConsistent && st.State != status.StateStopping
 	if propose {
 		fmt.Fprintf(s.Err, "These groups commit offsets in transactions and need a consistent failover: %s\n", strings.Join(c.groupsAtRisk(st), ", "))
@@ -109,9 +111,9 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 		if propose {
 			fmt.Fprintln(s.Err, "Add --consistent to preview it. The prompt proposes it, but --yes without --consistent is a plain failover.")
 		}
-		return c.Print(s.Out, st, func() cmdenv.Table { return lossTable(st, c.Topic) })
+		return c.Print(s.Out, st, func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) })
 	case !c.Consistent && !propose:
-		return nil
+		return lossTable(st, c.Topic, c.Output).Write(s.Err, c.Output == "wide")
 	}
 	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Failover: true})
 	switch {
@@ -164,8 +166,8 @@ func unpromoted(st mirror.Status, topics []string) int {
 }
 
 func promotionTable(st mirror.Status) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "TAKEN-TO", "SRC-END-SEEN", "SEEN-AT", "AT-MOST-RECORDS", "AT-MOST-MS", "PROMOTED-EPOCH", "LAST-MIRRORED-EPOCH", "REASON"}, WideFrom: 8}
-	for _, p := range st.Partitions {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "MIRRORED-TO", "SOURCE-END", "SOURCE-LAST-SEEN", "MAX-LOST-RECORDS", "MAX-LOST-MS", "PROMOTED-EPOCH", "LAST-MIRRORED-EPOCH", "REASON"}, WideFrom: 8, Limit: previewRows}
+	for _, p := range worstFirst(st, nil, previewRows) {
 		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, "-", "-", "-", "-", "-", "-", "-", p.Reason}
 		if pr := p.Promotion; pr != nil {
 			row = []string{p.Topic, fmt.Sprint(p.Partition), p.State, fmt.Sprint(pr.LastMirroredOffset), fmt.Sprint(pr.SrcEndLastSeen), cmdenv.MillisText(int64(pr.SrcEndSeenAt)),

@@ -38,7 +38,7 @@ func (c *mirrorGroupsCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 func groupTable(list []mirror.GroupSync) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"GROUP", "TOPIC", "PARTITION", "SOURCE", "STANDBY", "CLAMPED", "AGE-MS", "REASON", "TYPE", "CLAMPED-AT"}, WideFrom: 8}
+	out := cmdenv.Table{Columns: []string{"GROUP", "TOPIC", "PARTITION", "SOURCE", "STANDBY", "LOWERED-FROM", "AGE-MS", "REASON", "TYPE", "LOWERED-AT"}, WideFrom: 8}
 	dash := func(n int64) string {
 		if n < 0 {
 			return "-"

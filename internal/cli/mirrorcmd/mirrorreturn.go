@@ -55,7 +55,7 @@ type mirrorReturnCmd struct {
 	MoveClients        bool           `help:"Take running clients along: end group memberships and prepare consumers for Kafka's leader epochs. A route hook implies it."`
 	Timeout            time.Duration  `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
 	Wait               *time.Duration `help:"How long to wait for group members and open transactions that a crash left at Kafka (default: until they should have timed out)." placeholder:"DURATION"`
-	Plan               string         `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
+	Plan               string         `help:"Plan id from --dry-run, which stands for its options except the credentials. Default: show a preview and use its plan."`
 	DryRun             bool           `help:"Show the plan without changing anything." xor:"action"`
 	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
 	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
@@ -94,7 +94,7 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		} else if c.Abort {
 			return c.abort(ctx, s, cl, st, r)
 		}
-		return c.printReturn(s, st)
+		return c.printReturn(ctx, s, cl, st)
 	}
 	if r.Plan == "" || c.DryRun || !c.Yes {
 		if r.Plan, err = c.confirmPlan(ctx, s, cl, r); err != nil || c.DryRun {
@@ -116,10 +116,12 @@ const (
 
 // previewSettled repeats the preview, with a countdown, while its only blockers time out at Kafka.
 // A dry run waits only with --wait.
-func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (p status.ReturnPlan, err error) {
+func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (whole status.ReturnPlan, err error) {
 	var deadline time.Time
 	err = cmdenv.Watch(ctx, waitPoll, func() (done bool, err error) {
-		if p, err = cl.PreviewReturn(ctx, c.Name, r); err != nil || len(p.Waits) == 0 || len(p.Waits) < len(p.Blockers) || c.DryRun && c.Wait == nil {
+		whole, err = cl.PreviewReturn(ctx, c.Name, r)
+		p := c.proposed(whole)
+		if err != nil || len(p.Waits) == 0 || len(p.Waits) < len(p.Blockers) || c.DryRun && c.Wait == nil {
 			return true, err
 		}
 		limit, what := leastWait, []string(nil)
@@ -137,12 +139,20 @@ func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, 
 		}
 		return left <= 0, nil
 	})
-	return p, cmp.Or(err, ctx.Err())
+	return whole, cmp.Or(err, ctx.Err())
+}
+
+// proposed is the plan that the prompt offers. With --yes, a choice is never made for the operator.
+func (c *mirrorReturnCmd) proposed(p status.ReturnPlan) status.ReturnPlan {
+	if p.Recommendation != nil && !c.Yes && !c.DryRun {
+		return *p.Recommendation
+	}
+	return p
 }
 
 func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (string, error) {
 	p, err := c.previewSettled(ctx, s, cl, r)
-	if err == nil {
+	if p = c.proposed(p); err == nil {
 		err = c.printPlan(s, p)
 	}
 	switch {
@@ -154,8 +164,14 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		return "", fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
 	}
 	warning := fmt.Sprintf("This writes to Kafka cluster %s as plan %s describes.", cmdenv.Escape(p.ClusterID), p.Plan)
-	if len(c.Rebuild) > 0 && !p.Resumes {
-		warning += " It deletes and recreates " + strings.Join(c.Rebuild, ", ") + " there."
+	var rebuilt []string
+	for _, t := range p.Topics {
+		if t.Mode == meta.ModeRebuild && !p.Resumes {
+			rebuilt = append(rebuilt, t.Topic)
+		}
+	}
+	if len(rebuilt) > 0 {
+		warning += " It deletes and recreates " + strings.Join(rebuilt, ", ") + " there."
 	}
 	if !c.CopyOnly {
 		warning += " The topics then become read-only here."
@@ -204,7 +220,7 @@ func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *cons
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		return fmt.Errorf("%w; the return continues on the cluster: see `tidemark mirror return %s --status`", err, c.Name)
 	}
-	switch err := c.printReturn(s, st); {
+	switch err := c.printReturn(ctx, s, cl, st); {
 	case err != nil:
 		return err
 	case st.Halted != "":

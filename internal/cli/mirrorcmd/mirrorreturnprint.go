@@ -2,14 +2,19 @@ package mirrorcmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
 )
 
 func printLines(s cmdenv.Streams, prefix string, lines ...string) {
@@ -18,40 +23,90 @@ func printLines(s cmdenv.Streams, prefix string, lines ...string) {
 	}
 }
 
-// printPlan uses standard output only if the plan is the command's result.
-func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, p status.ReturnPlan) (err error) {
-	topics := cmdenv.Table{Columns: []string{"TOPIC", "MODE", "PARTITIONS", "RECORDS", "BYTES", "GAPS", "KAFKA-TAIL", "DUE"}}
-	if p.Resumes {
-		topics.WideFrom = 3 // the backlog is not measured again
+// printPlan uses standard output only if the plan is the command's result. Where topics need a
+// choice, the tables and notes are those of the recommended plan.
+func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (err error) {
+	p, wide := whole, c.Output == "wide"
+	if whole.Recommendation != nil && !isStructured(c.Target) {
+		p = *whole.Recommendation
 	}
-	for _, t := range p.Topics {
-		topics.Rows = append(topics.Rows, []string{t.Topic, cmp.Or(t.Mode, "CHOOSE"), fmt.Sprint(t.Partitions), fmt.Sprint(t.Records),
-			cmdenv.BytesText(t.Bytes), fmt.Sprint(t.Gaps), fmt.Sprint(t.TailRecords), fmt.Sprint(t.DueRecords)})
-	}
-	if c.DryRun || len(p.Blockers) > 0 {
-		err = c.Print(s.Out, p, func() cmdenv.Table { return topics })
+	if c.DryRun || len(whole.Blockers) > 0 {
+		err = c.Print(s.Out, whole, func() cmdenv.Table { return returnTopicsTable(p) })
 	} else {
-		err = topics.Write(s.Err, false)
+		err = returnTopicsTable(p).Write(s.Err, wide)
 	}
-	if settings := returnSettingsTable(p); len(settings.Rows) > 0 {
-		fmt.Fprintln(s.Err)
-		err = cmp.Or(err, settings.Write(s.Err, false))
+	restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}, Limit: previewRows}
+	for _, r := range p.Restarts {
+		restarts.Rows = append(restarts.Rows, []string{r.ClientID, r.Host, cmdenv.OrDash(r.Software), r.Reason})
 	}
-	if len(p.Restarts) > 0 {
-		restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}}
-		for _, r := range p.Restarts {
-			restarts.Rows = append(restarts.Rows, []string{r.ClientID, r.Host, cmdenv.OrDash(r.Software), r.Reason})
+	differences := cmdenv.Table{Columns: []string{"DIFFERS", "ONLY-AT", "NAME", "AFTERWARDS"}, Limit: previewRows}
+	for _, d := range p.Differences {
+		differences.Rows = append(differences.Rows, []string{d.Kind, d.OnlyAt, d.Name, d.Effect})
+	}
+	for _, t := range []cmdenv.Table{returnSettingsTable(p), differences, restarts} {
+		if len(t.Rows) > 0 {
+			fmt.Fprintln(s.Err)
+			err = cmp.Or(err, t.Write(s.Err, wide))
 		}
-		fmt.Fprintln(s.Err)
-		err = cmp.Or(err, restarts.Write(s.Err, false))
 	}
 	fmt.Fprintln(s.Err)
 	printLines(s, "- ", p.Message...)
-	printLines(s, "BLOCKED: ", p.Blockers...)
-	if p.Plan != "" {
-		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
+	blockers := slices.Concat(whole.Blockers, slices.DeleteFunc(slices.Clone(p.Blockers), func(b string) bool { return slices.Contains(whole.Blockers, b) }))
+	printLines(s, "BLOCKED: ", blockers...)
+	if len(p.Grants) > 0 {
+		fmt.Fprintln(s.Err, "A Kafka administrator grants the missing permissions with:")
+		for _, command := range p.Grants {
+			fmt.Fprintln(s.Err, "  "+cmdenv.Escape(command))
+		}
 	}
+	c.printPlanID(s, whole)
 	return err
+}
+
+// printPlanID ends a preview with its id, and with the command that runs it unless this one does.
+func (c *mirrorReturnCmd) printPlanID(s cmdenv.Streams, p status.ReturnPlan) {
+	intro := "To start it:"
+	if r := p.Recommendation; r != nil && r.Plan != "" {
+		fmt.Fprintf(s.Err, "recommended plan %s\n", r.Plan)
+		p.Plan, intro = r.Plan, "To accept the recommended modes:"
+	} else if p.Plan == "" {
+		return
+	} else if fmt.Fprintf(s.Err, "plan %s\n", p.Plan); !c.DryRun {
+		return
+	}
+	command := fmt.Sprintf("tidemark mirror return %s --plan %s", c.Name, p.Plan)
+	for _, file := range [][2]string{{"--admin-config", c.AdminConfig}, {"--source-config", c.SourceConfig}} {
+		if file[1] != "" {
+			command += " " + file[0] + " " + source.ShellWord(file[1])
+		}
+	}
+	if c.CopyOnly {
+		command += " --copy-only"
+	}
+	fmt.Fprintln(s.Err, intro, cmdenv.Escape(command))
+}
+
+// returnTopicsTable lists every topic that is appended to or rebuilt, and the first of the others.
+func returnTopicsTable(p status.ReturnPlan) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "MODE", "PARTITIONS", "RECORDS", "BYTES", "ONLY-AT-KAFKA", "COMPACTED-OFFSETS", "DUE-TO-EXPIRE", "RECOMMENDED"}}
+	if p.Resumes {
+		out.WideFrom = 3 // the backlog is not measured again
+	}
+	var routine [][]string
+	for _, t := range p.Topics {
+		row := []string{t.Topic, cmp.Or(t.Mode, "CHOOSE"), fmt.Sprint(t.Partitions), fmt.Sprint(t.Records), cmdenv.BytesText(t.Bytes), fmt.Sprint(t.TailRecords),
+			fmt.Sprint(t.Gaps), fmt.Sprint(t.DueRecords), "-"}
+		if t.Recommended != "" {
+			row[len(row)-1] = t.Recommended + ", because " + t.Why
+		}
+		if t.Mode == meta.ModeContinue || t.Mode == meta.ModeCreate {
+			routine = append(routine, row)
+		} else {
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	out.Limit, out.Rows = max(len(out.Rows), previewRows), append(out.Rows, routine...)
+	return out
 }
 
 func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
@@ -65,7 +120,7 @@ func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
 			where[s] = append(where[s], t.Topic)
 		}
 	}
-	out := cmdenv.Table{Columns: []string{"KAFKA-SETTING", "NOW", "DURING", "AFTER", "ON"}}
+	out := cmdenv.Table{Columns: []string{"KAFKA-SETTING", "NOW", "DURING", "AFTER", "ON"}, Limit: statusRows}
 	for _, s := range order {
 		out.Rows = append(out.Rows, []string{s.Key, writeback.Text(s, writeback.Before), writeback.Text(s, writeback.During), writeback.Text(s, writeback.After), verdict.Names(where[s])})
 	}
@@ -88,11 +143,31 @@ func returnHeadline(st status.ReturnStatus) string {
 	return line
 }
 
-func (c *mirrorReturnCmd) printReturn(s cmdenv.Streams, st status.ReturnStatus) error {
-	defer printLines(s, "", append([]string{returnHeadline(st)}, st.Message...)...)
+// printReturn leads with the mirror's situation, and ends with what is left to recover.
+func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus) error {
+	headline := st
+	if !isStructured(c.Target) {
+		m, err := cl.Status(ctx, c.Name)
+		if err != nil {
+			return err
+		} else if m.Situation != nil {
+			printSituation(s.Err, m.Situation)
+			printCauses(s.Err, m.Situation.Causes)
+			headline.Halted, headline.Waiting = "", "" // they are among the causes
+		}
+	}
+	defer func() {
+		printLines(s, "", append([]string{returnHeadline(headline)}, st.Message...)...)
+		if st.Phase == meta.ReturnDone && len(st.Bootstrap) > 0 { // an older node reports neither the addresses nor the tails
+			left, command := situation.Recovery(&st)
+			printLines(s, "", left)
+			printCommand(s.Err, command)
+		}
+	}()
 	return c.Print(s.Out, st, func() cmdenv.Table {
-		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}}
-		for _, p := range st.Partitions {
+		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}, Limit: previewRows}
+		notable := func(p status.ReturnProgress) int { return 2*min(len(p.Error), 1) + min(len(p.OffsetMap), 1) }
+		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), func(a, b status.ReturnProgress) int { return notable(b) - notable(a) }) {
 			var shifts []string
 			for _, m := range p.OffsetMap {
 				shifts = append(shifts, fmt.Sprintf("%+d from %d", m.To-m.From, m.From))

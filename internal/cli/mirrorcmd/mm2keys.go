@@ -331,7 +331,7 @@ func (i *mm2Import) lost() (n int) {
 var secretKey = regexp.MustCompile(`password|secret|jaas|key\.store|keystore\.key|token`)
 
 func mm2Table(i *mm2Import) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"LINE", "PROPERTY", "FATE", "WHY"}}
+	out := cmdenv.Table{Columns: []string{"LINE", "PROPERTY", "RESULT", "REASON"}}
 	for _, l := range i.Lines {
 		line := "default"
 		if l.Line > 0 {

@@ -2,42 +2,29 @@ package mirrorcmd
 
 import (
 	"cmp"
-	"fmt"
-	"io"
-	"maps"
 	"slices"
-	"strings"
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 )
 
-// A table of more than rowsMax partitions shows only the worst rowsWorst.
+// The rows of a table, except with -o wide.
 const (
-	rowsMax   = 100
-	rowsWorst = 20
+	statusRows  = 20
+	previewRows = 10
 )
 
-// overview returns the status to tabulate. For a large mirror in the default format it keeps
-// the partitions that need attention most, and prints totals and what it left out.
-func overview(w io.Writer, output string, st mirror.Status) mirror.Status {
-	if output == "wide" || len(st.Partitions) <= rowsMax {
-		return st
+// worstFirst returns the partitions of the topics, or of all. If they exceed a table's rows, those that
+// need attention come first.
+func worstFirst(st mirror.Status, topics []string, rows int) []mirror.PartitionStatus {
+	list := slices.DeleteFunc(slices.Clone(st.Partitions), func(p mirror.PartitionStatus) bool { return len(topics) > 0 && !slices.Contains(topics, p.Topic) })
+	if len(list) > rows {
+		slices.SortStableFunc(list, func(a, b mirror.PartitionStatus) int {
+			return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(missing(b), missing(a)))
+		})
 	}
-	states, lag := map[string]int{}, int64(0)
-	for _, p := range st.Partitions {
-		states[p.ShownState()]++
-		lag += max(p.LagRecords, 0)
-	}
-	var counts []string
-	for _, state := range slices.Sorted(maps.Keys(states)) {
-		counts = append(counts, fmt.Sprintf("%d %s", states[state], state))
-	}
-	fmt.Fprintf(w, "%d partitions: %s; total lag %d records.\nShowing the worst %d; -o wide shows all.\n", len(st.Partitions), strings.Join(counts, ", "), lag, rowsWorst)
-	st.Partitions = slices.SortedStableFunc(slices.Values(st.Partitions), func(a, b mirror.PartitionStatus) int {
-		return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(b.LagRecords, a.LagRecords))
-	})[:rowsWorst]
-	return st
+	return list
 }
 
 func urgency(p mirror.PartitionStatus) int {
@@ -45,9 +32,31 @@ func urgency(p mirror.PartitionStatus) int {
 	case p.Kept:
 		return 0
 	case p.State == meta.MirrorFailed || p.NotWritable != "":
+		return 3
+	case p.LagRecords < 0 || p.Loss != nil && !p.Loss.Known:
 		return 2
-	case p.Reason != "" || p.LagRecords < 0:
+	case p.Reason != "":
 		return 1
 	}
 	return 0
+}
+
+// missing bounds the source's records that a partition does not have.
+func missing(p mirror.PartitionStatus) int64 {
+	switch {
+	case p.OldSource != nil:
+		return p.OldSource.Unmirrored
+	case p.Loss != nil && p.Loss.Known:
+		return p.Loss.Records
+	}
+	return p.LagRecords
+}
+
+// reasonText is a partition's reason. Where the situation states it in full, its code is enough.
+func reasonText(st mirror.Status, p mirror.PartitionStatus, output string) string {
+	text := cmp.Or(p.NotWritable, p.Reason)
+	if code, _ := core.ReasonOf(text); st.Situation != nil && output != "wide" {
+		return string(code)
+	}
+	return text
 }

@@ -5,30 +5,45 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/verdict"
 )
 
-func TestStatusOfTenThousandPartitions(t *testing.T) {
-	st := mirror.Status{Mirror: "m", Verdict: &verdict.Verdict{State: verdict.Incomplete}}
+func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {
+	const refused = "SOURCE_UNREACHABLE: kafka1:9092: connection refused"
+	st := mirror.Status{Mirror: "m", State: "RUNNING", FailingMs: 47_000, Reason: "kafka1:9092: connection refused", Verdict: &verdict.Verdict{State: verdict.Incomplete}}
+	var plan mirror.Preview
 	for i := range int32(10_000) {
-		st.Partitions = append(st.Partitions, mirror.PartitionStatus{Topic: "t", Partition: i, State: "MIRRORING"})
+		st.Partitions = append(st.Partitions, mirror.PartitionStatus{Topic: "t", Partition: i, State: "MIRRORING", Reason: refused})
+		plan.Partitions = append(plan.Partitions, mirror.PartitionPlan{Topic: "t", Partition: i, Refused: refused})
 	}
 	st.Partitions[7777].State, st.Partitions[8888].LagRecords = "FAILED", 5
-	lines := func(output string) []string {
-		var out strings.Builder
-		if err := printStatus(cmdenv.Target{Output: output}, cmdenv.Streams{Out: &out, Err: &out}, st); err != nil {
-			t.Fatal(err)
+	st.Situation = situation.Describe(situation.Facts{Status: &st})
+	for name, print := range map[string]func(cmdenv.Target, cmdenv.Streams) error{
+		"status": func(to cmdenv.Target, s cmdenv.Streams) error { return printStatus(to, s, st) },
+		"failover": func(to cmdenv.Target, s cmdenv.Streams) error {
+			return (&mirrorFailoverCmd{named: named{Target: to}, DryRun: true}).explain(t.Context(), s, nil, st)
+		},
+		"failback": func(to cmdenv.Target, s cmdenv.Streams) error { return named{Target: to}.printPreview(s, plan, false) },
+	} {
+		text := func(output string) string {
+			var out strings.Builder
+			if err := print(cmdenv.Target{Output: output}, cmdenv.Streams{Out: &out, Err: &out}); err != nil {
+				t.Fatal(err)
+			}
+			return out.String()
 		}
-		return strings.Split(out.String(), "\n")
-	}
-	got := lines("table")
-	for i, want := range []string{"Verdict: incomplete", "1 FAILED, 9999 MIRRORING; total lag 5", "-o wide", "TOPIC", "7777", "8888"} {
-		if !strings.Contains(got[i], want) {
-			t.Errorf("line %d is %q, want %q in it", i, got[i], want)
+		got := text("table")
+		if strings.Count(got, "\n") > 30 || strings.Count(got, "connection refused") != 1 || !strings.Contains(got, "-o wide shows all") {
+			t.Errorf("%s:\n%s", name, got)
 		}
-	}
-	if wide := lines("wide"); len(got) > 30 || len(wide) < 10_000 {
-		t.Errorf("%d lines, and %d with -o wide", len(got), len(wide))
+		if name != "failback" && (!strings.HasPrefix(got, "Now:     The source has been unavailable for 47 s.") || !strings.Contains(got, "10000 partitions") ||
+			!strings.Contains(got, " 7777 ") || !strings.Contains(got, " 8888 ")) {
+			t.Errorf("%s does not lead with the situation and the worst partitions:\n%s", name, got)
+		}
+		if n := strings.Count(text("wide"), "\n"); n < 10_000 {
+			t.Errorf("%s -o wide has %d lines", name, n)
+		}
 	}
 }

@@ -119,7 +119,7 @@ func (c *vaultListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 func vaultTable(entries []nodeEntry) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"ID", "TOPIC", "PARTITION", "CAUSE", "FROM", "TO", "RECORDS", "BYTES", "AT", "NODE", "REPLAYED-TO", "ORDERED-BY", "PROTECTED", "BELOW-HW", "NOTE", "DAMAGED"}, WideFrom: 13}
+	out := cmdenv.Table{Columns: []string{"ID", "TOPIC", "PARTITION", "CAUSE", "FROM", "TO", "RECORDS", "BYTES", "AT", "NODE", "REPLAYED-TO", "REQUIRED-BY", "PROTECTED", "COMMITTED", "NOTE", "DAMAGED"}, WideFrom: 13}
 	for _, e := range entries {
 		var to []string
 		for _, r := range e.Replays {
@@ -166,7 +166,7 @@ func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if c.ToTopic != "" {
-		r := vaultReplayCmd{entryArg: c.entryArg, Topic: c.ToTopic, Partition: -1, Create: true, Yes: true}
+		r := vaultReplayCmd{Target: c.Target, ID: c.ID, Topic: c.ToTopic, Partition: -1, Create: true, Yes: true}
 		return r.Run(ctx, s)
 	}
 	return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), cmdenv.Raw(s.Out))

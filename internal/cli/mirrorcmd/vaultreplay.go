@@ -15,26 +15,44 @@ import (
 )
 
 type vaultReplayCmd struct {
-	entryArg
-	Topic            string `help:"Destination topic (default: the original)." placeholder:"NAME"`
-	Partition        int32  `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
-	Create           bool   `help:"Create the topic if it does not exist."`
-	OpenTransactions bool   `help:"Include records of transactions that have no commit or abort marker in the entry."`
-	Again            bool   `help:"Repeat a completed replay, writing the records that the topic no longer has."`
-	DryRun           bool   `help:"Show what would be written, without writing it."`
-	Yes              bool   `short:"y" help:"Do not ask for confirmation."`
+	cmdenv.Target
+	ID               string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
+	Return           string   `help:"Instead of one entry, replay every tail that this mirror's last return deleted at Kafka." placeholder:"MIRROR"`
+	Only             []string `help:"With --return: only the tails of this topic; repeatable." placeholder:"TOPIC"`
+	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
+	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
+	Create           bool     `help:"Create the topic if it does not exist."`
+	OpenTransactions bool     `help:"Include records of transactions that have no commit or abort marker in the entry."`
+	Again            bool     `help:"Repeat a completed replay, writing the records that the topic no longer has."`
+	DryRun           bool     `help:"Show what would be written, without writing it."`
+	Yes              bool     `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	e, err := c.entry(ctx, s)
+	switch {
+	case c.Return != "":
+		return c.recover(ctx, s)
+	case c.ID == "" || len(c.Only) > 0:
+		return fmt.Errorf("%w: name an entry, or a mirror with --return; --only applies only to the latter", cmdenv.ErrUsage)
+	}
+	e, err := entryArg{c.Target, c.ID}.entry(ctx, s)
 	if err != nil {
 		return err
 	}
+	out, err := c.replay(ctx, s, e)
+	if err != nil {
+		return err
+	}
+	return c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) })
+}
+
+// replay confirms and carries out the replay of one entry.
+func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEntry) (out replay.Result, err error) {
 	if e.Damaged != "" {
-		return fmt.Errorf("entry %s can't be read: %s", e.ID, e.Damaged)
+		return out, fmt.Errorf("entry %s can't be read: %s", e.ID, e.Damaged)
 	}
 	if c.Topic == "" {
 		c.Topic = e.Topic
@@ -44,31 +62,30 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	topicID, err := c.target(ctx, s)
 	if err != nil {
-		return err
+		return out, err
 	}
 	for _, r := range e.Replays {
 		if r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID && !c.Again {
 			fmt.Fprintf(s.Err, "entry %s was replayed into %s-%d at %s: nothing is written (--again writes what the topic no longer has)\n", e.ID, r.Topic, r.Partition, cmdenv.MillisText(int64(r.At)))
-			out := replay.Result{Entry: e.ID, Topic: r.Topic, Partition: r.Partition, DryRun: c.DryRun, Present: r.Records, FirstOffset: -1, LastOffset: -1}
-			return c.Print(s.Out, out, func() cmdenv.Table { return replayTable(out) })
+			return replay.Result{Entry: e.ID, Topic: r.Topic, Partition: r.Partition, DryRun: c.DryRun, Present: r.Records, FirstOffset: -1, LastOffset: -1}, nil
 		}
 	}
 	warning := fmt.Sprintf("This appends up to %d records of entry %s to %s-%d. Consumers of the topic will read them.", e.Records, e.ID, c.Topic, c.Partition)
 	if !c.DryRun {
 		if err := cmdenv.Confirm(s, c.Yes, warning, c.Topic); err != nil {
-			return err
+			return out, err
 		}
 	}
 	connect, err := c.ClientOptions()
 	if err != nil {
-		return err
+		return out, err
 	}
-	out, err := replay.Run(ctx, replay.Request{
+	out, err = replay.Run(ctx, replay.Request{
 		Entry: e.Entry, Open: e.open, Connect: connect, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
 		OpenTransactions: c.OpenTransactions, DryRun: c.DryRun,
 	})
 	if err != nil {
-		return fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
+		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
 	}
 	if out.InPlace > 0 {
 		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
@@ -76,10 +93,10 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if out.IsLasting() {
 		done := vault.Replay{Topic: c.Topic, TopicID: topicID, Partition: c.Partition, Records: out.Replayed + out.Present}
 		if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
-			return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
+			return out, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
 		}
 	}
-	return c.Print(s.Out, out, func() cmdenv.Table { return replayTable(out) })
+	return out, nil
 }
 
 // target finds the topic to write into, or makes it, and gives its id.
@@ -115,13 +132,15 @@ func (c *vaultReplayCmd) target(ctx context.Context, s cmdenv.Streams) (types.To
 	return types.TopicID(made.ID), nil
 }
 
-func replayTable(r replay.Result) cmdenv.Table {
+func replayTable(dryRun bool, results ...replay.Result) cmdenv.Table {
 	written := "REPLAYED"
-	if r.DryRun {
+	if dryRun {
 		written = "WOULD-REPLAY"
 	}
-	return cmdenv.Table{Columns: []string{"ENTRY", "TOPIC", "PARTITION", written, "PRESENT", "ABORTED", "OPEN", "CONTROL", "FIRST-OFFSET", "LAST-OFFSET"}, Rows: [][]string{{
-		r.Entry, r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Replayed), fmt.Sprint(r.Present), fmt.Sprint(r.Aborted), fmt.Sprint(r.Open), fmt.Sprint(r.Control),
-		fmt.Sprint(r.FirstOffset), fmt.Sprint(r.LastOffset),
-	}}}
+	out := cmdenv.Table{Columns: []string{"ENTRY", "TOPIC", "PARTITION", written, "PRESENT", "ABORTED", "OPEN", "CONTROL", "FIRST-OFFSET", "LAST-OFFSET"}}
+	for _, r := range results {
+		out.Rows = append(out.Rows, []string{r.Entry, r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Replayed), fmt.Sprint(r.Present), fmt.Sprint(r.Aborted), fmt.Sprint(r.Open),
+			fmt.Sprint(r.Control), fmt.Sprint(r.FirstOffset), fmt.Sprint(r.LastOffset)})
+	}
+	return out
 }

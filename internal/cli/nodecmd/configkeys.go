@@ -26,7 +26,7 @@ func (c *configKeysCmd) Run(s cmdenv.Streams) error {
 		return c.Topic && !k.Topic || slices.ContainsFunc(c.Word, func(word string) bool { return !strings.Contains(text, strings.ToLower(word)) })
 	})
 	return cmdenv.Target{Output: c.Output}.Print(s.Out, keys, func() cmdenv.Table {
-		out := cmdenv.Table{Columns: []string{"KEY", "OF", "DEFAULT", "ALLOWED", "WHAT-IT-DOES"}, WideFrom: 4}
+		out := cmdenv.Table{Columns: []string{"KEY", "SCOPE", "DEFAULT", "ALLOWED", "WHAT-IT-DOES"}, WideFrom: 4}
 		for _, k := range keys {
 			of := "node"
 			if k.Topic {

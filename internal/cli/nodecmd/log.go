@@ -164,7 +164,7 @@ func orNull(s *string) string {
 }
 
 func dumpTable(rows []batchRow, records bool) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"FILE", "POSITION", "BASE", "LAST", "EPOCH", "RECORDS", "SIZE", "CODEC", "CRC", "PRODUCER", "KIND", "FAULT"}}
+	out := cmdenv.Table{Columns: []string{"FILE", "POSITION", "BASE", "LAST", "EPOCH", "RECORDS", "SIZE", "CODEC", "CRC", "PRODUCER", "KIND", "ERROR"}}
 	if records {
 		out.Columns = []string{"OFFSET", "EPOCH", "TIMESTAMP", "KEY", "VALUE"}
 	}

@@ -61,7 +61,7 @@ var routine = []string{"ADOPTED", "PROMOTED", "EPOCH_FENCING", "SOURCE_UNREACHAB
 
 // Kinds of events that the core doesn't tell.
 const (
-	// SplitBrain: the old source of a promoted partition takes writes or elects on.
+	// SplitBrain: the old source of a promoted partition has accepted writes.
 	SplitBrain = "SPLIT_BRAIN"
 	// SourceAhead: the old source, seen again after a failover, has records that were not taken.
 	SourceAhead = "SOURCE_AHEAD"

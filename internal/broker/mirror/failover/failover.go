@@ -156,9 +156,9 @@ func failoverMessage(mirror string, list []status.PartitionStatus, took time.Dur
 			lines = append(lines, line)
 		}
 	}
-	const shown = 50
+	const shown = 10
 	if len(lines) > shown {
-		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; mirror status %s shows all", len(lines)-shown, mirror))
+		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; mirror status %s -o wide shows all", len(lines)-shown, mirror))
 	}
 	head := fmt.Sprintf("mirror %s: %d partitions are writable after %d ms", mirror, promoted, took.Milliseconds())
 	if undone > 0 {

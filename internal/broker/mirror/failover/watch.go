@@ -25,14 +25,15 @@ type Watcher struct {
 	mu sync.Mutex
 	// guards the following
 	seen map[meta.PartitionID]*watched
+	// kind is that of the source if the last check reached it, and failure why it did not.
+	kind, failure string
 }
 
 // watched is one promoted partition at its old source.
 type watched struct {
-	promoted types.LeaderEpoch // of the promotion that it belongs to
-	end      types.Offset      // of the source, as last seen
-	abortsTo types.Offset      // end of the abort markers that alone follow the promotion there
-	epoch    types.LeaderEpoch
+	promoted types.LeaderEpoch // of the promotion that it belongs to; none while no client can write there
+	shown    status.OldSource
+	aborts   int64 // the abort markers found after the promotion
 	alarm    *status.SplitBrainAlarm
 	told     time.Time // of the last event
 }
@@ -58,9 +59,11 @@ func (w *Watcher) Loop() {
 		list := w.promoted()
 		w.count()
 		if len(list) == 0 || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
+			w.setSource("", nil)
 			continue
 		}
-		if err := w.look(w.link.Ctx, list); err != nil {
+		kind, err := w.look(w.link.Ctx, list)
+		if w.setSource(kind, err); err != nil {
 			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
 			continue
 		}
@@ -73,13 +76,12 @@ const syncWatch = "old source"
 
 // target is a promoted partition that is led here.
 type target struct {
-	id       meta.PartitionID
-	tp       types.TopicPartition
-	made     *meta.PromotionRecord
-	source   source.Partition
-	end      types.Offset // of the source
-	after    types.Offset // first record at the source with a time stamp after the promotion, -1: none
-	abortsTo types.Offset // see watched
+	id     meta.PartitionID
+	tp     types.TopicPartition
+	made   *meta.PromotionRecord
+	source source.Partition
+	end    types.Offset // of the source
+	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -110,8 +112,8 @@ func (w *Watcher) promoted() []*target {
 	return list
 }
 
-// look asks the source once for all partitions.
-func (w *Watcher) look(ctx context.Context, list []*target) error {
+// look checks all partitions at the source once. kind is empty if the source did not respond.
+func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err error) {
 	client := w.link.Client
 	names := map[string]bool{}
 	for _, t := range list {
@@ -119,10 +121,13 @@ func (w *Watcher) look(ctx context.Context, list []*target) error {
 	}
 	md, err := client.Metadata(ctx, slices.Sorted(maps.Keys(names)))
 	if err != nil {
-		return err
+		return "", err
 	}
 	if rec := w.link.Record(); rec.SourceClusterID != "" && md.ClusterID != rec.SourceClusterID {
-		return fmt.Errorf("the source's address belongs to another cluster (%s)", md.ClusterID)
+		return "", fmt.Errorf("the source's address belongs to another cluster (%s)", md.ClusterID)
+	}
+	if kind = status.SourceKafka; md.Tidemark {
+		kind = status.SourceTidemark
 	}
 	topics := map[string]*source.Topic{}
 	for i := range md.Topics {
@@ -141,12 +146,12 @@ func (w *Watcher) look(ctx context.Context, list []*target) error {
 	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
 		for chunk := range slices.Chunk(byLeader[leader], host.PartitionsPerListOffsets) {
 			if err := w.lookAt(ctx, leader, chunk); err != nil {
-				return err
+				return "", err
 			}
 		}
 	}
 	w.count()
-	return nil
+	return kind, nil
 }
 
 // lookAt asks one leader, and judges what it says of each partition.
@@ -179,21 +184,14 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 		if ends[t.tp].Code != 0 || after[t.tp].Code != 0 {
 			continue
 		}
-		if l, ok := told[t.tp]; ok && (l.IsMirror || !l.Writable) {
-			w.forget(t.id) // a mirror again, ours perhaps, or fenced: nobody writes to it
-			continue
-		}
-		if w.link.Record().Return.Explains(t.tp, ends[t.tp].Offset) {
-			w.forget(t.id)
-			continue
-		}
 		t.end, t.after = ends[t.tp].Offset, after[t.tp].Offset
-		if only, err := w.hasOnlyLateAborts(ctx, leader, t); err != nil {
+		if l, ok := told[t.tp]; ok && (l.IsMirror || !l.Writable) { // nobody writes to it
+			w.exempt(t, status.OldSource{Mirror: l.IsMirror})
+		} else if ret := w.link.Record().Return; ret.Explains(t.tp, t.end) {
+			w.exempt(t, status.OldSource{Unmirrored: tailAfterAbort(ret, t.tp)})
+		} else if written, err := w.judge(ctx, leader, t, events); err != nil {
 			return err
-		} else if only {
-			t.end, t.after = t.made.LogEnd, types.NoOffset
-		}
-		if w.judge(t, events) {
+		} else if written {
 			moved = append(moved, t)
 		}
 	}
@@ -203,56 +201,77 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 	return nil
 }
 
-func (w *Watcher) forget(id meta.PartitionID) {
+// exempt records a partition whose growth at the source is no alarm.
+func (w *Watcher) exempt(t *target, shown status.OldSource) {
+	shown.End, shown.SeenAt = t.end, w.link.Node.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.seen, id)
+	w.seen[t.id] = &watched{promoted: types.NoLeaderEpoch, shown: shown}
 }
 
-// judge compares a look with the one before, and reports whether it is an alarm.
-// At the first look after the failover, records that the source took before it died are no
-// alarm: they are what the failover lacks, and are told as that. Records with a time stamp
-// after the promotion are one at once.
-func (w *Watcher) judge(t *target, events func() map[types.TopicPartition][]status.Event) bool {
-	now := w.link.Node.Now()
+// tailAfterAbort is the size of the unmirrored tail that an aborted return has left at Kafka.
+func tailAfterAbort(ret *meta.Return, tp types.TopicPartition) int64 {
+	if t := ret.Topic(tp.Topic); !ret.Active() && t.Mode != meta.ModeRebuild {
+		return int64(t.Partitions[tp.Partition].End - t.Partitions[tp.Partition].Tail)
+	}
+	return 0
+}
+
+// judge reports whether clients have written to a partition at the source since the last check.
+// At the first check, records with older timestamps than the promotion are the unmirrored tail.
+// Transaction markers and elections are no writes.
+func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, events func() map[types.TopicPartition][]status.Event) (written bool, err error) {
+	var s watched
 	w.mu.Lock()
-	s := w.seen[t.id]
-	first := s == nil || s.promoted != t.made.PromotedEpoch
-	if first {
-		s = &watched{promoted: t.made.PromotedEpoch, end: t.end, epoch: t.source.LeaderEpoch}
-		if known, ok := remembered(t, events()[t.tp]); ok { // from before the last start
-			s.end, first = known, false
-		}
-		w.seen[t.id] = s
-	}
-	from, to := t.end, t.end
-	switch {
-	case t.end > s.end:
-		from = s.end
-	case t.after >= 0 && t.after < t.end && s.alarm == nil:
-		from = t.after
-	}
-	epochMoved := t.source.LeaderEpoch > s.epoch
-	s.end, s.abortsTo, s.epoch = t.end, t.abortsTo, max(s.epoch, t.source.LeaderEpoch)
-	isAlarm := from < to || epochMoved
-	if isAlarm {
-		if s.alarm == nil {
-			s.alarm = &status.SplitBrainAlarm{From: from, To: to, FirstAt: now}
-		} else if s.alarm.From == s.alarm.To {
-			s.alarm.From = from
-		}
-		next := *s.alarm // shown ones aren't changed
-		next.To, next.LastAt, next.Epoch = max(next.To, to), now, t.source.LeaderEpoch
-		s.alarm = &next
+	known := w.seen[t.id] != nil && w.seen[t.id].promoted == t.made.PromotedEpoch
+	if known {
+		s = *w.seen[t.id]
 	}
 	w.mu.Unlock()
-	if first && from == to && t.end > t.made.LogEnd {
+	from, first := min(s.shown.End, t.end), false
+	if !known {
+		end, recorded := remembered(t, events()[t.tp]) // from before a restart
+		if s.promoted, from, first = t.made.PromotedEpoch, t.end, !recorded; recorded {
+			from = min(from, end)
+		}
+		if t.after >= 0 {
+			from = min(from, t.after)
+		}
+	}
+	if first && w.link.Record().Route != nil && t.made.LogEnd < from { // a cut lets transactions time out before the promotion
+		if next, _, err := w.skipMarkers(ctx, leader, t, t.made.LogEnd); err != nil {
+			return false, err
+		} else if next >= from {
+			from = t.made.LogEnd
+		}
+	}
+	if s.alarm == nil {
+		var aborts int64
+		if from, aborts, err = w.skipMarkers(ctx, leader, t, from); err != nil {
+			return false, err
+		}
+		s.aborts += aborts
+	}
+	now := w.link.Node.Now()
+	s.shown = status.OldSource{End: t.end, SeenAt: now, Unmirrored: max(int64(t.end-t.made.LogEnd)-s.aborts, 0)}
+	if written = from < t.end; written {
+		next := status.SplitBrainAlarm{From: from, FirstAt: now}
+		if s.alarm != nil {
+			next = *s.alarm // one that was handed out is not changed
+		}
+		next.To, next.LastAt, next.Epoch = max(next.To, t.end), now, t.source.LeaderEpoch
+		s.alarm = &next
+	}
+	w.mu.Lock()
+	w.seen[t.id] = &s
+	w.mu.Unlock()
+	if first && !written && s.shown.Unmirrored > 0 {
 		w.link.Emit(status.Event{
-			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: int64(t.end - t.made.LogEnd),
+			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: s.shown.Unmirrored,
 			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); save them with `mirror save-tail` (Apache Kafka) or a failback there (Tidemark)", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
 		})
 	}
-	return isAlarm
+	return written, nil
 }
 
 // sourceEvents returns the events that recorded the old source's end offsets, oldest first.
@@ -335,12 +354,28 @@ func (w *Watcher) count() {
 	w.link.Metrics.Mirror.SplitBrain.WithLabelValues(w.link.Name).Set(float64(n))
 }
 
-// AlarmOf gives a partition's alarm, nil for none.
-func (w *Watcher) AlarmOf(id meta.PartitionID) *status.SplitBrainAlarm {
+// Seen returns what is known of a partition at the old source, and its alarm. Either may be nil.
+func (w *Watcher) Seen(id meta.PartitionID) (*status.OldSource, *status.SplitBrainAlarm) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if s := w.seen[id]; s != nil {
-		return s.alarm
+		return new(s.shown), s.alarm
 	}
-	return nil
+	return nil, nil
+}
+
+func (w *Watcher) setSource(kind string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.kind, w.failure = kind, ""; err != nil {
+		w.failure = err.Error()
+	}
+}
+
+// Source returns the kind of the old source if the last check succeeded, or else why it failed.
+// Both are empty before the first check.
+func (w *Watcher) Source() (kind, failure string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.kind, w.failure
 }

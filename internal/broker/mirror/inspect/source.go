@@ -119,12 +119,13 @@ func features(ctx context.Context, c Client, md *source.Metadata, node *config.B
 		notes = append(notes, verdict.Note{Area: verdict.Features, Level: verdict.Warn, Detail: detail, Fix: fix})
 	}
 	var err error
+	var rights []verdict.Note
 	for _, b := range md.Brokers[:min(len(md.Brokers), 1)] {
 		settings, settingsErr := c.BrokerSettings(ctx, b.ID)
 		for _, what := range unserved(settings, node) {
 			warn("the source enables "+what+", which clients cannot use here", "")
 		}
-		err = errors.Join(settingsErr, err)
+		err, rights = errors.Join(settingsErr, err), superUsers(settings, node)
 	}
 	switch {
 	case isDenied(err):
@@ -134,7 +135,7 @@ func features(ctx context.Context, c Client, md *source.Metadata, node *config.B
 	case len(notes) == 0:
 		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no delegation tokens or other SASL mechanisms at the source"}}
 	}
-	return notes
+	return append(notes, rights...)
 }
 
 func unserved(settings map[string]string, node *config.Broker) []string {

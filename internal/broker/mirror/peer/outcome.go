@@ -108,6 +108,7 @@ type NodeEvidence struct {
 	Notes []verdict.Note `json:"notes"`
 	// Transactional are the groups that this node has seen commit offsets in transactions.
 	Transactional []status.TransactionalGroup `json:"transactional,omitempty"`
+	Activity      status.Activity             `json:"activity,omitzero"`
 }
 
 // OpenTxn is a transaction that has no marker in a log yet.

@@ -158,7 +158,7 @@ func previewMessage(p *status.Preview) []string {
 		lines = append(lines, fmt.Sprintf("%d groups have read past the truncation points: their offsets would be lowered.", len(groups)))
 	}
 	if refused > 0 {
-		lines = append(lines, fmt.Sprintf("%d partitions would be rejected; see the REFUSED column.", refused))
+		lines = append(lines, fmt.Sprintf("%d partitions would be rejected; see the REJECTED column.", refused))
 	}
 	if i := slices.IndexFunc(p.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" && pp.Refused == "" }); i >= 0 {
 		lines = append(lines, fmt.Sprintf("A plan is needed, starting with %s-%d: %s", p.Partitions[i].Topic, p.Partitions[i].Partition, p.Partitions[i].PlanWhy))

@@ -45,6 +45,7 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 	}
 	if client, ok := c.link.Client.(inspect.Client); ok {
 		e.Notes = append(e.Notes, inspect.Listeners(o.Config, client.Config())...)
+		e.Notes = append(e.Notes, inspect.Rights(o.Config, o.Node.Image(), client.Config().Principal())...)
 	}
 	if o.CredentialProblems != nil {
 		for _, problem := range o.CredentialProblems() {
@@ -98,7 +99,7 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nodes []*peer.NodeEvidence, now types.Millis) {
 	e := verdict.Evidence{Mirror: st.Mirror, At: now}
 	var deleted []string
-	promotedAt := types.NoTimestamp
+	promotedAt, onlyAtSource := types.NoTimestamp, int64(0)
 	for i := range st.Partitions {
 		p := &st.Partitions[i]
 		if p.Loss != nil && p.Loss.SourceDeleted {
@@ -106,6 +107,9 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 				deleted = append(deleted, p.Topic)
 			}
 			continue
+		}
+		if p.OldSource != nil {
+			onlyAtSource += p.OldSource.Unmirrored
 		}
 		at := now
 		if p.Promotion != nil {
@@ -138,6 +142,10 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	if len(deleted) > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Fix: "tidemark mirror drop-kept " + st.Mirror,
 			Detail: "deleted at the source and kept here: " + verdict.Names(deleted)})
+	}
+	if onlyAtSource > 0 && st.State == status.StateStopped {
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror status " + st.Mirror,
+			Detail: "the old source has up to " + verdict.Count(onlyAtSource, "record") + " that were not mirrored"})
 	}
 	if v := st.Verified; v != nil && v.Different > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,

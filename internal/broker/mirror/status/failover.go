@@ -45,9 +45,9 @@ func (s Status) StartsOf(topics []string) []FailoverOrder {
 	return orders
 }
 
-// SplitBrainAlarm says that the old source of a promoted partition moved after its failover.
+// SplitBrainAlarm says that the old source of a promoted partition accepted writes after its failover.
 type SplitBrainAlarm struct {
-	// From and To are the offsets that the source took since, To exclusive; equal if only its epoch moved.
+	// From and To are the offsets that the source took since, To exclusive.
 	From types.Offset `json:"from"`
 	To   types.Offset `json:"to"`
 	// Epoch is the source's leader epoch now.
@@ -62,9 +62,6 @@ type SplitBrainAlarm struct {
 // Words says an alarm and what to do.
 func (a *SplitBrainAlarm) Words() string {
 	what := fmt.Sprintf("the old source accepted offsets %d to %d after the failover", a.From, a.To-1)
-	if a.From == a.To {
-		what = fmt.Sprintf("the old source elected a leader (epoch %d) after the failover", a.Epoch)
-	}
 	switch n := len(a.Producers); {
 	case n > 0:
 		var ids []string
@@ -72,7 +69,7 @@ func (a *SplitBrainAlarm) Words() string {
 			ids = append(ids, fmt.Sprintf("%d (epoch %d, last record %s)", p.ID, p.Epoch, UTC(p.LastAt)))
 		}
 		what += fmt.Sprintf(", from %d producers: %s", n, strings.Join(ids, ", "))
-	case a.From < a.To:
+	default:
 		what += "; the producers are unknown"
 	}
 	return what + ". Stop its producers: the two clusters' logs are diverging"

@@ -40,6 +40,8 @@ type Status struct {
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
 	// Route is the newest run of the route hook; nil for none.
 	Route *Route `json:"route,omitempty"`
+	// Situation is absent in a list of mirrors, and in the result of an operation on selected topics.
+	Situation *Situation `json:"situation,omitempty"`
 	// Verdict says whether the copy is complete; Readiness holds the items of `mirror check`.
 	Verdict   *verdict.Verdict `json:"verdict,omitempty"`
 	Readiness []verdict.Note   `json:"readiness,omitempty"`
@@ -83,7 +85,9 @@ type PartitionStatus struct {
 	Loss *Loss `json:"loss,omitempty"`
 	// NotWritable says why a promoted partition rejects writes; empty if it accepts them.
 	NotWritable string `json:"notWritable,omitempty"`
-	// SplitBrain is set if the old source moved after the failover.
+	// OldSource is set once the source has been seen after the failover.
+	OldSource *OldSource `json:"oldSource,omitempty"`
+	// SplitBrain is set if the old source accepted writes after the failover.
 	SplitBrain *SplitBrainAlarm `json:"splitBrain,omitempty"`
 
 	unreported bool // no leader reported on it

@@ -6,7 +6,7 @@ import { visible } from '../format.js';
 import { Ago, bound, button, card, el, focus, form, notice } from '../ui/widgets.js';
 /** @import { ComponentChildren as Children } from 'preact' */
 
-/** @typedef {{ name: string, label: string, kind?: 'checkbox' | 'textarea' | 'number', initial?: string }} Field A checkbox's value is "on" or "". */
+/** @typedef {{ name: string, label: string, kind?: 'checkbox' | 'textarea' | 'number', initial?: string, more?: boolean }} Field A checkbox's value is "on" or "". `more` folds a field away. */
 /** @typedef {{ ok: boolean, headline: string, details?: Children }} Result */
 /** @typedef {(text: string, fraction?: number) => void} Report */
 /** @typedef {{ details: Children, blocked?: string | false, confirm: string, warning: string, run: (report: Report) => Promise<Result> }} Plan */
@@ -72,12 +72,14 @@ export function Flow({ operation, onEnd }) {
     setState({ result: await confirmed.run((text, fraction) => setState((s) => (s.progress ? { progress: { text, fraction } } : s))).catch(failure) });
     onEnd?.();
   };
+  const inputs = (/** @type {boolean} */ more) => operation.fields.filter((f) => Boolean(f.more) === more).map((f) =>
+    input(f, values[f.name], (value) => setValues((v) => ({ ...v, [f.name]: value }))));
   const step = result ? 3 : progress ? 2 : plan ? 1 : 0;
   return card(operation.title, el('p.muted', operation.about),
     el('ol.steps', steps.map((name, i) => h('li', { 'aria-current': i === step ? 'step' : undefined }, name))),
     step === 0 && form(preview,
       h('fieldset', { class: 'stack', disabled: busy || proposing }, reason && notice('warn', reason),
-        operation.fields.map((f) => input(f, values[f.name], (value) => setValues((v) => ({ ...v, [f.name]: value })))),
+        inputs(false), operation.fields.some((f) => f.more) && el('details', el('summary', 'More options'), el('.stack', inputs(true))),
         error && notice('fail', visible(error)), el('.row', el('button.primary', busy ? 'Previewing…' : 'Preview')))),
     plan && h(Confirmation, { plan, action: operation.action, onRun: () => run(plan), onBack: () => setState({}) }),
     progress && h(Progress, progress),

@@ -1,9 +1,9 @@
 // The return to Apache Kafka. It runs on the cluster, so it outlives this page.
 import { ApiError, get, send, url } from '../api.js';
-import { bytes, number } from '../format.js';
+import { bytes, count, number, visible } from '../format.js';
 import { usePoll } from '../poll.js';
 import { partitionName } from '../ui/mirrorparts.js';
-import { table } from '../ui/table.js';
+import { previewRows, table } from '../ui/table.js';
 import { badge, card, el, link, loaded, notice, paragraphs } from '../ui/widgets.js';
 /** @import { ReturnPlan, ReturnStatus } from 'api' */
 /** @import { Operation, Report } from './flow.js' */
@@ -11,12 +11,11 @@ import { badge, card, el, link, loaded, notice, paragraphs } from '../ui/widgets
 /** @param {string} text */
 const list = (text) => text.split(/[\s,]+/).filter(Boolean);
 
-/** @param {string} text lines of key=value */
-const properties = (text) => Object.fromEntries(text.replace(/\\\n\s*/g, '').split('\n').filter((line) => /^\s*[^\s#]/.test(line)).map((line) => {
-  const [, key, value] = /^\s*([\w.-]+)\s*=(.*)$/.exec(line) ?? [];
-  if (!key) throw new Error('Each line of the client properties must be key=value.');
-  return [key, value.trim()];
-}));
+/** The node reads the text as the CLI reads a file. @param {string} text @returns {Promise<import('api').ClientProperties>} */
+const properties = (text) => send('client-properties', { text });
+
+/** @param {string} label @returns {import('./flow.js').Field} */
+const adminField = (label) => ({ name: 'admin', kind: 'textarea', label: `Client properties ${label}` });
 
 /** @param {ReturnStatus} st */
 const ended = (st) => st.phase === 'done' || st.phase === 'aborted';
@@ -30,7 +29,7 @@ async function follow(mirror, report, reached, headline) {
     /** @type {ReturnStatus} */
     const st = await get(url`mirrors/${mirror}/return`);
     if (st.halted) return { ok: false, headline: 'The return has halted. Fix the cause and start it again, or abort it.', details: paragraphs([st.halted]) };
-    if (reached(st)) return { ok: true, headline };
+    if (reached(st)) return { ok: true, headline, details: link('See what to do next', 'overview') };
     if (ended(st)) return { ok: false, headline: `The return is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
     await new Promise((resolve) => setTimeout(resolve, 500));
@@ -45,57 +44,92 @@ function planDetails(plan) {
   const settings = [{ topic: 'All brokers', settings: plan.settings }, ...plan.topics].flatMap((t) => t.settings?.map((s) => ({
     key: s.key, on: t.topic, before: settingText(s.before, s.emptyBefore), during: settingText(s.during, s.emptyDuring), after: settingText(s.after, s.emptyAfter),
   })) ?? []);
+  const changed = [...Map.groupBy(settings.filter((s) => s.before !== s.during || s.before !== s.after), (s) => [s.key, s.before, s.during, s.after].join('\n')).values()];
+  const chosen = (/** @type {{ mode: string }} */ t) => Number(t.mode === 'append' || t.mode === 'rebuild');
   return [
-    !plan.resumes && table('topics', plan.topics, 'No topic can return.', [
-      ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(!t.mode ? 'fail' : t.mode === 'rebuild' ? 'warn' : 'plain', t.mode || 'Choose append or rebuild')],
-      ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only in Kafka', (t) => t.tailRecords],
-      ['Due to expire', (t) => t.dueRecords ?? 0],
-    ]),
-    table('settings', settings.filter((s) => s.before !== s.during || s.before !== s.after), 'No Kafka setting changes.', [
-      ['Kafka setting', (s) => s.key], ['On', (s) => s.on], ['Now', (s) => s.before], ['During', (s) => s.during], ['After', (s) => s.after],
-    ]),
+    plan.blockers?.map((text) => notice('warn', paragraphs([text]))),
+    plan.grants && el('', 'A Kafka administrator grants the missing permissions with:', plan.grants.map((command) => el('code.command', visible(command)))),
+    !plan.resumes && table('topics', plan.topics.toSorted((a, b) => chosen(b) - chosen(a)), 'No topic can return yet.', [
+      ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(t.mode === 'rebuild' ? 'warn' : 'plain', t.mode)],
+      ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only at Kafka', (t) => t.tailRecords],
+      ['Due to expire', (t) => t.dueRecords ?? 0], ['Recommended because', (t) => t.why ?? ''],
+    ], previewRows),
+    changed.length > 0 && table('settings', changed, '', [
+      ['Kafka setting', ([s]) => s.key], ['On', (all) => (all.length > 3 ? count(all.length, 'topic') : all.map((s) => s.on).join(', '))],
+      ['Now', ([s]) => s.before], ['During', ([s]) => s.during], ['After', ([s]) => s.after],
+    ], previewRows),
+    plan.differences && table('differences', plan.differences, '', [
+      ['Differs', (d) => d.kind], ['Only at', (d) => (d.onlyAt === 'here' ? 'This cluster' : 'Kafka')], ['Name', (d) => d.name], ['Afterwards', (d) => d.effect],
+    ], previewRows),
     plan.restarts && table('restarts', plan.restarts, '', [
       ['Needs a restart', (c) => c.clientId], ['Host', (c) => c.host], ['Software', (c) => c.software ?? ''], ['Reason', (c) => c.reason],
-    ]),
-    paragraphs(plan.message), plan.blockers?.map((text) => notice('warn', paragraphs([text]))),
+    ], previewRows),
+    el('ul.notes', plan.message?.map((text) => el('li', visible(text)))),
   ];
 }
+
+/**
+ * Previews a return. Where topics need a choice, the plan to confirm is the recommended one.
+ * @param {string} mirror @param {Record<string, string>} values @param {import('api').ReturnRequest} options @returns {Promise<import('./flow.js').Plan>}
+ */
+async function previewReturn(mirror, values, options) {
+  const admin = await properties(values.admin);
+  const order = { ...options, adminConfig: admin.properties, copyOnly: Boolean(values.copyOnly), moveClients: Boolean(values.move) };
+  /** @type {ReturnPlan} */
+  const whole = await send(url`mirrors/${mirror}/return/preview`, order);
+  const plan = whole.recommendation ?? whole;
+  const rebuilt = plan.resumes ? [] : plan.topics.filter((t) => t.mode === 'rebuild').map((t) => t.topic);
+  return {
+    details: [admin.warnings && notice('warn', paragraphs(admin.warnings)),
+      whole.recommendation && notice('info', 'Some topics need a choice between append and rebuild. This plan has the recommended modes; go back to choose others.'), planDetails(plan)],
+    blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', confirm: mirror,
+    warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${rebuilt.join(', ')} there.`,
+      !order.copyOnly && 'The topics then become read-only here.',
+      !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
+    async run(report) {
+      await send(url`mirrors/${mirror}/return`, { ...order, plan: plan.plan });
+      return order.copyOnly
+        ? follow(mirror, report, (st) => st.caughtUp, `The copy has caught up. Cut over when you are ready${plan.moveClients ? '' : ', after you stop the consumers'}.`)
+        : follow(mirror, report, (st) => st.phase === 'done', `Kafka is the primary again. Restart ${plan.moveClients ? 'the listed' : 'your'} clients there.`);
+    },
+  };
+}
+
+/** @type {import('./flow.js').Field[]} */
+const cutoverFields = [
+  { name: 'move', kind: 'checkbox', label: 'Take running clients along, instead of restarting consumers (a route hook implies it)' },
+  { name: 'copyOnly', kind: 'checkbox', label: 'Copy and keep up, but do not cut over yet' },
+];
 
 /** @param {string} mirror @returns {Operation} */
 export const returnToKafka = (mirror) => ({
   title: 'Return to Kafka', action: 'Start the return',
   about: 'Copy what was written here since the failover back to Apache Kafka, and become its standby again.',
   fields: [
-    { name: 'topics', label: 'Topics (comma-separated; empty for all)' },
-    { name: 'append', label: 'Append: topics that keep Kafka’s unmirrored records (* for all)' },
-    { name: 'rebuild', label: 'Rebuild: topics to delete and recreate in Kafka' },
-    { name: 'expiry', label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' },
-    { name: 'to', label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
-    { name: 'admin', kind: 'textarea', label: 'Client properties of a user that may write, as key=value (empty for the mirror’s)' },
-    { name: 'keep', kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
-    { name: 'move', kind: 'checkbox', label: 'Take running clients along, instead of restarting consumers (a route hook implies it)' },
-    { name: 'copyOnly', kind: 'checkbox', label: 'Copy and keep up, but do not cut over yet' },
+    adminField('of a user that may write (empty for the mirror’s)'), ...cutoverFields,
+    { name: 'topics', more: true, label: 'Topics (comma-separated; empty for all)' },
+    { name: 'append', more: true, label: 'Append: topics that keep Kafka’s unmirrored records (* for all)' },
+    { name: 'rebuild', more: true, label: 'Rebuild: topics to delete and recreate in Kafka' },
+    { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' },
+    { name: 'to', more: true, label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
+    { name: 'keep', more: true, kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
   ],
-  async preview(values) {
-    const order = {
-      topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to),
-      adminConfig: properties(values.admin), keepBrokerSettings: Boolean(values.keep), copyOnly: Boolean(values.copyOnly), moveClients: Boolean(values.move),
-    };
-    /** @type {ReturnPlan} */
-    const plan = await send(url`mirrors/${mirror}/return/preview`, order);
-    return {
-      details: planDetails(plan), blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', confirm: mirror,
-      warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, order.rebuild.length > 0 && !plan.resumes && `It deletes and recreates ${order.rebuild.join(', ')} there.`,
-        !order.copyOnly && 'The topics then become read-only here.',
-        !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
-      async run(report) {
-        await send(url`mirrors/${mirror}/return`, { ...order, plan: plan.plan });
-        return order.copyOnly
-          ? follow(mirror, report, (st) => st.caughtUp, `The copy has caught up. To cut over, ${plan.moveClients ? '' : 'stop the consumers and '}start the return again.`)
-          : follow(mirror, report, (st) => st.phase === 'done', `Kafka is the primary again. Restart ${plan.moveClients ? 'the listed' : 'your'} clients there.`);
-      },
-    };
+  preview: (values) => previewReturn(mirror, values, {
+    topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to), keepBrokerSettings: Boolean(values.keep),
+  }),
+});
+
+/** @param {string} mirror @returns {Operation} */
+export const resumeReturn = (mirror) => ({
+  title: 'Continue the return', action: 'Continue', about: 'Cut over to Kafka, or resume a return that has halted.',
+  fields: [...cutoverFields, { ...adminField('to replace those of the return'), more: true },
+    { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' }],
+  async propose() {
+    /** @type {ReturnStatus} */
+    const st = await get(url`mirrors/${mirror}/return`);
+    return st.halted && st.copyOnly ? { values: { copyOnly: 'on' }, reason: 'This return was started without a cutover.' } : undefined;
   },
+  preview: (values) => previewReturn(mirror, values, { allowExpiry: list(values.expiry) }),
 });
 
 /** @param {string} mirror @returns {Operation} */
@@ -113,24 +147,24 @@ export const abortReturn = (mirror) => ({
 /** @param {string} mirror @returns {Operation} */
 export const fence = (mirror) => ({
   title: 'Fence Kafka', action: 'Fence', about: 'Stop writes to the promoted topics at an Apache Kafka that has come back.',
-  fields: [{ name: 'admin', kind: 'textarea', label: 'Client properties of a user that may alter ACLs, as key=value (empty for the mirror’s)' }],
+  fields: [adminField('of a user that may alter ACLs (empty for the mirror’s)')],
   async preview(values) {
+    const admin = await properties(values.admin);
     /** @type {(dryRun: boolean) => Promise<import('api').Done>} */
-    const request = (dryRun) => send(url`mirrors/${mirror}/fence`, { adminConfig: properties(values.admin), dryRun });
+    const request = (dryRun) => send(url`mirrors/${mirror}/fence`, { adminConfig: admin.properties, dryRun });
     return {
-      details: paragraphs((await request(true)).message), confirm: mirror, warning: 'This creates ACLs in Kafka, and its producers of these topics fail.',
+      details: paragraphs([...admin.warnings ?? [], ...(await request(true)).message]), confirm: mirror, warning: 'This creates ACLs in Kafka, and its producers of these topics fail.',
       run: async () => ({ ok: true, headline: 'Kafka is fenced.', details: paragraphs((await request(false)).message) }),
     };
   },
 });
 
 /** @param {import('../route.js').ViewProps} props */
-export function LatestReturn({ mirror, session }) {
+export function LatestReturn({ mirror }) {
   /** @type {import('../poll.js').Polled<ReturnStatus | null>} */
   const polled = usePoll(() => get(url`mirrors/${mirror}/return`).catch((e) => (e instanceof ApiError && e.status === 404 ? null : Promise.reject(e))), 2000);
   return card('Latest return', loaded(polled, (st) => (!st ? el('p.empty', 'There has been none.') : [
     st.halted && notice('fail', paragraphs([`Halted: ${st.halted}`])), paragraphs([progressOf(st), ...st.message ?? []]),
-    !ended(st) && !session.readOnly && link('Abort…', 'operations', { op: 'return', abort: 'yes' }),
     table('partitions', st.partitions, 'No partition has started.', [
       ['Partition', partitionName], ['Mode', (p) => p.mode], ['Copied to', (p) => p.copied], ['Verified to', (p) => p.verified], ['End', (p) => p.end],
       ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? 'Equal'], ['Error', (p) => p.error ?? ''],

@@ -1,8 +1,9 @@
 // The operations that change which cluster accepts writes.
 import { get, send, url } from '../api.js';
 import { count, number, visible } from '../format.js';
-import { checkList, historyLink, partitionName, partitionTable } from '../ui/mirrorparts.js';
-import { table } from '../ui/table.js';
+import { checkList, historyLink, partitionName } from '../ui/mirrorparts.js';
+import { causeList, primaryFacts } from '../ui/situation.js';
+import { previewRows, table } from '../ui/table.js';
 import { el, link, notice, paragraphs } from '../ui/widgets.js';
 import { watching } from './flow.js';
 /** @import { Preview, Status, Summary } from 'api' */
@@ -11,12 +12,18 @@ import { watching } from './flow.js';
 /** @param {string} mirror @returns {Promise<Summary>} */
 const summaryOf = (mirror) => get(url`mirrors/${mirror}/summary`);
 
+/** States each kind of rejection once. @param {Preview} preview */
+const rejections = (preview) => causeList([...Map.groupBy(preview.partitions.filter((p) => p.refused), (p) => p.refused?.split(':')[0]).values()].map((all) => ({
+  level: 'fail', subject: all.length > 1 ? `${count(all.length, 'partition')}, such as ${partitionName(all[0])}` : partitionName(all[0]), detail: all[0].refused ?? '',
+})));
+
 /** @param {Preview} preview */
 const planDetails = (preview) => [paragraphs(preview.message?.filter((line) => !line.includes('PLAN_REQUIRED'))), // the confirmation quotes the plan
-  table('partitions', preview.partitions.filter((p) => p.refused || p.cutAt < p.logEnd), 'No log would be truncated.', [
+  rejections(preview),
+  table('partitions', preview.partitions.filter((p) => !p.refused && p.cutAt < p.logEnd), 'No log would be truncated.', [
     ['Partition', partitionName, historyLink], ['Log end', (p) => p.logEnd], ['Truncated to', (p) => p.cutAt], ['Records to the vault', (p) => p.records],
-    ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''], ['Refused', (p) => p.refused ?? ''],
-  ])];
+    ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''],
+  ], previewRows)];
 
 /** @param {string} mirror @param {Promise<Status>} work @param {Report} report @returns {Promise<Result>} */
 async function promotion(mirror, work, report) {
@@ -28,7 +35,8 @@ async function promotion(mirror, work, report) {
   const ok = writable > 0 && writable === st.partitions.length;
   return {
     ok, headline: `${number(writable)} of ${count(st.partitions.length, 'partition')} writable. ${ok ? 'Point your clients at this cluster.' : 'Fix the causes below and fail over again.'}`,
-    details: [paragraphs(st.message), checkList(st.readiness?.filter((n) => n.level === 'fail') ?? []), partitionTable(st.partitions)],
+    details: [st.situation?.primary && primaryFacts(st.situation.primary), causeList(st.situation?.causes ?? []), paragraphs(st.message),
+      link('See what to do next', 'overview')],
   };
 }
 
@@ -52,7 +60,8 @@ export const failover = (mirror) => ({
     const atRisk = !point && transactionalGroups(status);
     return {
       details: [atRisk && notice('fail', `This is a plain failover, and it cannot be made consistent afterwards. These groups may repeat or skip records: ${atRisk}`),
-        el('strong', status.loss?.statement), checkList(status.readiness?.filter((n) => n.level !== 'pass' || n.area === 'exactly-once') ?? []), point && planDetails(point)],
+        el('strong', status.loss?.statement), causeList(status.situation?.causes ?? []),
+        checkList(status.readiness?.filter((n) => n.area === 'exactly-once' || n.level === 'warn' && !status.situation?.causes?.some((c) => c.detail === n.detail)) ?? []), point && planDetails(point)],
       blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report),
@@ -103,4 +112,10 @@ export const failback = (mirror) => ({
       },
     };
   },
+});
+
+/** @param {string} mirror @returns {Operation} */
+export const rollback = (mirror) => ({
+  title: 'Undo the failover', action: 'Roll back', fields: [], preview: () => failback(mirror).preview({ rollback: 'on' }),
+  about: 'Make the source the primary again. Everything written here since the failover leaves the topics and moves to the vault. Stop the producers first.',
 });

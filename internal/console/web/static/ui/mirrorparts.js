@@ -27,13 +27,13 @@ function stateOf(p) {
 /** @param {PartitionStatus} p @param {'records' | 'ms'} field */
 const lossOf = (p, field) => (p.kept ? 0 : p.loss?.known ? p.loss[field] : -1);
 
-/** @param {PartitionStatus[]} partitions */
-export const partitionTable = (partitions) => table('partitions', partitions, 'This mirror has no partitions yet.', [
+/** @param {PartitionStatus[]} partitions @param {boolean} [brief] shows only the codes of reasons that the page states elsewhere */
+export const partitionTable = (partitions, brief) => table('partitions', partitions, 'This mirror has no partitions yet.', [
   ['Partition', partitionName, historyLink],
   ['State', (p) => stateOf(p)[1], (p) => badge(...stateOf(p))],
   ['Source end', (p) => p.srcEnd],
   ['End here', (p) => p.end],
-  ['Missing', (p) => lossOf(p, 'records')],
+  ['Missing', (p) => p.oldSource?.unmirrored ?? lossOf(p, 'records')],
   ['Recovery point', (p) => lossOf(p, 'ms'), (p) => duration(lossOf(p, 'ms'))],
-  ['Reason', (p) => p.notWritable ?? p.reason ?? ''],
+  ['Reason', (p) => (p.notWritable ?? p.reason ?? '').replace(brief ? /: .*/s : /^$/, '')],
 ]);

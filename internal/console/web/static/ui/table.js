@@ -8,9 +8,10 @@ import { bound, button, el } from './widgets.js';
  * A title, the value to sort and filter by, and optionally how to show it.
  * @template T @typedef {[string, (row: T) => string | number, ((row: T) => import('preact').ComponentChildren)?]} Column
  */
-/** @template T @typedef {{ name: string, rows: T[], columns: Column<T>[], empty: string }} TableProps */
+/** @template T @typedef {{ name: string, rows: T[], columns: Column<T>[], empty: string, pageSize: number }} TableProps */
 
-const pageSize = 50;
+/** The rows of a table in a preview, which must fit the screen. */
+export const previewRows = 8;
 const filterFrom = 9;
 const collator = new Intl.Collator('en', { numeric: true });
 
@@ -25,7 +26,7 @@ function cell(row, [, valueOf, show]) {
 }
 
 /** @template T @param {TableProps<T>} props */
-function Table({ name, rows, columns, empty }) {
+function Table({ name, rows, columns, empty, pageSize }) {
   const [filter, setFilter] = useState(currentRoute().query.get(name) ?? '');
   const [sort, setSort] = useState({ by: -1, sign: 1 });
   const [wanted, setPage] = useState(0);
@@ -58,6 +59,6 @@ function Table({ name, rows, columns, empty }) {
 
 /**
  * A table that sorts, filters and pages. Its filter is kept in the address under `name`.
- * @template T @param {string} name @param {T[]} rows @param {string} empty @param {Column<T>[]} columns
+ * @template T @param {string} name @param {T[]} rows @param {string} empty @param {Column<T>[]} columns @param {number} [pageSize]
  */
-export const table = (name, rows, empty, columns) => h(/** @type {typeof Table<T>} */ (Table), { key: name, name, rows, columns, empty });
+export const table = (name, rows, empty, columns, pageSize = 50) => h(/** @type {typeof Table<T>} */ (Table), { key: name, name, rows, columns, empty, pageSize });

@@ -1,18 +1,20 @@
 import { h } from '../lib/preact.js';
 import { useState } from '../lib/hooks.js';
-import { get } from '../api.js';
+import { get, url } from '../api.js';
 import { time } from '../format.js';
 import { Flow } from '../operations/flow.js';
 import { deleteDrill, drill, verify } from '../operations/rehearsals.js';
-import { LatestReturn, abortReturn, fence, returnToKafka } from '../operations/return.js';
-import { failback, failover, switchover } from '../operations/sides.js';
+import { LatestReturn, abortReturn, fence, resumeReturn, returnToKafka } from '../operations/return.js';
+import { failback, failover, rollback, switchover } from '../operations/sides.js';
 import { usePoll } from '../poll.js';
 import { href } from '../route.js';
 import { table } from '../ui/table.js';
 import { card, el, link, loaded, notice, page } from '../ui/widgets.js';
 /** @import { ViewProps } from '../route.js' */
 
-const operations = new Map(Object.entries({ drill, verify, failover, switchover, failback, return: returnToKafka, fence }));
+const operations = new Map(Object.entries({
+  drill, verify, failover, switchover, return: returnToKafka, 'resume-return': resumeReturn, 'abort-return': abortReturn, failback, rollback, fence,
+}));
 
 /** @param {ViewProps} props */
 function Drills({ mirror, session }) {
@@ -28,12 +30,20 @@ function Drills({ mirror, session }) {
 /** @param {ViewProps} props */
 export function Operations(props) {
   const { session, mirror, query } = props;
-  const chosen = operations.get(query.get('op') ?? '') ?? drill;
   const [ended, setEnded] = useState(0); // reloads the lists, which would otherwise contradict a result
+  /** @type {import('../poll.js').Polled<import('api').Summary>} */
+  const polled = usePoll(() => get(url`mirrors/${mirror}/summary`), 5000, ended);
+  const situation = polled.data?.status.situation;
+  const offered = situation?.operations ?? [];
+  const [fixed] = useState({ op: query.get('op') }); // the page keeps its operation when the situation changes
+  fixed.op ??= situation?.suggested ?? offered[0] ?? null;
+  const { op } = fixed;
   const deleted = query.get('delete');
-  const operation = deleted ? deleteDrill(deleted) : query.has('abort') ? abortReturn(mirror) : chosen(mirror);
-  return page('Operations', `Mirror ${mirror} on cluster ${session.clusterId}`,
-    el('.tabs', [...operations].map(([op, make]) => h('a', { href: href('operations', { op }), 'aria-current': make === chosen ? 'page' : undefined }, make(mirror).title))),
-    session.readOnly ? notice('plain', 'Operations need the admin token.') : h(Flow, { operation, onEnd: () => setEnded(ended + 1) }),
-    chosen === drill && h(Drills, { ...props, key: ended }), chosen === returnToKafka && h(LatestReturn, { ...props, key: ended }));
+  const operation = deleted ? deleteDrill(deleted) : operations.get(op ?? '')?.(mirror);
+  return page('Operations', `Mirror ${mirror} on cluster ${session.clusterId}${situation ? `. ${situation.happening}.` : ''}`,
+    el('.tabs', [...operations].filter(([name]) => name === op || offered.includes(name)).map(([name, make]) =>
+      h('a', { href: href('operations', { op: name }), 'aria-current': name === op ? 'page' : undefined }, make(mirror).title))),
+    session.readOnly ? notice('plain', 'Operations need the admin token.')
+      : operation ? h(Flow, { operation, onEnd: () => setEnded(ended + 1) }) : loaded(polled, () => notice('plain', 'No operation applies now.')),
+    op === 'drill' && h(Drills, { ...props, key: ended }), op?.endsWith('return') && h(LatestReturn, { ...props, key: ended }));
 }

@@ -31,6 +31,8 @@ function combine(samples, nodes) {
       loss: known ? Math.max(...all.map((s) => s.lossMs)) : null,
       lag: known ? total(all.map((s) => s.lagRecords)) : null,
       rate: whole ? total(all.map((s) => s.bytesPerSecond)) : null,
+      written: whole ? total(all.map((s) => s.writtenPerSecond)) : null,
+      read: whole ? total(all.map((s) => s.readPerSecond)) : null,
     });
   }
   return points;
@@ -41,15 +43,17 @@ export function Trends({ session, mirror, summary: { status } }) {
   /** @type {import('../poll.js').Polled<import('../api.js').Gathered<Sample>>} */
   const polled = usePoll(() => gather(session, url`mirrors/${mirror}/trend`), sampleMs);
   const loss = status.loss?.unknown === 0 ? status.loss : undefined;
-  const when = status.state === 'STOPPED' ? ' at the failover' : '';
   return loaded(polled, ({ items, missing }) => {
     const points = combine(items, session.nodes.length - missing.length);
-    /** @param {string} label @param {string} now @param {'loss' | 'lag' | 'rate'} field @param {(n: number) => string} format */
+    /** @param {string} label @param {string} now @param {'loss' | 'lag' | 'rate' | 'written' | 'read'} field @param {(n: number) => string} format */
     const chart = (label, now, field, format) => card(label, el('p.figure', now), points.length === 0 ? el('p.empty', 'The first sample is on its way.')
       : h(Chart, { label, format, times: points.map((p) => p.at), values: points.map((p) => p[field]) }));
-    return [partial(missing), el('.thirds',
-      chart(`Recovery point (RPO)${when}`, duration(loss?.ms), 'loss', duration),
-      chart(`Lag${when || (status.failingMs ? ' when the source was last seen' : '')}`, loss ? count(loss.records, 'record') : 'unknown', 'lag', number),
-      chart('Throughput', rate(points.at(-1)?.rate ?? points.at(-2)?.rate ?? undefined), 'rate', rate))];
+    /** @param {string} label @param {'rate' | 'written' | 'read'} field */
+    const traffic = (label, field) => chart(label, rate(points.at(-1)?.[field] ?? points.at(-2)?.[field] ?? undefined), field, rate);
+    return [partial(missing), el('.thirds', status.state.startsWith('STOP')
+      ? [traffic('Written by clients', 'written'), traffic('Read by clients', 'read')]
+      : [chart('Recovery point (RPO)', duration(loss?.ms), 'loss', duration),
+        chart(`Lag${status.situation?.state === 'source-down' ? ' when the source was last seen' : ''}`, loss ? count(loss.records, 'record') : 'unknown', 'lag', number),
+        traffic('Throughput', 'rate')])];
   });
 }

@@ -6,7 +6,6 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 	"tidemark/internal/testkit/mirrortest"
@@ -21,18 +20,21 @@ type tailSource struct {
 func (s tailSource) FetchAt(_ context.Context, _ types.BrokerID, p source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error) {
 	raw := s.tail[p.Offset-10]
 	batch.Stamp(raw, p.Offset, 0)
-	return &source.FetchedPartition{Records: raw}, nil, nil
+	return &source.FetchedPartition{Records: raw}, &source.FetchAnswer{}, nil
 }
 
-func TestOnlyAbortMarkersRaiseNoAlarm(t *testing.T) {
+func TestSkipMarkers(t *testing.T) {
 	abort, commit := batch.NewMarker(batch.Abort, 1, 0, 0, 1), batch.NewMarker(batch.Commit, 1, 0, 0, 1)
 	record := mirrortest.Batch(t, 0, batch.None, 0, 0, mirrortest.Record{})
-	for i, tail := range [][][]byte{{abort, abort}, {abort, commit}, {abort, record}, {record, abort}} {
-		link := mirrortest.NewLink(t, mirrortest.NewEnv(t, host.Options{Node: mirrortest.NewNode(t, 1)}), "m", tailSource{tail: tail})
-		link.Record().Route = &meta.Route{}
-		only, err := NewWatcher(link).hasOnlyLateAborts(t.Context(), 1, &target{made: &meta.PromotionRecord{LogEnd: 10}, end: 12})
-		if err != nil || only != (i == 0) {
-			t.Errorf("tail %d: %v, %v", i, only, err)
+	for i, c := range []struct {
+		tail   [][]byte
+		next   types.Offset
+		aborts int64
+	}{{[][]byte{abort, abort}, 12, 2}, {[][]byte{abort, commit}, 12, 1}, {[][]byte{abort, record}, 11, 1}, {[][]byte{record, abort}, 10, 0}} {
+		link := mirrortest.NewLink(t, mirrortest.NewEnv(t, host.Options{Node: mirrortest.NewNode(t, 1)}), "m", tailSource{tail: c.tail})
+		next, aborts, err := NewWatcher(link).skipMarkers(t.Context(), 1, &target{end: 12}, 10)
+		if err != nil || next != c.next || aborts != c.aborts {
+			t.Errorf("tail %d: offset %d, %d aborts, %v", i, next, aborts, err)
 		}
 	}
 }

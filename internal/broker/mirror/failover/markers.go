@@ -1,0 +1,43 @@
+package failover
+
+import (
+	"context"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+// markerFetchBytes holds about a thousand markers.
+const markerFetchBytes = 128 << 10
+
+// skipMarkers returns the first offset of the old source's log, from an offset on, that is not a
+// transaction marker, and counts the aborts before it. A source writes markers without any client
+// when the transactions that a crash or a cut left open are completed or time out.
+func (w *Watcher) skipMarkers(ctx context.Context, leader types.BrokerID, t *target, next types.Offset) (_ types.Offset, aborts int64, err error) {
+	for more := true; more && next < t.end; {
+		p, response, err := w.link.Client.FetchAt(ctx, leader, source.FetchPartition{TopicPartition: t.tp, TopicID: t.id.Topic, Offset: next,
+			CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: markerFetchBytes})
+		if err != nil {
+			return next, aborts, err
+		}
+		from := next
+		for it := batch.Iterate(p.Records); more && next < t.end && it.Next(); {
+			marker, err := batch.ParseMarker(it.Raw)
+			if more = err == nil && it.Header.BaseOffset == next; more {
+				if next++; marker.Kind == batch.Abort {
+					aborts++
+				}
+			}
+		}
+		code := p.Code
+		if response.Release(); code != errcode.OffsetOutOfRange && code != errcode.TopicAuthorizationFailed { // what cannot be read counts as records
+			if err := source.Rejection("Fetch", code, nil); err != nil {
+				return next, aborts, err
+			}
+		}
+		more = more && next > from
+	}
+	return next, aborts, nil
+}

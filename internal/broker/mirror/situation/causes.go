@@ -1,0 +1,98 @@
+package situation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/verdict"
+)
+
+// causesMax bounds the causes that partitions contribute.
+const causesMax = 8
+
+// causes lists each problem once. sourceAway leaves out what only follows from not hearing from the source.
+func (f Facts) causes(sourceAway bool) []status.Cause {
+	st := f.Status
+	list := f.partitionCauses(sourceAway)
+	list = append(list, f.noteCauses(sourceAway, len(list) > 0)...)
+	add := func(level verdict.Level, subject, detail string) {
+		if detail != "" {
+			list = append(list, status.Cause{Level: level, Subject: subject, Detail: detail})
+		}
+	}
+	if len(list) == 0 && (!sourceAway || st.State == status.StateStopping) {
+		add(verdict.Fail, "mirror", verdict.Brief(st.Reason))
+	}
+	if st.Switchover != nil {
+		add(verdict.Warn, "switchover", st.Switchover.Message)
+	}
+	if st.Route != nil && st.Route.State == meta.RouteFailed {
+		add(verdict.Fail, "routing", st.Route.Message)
+	}
+	return list
+}
+
+// partitionCauses groups the partitions by their reason codes.
+func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
+	var list []status.Cause
+	index := map[core.Reason]int{}
+	for i := range f.Status.Partitions {
+		p := &f.Status.Partitions[i]
+		text := cmp.Or(p.NotWritable, p.Reason)
+		code, _ := core.ReasonOf(text)
+		if text == "" || sourceAway && code == core.SourceUnreachable || p.SplitBrain != nil && f.SourceFenced {
+			continue
+		}
+		at, seen := index[code]
+		if !seen {
+			at, index[code] = min(len(list), causesMax), min(len(list), causesMax)
+			if len(list) <= causesMax { // the last one also counts the remaining kinds
+				list = append(list, status.Cause{Level: verdict.Warn, Subject: fmt.Sprintf("%s-%d", p.Topic, p.Partition), Detail: verdict.Brief(text), Fix: f.wayOut(p, code)})
+			}
+		}
+		c := &list[at]
+		if c.Partitions++; !p.Kept && code != core.SourceThrottled {
+			c.Level = verdict.Fail
+		}
+	}
+	for i := range list {
+		if c := &list[i]; c.Partitions > 1 {
+			c.Subject = fmt.Sprintf("%d partitions, such as %s", c.Partitions, c.Subject)
+		}
+	}
+	return list
+}
+
+// wayOut fills the names into the advice for a reason.
+func (f Facts) wayOut(p *status.PartitionStatus, code core.Reason) string {
+	if code == core.SourceTopicGone && !p.Kept { // the source has lost its state, which a note explains
+		return ""
+	}
+	return strings.NewReplacer("NAME", f.Status.Mirror, "--topic T", "--topic="+p.Topic, "topic delete T", "topic delete "+p.Topic).Replace(code.WayOut())
+}
+
+// noteCauses turns the readiness items that fail, or that limit the copy or its replication, into causes.
+func (f Facts) noteCauses(sourceAway, partitionsExplain bool) (list []status.Cause) {
+	stopped := f.Status.State == status.StateStopped
+	explained := partitionsExplain || stopped && f.onlyAtSource() > 0
+	for _, n := range f.Status.Readiness {
+		repeats := n.Area == verdict.Data && (n.Fix == f.command("status") || n.Fix == "tidemark cluster status")
+		switch {
+		case n.Level == verdict.Pass, n.Level == verdict.Warn && n.Kind == "" && n.Area != verdict.Replication:
+		case n.Kind == verdict.Lagging, repeats && explained:
+		case sourceAway && (n.Kind == verdict.Unproven || n.Kind == verdict.Hidden), stopped && n.Area == verdict.Permissions:
+		default:
+			if at := slices.IndexFunc(list, func(c status.Cause) bool { return c.Detail == n.Detail }); at >= 0 {
+				list[at].Subject += ", " + string(n.Area)
+			} else {
+				list = append(list, status.Cause{Level: n.Level, Subject: string(n.Area), Detail: n.Detail, Fix: n.Fix})
+			}
+		}
+	}
+	return list
+}

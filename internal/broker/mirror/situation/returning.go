@@ -1,0 +1,113 @@
+package situation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+const (
+	// returnShown is how long a finished return stays in the headline of a healthy mirror.
+	returnShown = types.Millis(60 * 60 * 1000)
+	// firstSyncs is how long after a return the errors of the outage may still be reported.
+	firstSyncs = types.Millis(30_000)
+)
+
+// returning describes a return to Kafka that has not ended.
+func (f Facts) returning() status.Situation {
+	r := f.Return
+	s := status.Situation{State: status.SituationReturning, Level: verdict.Warn, ReturnStartedAt: r.StartedAt, Operations: []string{opAbort},
+		Happening: fmt.Sprintf("Returning to Kafka: %d of %d offsets copied, %d verified", r.Copied, r.Total, r.Verified),
+		Risk: fmt.Sprintf("Retention and compaction have been suspended for %s, so the disks of both clusters fill. Kafka's settings are changed until the return ends.",
+			span(f.Now-r.StartedAt)),
+		Next: "Wait, and keep clients away from Kafka.", Command: f.command("return", "--status")}
+	switch r.Phase {
+	case meta.ReturnDraining:
+		s.Happening, s.Risk = "Returning to Kafka: cutting over", "Writes are paused. If the cutover times out, they resume here."
+	case meta.ReturnRestoring:
+		s.Happening, s.Risk, s.Operations = "Returning to Kafka: restoring its settings", "Writes are paused.", nil
+	case meta.ReturnMirroring:
+		s.Happening, s.Risk, s.Operations = "Kafka is the primary again", "This cluster is not its standby yet.", nil
+		s.Next = "Move the clients to Kafka."
+	case meta.ReturnAborting:
+		s.Happening, s.Operations = "Aborting the return to Kafka", nil
+		s.Next, s.Command = "Wait. If Kafka is lost, force the abort.", f.command("return", "--abort", "--force")
+	default:
+		s.Primary, s.Causes = f.primary(), f.causes(true)
+	}
+	switch {
+	case r.Halted != "":
+		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The return to Kafka has halted in the phase "+r.Phase
+		s.Next, s.Command = "Fix the cause below and resume the return"+when(len(s.Operations) > 0, ", or abort it with --abort")+".", f.command("return")
+		if r.CopyOnly {
+			s.Command += " --copy-only"
+		}
+		s.Operations, s.Suggested = append([]string{opResume}, s.Operations...), opResume
+		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
+	case r.CaughtUp && r.CopyOnly:
+		s.Happening = "Returning to Kafka: the copy has caught up"
+		s.Next, s.Command = "Cut over. Stop the consumers first, or add --move-clients.", f.command("return")
+		s.Operations, s.Suggested = []string{opResume, opAbort}, opResume
+	case r.Waiting != "":
+		s.Next = "The return is waiting for the cause below, and then continues by itself."
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: verdict.Brief(r.Waiting)})
+	}
+	return s
+}
+
+// justReturned reports whether the mirror's first syncs after a return may still be under way.
+func (f Facts) justReturned() bool {
+	return f.Return != nil && f.Return.Phase == meta.ReturnDone && f.Now-f.ReturnedAt < firstSyncs
+}
+
+// afterReturn amends the situation of a mirror whose source responds, if a return has made it the standby.
+func (f Facts) afterReturn(s *status.Situation) {
+	r := f.Return
+	if r == nil || r.Phase != meta.ReturnDone {
+		return
+	}
+	recent := f.Now-f.ReturnedAt < returnShown
+	broken := f.count(func(p *status.PartitionStatus) bool { return p.State == meta.MirrorFailed && !p.Kept }) > 0 ||
+		slices.ContainsFunc(f.Status.Readiness, func(n verdict.Note) bool { return n.Level == verdict.Fail && n.Kind == "" }) // the others concern the copy
+	switch {
+	case s.State == status.SituationHealthy && (recent || len(r.Unrecovered) > 0):
+		s.State, s.Happening = status.SituationStandbyAgain, "Kafka is the primary again, and this cluster is its standby"
+	case recent && !broken:
+		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Warn, "Kafka is the primary again, and this standby is catching up"
+		s.Next, s.Command = "Wait until it is complete.", f.command("wait")
+		for i := range s.Causes {
+			s.Causes[i].Level = verdict.Warn
+		}
+	}
+	if len(r.Unrecovered) == 0 {
+		return
+	}
+	left, command := Recovery(r)
+	if s.State != status.SituationStandbyAgain {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left, Fix: command})
+		return
+	}
+	s.Level, s.Risk, s.Command = verdict.Warn, left, command
+	s.Next = "Replay them to Kafka, or purge their vault entries if applications have written them again."
+}
+
+// Recovery says what a finished return has left to recover, and gives the command for it.
+// Without anything, the command is empty.
+func Recovery(r *status.ReturnStatus) (left, command string) {
+	if len(r.Unrecovered) == 0 {
+		return "No unmirrored tail is left to recover.", ""
+	}
+	var records int64
+	var topics []string
+	for _, t := range r.Unrecovered {
+		records, topics = records+t.Records, append(topics, t.Topic)
+	}
+	return fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), verdict.Names(topics)),
+		fmt.Sprintf("tidemark vault replay --return %s --bootstrap %s", r.Mirror, source.ShellWord(strings.Join(r.Bootstrap, ",")))
+}

@@ -1,0 +1,152 @@
+package situation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+)
+
+const now = 10_000_000
+
+type change func(*Facts)
+
+// describe starts from a healthy mirror of three partitions.
+func describe(changes ...change) *status.Situation {
+	f := Facts{Now: now, Addresses: []status.Address{{Listener: "A", Protocol: "SSL", Bootstrap: "west:9093"}}, Status: &status.Status{Mirror: "dr", State: status.StateRunning}}
+	for i := range int32(3) {
+		f.Status.Partitions = append(f.Status.Partitions, status.PartitionStatus{Topic: "t", Partition: i, State: meta.MirrorMirroring, End: 10, Loss: &status.Loss{Known: true, SeenAt: now - 500, Ms: 500}})
+	}
+	for _, c := range changes {
+		c(&f)
+	}
+	f.Status.Loss = status.SumLoss(f.Status.Partitions)
+	return Describe(f)
+}
+
+func each(edit func(*status.PartitionStatus)) change {
+	return func(f *Facts) {
+		for i := range f.Status.Partitions {
+			edit(&f.Status.Partitions[i])
+		}
+	}
+}
+
+func notes(list ...verdict.Note) change {
+	return func(f *Facts) { f.Status.Readiness = append(f.Status.Readiness, list...) }
+}
+
+func syncsFail(f *Facts) {
+	for _, area := range []verdict.Area{verdict.Topics, verdict.Settings, verdict.Groups} {
+		notes(verdict.Note{Area: area, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "the last sync failed: connection refused"})(f)
+	}
+}
+
+func outage(f *Facts) {
+	f.Status.FailingMs, f.Status.Reason, f.Status.WayOut = 47_100, "connection refused", "start it"
+	each(func(p *status.PartitionStatus) {
+		p.Reason = fmt.Sprint("SOURCE_UNREACHABLE: broker ", p.Partition, ": connection refused")
+	})(f)
+	syncsFail(f)
+}
+
+func failedOver(f *Facts) {
+	f.Status.State = status.StateStopped
+	each(func(p *status.PartitionStatus) { p.Promotion = &status.Promotion{LastMirroredOffset: 8} })(f)
+	f.Nodes = []status.Activity{{SourceError: "connection refused", Producers: []string{"a", "b"}}, {Producers: []string{"a"}, Consumers: []string{"c"}}}
+	syncsFail(f)
+}
+
+func back(kind string, old status.OldSource) change {
+	return func(f *Facts) {
+		failedOver(f)
+		f.Nodes[1].Source = kind
+		each(func(p *status.PartitionStatus) { p.OldSource = &old })(f)
+	}
+}
+
+func returning(r status.ReturnStatus) change {
+	r.Mirror, r.Bootstrap, r.StartedAt = "dr", []string{"kafka:9092"}, now-60_000
+	return func(f *Facts) { f.Return, f.ReturnedAt = &r, now-1000 }
+}
+
+func splitBrain(f *Facts) {
+	f.Status.Partitions[0].SplitBrain, f.Status.Partitions[0].Reason = &status.SplitBrainAlarm{}, "SPLIT_BRAIN: offsets 8 to 9"
+}
+
+func behind(f *Facts) {
+	each(func(p *status.PartitionStatus) { p.Loss.Records, p.Loss.Ms = 100, 95_000 })(f)
+	notes(verdict.Note{Area: verdict.Data, Level: verdict.Fail, Kind: verdict.Lagging, Detail: "behind"})(f)
+}
+
+func TestSituations(t *testing.T) {
+	tail, done := back(status.SourceKafka, status.OldSource{Unmirrored: 26}), status.ReturnStatus{Phase: meta.ReturnDone}
+	rebuilt := status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: []status.SavedTail{{Topic: "t", Records: 82}}}
+	for _, c := range []struct {
+		changes                   []change
+		state, happening, command string
+		level                     verdict.Level
+		operations                string
+		causes                    int
+	}{
+		{nil, "healthy", "mirroring 3 partitions", "", verdict.Pass, "drill verify failover switchover", 0},
+		{[]change{behind}, "lagging", "95 s behind", "status dr --watch", verdict.Fail, "drill verify failover switchover", 0},
+		{[]change{syncsFail}, "not-ready", "1 problem", "", verdict.Fail, "drill verify failover switchover", 1},
+		{[]change{func(f *Facts) { f.Status.State = status.StatePaused }, syncsFail}, "paused", "paused", "resume dr", verdict.Warn, "drill failover", 0},
+		{[]change{outage}, "source-down", "unavailable for 47 s", "failover dr", verdict.Fail, "failover drill", 1},
+		{[]change{outage, func(f *Facts) { f.Status.TransactionalGroups = []status.TransactionalGroup{{Group: "eos"}} }}, "source-down", "", "failover dr --consistent", verdict.Fail, "failover drill", 1},
+		{[]change{failedOver}, "failed-over", "3 partitions are writable", "clients dr", verdict.Warn, "return", 0},
+		{[]change{failedOver, func(f *Facts) { f.Status.Partitions[1].NotWritable = "DISK_FULL: a" }}, "failing-over", "Only 2 of 3", "failover dr", verdict.Fail, "failover", 1},
+		{[]change{tail}, "source-back", "up to 78 records exist only at Kafka", "return dr --dry-run", verdict.Warn, "return rollback fence", 0},
+		{[]change{back(status.SourceTidemark, status.OldSource{})}, "source-back", "the old source is available", "--source west:9093 --no-start && tidemark mirror failback dr-back", verdict.Warn, "rollback", 0},
+		{[]change{back(status.SourceTidemark, status.OldSource{Mirror: true})}, "failed-over", "the old source mirrors it", "", verdict.Pass, "", 0},
+		{[]change{tail, splitBrain}, "split-brain", "writes to 1 partition", "fence dr", verdict.Fail, "return rollback fence", 1},
+		{[]change{tail, splitBrain, func(f *Facts) { f.SourceFenced = true }}, "source-back", "78 records", "return dr --dry-run", verdict.Warn, "return rollback", 0},
+		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnCopying, Copied: 2, Total: 6})}, "returning", "2 of 6 offsets", "--status", verdict.Warn, "abort-return", 0},
+		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnVerifying, CopyOnly: true, CaughtUp: true})}, "returning", "caught up", "return dr", verdict.Warn, "resume-return abort-return", 0},
+		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnVerifying, CopyOnly: true, Halted: "RETURN_INTERFERENCE: x"})}, "halted", "halted", "return dr --copy-only", verdict.Fail, "resume-return abort-return", 1},
+		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnRestoring, Halted: "x"})}, "halted", "restoring", "return dr", verdict.Fail, "resume-return", 1},
+		{[]change{returning(done)}, "standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 0},
+		{[]change{returning(done), behind}, "standby-again", "catching up", "wait dr", verdict.Warn, "drill verify failover switchover", 0},
+		{[]change{returning(done), func(f *Facts) { f.ReturnedAt -= returnShown }}, "healthy", "", "", verdict.Pass, "drill verify failover switchover", 0},
+		{[]change{returning(done), outage}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 1},
+		{[]change{returning(rebuilt)}, "standby-again", "is its standby", "vault replay --return dr --bootstrap kafka:9092", verdict.Warn, "drill verify failover switchover", 0},
+	} {
+		s := describe(c.changes...)
+		if s.State != c.state || s.Level != c.level || !strings.Contains(s.Happening, c.happening) || !strings.HasSuffix(s.Command, c.command) || (s.Command == "") != (c.command == "") ||
+			strings.Join(s.Operations, " ") != c.operations || len(s.Causes) != c.causes {
+			t.Errorf("want %s with %q:\n%+v", c.state, c.happening, s)
+		}
+		if s.Happening == "" || s.Risk == "" || s.Next == "" || s.Suggested != "" && !slices.Contains(s.Operations, s.Suggested) {
+			t.Errorf("%s is incomplete: %+v", c.state, s)
+		}
+	}
+}
+
+func TestClientsAreCountedOnce(t *testing.T) {
+	if p := describe(failedOver).Primary; p.Producers != 2 || p.Consumers != 1 || p.Written != 6 || len(p.Addresses) != 1 {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestEachCauseIsStatedOnce(t *testing.T) {
+	s := describe(each(func(p *status.PartitionStatus) {
+		p.Reason = cmp.Or(when(p.Partition == 0, "TOPIC_ID_MISMATCH: recreated"), fmt.Sprint("SOURCE_GAP: ", p.Partition))
+	}), notes(verdict.Note{Area: verdict.Data, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "t-0: FAILED", Fix: "tidemark mirror status dr"}),
+		func(f *Facts) {
+			f.Status.Switchover = &status.SwitchoverStatus{State: meta.SwitchOver, Message: "switchover 3 was canceled"}
+		})
+	var got []string
+	for _, c := range s.Causes {
+		got = append(got, c.Subject+"|"+c.Detail)
+	}
+	want := []string{"t-0|TOPIC_ID_MISMATCH: recreated", "2 partitions, such as t-1|SOURCE_GAP: 1", "switchover|switchover 3 was canceled"}
+	if !slices.Equal(got, want) || !strings.Contains(s.Causes[1].Fix, "`mirror accept-gap dr --topic=t`") {
+		t.Errorf("%+v", s.Causes)
+	}
+}

@@ -1,0 +1,103 @@
+package status
+
+import (
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// The states of a Situation.
+const (
+	SituationNotStarted    = "not-started"
+	SituationConnecting    = "connecting"
+	SituationPaused        = "paused"
+	SituationHealthy       = "healthy"
+	SituationLagging       = "lagging"
+	SituationNotReady      = "not-ready"
+	SituationSourceDown    = "source-down"
+	SituationSwitchingOver = "switching-over"
+	SituationFailingOver   = "failing-over"
+	SituationFailedOver    = "failed-over"
+	SituationSourceBack    = "source-back"
+	SituationSplitBrain    = "split-brain"
+	SituationFenced        = "fenced"
+	SituationReturning     = "returning"
+	SituationHalted        = "halted"
+	SituationStandbyAgain  = "standby-again"
+)
+
+// Situation says what is happening to a mirror, what is at risk and what to do next.
+type Situation struct {
+	State string `json:"state"`
+	// Level is pass if there is nothing to do, warn if something should be done, and fail if it is urgent.
+	Level     verdict.Level `json:"level"`
+	Happening string        `json:"happening"`
+	Risk      string        `json:"risk"`
+	Next      string        `json:"next"`
+	// Command carries out the next step, if one command does.
+	Command string `json:"command,omitempty"`
+	// Operations are those that apply now, and Suggested the one that is the next step.
+	Operations []string `json:"operations"`
+	Suggested  string   `json:"suggested,omitempty"`
+	// Causes lists each problem once, worst first.
+	Causes []Cause `json:"causes,omitempty"`
+	// Primary is present while the mirror's topics are writable here.
+	Primary *Primary `json:"primary,omitempty"`
+	// OnlyAtSource bounds the records that the old source has and this cluster does not.
+	OnlyAtSource int64 `json:"onlyAtSource,omitempty"`
+	// ReturnStartedAt is present while a return is in progress.
+	ReturnStartedAt types.Millis `json:"returnStartedAt,omitempty"`
+}
+
+// Cause is one problem, however many partitions or readiness items have it.
+type Cause struct {
+	Level verdict.Level `json:"level"`
+	// Subject names what is affected, such as "20 partitions" or "users".
+	Subject string `json:"subject"`
+	// Partitions counts those affected; Detail is then that of the first.
+	Partitions int    `json:"partitions,omitempty"`
+	Detail     string `json:"detail"`
+	Fix        string `json:"fix,omitempty"`
+}
+
+// Primary says how clients use this cluster after a failover.
+type Primary struct {
+	Addresses []Address `json:"addresses"`
+	// Producers and Consumers count the connected clients that have used the mirror's topics in the last minute.
+	Producers int `json:"producers"`
+	Consumers int `json:"consumers"`
+	// Written counts the offsets appended since the failover.
+	Written int64 `json:"written"`
+}
+
+// Address is the bootstrap.servers of one listener.
+type Address struct {
+	Listener  string `json:"listener"`
+	Protocol  string `json:"protocol"`
+	Bootstrap string `json:"bootstrap"`
+}
+
+// OldSource is a promoted partition at its former source, as last seen.
+type OldSource struct {
+	End    types.Offset `json:"end"`
+	SeenAt types.Millis `json:"seenAt"`
+	// Unmirrored bounds the records that only the source has. Some transaction markers count too.
+	Unmirrored int64 `json:"unmirrored"`
+	// Mirror is set if the partition is a mirror there now.
+	Mirror bool `json:"mirror,omitempty"`
+}
+
+// Activity is what one node sees of a mirror that has failed over.
+type Activity struct {
+	// Source is "kafka" or "tidemark" if the last check of the old source succeeded. SourceError is why it failed.
+	Source      string `json:"source,omitempty"`
+	SourceError string `json:"sourceError,omitempty"`
+	// Producers and Consumers identify the active clients.
+	Producers []string `json:"producers,omitempty"`
+	Consumers []string `json:"consumers,omitempty"`
+}
+
+// The kinds of source.
+const (
+	SourceKafka    = "kafka"
+	SourceTidemark = "tidemark"
+)

@@ -1,0 +1,35 @@
+// What is happening, what is at risk and what to do next, as the node has worked it out.
+import { count, visible } from '../format.js';
+import { badge, el, facts, linkButton } from './widgets.js';
+/** @import { Cause, Primary, Situation } from 'api' */
+
+/** The buttons of the operations that a situation offers. @type {Record<string, string>} */
+const labels = {
+  drill: 'Run a drill', failover: 'Fail over…', switchover: 'Switch over…', failback: 'Fail back…', rollback: 'Undo the failover…',
+  return: 'Return to Kafka…', 'resume-return': 'Resume…', 'abort-return': 'Abort…', fence: 'Fence Kafka…',
+};
+
+/** @param {string} op @param {Situation} situation */
+function operationButton(op, { state, suggested }) {
+  const label = op === 'resume-return' && state !== 'halted' ? 'Cut over…' : labels[op];
+  return label && el(op === suggested ? 'span.suggested' : 'span', linkButton(label, 'operations', { op }));
+}
+
+/** @param {Situation} situation @param {boolean} mayOperate */
+export const situationBanner = (situation, mayOperate) => el(`section.hero.${situation.level}`,
+  el('p.headline', visible(situation.happening)),
+  el('dl.advice',
+    el('dt', 'At risk'), el('dd', visible(situation.risk)),
+    el('dt', 'Next'), el('dd', visible(situation.next), situation.command && el('code.command', visible(situation.command)))),
+  mayOperate && situation.operations.length > 0 && el('.row', situation.operations.map((op) => operationButton(op, situation))));
+
+/** @param {Cause[]} causes */
+export const causeList = (causes) => el('ul.checks', causes.map((c) =>
+  el('li', badge(c.level, c.level), el('strong', visible(c.subject)), el('', visible(c.detail), c.fix && el('code.command', visible(c.fix))))));
+
+/** @param {Primary} primary */
+export const primaryFacts = ({ addresses, producers, consumers, written }) => facts({
+  ...Object.fromEntries(addresses.map((a) => [`bootstrap.servers of listener ${a.listener} (${a.protocol})`, el('code.command', a.bootstrap)])),
+  'Connected and active': `${count(producers, 'producer')}, ${count(consumers, 'consumer')}`,
+  'Written since the failover': count(written, 'offset'),
+});
