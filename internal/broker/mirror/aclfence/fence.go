@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
@@ -81,7 +82,17 @@ func applyAs(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props m
 		return err
 	}
 	defer reader.Close()
-	return Apply(ctx, admin, reader, f)
+	// The fence may stand for long. Lifting it must not delete a grant that the user has added since.
+	return apply(ctx, admin, reader, f, func() error {
+		return env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+			if now.SourceFence != nil && now.SourceFence.ID == f.ID {
+				next := *now.SourceFence
+				next.Open = slices.DeleteFunc(slices.Clone(next.Open), func(topic string) bool { return slices.Contains(f.Open, topic) })
+				now.SourceFence = &next
+			}
+			return nil
+		})
+	})
 }
 
 // Keep makes a fence permanent, in the record that decides the promotion.

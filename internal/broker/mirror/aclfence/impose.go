@@ -32,7 +32,11 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 		if now.StartID != rec.StartID || now.Return.Active() || (now.SourceFence == nil) != (rec.SourceFence == nil) || now.SourceFence != nil && now.SourceFence.ID != f.ID {
 			return fmt.Errorf("mirror %s has changed meanwhile: %w; repeat the command", rec.Name, status.ErrState)
 		}
-		now.SourceFence = f
+		whole := *f
+		if old := now.SourceFence; old != nil {
+			whole.Open = union(old.Open, f.Open)
+		}
+		now.SourceFence = &whole
 		return nil
 	})
 	if err != nil {
@@ -47,7 +51,12 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 	return []string{"The source rejects writes to " + verdict.Names(topics) + ", except those of super users."}, nil
 }
 
-// planKept plans a permanent fence, which includes the one in place.
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+// planKept plans a permanent fence with the denials of the one in place. It grants access only
+// to topics that have no ACL now.
 func planKept(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string, topics []string) (*meta.SourceFence, error) {
 	old, unfenced := rec.SourceFence, *rec
 	if old != nil && !old.Kept {
@@ -59,8 +68,7 @@ func planKept(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props 
 		return nil, err
 	}
 	if f.Kept, f.ClientConfig = true, nil; old != nil {
-		union := func(a, b []string) []string { return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b)))) }
-		f.ID, f.Denied, f.Open = old.ID, union(old.Denied, f.Denied), union(old.Open, f.Open)
+		f.ID, f.Denied = old.ID, union(old.Denied, f.Denied)
 	}
 	return f, nil
 }
