@@ -26,11 +26,10 @@ func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition
 		s.findStranded(ctx)
 		err := s.groups.SyncFinal(ctx, len(s.stranded) == 0)
 		if err == nil {
-			if err := s.stillDrained(ctx, drained); err != nil {
-				return err
-			}
-			if err = s.stillStranded(ctx, drained); err == nil {
-				return nil
+			// In this order: a producer that has begun another transaction has also written markers.
+			err = s.stillStranded(ctx, drained)
+			if grown := s.stillDrained(ctx, drained); grown != nil || err == nil {
+				return grown
 			}
 		}
 		if errors.Is(err, source.ErrAuth) || clock.Now(ctx).After(until) || !host.Sleep(ctx, finalSyncRetry) {
