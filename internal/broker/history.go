@@ -28,8 +28,10 @@ func (b *Broker) openHistory(context.Context) (err error) {
 	o.Window = func(rec *meta.MirrorRecord) config.HistoryWindow {
 		return mirrorconfig.HistoryWindow(b.cfg.Mirror, rec)
 	}
-	b.history, err = history.Open(o)
-	return err
+	if b.history, err = history.Open(o); err != nil {
+		b.logger.Error("cannot read the history; this node records none until it is restarted", "err", err)
+	}
+	return nil
 }
 
 // startHistory records until the background tasks stop.

@@ -39,6 +39,8 @@ type archive struct {
 	removals map[meta.PartitionID][]*removal // oldest first
 	bytes    map[string]int64                // by log directory
 	unsynced []*removal
+	// leftovers are the directories that could not be deleted.
+	leftovers []string
 }
 
 func segmentsDir(logDir string) string { return filepath.Join(logDir, DirName, "segments") }
@@ -152,7 +154,7 @@ func (a *archive) syncRemoval(r *removal) error {
 }
 
 // remove deletes a removal. It renames the directory first, so that nothing links a part of it.
-func (a *archive) remove(r *removal) error {
+func (a *archive) remove(r *removal) {
 	a.mu.Lock()
 	isIt := func(other *removal) bool { return other == r }
 	a.unsynced = slices.DeleteFunc(a.unsynced, isIt)
@@ -165,11 +167,27 @@ func (a *archive) remove(r *removal) error {
 	if a.fs.Rename(dir, dir+".deleted") == nil {
 		dir += ".deleted"
 	}
+	a.delete(dir)
+}
+
+func (a *archive) delete(dir string) bool {
 	err := a.fs.RemoveAll(dir)
 	if err != nil {
-		a.logger.Error("cannot delete segments of the history", "dir", dir, "err", err)
+		a.logger.Error("cannot delete segments of the history; retrying", "dir", dir, "err", err)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.leftovers = append(a.leftovers, dir)
 	}
-	return err
+	return err == nil
+}
+
+// deleteLeftovers repeats the deletions that have failed, and reports whether none is left.
+func (a *archive) deleteLeftovers() bool {
+	a.mu.Lock()
+	dirs := a.leftovers
+	a.leftovers = nil
+	a.mu.Unlock()
+	return len(slices.DeleteFunc(dirs, a.delete)) == 0
 }
 
 func (a *archive) of(id meta.PartitionID) []*removal {

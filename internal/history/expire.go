@@ -1,7 +1,6 @@
 package history
 
 import (
-	"fmt"
 	"math"
 	"path/filepath"
 	"slices"
@@ -42,6 +41,11 @@ func (s *Store) expire(image *meta.Image, now types.Millis) {
 	for len(s.journal.files) > 1 && now-s.journal.files[1].start > longest {
 		s.dropJournalFile()
 	}
+	if s.archive.deleteLeftovers(); longest == 0 {
+		if err := s.journal.clear(); err != nil {
+			s.o.Logger.Error("cannot delete a file of the history", "err", err)
+		}
+	}
 }
 
 // expireReplicas looks only at replicas that have left this node or have been failed over.
@@ -74,66 +78,13 @@ func (s *Store) giveUp(removal *removal, limit string) {
 		r.info.Truncations = slices.DeleteFunc(r.info.Truncations, func(t truncation) bool { return t.At < since })
 		s.saveInfo(r)
 	}
-	_ = s.archive.remove(removal) // it logs the error
+	s.archive.remove(removal)
 }
 
 func (s *Store) dropJournalFile() {
 	if err := s.journal.dropOldest(); err != nil {
 		s.o.Logger.Error("cannot delete a file of the history", "err", err)
 	}
-}
-
-// applyPurges erases the history that the mirrors' records say must go.
-func (s *Store) applyPurges(image *meta.Image, now types.Millis) {
-	wanted := map[string]bool{}
-	for e := range image.Mirrors() {
-		for topic, at := range e.Record.Purges {
-			key, value := purgeKeys+e.ID+sep+topic, fmt.Sprint(at)
-			if wanted[key] = true; s.journal.state[key] != value && s.purge(e.ID, topic, now) {
-				s.journal.set(key, value)
-				s.mustSync = true
-			}
-		}
-	}
-	for key := range withPrefix(s.journal.state, purgeKeys) {
-		if !wanted[purgeKeys+key] {
-			s.journal.set(purgeKeys+key, "")
-		}
-	}
-}
-
-func (s *Store) purge(mirror, topic string, now types.Millis) (done bool) {
-	done = true
-	for _, r := range s.allReplicas() {
-		if r.info.Mirror != mirror || r.info.Topic != topic {
-			continue
-		}
-		r.mu.Lock()
-		r.erased = r.seen.Start
-		r.mu.Unlock()
-		for _, removal := range s.archive.of(r.id) {
-			done = s.archive.remove(removal) == nil && done
-		}
-		r.info.Since, r.info.Limit, r.info.Truncations = now, LimitPurge, nil
-		if s.saveInfo(r); r.info.Gone > 0 {
-			s.forget(r)
-		}
-	}
-	for key, n := range s.notices {
-		if n.Mirror == mirror && n.Topic == topic {
-			s.dropNotice(key)
-		}
-	}
-	return done
-}
-
-// Purged applies the purges in the node's metadata, and reports whether one has taken effect here.
-func (s *Store) Purged(mirror, topic string, at types.Millis) bool {
-	s.Record()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	applied, _ := strconv.ParseInt(s.journal.state[purgeKeys+mirror+sep+topic], 10, 64)
-	return types.Millis(applied) >= at && s.failingSince == 0
 }
 
 // makeRoom gives up history, oldest first, in each directory that is over a limit. History that

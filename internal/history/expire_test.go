@@ -96,7 +96,7 @@ func TestPurgeErasesOnceAndKeepsRecording(t *testing.T) {
 	before, atOther := fillAndEmpty(l), fillAndEmpty(other)
 	e, _ := n.image.Mirror("m")
 	rec := *e.Record
-	rec.Purges = map[string]types.Millis{"orders": n.clock}
+	rec.Purges = map[string]meta.Purge{"orders": {At: n.clock}}
 	n.put(n.image.Keys().Mirror("m"), meta.MirrorRecord.Encode(rec))
 	if !n.Purged("m", "orders", n.clock) || len(n.archive.of(l.id)) > 0 {
 		t.Fatal("the purge left segments")
@@ -108,4 +108,48 @@ func TestPurgeErasesOnceAndKeepsRecording(t *testing.T) {
 	wantRestorable(t, l, before, false)
 	wantRestorable(t, l, after, true)
 	wantRestorable(t, other, atOther, true)
+}
+
+func TestAReplicaBehindAPurgeKeepsNoHistoryUntilItHasCaughtUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		point   meta.PurgePoint
+		catchUp func(*testLog)
+	}{
+		"deletion":   {meta.PurgePoint{Start: 200}, func(l *testLog) { l.deleteBefore(200) }},
+		"compaction": {meta.PurgePoint{Cleaned: 150}, (*testLog).compact},
+	} {
+		n := newNode(t)
+		l := n.newLog("orders", nil)
+		l.write(make([]int, 200)...)
+		n.tick()
+		e, _ := n.image.Mirror("m")
+		rec := *e.Record
+		rec.Purges = map[string]meta.Purge{"orders": {At: n.clock, Points: []meta.PurgePoint{c.point}}}
+		n.put(n.image.Keys().Mirror("m"), rec.Encode())
+		behind := n.tick()
+		wantRestorable(t, l, behind, false)
+		n.open()
+		l.attach()
+		c.catchUp(l)
+		caughtUp := n.tick()
+		if size := n.archive.size("/d"); size > 0 {
+			t.Errorf("%s: %d erased bytes are kept", name, size)
+		}
+		wantRestorable(t, l, behind, false)
+		wantRestorable(t, l, caughtUp, true)
+	}
+}
+
+func TestDeletingTheMirrorLeavesNoFile(t *testing.T) {
+	n := newNode(t)
+	l := n.newLog("orders", nil)
+	n.tick()
+	fillAndEmpty(l)
+	n.revision++
+	n.image, _ = n.image.Apply(meta.Events{Revision: n.revision, Events: []meta.Event{{Kind: meta.EventDelete, KV: meta.KV{Key: n.image.Keys().Mirror("m"), ModRevision: n.revision}}}})
+	n.tick()
+	n.tick()
+	if left := append(must(n.disk.List(n.journal.dir)), must(n.disk.List(segmentsDir("/d")))...); len(left) > 0 {
+		t.Errorf("left: %v", left)
+	}
 }

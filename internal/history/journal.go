@@ -166,7 +166,18 @@ func (j *journal) close() error {
 	return err
 }
 
-// dropOldest removes the oldest file, which must not be the only one.
+// clear removes all keys and files.
+func (j *journal) clear() error {
+	err := j.close()
+	for len(j.files) > 0 {
+		err = errors.Join(err, j.dropOldest())
+	}
+	clear(j.state)
+	clear(j.changed)
+	return err
+}
+
+// dropOldest removes the oldest file, which must not be open.
 func (j *journal) dropOldest() error {
 	name := fileName(j.dir, j.files[0].start)
 	j.files = j.files[1:]

@@ -3,7 +3,9 @@ package history
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 
 	"tidemark/internal/config"
@@ -65,20 +67,14 @@ func (s *Store) notice(n Notice, part string, size int64, now types.Millis) {
 	if n.Before == 0 {
 		n.Before = types.Millis(s.recorded.Load())
 	}
-	key, oldest, subject := "", "", n.Subject()
-	for k, other := range s.notices {
-		if now-other.Last <= JoinWithin && other.Subject() == subject {
-			key = k
-		}
-		if oldest == "" || other.At < s.notices[oldest].At {
-			oldest = k
-		}
-	}
-	if key == "" {
+	subject := n.Subject()
+	key := s.newest[subject]
+	if last := s.notices[key]; last == nil || now-last.Last > JoinWithin {
 		if len(s.notices) >= maxNotices {
-			s.dropNotice(oldest)
+			s.dropNotice(slices.Min(slices.Collect(maps.Keys(s.notices)))) // keys start with the time
 		}
 		key, n.At, n.Sizes = fmt.Sprint(now, sep, subject), now, map[string]int64{}
+		s.newest[subject] = key
 		stored := n
 		stored.Follower = true
 		s.notices[key] = &stored
@@ -106,6 +102,9 @@ func (s *Store) saveNotices() {
 }
 
 func (s *Store) dropNotice(key string) {
+	if subject := s.notices[key].Subject(); s.newest[subject] == key {
+		delete(s.newest, subject)
+	}
 	delete(s.notices, key)
 	s.journal.set(noticeKeys+key, "")
 }
@@ -175,7 +174,7 @@ func policyOf(t config.Topic) string {
 func (s *Store) assessDeletions(id meta.PartitionID, open Log, deletions []deletion, now types.Millis) {
 	t := s.topics[id.Topic]
 	for _, d := range deletions {
-		if t != nil && !isRoutine(t.Name, t.settings, d, now) {
+		if t != nil && !isRoutine(t.Name, t.settings, d, now) && !isRoutine(t.Name, t.local, d, now) {
 			s.notice(Notice{
 				Mirror: t.Mirror, Kind: RecordsDeleted, Topic: t.Name, Before: d.before, Follower: !open.Leads,
 				Detail: "the log start moved further than retention explains",
@@ -194,15 +193,15 @@ func isRoutine(topic string, c config.Topic, d deletion, now types.Millis) bool 
 
 // assessOffsets looks for a reset, which Kafka allows only in a group without members. A move
 // forward counts if it lacks the leader epoch that the group's consumers had committed.
-func (s *Store) assessOffsets(id groupID, g *seenGroup, next map[types.TopicPartition]Offset, idle bool, now types.Millis) {
-	stayedIdle := g.idle && idle && now-g.at <= pollsWithin
-	for tp, is := range next {
+func (s *Store) assessOffsets(id groupID, g *seenGroup, next seenGroup, now types.Millis) {
+	stayedIdle := g.idle && !next.everActive && next.at-g.at <= pollsWithin+s.Interval()
+	for tp, is := range next.offsets {
 		was, known := g.offsets[tp]
-		back := is.Offset < was.Offset && (g.idle || idle)
+		back := is.Offset < was.Offset && (g.idle || next.everIdle)
 		forward := is.Offset > was.Offset && stayedIdle && was.HasEpoch && !is.HasEpoch
 		if known && (back || forward) {
 			s.notice(Notice{
-				Mirror: id.mirror, Kind: OffsetsReset, Group: id.name, Follower: !s.isController(),
+				Mirror: id.mirror, Kind: OffsetsReset, Group: id.name, Before: s.staleSince(id.mirror, Groups), Follower: !s.isController(),
 				Detail: fmt.Sprintf("the offset of %s moved from %d to %d", tp, was.Offset, is.Offset),
 			}, tp.String(), int64(max(is.Offset-was.Offset, was.Offset-is.Offset)), now)
 		}

@@ -21,11 +21,12 @@ func TestNotices(t *testing.T) {
 		return func(l *testLog) {
 			for _, o := range offsets {
 				l.n.SeeGroup("m", "g", idle, maps.All(map[types.TopicPartition]Offset{{Topic: "orders"}: o}))
+				l.n.Record()
 			}
 		}
 	}
 	acls := func(then, now []acl.Binding) func(*testLog) {
-		return func(l *testLog) { l.n.SeeACLs("m", then); l.n.SeeACLs("m", now) }
+		return func(l *testLog) { l.n.SeeACLs("m", then); l.n.Record(); l.n.SeeACLs("m", now) }
 	}
 	read := acl.Binding{Resource: acl.Topic, Pattern: acl.Literal, Name: "orders", Principal: "User:a", Host: "*", Operation: acl.Read, Permission: acl.Allow}
 	short := configs{"retention.ms": "3600000"}
@@ -58,13 +59,15 @@ func TestNotices(t *testing.T) {
 		}
 		l := n.newLog(c.topic, c.configs)
 		l.write(make([]int, 20)...)
+		n.SeeGroupList("m", nil)
+		n.SeeACLs("m", nil)
 		before := n.tick()
 		c.do(l)
 		n.tick()
 		n.open()
 		var got, want []string
 		for _, notice := range n.Report("m").Notices {
-			if got = append(got, notice.Kind); notice.Before != before {
+			if got = append(got, notice.Kind); notice.Before < before || notice.Before >= notice.At {
 				t.Errorf("%s: the time to restore is %d, not %d", name, notice.Before, before)
 			}
 		}

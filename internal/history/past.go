@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"tidemark/internal/core/acl"
@@ -46,6 +47,13 @@ func (s *Store) At(mirror string, at types.Millis) (*Past, error) {
 		return nil, ErrNoHistory
 	}
 	return &Past{Changed: changed, store: s, mirror: mirror, at: at, state: state}, nil
+}
+
+// Stale returns when a subject had last been read from the source, if that was long before. 0 means never.
+func (p *Past) Stale(subject Subject) (since types.Millis, stale bool) {
+	value, stale := p.state[poll{p.mirror, subject}.staleKey()]
+	at, _ := strconv.ParseInt(value, 10, 64)
+	return types.Millis(at), stale
 }
 
 // Topics returns the mirrored topics, by name.
@@ -112,7 +120,7 @@ func (p *Past) replica(id meta.PartitionID) (*pastReplica, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.replica(id)
-	if r.info.Since == 0 || p.at < r.info.Since {
+	if r.info.Since == 0 || p.at < r.info.Since || r.info.Purging {
 		return nil, ErrNoHistory
 	}
 	past := &pastReplica{mark: m, epochs: then.Epochs, truncated: 1<<63 - 1, archive: s.archive, id: id}
@@ -149,7 +157,7 @@ func (r *pastReplica) cover(versions []log.Version, start, end types.Offset) (pa
 		switch {
 		case !found && r.open.Log != nil && reached == r.open.View().LogEnd:
 			return parts, reached, nil // truncated, and not written again yet
-		case !found || len(parts) > 0 && s.Base != reached || s.Base < v.Cleaned && v.Cleaned > r.Cleaned:
+		case !found || len(parts) > 0 && s.Base != reached || s.Base < max(v.Cleaned, r.Cleaned) && v.Cleaned != r.Cleaned:
 			return nil, 0, fmt.Errorf("the segment with offset %d is no longer in the history", reached)
 		}
 		parts, reached = append(parts, log.PastSegment{Dir: v.Dir, SegmentFile: s}), s.End
@@ -170,12 +178,12 @@ func oldestWith(versions []log.Version, o types.Offset) (log.Version, log.Segmen
 	return log.Version{}, log.SegmentFile{}, false
 }
 
-// Extent returns what this node can restore of a partition. High is set also with an error.
+// Extent returns what this node can restore of a partition. Start and High are set also with an error.
 func (p *Past) Extent(id meta.PartitionID) (Extent, error) {
 	r, err := p.replica(id)
 	if err != nil {
 		m, _ := decodeMark(p.state[markKeys+partitionKey(id)])
-		return Extent{High: m.High}, err
+		return Extent{Start: m.Start, High: m.High}, err
 	}
 	e := Extent{Start: r.Start, High: r.High, LastEpoch: types.NoLeaderEpoch, Unchecked: r.Unchecked}
 	if n := len(r.epochs); n > 0 {

@@ -82,7 +82,7 @@ func TestALostRemovalNeverYieldsOtherRecords(t *testing.T) {
 		n.tick()
 		states := play(n, l, rnd)
 		if removals := n.archive.all(); len(removals) > 0 {
-			_ = n.archive.remove(removals[rnd.IntN(len(removals))])
+			n.archive.remove(removals[rnd.IntN(len(removals))])
 		}
 		for _, s := range states {
 			got, e, err := l.restore(s.at)
@@ -123,5 +123,20 @@ func TestAnIdleLogWritesNothing(t *testing.T) {
 	}
 	if size == 0 || n.journal.size() != size {
 		t.Errorf("the journal grew from %d to %d bytes", size, n.journal.size())
+	}
+}
+
+func TestTheJournalSaysWhenPollsHadFailed(t *testing.T) {
+	n := newNode(t)
+	never := n.tick()
+	n.SeeGroupList("m", nil)
+	polled := n.tick()
+	n.clock += hour
+	cutOff := n.tick()
+	n.SeeGroupList("m", nil)
+	for at, want := range map[types.Millis]types.Millis{never: 0, polled: -1, cutOff: polled + n.Interval(), n.tick(): -1} {
+		if since, stale := must(n.At("m", at)).Stale(Groups); stale != (want >= 0) || stale && since != want {
+			t.Errorf("at %d: stale %v since %d, want %d", at, stale, since, want)
+		}
 	}
 }

@@ -35,7 +35,9 @@ func (s *Store) recordReplicas(now types.Millis) {
 		case !s.wants(o.open, now):
 			s.forget(r)
 		default:
-			s.recordLog(r, o, now)
+			if s.recordLog(r, o, now); r.info.Purging {
+				s.erase(r, now)
+			}
 			s.assessDeletions(r.id, o.open, o.deletions, now)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -54,6 +55,9 @@ type replicaInfo struct {
 	Gone        types.Millis  `json:"gone,omitempty"`
 	Epochs      []epoch.Entry `json:"epochs,omitempty"`
 	Truncations []truncation  `json:"truncations,omitempty"`
+	// Purged is the last purge's point. Purging is set until the log has reached it.
+	Purged  meta.PurgePoint `json:"purged,omitzero"`
+	Purging bool            `json:"purging,omitempty"`
 }
 
 // truncation says that the records from Offset on were replaced at some time.
@@ -135,6 +139,7 @@ func (s *Store) loadReplicas() {
 			r.recorded, _ = decodeMark(s.journal.state[markKeys+key])
 			r.removal = max(r.removal, r.recorded.Removal)
 			_ = json.Unmarshal([]byte(value), &r.info) // the frame's checksum has covered it
+			r.erased = r.info.Purged.Start
 		}
 	}
 }
@@ -229,11 +234,19 @@ func (s *Store) wants(l Log, now types.Millis) bool {
 	return window > 0
 }
 
+// mirroredEnd is the offset from which a partition has been written here.
+func mirroredEnd(rec *meta.PartitionRecord) types.Offset {
+	if rec == nil || rec.IsMirror() || len(rec.Promotions) == 0 {
+		return math.MaxInt64
+	}
+	return rec.Promotions[len(rec.Promotions)-1].LogEnd
+}
+
 // Removing implements log.Archiver.
 func (r *Replica) Removing(v log.Version) {
 	now := r.store.o.Now()
 	r.mu.Lock()
-	v.Segments = slices.DeleteFunc(v.Segments, func(s log.SegmentFile) bool { return s.End <= r.erased })
+	v.Segments = slices.DeleteFunc(v.Segments, func(s log.SegmentFile) bool { return s.End <= r.erased || s.Base >= mirroredEnd(r.open.Record) })
 	if r.open.Log == nil || !r.store.wants(r.open, now) || len(v.Segments) == 0 {
 		r.mu.Unlock()
 		return

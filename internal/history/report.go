@@ -3,6 +3,7 @@ package history
 import (
 	"maps"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/telemetry"
 )
@@ -23,6 +24,8 @@ type Reach struct {
 	From  types.Millis `json:"from"`
 	Limit string       `json:"limit,omitempty"`
 	Bytes int64        `json:"bytes,omitempty"`
+	// Present is zero if the replica has left the node.
+	Present meta.PurgePoint `json:"present,omitzero"`
 }
 
 // Report describes the history of a mirror as of the last Record.
@@ -42,6 +45,12 @@ func (s *Store) Report(mirror string) Report {
 		reach := Reach{TopicPartition: types.TopicPartition{Topic: r.info.Topic, Partition: r.id.Number}, From: max(start, r.info.Since), Limit: r.info.Limit}
 		if wanted := now - s.window(mirror, r.info.Topic); wanted >= reach.From {
 			reach.From, reach.Limit = wanted, ""
+		}
+		if r.info.Gone == 0 {
+			reach.Present = meta.PurgePoint{Start: r.recorded.Start, Cleaned: r.recorded.Cleaned}
+		}
+		if r.info.Purging {
+			reach.From, reach.Limit = now, LimitPurge
 		}
 		for _, removal := range s.archive.of(r.id) {
 			reach.Bytes += removal.bytes

@@ -3,7 +3,6 @@ package history
 import (
 	"encoding/binary"
 	"encoding/json"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -32,8 +31,9 @@ type Topic struct {
 
 type seenTopic struct {
 	Topic
-	entry    *meta.Topic
-	settings config.Topic
+	entry *meta.Topic
+	// settings are the source's, and local this cluster's.
+	settings, local config.Topic
 }
 
 func (s *Store) loadSource() {
@@ -80,7 +80,7 @@ func (s *Store) recordTopic(t *meta.Topic, first *meta.PartitionRecord, now type
 	}}
 	maps.Copy(next.Configs, t.Record.Configs)
 	maps.Copy(next.Configs, t.Record.SourceRetention)
-	next.settings = s.o.Config.Topic(next.Configs)
+	next.settings, next.local = s.o.Config.Topic(next.Configs), s.o.Config.Topic(t.Record.Configs)
 	s.topics[t.ID] = next
 	s.journal.setJSON(topicKeys+t.ID.String(), next.Topic)
 	if old != nil {
@@ -101,6 +101,8 @@ type groupID struct{ mirror, name string }
 type seenGroup struct {
 	offsets map[types.TopicPartition]Offset
 	idle    bool
+	// everIdle and everActive cover all polls between two Records.
+	everIdle, everActive bool
 	// at is the last poll, and whole the last one that had all of offsets.
 	at, whole types.Millis
 }
@@ -135,30 +137,13 @@ func (s *Store) group(id groupID) *seenGroup {
 	return g
 }
 
-// SeeGroup takes the offsets of a group at a mirror's source. idle says that it has no members.
-func (s *Store) SeeGroup(mirror, name string, idle bool, offsets iter.Seq2[types.TopicPartition, Offset]) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	id, now := groupID{mirror, name}, s.now()
-	g, next := s.group(id), maps.Collect(offsets)
-	if g.linger(next, now); !maps.Equal(g.offsets, next) {
-		s.assessOffsets(id, g, next, idle, now)
-		s.setOffsets(id, g, next)
+func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
+	g := s.group(id)
+	if g.linger(next.offsets, now); !maps.Equal(g.offsets, next.offsets) {
+		s.assessOffsets(id, g, next, now)
+		s.setOffsets(id, g, next.offsets)
 	}
-	g.idle, g.at = idle, now
-}
-
-// KeepGroups forgets the groups of a mirror that are not among the sorted names.
-func (s *Store) KeepGroups(mirror string, names []string) {
-	if s == nil {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.dropGroups(func(id groupID) bool {
-		_, listed := slices.BinarySearch(names, id.name)
-		return id.mirror == mirror && !listed && s.now()-s.groups[id].at > lingerMs
-	})
+	g.idle, g.at = next.idle, next.at
 }
 
 func (s *Store) dropGroups(drop func(groupID) bool) {
@@ -199,16 +184,10 @@ func decodeOffsets(topic, value string) map[types.TopicPartition]Offset {
 	return offsets
 }
 
-// SeeACLs takes all ACLs of a mirror's source. A nil Store ignores them.
-func (s *Store) SeeACLs(mirror string, bindings []acl.Binding) {
-	if !s.IsOn(mirror) {
-		return
-	}
+func (s *Store) recordACLs(mirror string, bindings []acl.Binding, now types.Millis) {
 	bindings = append([]acl.Binding{}, bindings...) // "[]" says that the source has none
 	slices.SortFunc(bindings, acl.Compare)
 	text, _ := json.Marshal(bindings) // plain structs
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	old := s.journal.state[aclKeys+mirror]
 	if old == string(text) {
 		return
@@ -219,8 +198,8 @@ func (s *Store) SeeACLs(mirror string, bindings []acl.Binding) {
 		return found
 	})
 	if len(removed) > 0 {
-		s.notice(Notice{Mirror: mirror, Kind: ACLsRemoved, Follower: !s.isController(), Detail: "ACLs were removed, such as " + removed[0].String()},
-			removed[0].ID(), int64(len(removed)), s.now())
+		s.notice(Notice{Mirror: mirror, Kind: ACLsRemoved, Before: s.staleSince(mirror, ACLs), Follower: !s.isController(), Detail: "ACLs were removed, such as " + removed[0].String()},
+			removed[0].ID(), int64(len(removed)), now)
 	}
 }
 
@@ -232,6 +211,12 @@ func decodeACLs(value string) (bindings []acl.Binding) {
 // expireSource forgets the groups and ACLs of mirrors whose history is off.
 func (s *Store) expireSource() {
 	s.dropGroups(func(id groupID) bool { return !s.isOn(id.mirror) })
+	for key := range withPrefix(s.journal.state, staleKeys) {
+		if mirror, _, _ := strings.Cut(key, sep); !s.isOn(mirror) {
+			s.journal.set(staleKeys+key, "")
+		}
+	}
+	maps.DeleteFunc(s.polled, func(p poll, _ types.Millis) bool { return !s.isOn(p.mirror) })
 	for mirror := range withPrefix(s.journal.state, aclKeys) {
 		if !s.isOn(mirror) {
 			s.journal.set(aclKeys+mirror, "")

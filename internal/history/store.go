@@ -30,6 +30,7 @@ const (
 	noticeKeys  = "n/" // time, mirror, kind, subject
 	purgeKeys   = "p/" // mirror, topic
 	gapKeys     = "x/" // time
+	staleKeys   = "s/" // mirror, subject
 	sep         = "\x00"
 )
 
@@ -56,6 +57,11 @@ type Store struct {
 	// recorded is when Record last ended. Every change seen since is later.
 	recorded atomic.Int64
 	archive  *archive
+	inbox    inbox
+
+	settingsMu      sync.Mutex               // guards the following
+	settings        map[string]meta.Revision // of each mirror's record when windows was made
+	settingsChanged bool
 
 	// The partitions' owners take only this lock and the archive's, neither of which is held during I/O.
 	replicasMu sync.Mutex
@@ -64,23 +70,25 @@ type Store struct {
 
 	mu       sync.Mutex // guards the following
 	journal  *journal
-	settings map[string]meta.Revision // of each mirror's record when windows was made
 	revision meta.Revision
 	topics   map[types.TopicID]*seenTopic
 	groups   map[groupID]*seenGroup
 	notices  map[string]*Notice
-	unsaved  map[string]bool // keys of notices
+	unsaved  map[string]bool   // keys of notices
+	newest   map[string]string // the key of each subject's last notice
+	polled   map[poll]types.Millis
 	// announce has the notices that Run has not passed on yet.
-	announce        []Notice
-	settingsChanged bool
-	mustSync        bool
-	failingSince    types.Millis
-	nextExpiry      types.Millis
+	announce     []Notice
+	mustSync     bool
+	failingSince types.Millis
+	nextExpiry   types.Millis
 }
 
 // Open reads the node's history. It creates no file until there is something to record.
 func Open(o Options) (*Store, error) {
 	s := &Store{o: o, replicas: map[meta.PartitionID]*Replica{}, topics: map[types.TopicID]*seenTopic{}, groups: map[groupID]*seenGroup{}, notices: map[string]*Notice{}, unsaved: map[string]bool{}}
+	s.newest, s.polled = map[string]string{}, map[poll]types.Millis{}
+	s.inbox.take()
 	var err error
 	s.journal, err = openJournal(o.FS, filepath.Join(o.LogDirs[0], DirName, "journal"))
 	if errors.Is(err, errDamaged) {
@@ -93,7 +101,7 @@ func Open(o Options) (*Store, error) {
 	s.loadReplicas()
 	s.loadSource()
 	s.loadNotices()
-	s.readWindows(o.Image())
+	s.readWindows()
 	return s, nil
 }
 
@@ -133,10 +141,11 @@ func (s *Store) Close() error {
 func (s *Store) Record() types.Millis {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	image, began := s.o.Image(), s.now()
-	s.readWindows(image)
+	s.settingsMu.Lock()
+	image, began := s.readWindows(), s.now()
 	settingsChanged := s.settingsChanged
 	s.settingsChanged = false
+	s.settingsMu.Unlock()
 	if image.Revision() != s.revision {
 		s.revision = image.Revision()
 		s.recordTopics(image, began)
@@ -145,6 +154,7 @@ func (s *Store) Record() types.Millis {
 		s.touchAll()
 	}
 	s.recordReplicas(began)
+	s.recordPolls(began)
 	if settingsChanged {
 		s.applyPurges(image, began)
 	}
@@ -180,8 +190,9 @@ func (s *Store) commit(at types.Millis) {
 	}
 }
 
-// readWindows updates windows if a mirror's record or the feature level has changed.
-func (s *Store) readWindows(image *meta.Image) {
+// readWindows updates windows if a mirror's record or the feature level has changed. The caller holds settingsMu.
+func (s *Store) readWindows() *meta.Image {
+	image := s.o.Image()
 	settings := map[string]meta.Revision{}
 	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
 		for e := range image.Mirrors() {
@@ -189,7 +200,7 @@ func (s *Store) readWindows(image *meta.Image) {
 		}
 	}
 	if s.settings != nil && maps.Equal(settings, s.settings) {
-		return
+		return image
 	}
 	windows := map[string]config.HistoryWindow{}
 	for name := range settings {
@@ -200,6 +211,7 @@ func (s *Store) readWindows(image *meta.Image) {
 	}
 	s.settings, s.settingsChanged = settings, true
 	s.windows.Store(&windows)
+	return image
 }
 
 // window is how far back a topic's history should reach; 0 if it is off.
@@ -212,9 +224,9 @@ func (s *Store) IsOn(mirror string) bool {
 	if s == nil {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.readWindows(s.o.Image()) // a new mirror polls its source before the next Record
+	s.settingsMu.Lock()
+	defer s.settingsMu.Unlock()
+	s.readWindows() // a new mirror polls its source before the next Record
 	return s.isOn(mirror)
 }
 

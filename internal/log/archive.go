@@ -97,9 +97,13 @@ func (l *Log) reportDeletion(o types.Offset) {
 	}
 	d := Deletion{From: l.marks.start, To: o, Newest: last.MaxTimestamp}
 	if o < l.marks.end {
-		for _, s := range l.segs[l.segmentAt(o):] {
+		rest := l.segs[l.segmentAt(o):]
+		first := rest[0].look()
+		below, _ := first.floor(o) // 0 if the index cannot be read
+		for _, s := range rest {
 			d.Remaining += s.size
 		}
+		d.Remaining -= below
 	}
 	l.archiver.Deleting(d)
 }

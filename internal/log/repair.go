@@ -212,6 +212,7 @@ func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
 	if err := l.syncAll(); err != nil {
 		return err
 	}
+	l.archive(len(l.segs))
 	l.reachesCleaned(0, max(l.cleaned, l.evidence, min(stable, l.marks.end)))
 	if err := l.writeCheckpoints(); err != nil {
 		return err

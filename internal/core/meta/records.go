@@ -264,8 +264,8 @@ type MirrorRecord struct {
 	FailedBack bool `json:"failedBack,omitempty" level:"6"`
 	// Route is nil until the route hook has been asked to run.
 	Route *Route `json:"route,omitempty" level:"6"`
-	// Purges has, by topic name, the time before which every node must erase the history.
-	Purges map[string]types.Millis `json:"purges,omitempty" level:"6"`
+	// Purges has the newest purge of each topic's history.
+	Purges map[string]Purge `json:"purges,omitempty" level:"6"`
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no

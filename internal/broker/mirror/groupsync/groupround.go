@@ -41,7 +41,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	names := r.selectGroups(listed)
 	if r.fail(err); err == nil {
 		g.forgetOthers(names)
-		g.link.Past.KeepGroups(g.link.Name, names)
+		g.link.Past.SeeGroupList(g.link.Name, names)
 	}
 	g.beginRound()
 	for chunk := range slices.Chunk(names, groupsPerRound) {

@@ -74,22 +74,23 @@ type plannedPartition struct {
 	holders []types.BrokerID
 }
 
-// choose takes the offer that reaches furthest. High is the highest that any replica had.
+// choose takes the offer that reaches furthest. Start and High are the highest that any replica
+// had, because one that was down had missed both writes and deletions.
 func choose(offers []offer) (p plannedPartition, fault string) {
 	fault = "no node that responded had a replica of it"
-	high, transactional := types.Offset(0), false
+	start, high, transactional := types.Offset(0), types.Offset(0), false
 	for _, o := range offers {
-		high, transactional = max(high, o.High), transactional || o.Transactional
+		start, high, transactional = max(start, o.Start), max(high, o.High), transactional || o.Transactional
 		switch {
 		case o.Fault != "":
 			fault = fmt.Sprintf("broker %d: %s", o.node, o.Fault)
-		case len(p.holders) == 0 || o.End > p.End || o.End == p.End && o.Start < p.Start:
+		case len(p.holders) == 0 || o.End > p.End:
 			p.Extent, p.holders = o.Extent, slices.Insert(p.holders, 0, o.node)
 		default:
 			p.holders = append(p.holders, o.node)
 		}
 	}
-	if p.High, p.Transactional = high, transactional; len(p.holders) > 0 {
+	if p.Start, p.High, p.Transactional = min(start, p.End), high, transactional; len(p.holders) > 0 {
 		fault = ""
 	}
 	return p, fault
@@ -99,7 +100,7 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 	if r.Prefix == "" {
 		return nil, fmt.Errorf("%w: a restore on the standby needs a prefix for its topics and groups, such as --prefix old.", mirrorconfig.ErrSpec)
 	}
-	all, at, state, err := s.stateAt(ctx, mirror, r.At, r.Topics)
+	all, at, state, err := s.stateAt(ctx, mirror, r.At, r.Topics, history.Groups)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +132,9 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 	if len(p.topics) == 0 {
 		return nil, fmt.Errorf("no topic can be restored to %s: %w. %s", TimeText(at), status.ErrState, p.Warnings[len(p.Warnings)-1])
 	}
-	p.addGroups(state.Offsets)
+	if p.addGroups(state.Offsets); state.Stale {
+		p.Warnings = append(p.Warnings, "Groups may be behind or missing: "+state.staleness("group offsets")+".")
+	}
 	p.warn()
 	return p, nil
 }

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -84,7 +85,7 @@ func (s *Service) purgeHere(ctx context.Context, mirror string, r purgeRequest) 
 	ctx, cancel := clock.WithTimeout(ctx, peer.QueryTimeout)
 	defer cancel()
 	for {
-		if rec, err := s.mirror(mirror); err == nil && rec.Purges[r.Topic] >= r.At {
+		if rec, err := s.mirror(mirror); err == nil && rec.Purges[r.Topic].At >= r.At {
 			break
 		}
 		if !host.Sleep(ctx, 20*time.Millisecond) {
@@ -110,9 +111,12 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 	if _, exists := s.d.Node.Image().TopicByName(r.Topic); all.To == 0 || !ok && (!exists && len(all.Incomplete) == 0 || control.ValidTopicName(r.Topic) != nil) {
 		return nil, fmt.Errorf("%w: mirror %s has no history of topic %q", mirrorconfig.ErrSpec, mirror, r.Topic)
 	}
+	if _, first := host.PartitionByName(s.d.Node.Image(), types.TopicPartition{Topic: r.Topic}); sourceloss.IsOrphan(first) {
+		return nil, fmt.Errorf("the standby keeps a whole copy of the deleted topic %s: %w; run `tidemark mirror drop-kept %s --topic %s` first", r.Topic, status.ErrState, shellWord(mirror), r.Topic)
+	}
 	lines := []string{fmt.Sprintf("This erases the history of topic %s (%d bytes) on every node. It cannot be undone.", r.Topic, t.Bytes)}
 	if !r.DryRun {
-		if err := s.purge(ctx, mirror, r.Topic); err != nil {
+		if err := s.purge(ctx, mirror, r.Topic, all.purgePoints(r.Topic)); err != nil {
 			return nil, err
 		}
 		lines = []string{fmt.Sprintf("Erased the history of topic %s (%d bytes) on every node.", r.Topic, t.Bytes)}
@@ -129,15 +133,31 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 	return append(lines, "Drills and vault entries are not part of the history."), nil
 }
 
-func (s *Service) purge(ctx context.Context, mirror, topic string) error {
+// purgePoints returns how far the replicas of each partition have deleted and compacted.
+func (all survey) purgePoints(topic string) (points []meta.PurgePoint) {
+	for _, report := range all.reports {
+		for _, r := range report.Body.Replicas {
+			for r.Topic == topic && len(points) <= int(r.Partition) {
+				points = append(points, meta.PurgePoint{})
+			}
+			if r.Topic == topic {
+				p := &points[r.Partition]
+				p.Start, p.Cleaned = max(p.Start, r.Present.Start), max(p.Cleaned, r.Present.Cleaned)
+			}
+		}
+	}
+	return points
+}
+
+func (s *Service) purge(ctx context.Context, mirror, topic string, points []meta.PurgePoint) error {
 	at := s.d.Node.Now()
 	err := s.d.Update(ctx, mirror, func(rec *meta.MirrorRecord) error {
 		window := mirrorconfig.HistoryWindow(s.d.Config.Mirror, rec)
-		at = max(at, rec.Purges[topic]+1)
-		purges := map[string]types.Millis{}
+		at = max(at, rec.Purges[topic].At+1)
+		purges := map[string]meta.Purge{}
 		maps.Copy(purges, rec.Purges)
-		maps.DeleteFunc(purges, func(name string, then types.Millis) bool { return at-then-purgeKeptMs > window.Of(name) })
-		purges[topic], rec.Purges = at, purges
+		maps.DeleteFunc(purges, func(name string, then meta.Purge) bool { return at-then.At-purgeKeptMs > window.Of(name) })
+		purges[topic], rec.Purges = meta.Purge{At: at, Points: points}, purges
 		return nil
 	})
 	if err != nil {

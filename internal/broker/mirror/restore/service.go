@@ -84,7 +84,7 @@ func (op operation[Request, Response]) handle(s *Service, f func(ctx context.Con
 	s.d.Peers.Handle(op.name, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
 		var r Request
 		if s.d.History == nil {
-			return nil, errors.New("this node keeps no history")
+			return nil, errors.New("this node cannot read its history; see its log")
 		}
 		if err := json.Unmarshal(p.Restore, &r); err != nil {
 			return nil, err

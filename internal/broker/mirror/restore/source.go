@@ -19,14 +19,18 @@ var opSource = operation[sourceRequest, sourceState]{"history-source", peer.Oper
 
 type sourceRequest struct {
 	At types.Millis `json:"at"`
-	// Whole asks for more than Changed.
-	Whole bool `json:"whole"`
+	// Subject is what must be current. Whole asks for more than the times.
+	Subject history.Subject `json:"subject"`
+	Whole   bool            `json:"whole"`
 }
 
 // sourceState is what a node had recorded of the source. Every node records all of it.
 type sourceState struct {
 	// Changed is 0 if the node has no record of that time.
-	Changed   types.Millis                   `json:"changed"`
+	Changed types.Millis `json:"changed"`
+	// Read is when the subject had last been read. It is earlier than Changed only if Stale is set.
+	Read      types.Millis                   `json:"read"`
+	Stale     bool                           `json:"stale,omitempty"`
 	Topics    []history.Topic                `json:"topics,omitempty"`
 	Offsets   map[string][]status.PastOffset `json:"offsets,omitempty"`
 	ACLs      []acl.Binding                  `json:"acls,omitempty"`
@@ -41,6 +45,9 @@ func (s *Service) sourceHere(_ context.Context, mirror string, r sourceRequest) 
 		return sourceState{}, err
 	}
 	state := sourceState{Changed: past.Changed}
+	if state.Read, state.Stale = past.Stale(r.Subject); !state.Stale {
+		state.Read = past.Changed
+	}
 	if !r.Whole {
 		return state, nil
 	}
@@ -57,15 +64,15 @@ func (s *Service) sourceHere(_ context.Context, mirror string, r sourceRequest) 
 	return state, nil
 }
 
-// sourceAt reads the state from the node that had recorded last before that time, so not from one that was down.
-func (s *Service) sourceAt(ctx context.Context, mirror string, at types.Millis) (sourceState, error) {
-	nodes, missing := opSource.askAll(ctx, s, mirror, sourceRequest{At: at})
-	slices.SortFunc(nodes, func(a, b response[sourceState]) int { return cmp.Compare(b.Body.Changed, a.Body.Changed) })
+// sourceAt reads the state from the node that had read the subject last, so not from one that was down or cut off.
+func (s *Service) sourceAt(ctx context.Context, mirror string, at types.Millis, subject history.Subject) (sourceState, error) {
+	nodes, missing := opSource.askAll(ctx, s, mirror, sourceRequest{At: at, Subject: subject})
+	slices.SortFunc(nodes, func(a, b response[sourceState]) int { return cmp.Compare(b.Body.Read, a.Body.Read) })
 	for _, n := range nodes {
 		if n.Body.Changed == 0 {
-			break
+			continue
 		}
-		whole, err := opSource.ask(ctx, s, []types.BrokerID{n.Node}, mirror, sourceRequest{At: at, Whole: true})
+		whole, err := opSource.ask(ctx, s, []types.BrokerID{n.Node}, mirror, sourceRequest{At: at, Subject: subject, Whole: true})
 		if missing = errors.Join(missing, err); err == nil && len(whole[0].Body.Topics) > 0 {
 			return whole[0].Body, nil
 		}
@@ -74,27 +81,41 @@ func (s *Service) sourceAt(ctx context.Context, mirror string, at types.Millis) 
 }
 
 // stateAt resolves a time for some topics, and reads the source's state then.
-func (s *Service) stateAt(ctx context.Context, mirror, text string, topics []string) (all survey, at types.Millis, state sourceState, err error) {
+func (s *Service) stateAt(ctx context.Context, mirror, text string, topics []string, subject history.Subject) (all survey, at types.Millis, state sourceState, err error) {
 	if all, err = s.survey(ctx, mirror); err == nil {
 		at, err = all.resolve(text, topics)
 	}
 	if err == nil {
-		state, err = s.sourceAt(ctx, mirror, at)
+		state, err = s.sourceAt(ctx, mirror, at, subject)
 	}
 	return all, at, state, err
 }
 
 // OffsetsAt returns the time that text names, and each group's offsets at the source then.
 func (s *Service) OffsetsAt(ctx context.Context, mirror, text string) (types.Millis, map[string][]status.PastOffset, error) {
-	_, at, state, err := s.stateAt(ctx, mirror, text, nil)
+	_, at, state, err := s.stateAt(ctx, mirror, text, nil, history.Groups)
+	if err == nil && state.Stale {
+		err = fmt.Errorf("%s: %w", state.staleness("group offsets"), status.ErrState)
+	}
 	return at, state.Offsets, err
 }
 
 // ACLsAt returns the time that text names, and the source's ACLs then.
 func (s *Service) ACLsAt(ctx context.Context, mirror, text string) (types.Millis, []acl.Binding, error) {
-	_, at, state, err := s.stateAt(ctx, mirror, text, nil)
-	if err == nil && !state.ACLsKnown {
+	_, at, state, err := s.stateAt(ctx, mirror, text, nil, history.ACLs)
+	switch {
+	case err != nil:
+	case !state.ACLsKnown:
 		err = fmt.Errorf("mirror %s had not read the source's ACLs at %s: %w", mirror, TimeText(at), status.ErrState)
+	case state.Stale:
+		err = fmt.Errorf("%s: %w", state.staleness("ACLs"), status.ErrState)
 	}
 	return at, state.ACLs, err
+}
+
+func (state sourceState) staleness(subject string) string {
+	if state.Read == 0 {
+		return fmt.Sprintf("the source's %s had not been read at that time", subject)
+	}
+	return fmt.Sprintf("at that time the source's %s had not been read since %s, which is the last time to restore them to", subject, TimeText(state.Read))
 }

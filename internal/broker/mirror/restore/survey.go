@@ -30,6 +30,7 @@ type survey struct {
 	status.History
 	// earliest is how far back any node has groups and ACLs.
 	earliest types.Millis
+	reports  []response[history.Report]
 }
 
 // History reports what a mirror can restore. It lists the nodes that do not respond, instead of failing.
@@ -60,7 +61,7 @@ func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
 	if missing != nil {
 		all.Incomplete = append(all.Incomplete, leftOut(missing))
 	}
-	all.Now = s.d.Node.Now()
+	all.Now, all.reports = s.d.Node.Now(), reports
 	var notices []history.Notice
 	for _, r := range reports {
 		if notices = append(notices, r.Body.Notices...); r.Body.From > 0 && (all.earliest == 0 || r.Body.From < all.earliest) {
@@ -72,8 +73,8 @@ func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
 	}
 	all.From, all.Changes = all.earliest, changesOf(notices)
 	for _, t := range topicsOf(reports) {
-		if t.WantedMs = window.Of(t.Topic); rec.Purges[t.Topic] > t.From {
-			t.From, t.Limit = rec.Purges[t.Topic], history.LimitPurge
+		if t.WantedMs = window.Of(t.Topic); rec.Purges[t.Topic].At > t.From {
+			t.From, t.Limit = rec.Purges[t.Topic].At, history.LimitPurge
 		}
 		if all.Topics, all.Bytes = append(all.Topics, t), all.Bytes+t.Bytes; t.Limit == history.LimitSpace {
 			all.From = min(max(all.From, t.From), all.To)
@@ -169,7 +170,8 @@ func shellWord(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// Announce records the event of a destructive change.
+// Announce records the event of a destructive change. It names no time to restore, because
+// another node may have seen the change earlier.
 func (s *Service) Announce(n history.Notice) {
 	subject := "at the source"
 	if name := n.Topic + n.Group; name != "" {
@@ -177,13 +179,13 @@ func (s *Service) Announce(n history.Notice) {
 	}
 	s.d.Emit(status.Event{
 		At: n.At, Mirror: n.Mirror, Kind: "DESTRUCTIVE_CHANGE", Topic: n.Topic, Group: n.Group, From: types.NoOffset, To: types.NoOffset,
-		Message: fmt.Sprintf("destructive change %s: %s; if it was a mistake, run `%s`", subject, n.Detail, command(n)),
+		Message: fmt.Sprintf("destructive change %s: %s; if it was a mistake, `tidemark mirror history %s` shows how to undo it", subject, n.Detail, shellWord(n.Mirror)),
 	})
 }
 
 // Notes returns the history's item of `mirror check`.
 func (s *Service) Notes(ctx context.Context, mirror string) []verdict.Note {
-	if s.d.History == nil {
+	if s.d.ForkPast == nil { // the simulator
 		return nil
 	}
 	h, err := s.History(ctx, mirror)
@@ -207,6 +209,9 @@ func (s *Service) Notes(ctx context.Context, mirror string) []verdict.Note {
 		note.Detail = fmt.Sprintf("for lack of space the history reaches back only %s for %s", reach, verdict.Names(short))
 	default:
 		note.Detail = fmt.Sprintf("the history reaches back %s of the configured %s", reach, time.Duration(h.WantedMs)*time.Millisecond)
+		if len(h.Incomplete) > 0 {
+			note.Level, note.Detail = verdict.Warn, note.Detail+". "+strings.TrimSuffix(h.Incomplete[0], ".")
+		}
 	}
 	return []verdict.Note{note}
 }
