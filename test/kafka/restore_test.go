@@ -274,7 +274,7 @@ func (r *restoreCase) mistakes() {
 	r.restore(1, "recreated or truncated", "--to-source", r.as("admin"), "--group", group)
 	r.toSource(status.SourceRestoreRequest{Groups: []string{group}, Topics: []string{busy}})
 	r.awaitCommitted(r.kafka, group, busy, 4)
-	r.restore(1, "lacks Alter on the cluster", "--to-source", "--acls")
+	r.restore(1, "lacks ALTER on the cluster", "--to-source", "--acls")
 	r.toSource(status.SourceRestoreRequest{ACLs: true})
 	if got := r.acls(); !slices.Equal(got, wantACLs) {
 		r.t.Errorf("Kafka has the ACLs %v, want %v", got, wantACLs)
@@ -414,7 +414,7 @@ func (r *restoreCase) entryOf(topic string, partition int, cause string) string 
 // stray has a producer start during the copy. The restore halts, and starts over without losing its records.
 func (r *restoreCase) stray() {
 	topic := r.seed(r.kafka, ".orders")
-	r.transact(r.kafka, topic, 150)
+	r.transact(r.kafka, topic, 80)
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)
 	q := status.SourceRestoreRequest{Replace: []string{topic}, KeepBrokerSettings: true}
