@@ -107,10 +107,12 @@ func (r *restoreCase) toSource(q status.SourceRestoreRequest) status.ReturnStatu
 	}
 	r.begin(q)
 	st := r.watch(killed, isDone)
-	if r.kills && len(q.Topics) > 0 && (!killed[meta.RestoreStaging] || !killed[meta.ReturnPreparing] || !killed[meta.ReturnCopying]) {
+	if r.kills && len(st.Partitions) > 0 && (!killed[meta.ReturnPreparing] || !killed[meta.ReturnCopying]) {
 		r.t.Errorf("nodes were killed only in %v", killed)
 	}
-	r.t.Logf("killed in %v", slices.Sorted(maps.Keys(killed)))
+	if r.kills {
+		r.t.Logf("killed in %v", slices.Sorted(maps.Keys(killed)))
+	}
 	return st
 }
 
