@@ -17,7 +17,7 @@ func (withoutMirrors) Image() *meta.Image { return meta.Empty("c") }
 
 func (*fakeMirrors) Returns() *kafkareturn.Service {
 	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}
-	return kafkareturn.New(env, peer.NewRouter(env), nil, nil)
+	return kafkareturn.New(env, peer.NewRouter(env), nil, nil, nil)
 }
 
 func (*fakeMirrors) Arrivals() *arrivals.Service {
