@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -73,7 +74,7 @@ func TestAFullDiskDelaysOpening(t *testing.T) {
 	if _, err := appendTo(t, p, 1, "y"); err == nil || p.Dir().Failure() != nil {
 		t.Fatalf("append to a partition that isn't open: %v, dir %v", err, p.Dir().Failure())
 	}
-	wantCode(t, "work on a partition that isn't open", p.Do(testContext(t), func(*Owned) error { return nil }), wire.ErrNotLeaderOrFollower)
+	wantCode(t, "work on a partition that isn't open", p.Do(testContext(t), func(*partition.Owned) error { return nil }), wire.ErrNotLeaderOrFollower)
 	full.Remove()
 	eventually(t, "the partition is served", func() bool { _, err := p.LeaderEpoch(); return err == nil })
 	if o := mustAppend(t, p, "z"); o != 1 {

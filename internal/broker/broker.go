@@ -114,7 +114,6 @@ type Broker struct {
 	// closeErr is what the first Close found.
 	closeErr error
 	started  time.Time
-	startup  time.Duration
 }
 
 // Open starts a node and returns once it answers clients. The error names what
@@ -124,9 +123,8 @@ func Open(ctx context.Context, cfg *config.Broker, opts Options) (*Broker, error
 	if err := b.start(ctx); err != nil {
 		return nil, errors.Join(err, b.abort())
 	}
-	b.startup = time.Since(b.started)
 	b.logger.Info("node is ready", "node", cfg.NodeID, "cluster", b.ClusterID(), "listeners", b.describeListeners(),
-		"partitions", b.partitions.Len(), "took", b.startup.Round(time.Millisecond))
+		"partitions", b.partitions.Len(), "took", time.Since(b.started).Round(time.Millisecond))
 	return b, nil
 }
 
@@ -236,9 +234,6 @@ func (b *Broker) Audit() *telemetry.Audit { return b.audit }
 // Now is the broker's wall clock.
 func (b *Broker) Now() types.Millis { return b.opts.Now() }
 
-// StartupTime is how long Open took.
-func (b *Broker) StartupTime() time.Duration { return b.startup }
-
 // Topics changes and describes topics.
 func (b *Broker) Topics() api.Topics { return b.topics }
 
@@ -270,15 +265,15 @@ func (b *Broker) Commit(ctx context.Context, plan meta.Plan) (meta.Revision, err
 }
 
 // Partitions walks the partitions that this node holds, in no order.
-func (b *Broker) Partitions() iter.Seq[*Partition] { return b.partitions.All() }
+func (b *Broker) Partitions() iter.Seq[*partition.Partition] { return b.partitions.All() }
 
 // Partition finds a partition that this node holds, served or not.
-func (b *Broker) Partition(id types.TopicID, number int32) (*Partition, bool) {
+func (b *Broker) Partition(id types.TopicID, number int32) (*partition.Partition, bool) {
 	return b.partitions.Lookup(id, number)
 }
 
 // PartitionByName finds a partition by its topic's name.
-func (b *Broker) PartitionByName(topic string, number int32) (*Partition, bool) {
+func (b *Broker) PartitionByName(topic string, number int32) (*partition.Partition, bool) {
 	t, ok := b.Image().TopicByName(topic)
 	if !ok {
 		return nil, false

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
@@ -176,7 +177,7 @@ func TestAFailedAssertionTakesOnePartitionOffline(t *testing.T) {
 	b := newWorld(t, "num.shards=1").open()
 	createTopic(t, b, "a", 2)
 	bad, good := mustPartition(t, b, "a", 0), mustPartition(t, b, "a", 1)
-	if err := bad.Do(testContext(t), func(*Owned) error { assert.That(false, "I-00: a test"); return nil }); err == nil {
+	if err := bad.Do(testContext(t), func(*partition.Owned) error { assert.That(false, "I-00: a test"); return nil }); err == nil {
 		t.Error("the broken event had no error")
 	}
 	_, err := appendTo(t, bad, 1, "x")

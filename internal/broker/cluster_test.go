@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -225,7 +226,7 @@ func TestUncleanElectionTakesTheBest(t *testing.T) {
 	for _, b := range []types.BrokerID{2, 3} {
 		eventually(t, "the replica is there", func() bool { _, ok := f.nodes[b].PartitionByName("a", 0); return ok })
 		p := mustPartition(t, f.nodes[b].Broker, "a", 0)
-		err := p.Do(testContext(t), func(o *Owned) error {
+		err := p.Do(testContext(t), func(o *partition.Owned) error {
 			r, _ := o.Record()
 			if err := o.Log().SetTimelineCheckpoint(timeline.Checkpoint{List: r.Timelines, LeaderEpoch: r.LeaderEpoch}.Format()); err != nil {
 				return err

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/log"
 	"tidemark/internal/vault"
@@ -12,7 +13,7 @@ import (
 )
 
 // aNodeThatMayFail has one partition with a few records, on a disk of the test's.
-func aNodeThatMayFail(t *testing.T, settings ...string) (*Broker, *Partition, *faultfs.FS) {
+func aNodeThatMayFail(t *testing.T, settings ...string) (*Broker, *partition.Partition, *faultfs.FS) {
 	t.Helper()
 	w := newWorld(t, settings...)
 	faults := faultfs.New(w.fs)
@@ -49,7 +50,7 @@ func TestEveryFailedSyncIsFinal(t *testing.T) {
 			runs := faultfs.Sweep(faultfs.Rule{Kinds: faultfs.Sync | faultfs.SyncDir}, func(rule faultfs.Rule) bool {
 				b, p, faults := aNodeThatMayFail(t)
 				bad := faults.Inject(rule)
-				err := p.Do(testContext(t), func(o *Owned) error { return do(o.Log()) })
+				err := p.Do(testContext(t), func(o *partition.Owned) error { return do(o.Log()) })
 				fired := bad.Fired() > 0
 				bad.Remove()
 				if fired {
@@ -85,7 +86,7 @@ func TestAVaultThatFailedIsNotAskedAgain(t *testing.T) {
 func vaultThatFailed(t *testing.T, cause error) {
 	b, p, faults := aNodeThatMayFail(t, "vault.dir=/vault")
 	cut := func() error {
-		return p.Do(testContext(t), func(o *Owned) error {
+		return p.Do(testContext(t), func(o *partition.Owned) error {
 			_, err := o.Log().Cut(2, log.CutReason{Cause: log.CauseTimeline})
 			return err
 		})

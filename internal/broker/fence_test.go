@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
@@ -14,7 +15,7 @@ import (
 )
 
 // changeFence writes what change makes of a partition's record, and waits until it is served in that epoch.
-func changeFence(t *testing.T, b *Broker, p *Partition, id types.TopicID, change func(*meta.PartitionRecord) (meta.PartitionRecord, error)) {
+func changeFence(t *testing.T, b *Broker, p *partition.Partition, id types.TopicID, change func(*meta.PartitionRecord) (meta.PartitionRecord, error)) {
 	t.Helper()
 	rec, _ := b.Image().Partition(id, p.Name().Partition)
 	next, err := change(rec)
@@ -35,7 +36,7 @@ func changeFence(t *testing.T, b *Broker, p *Partition, id types.TopicID, change
 }
 
 // openTransaction has a producer write one record of a transaction that isn't ended.
-func openTransaction(t *testing.T, p *Partition, id types.ProducerID) {
+func openTransaction(t *testing.T, p *partition.Partition, id types.ProducerID) {
 	t.Helper()
 	guard, open, err := p.Guard(testContext(t), id, 0)
 	if err != nil || open {
@@ -52,7 +53,7 @@ func openTransaction(t *testing.T, p *Partition, id types.ProducerID) {
 	}
 }
 
-func marker(t *testing.T, p *Partition, id types.ProducerID, coordinatorEpoch int32) wire.ErrCode {
+func marker(t *testing.T, p *partition.Partition, id types.ProducerID, coordinatorEpoch int32) wire.ErrCode {
 	t.Helper()
 	m := api.TxnMarker{ProducerID: id, Commit: true, CoordinatorEpoch: coordinatorEpoch}
 	_, err := p.Append(testContext(t), m.Batch(1), api.AppendRequest{Acks: -1, Timeout: time.Minute, LeaderEpoch: types.NoLeaderEpoch, Origin: api.OriginCoordinator})

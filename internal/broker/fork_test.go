@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"tidemark/internal/broker/ids"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
@@ -57,20 +58,20 @@ func endDrill(t *testing.T, b *Broker) {
 }
 
 // forkRequest asks for a fork of all that topic a's partition holds.
-func forkRequest(t *testing.T, b *Broker, run string) mirror.ForkRequest {
+func forkRequest(t *testing.T, b *Broker, run string) host.ForkRequest {
 	t.Helper()
 	d := beginDrill(t, b, run)
 	p := mustPartition(t, b, "a", 0)
 	v, _ := p.View()
 	last, _ := v.History.EpochForOffset(v.LogEnd - 1)
-	return mirror.ForkRequest{
+	return host.ForkRequest{
 		Of: meta.PartitionID{Topic: p.TopicID()}, As: meta.PartitionID{Topic: ids.Source(ids.System).FreshTopic()}, Name: types.TopicPartition{Topic: "drill.d.a"},
 		To: v.LogEnd, LeaderEpoch: 0, LastEpoch: last, Epoch: 65536, TimelineID: "fork", Run: d.Record.Mark(), Begun: d.ModRevision,
 	}
 }
 
 // makeForkTopic writes the metadata of a fork that was made.
-func makeForkTopic(t *testing.T, b *Broker, r mirror.ForkRequest) {
+func makeForkTopic(t *testing.T, b *Broker, r host.ForkRequest) {
 	t.Helper()
 	rec := meta.PartitionRecord{
 		Replicas: []types.BrokerID{b.NodeID()}, ISR: []meta.ISRMember{{ID: b.NodeID(), BrokerEpoch: b.session.Me().Epoch}}, Leader: b.NodeID(), LeaderBrokerEpoch: b.session.Me().Epoch,
@@ -120,7 +121,7 @@ func startForked(t *testing.T) (w *world, b *Broker) {
 }
 
 // startWithFork is startForked, and a fork that is made.
-func startWithFork(t *testing.T) (w *world, b *Broker, r mirror.ForkRequest) {
+func startWithFork(t *testing.T) (w *world, b *Broker, r host.ForkRequest) {
 	t.Helper()
 	w, b = startForked(t)
 	r = forkRequest(t, b, "run")
@@ -134,7 +135,7 @@ func startWithFork(t *testing.T) (w *world, b *Broker, r mirror.ForkRequest) {
 }
 
 // awaitFork waits until a fork is a partition that is served.
-func awaitFork(t *testing.T, b *Broker, r mirror.ForkRequest) {
+func awaitFork(t *testing.T, b *Broker, r host.ForkRequest) {
 	t.Helper()
 	eventually(t, "the fork serves", func() bool {
 		p, ok := b.PartitionByName("drill.d.a", 0)
@@ -233,7 +234,7 @@ func TestForksThatComeToNothing(t *testing.T) {
 func TestForkOfWhatIsNotCommittedIsRefused(t *testing.T) {
 	w, b := startForked(t)
 	n := mirrorNode{b}
-	f := func(want string, change func(*mirror.ForkRequest)) {
+	f := func(want string, change func(*host.ForkRequest)) {
 		t.Helper()
 		r := forkRequest(t, b, "run")
 		change(&r)
@@ -241,12 +242,12 @@ func TestForkOfWhatIsNotCommittedIsRefused(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
-	f("has changed", func(r *mirror.ForkRequest) { r.LeaderEpoch = 1 })
-	f("the fork ends at 4", func(r *mirror.ForkRequest) { r.To = 4 })
-	f("of epoch 0 here and of 5", func(r *mirror.ForkRequest) { r.LastEpoch = 5 })
-	f("doesn't hold", func(r *mirror.ForkRequest) { r.Of.Number = 7 })
-	f("topic a exists", func(r *mirror.ForkRequest) { r.Name.Topic = "a" })
-	f("inside the batch", func(r *mirror.ForkRequest) { r.To = 1 })
+	f("has changed", func(r *host.ForkRequest) { r.LeaderEpoch = 1 })
+	f("the fork ends at 4", func(r *host.ForkRequest) { r.To = 4 })
+	f("of epoch 0 here and of 5", func(r *host.ForkRequest) { r.LastEpoch = 5 })
+	f("doesn't hold", func(r *host.ForkRequest) { r.Of.Number = 7 })
+	f("topic a exists", func(r *host.ForkRequest) { r.Name.Topic = "a" })
+	f("inside the batch", func(r *host.ForkRequest) { r.To = 1 })
 	eventually(t, "nothing is left", func() bool { return len(forksOnDisk(t, w.fs)) == 0 })
 }
 
@@ -259,7 +260,7 @@ func TestADiskThatRefusesAFork(t *testing.T) {
 	createTopic(t, b, "a", 1)
 	mustAppend(t, mustPartition(t, b, "a", 0), "one", "two")
 	p := mustPartition(t, b, "a", 0)
-	if err := p.Do(testContext(t), func(o *Owned) error { return o.Log().Roll() }); err != nil {
+	if err := p.Do(testContext(t), func(o *partition.Owned) error { return o.Log().Roll() }); err != nil {
 		t.Fatal(err)
 	}
 	for _, refusal := range []struct {
@@ -292,7 +293,7 @@ func TestADiskThatRefusesAFork(t *testing.T) {
 func TestAForkIsAskedForTwice(t *testing.T) {
 	w, b := startForked(t)
 	p := mustPartition(t, b, "a", 0)
-	if err := p.Do(testContext(t), func(o *Owned) error { return o.Log().Roll() }); err != nil {
+	if err := p.Do(testContext(t), func(o *partition.Owned) error { return o.Log().Roll() }); err != nil {
 		t.Fatal(err)
 	}
 	r := forkRequest(t, b, "run")

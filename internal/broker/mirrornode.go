@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/handover"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -22,21 +23,21 @@ import (
 // mirrorNode is this node as its mirrors see it.
 type mirrorNode struct{ *Broker }
 
-var _ mirror.Node = mirrorNode{}
+var _ host.Node = mirrorNode{}
 
-// Me implements mirror.Node.
+// Me implements host.Node.
 func (n mirrorNode) Me() control.Me { return n.session.Me() }
 
-// Limits implements mirror.Node.
+// Limits implements host.Node.
 func (n mirrorNode) Limits() control.Limits { return n.session.Limits() }
 
-// Partition implements mirror.Node.
-func (n mirrorNode) Partition(id types.TopicID, number int32) (mirror.Partition, bool) {
+// Partition implements host.Node.
+func (n mirrorNode) Partition(id types.TopicID, number int32) (host.Partition, bool) {
 	p, ok := n.Broker.Partition(id, number)
 	return p.Mirrored(), ok
 }
 
-// AskPeer implements mirror.Node.
+// AskPeer implements host.Node.
 func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
 	if v := n.opts.virtual; v != nil {
 		return v.Mirrors.Ask(ctx, id, verb, body, patience)
@@ -49,7 +50,7 @@ func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string,
 	return n.peerClient.Verb(ctx, id, verb, body, patience)
 }
 
-// EndWithin implements mirror.Node.
+// EndWithin implements host.Node.
 func (n mirrorNode) EndWithin(ctx context.Context, tps []types.TopicPartition) []transactions.Within {
 	if s := n.services.Load(); s != nil && s.txns != nil {
 		return s.txns.EndWithin(ctx, tps)
@@ -57,7 +58,7 @@ func (n mirrorNode) EndWithin(ctx context.Context, tps []types.TopicPartition) [
 	return nil
 }
 
-// Addresses implements mirror.Node: where clients of the listener between brokers find this cluster.
+// Addresses implements host.Node: where clients of the listener between brokers find this cluster.
 func (n mirrorNode) Addresses() []string {
 	if v := n.opts.virtual; v != nil {
 		return v.Mirrors.Addresses
@@ -71,15 +72,15 @@ func (n mirrorNode) Addresses() []string {
 	return list
 }
 
-// Fork implements mirror.Node.
-func (n mirrorNode) Fork(ctx context.Context, r mirror.ForkRequest) (mirror.ForkSize, error) {
+// Fork implements host.Node.
+func (n mirrorNode) Fork(ctx context.Context, r host.ForkRequest) (host.ForkSize, error) {
 	return n.partitions.Fork(ctx, r)
 }
 
-// ForksMade implements mirror.Node.
+// ForksMade implements host.Node.
 func (n mirrorNode) ForksMade() error { return n.dirs.SyncForks() }
 
-// Prove implements mirror.Node.
+// Prove implements host.Node.
 func (n mirrorNode) Prove(ctx context.Context, id meta.PartitionID, key, value []byte, patience time.Duration) error {
 	return n.partitions.Prove(ctx, id, key, value, patience)
 }
@@ -103,7 +104,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, handovers *handov
 		return nil, err
 	}
 	b.events = events
-	m := mirror.New(mirror.Options{
+	m := mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: groups, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), HistoryDir: filepath.Join(b.dirs.First().Path, "transactions"),
 		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,

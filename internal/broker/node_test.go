@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -133,7 +134,7 @@ func createTopic(t *testing.T, b *Broker, name string, partitions int32, configs
 	return made.ID
 }
 
-func mustPartition(t *testing.T, b *Broker, topic string, n int32) *Partition {
+func mustPartition(t *testing.T, b *Broker, topic string, n int32) *partition.Partition {
 	t.Helper()
 	p, ok := b.PartitionByName(topic, n)
 	if !ok {
@@ -155,12 +156,12 @@ func oneBatch(t *testing.T, values ...string) []byte {
 	return raw
 }
 
-func appendTo(t *testing.T, p *Partition, acks int16, values ...string) (api.AppendResult, error) {
+func appendTo(t *testing.T, p *partition.Partition, acks int16, values ...string) (api.AppendResult, error) {
 	t.Helper()
 	return p.Append(testContext(t), oneBatch(t, values...), api.AppendRequest{Acks: acks, Timeout: 10 * time.Second, LeaderEpoch: types.NoLeaderEpoch, RequestVersion: 9})
 }
 
-func mustAppend(t *testing.T, p *Partition, values ...string) types.Offset {
+func mustAppend(t *testing.T, p *partition.Partition, values ...string) types.Offset {
 	t.Helper()
 	r, err := appendTo(t, p, -1, values...)
 	if err != nil {
@@ -170,7 +171,7 @@ func mustAppend(t *testing.T, p *Partition, values ...string) types.Offset {
 }
 
 // read gives the number of bytes that a consumer gets from an offset on.
-func read(p *Partition, from types.Offset) (api.ReadResult, error) {
+func read(p *partition.Partition, from types.Offset) (api.ReadResult, error) {
 	var out api.ReadResult
 	err := p.Read(from, api.ReadRequest{
 		CurrentLeaderEpoch: types.NoLeaderEpoch, LastFetchedEpoch: types.NoLeaderEpoch, MaxBytes: 1 << 20, MinOne: true, Replica: types.NoBroker, ReplicaEpoch: types.NoBrokerEpoch,
@@ -181,7 +182,7 @@ func read(p *Partition, from types.Offset) (api.ReadResult, error) {
 	return out, err
 }
 
-func logEnd(t *testing.T, p *Partition) types.Offset {
+func logEnd(t *testing.T, p *partition.Partition) types.Offset {
 	t.Helper()
 	v, ok := p.View()
 	if !ok {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
@@ -100,7 +101,7 @@ func TestALeaderThatIsOfflineIsFollowed(t *testing.T) {
 		epoch, _ := first.Image().BrokerEpoch(2)
 		r.Replicas, r.ISR = []types.BrokerID{1, 2}, append(r.ISR, meta.ISRMember{ID: 2, BrokerEpoch: epoch})
 	})
-	_ = p.Do(testContext(t), func(*Owned) error { panic("it is broken") }) // takes it offline
+	_ = p.Do(testContext(t), func(*partition.Owned) error { panic("it is broken") }) // takes it offline
 	eventually(t, "the second node serves it", func() bool {
 		r, _ := second.Image().Partition(id, 0)
 		q, ok := second.PartitionByName("a", 0)

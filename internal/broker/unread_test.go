@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/log"
 	"tidemark/internal/vfs/faultfs"
 )
@@ -32,7 +33,7 @@ func TestAnOpenLogsBadSector(t *testing.T) {
 			mustAppend(t, p, "x", "y")
 			mustAppend(t, p, "z")
 			bad := faults.Inject(faultfs.Rule{Kinds: faultfs.Read, Pattern: "/data/a-0/*"})
-			err := p.Do(testContext(t), func(o *Owned) error { return do(o.Log()) })
+			err := p.Do(testContext(t), func(o *partition.Owned) error { return do(o.Log()) })
 			if err == nil || bad.Fired() == 0 {
 				t.Fatalf("it read nothing: %v", err)
 			}
@@ -62,7 +63,7 @@ func TestAnOpenLogsBadSector(t *testing.T) {
 func TestADiskThatNeitherReadsNorWrites(t *testing.T) {
 	b, p, faults := aNodeThatMayFail(t)
 	faults.Inject(faultfs.Rule{Kinds: faultfs.Read | faultfs.Write | faultfs.Create | faultfs.Sync})
-	if err := p.Do(testContext(t), func(o *Owned) error { return whatReads["cut"](o.Log()) }); err == nil {
+	if err := p.Do(testContext(t), func(o *partition.Owned) error { return whatReads["cut"](o.Log()) }); err == nil {
 		t.Fatal("it read nothing")
 	}
 	eventually(t, "the log dir is offline", func() bool { return p.Dir().Failure() != nil })

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
@@ -15,7 +16,7 @@ import (
 // keeps of a partition that it leads. Leadership and its epoch are the
 // partition's: a batch of the vault never has a higher one (R21).
 type vaultView struct {
-	of    *Partition
+	of    *partition.Partition
 	vault *vault.Vault
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
@@ -13,7 +14,7 @@ import (
 // VirtualMirrors are what the mirrors of a virtual node have in place of connections.
 type VirtualMirrors struct {
 	// Connect makes the client of a mirror's source.
-	Connect func(cfg *source.Config, clusterID string) mirror.Source
+	Connect func(cfg *source.Config, clusterID string) host.Source
 	// Ask has another broker of the cluster do its part of a verb.
 	Ask func(ctx context.Context, id types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error)
 	// Addresses are the cluster's, for a mirror of it elsewhere.
@@ -30,25 +31,25 @@ func (b *Broker) virtualMirrors(groups *coordinator.Coordinator) *mirror.Mirrors
 	if v.Mirrors == nil {
 		return nil
 	}
-	var of mirror.Groups = groups
+	var of host.Groups = groups
 	if b.rules.Mirrors.GroupsStay {
 		of = unlowered{groups}
 	}
-	return mirror.New(mirror.Options{
+	return mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: of, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault, HistoryDir: v.Mirrors.HistoryDir,
 		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.rules.Mirrors.Mirror,
 	})
 }
 
 // unlowered are groups whose offsets no cut takes back.
-type unlowered struct{ mirror.Groups }
+type unlowered struct{ host.Groups }
 
-// ClampAt implements mirror.Groups.
+// ClampAt implements host.Groups.
 func (unlowered) ClampAt(context.Context, []coordinator.Cut, []coordinator.Office) ([]coordinator.Lowered, error) {
 	return nil, nil
 }
 
-// ClampAll implements mirror.Groups.
+// ClampAll implements host.Groups.
 func (unlowered) ClampAll(context.Context, []coordinator.Cut) ([]coordinator.Lowered, error) {
 	return nil, nil
 }

@@ -7,7 +7,8 @@ import (
 	"io"
 	"net/http"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 )
 
@@ -24,25 +25,25 @@ type Problem struct {
 
 // refuse answers with the status that fits err and a sentence.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	status := http.StatusInternalServerError
+	code := http.StatusInternalServerError
 	switch {
 	case errors.Is(err, errUnauthorized):
-		status = http.StatusUnauthorized
+		code = http.StatusUnauthorized
 	case errors.Is(err, errCrossOrigin), errors.Is(err, errReadOnly):
-		status = http.StatusForbidden
-	case errors.Is(err, errInput), errors.Is(err, mirror.ErrSpec):
-		status = http.StatusBadRequest
+		code = http.StatusForbidden
+	case errors.Is(err, errInput), errors.Is(err, mirrorconfig.ErrSpec):
+		code = http.StatusBadRequest
 	case errors.Is(err, errPeer):
-		status = http.StatusBadGateway
-	case errors.Is(err, errNotFound), errors.Is(err, browse.ErrNotFound), errors.Is(err, mirror.ErrUnknownMirror), errors.Is(err, mirror.ErrNone), errors.Is(err, mirror.ErrUnknownDrill):
-		status = http.StatusNotFound
-	case errors.Is(err, mirror.ErrExists), errors.Is(err, mirror.ErrState), errors.Is(err, mirror.ErrPlan), errors.Is(err, mirror.ErrRefusedParts), errors.Is(err, errRefused), errors.Is(err, browse.ErrUnavailable):
-		status = http.StatusConflict
+		code = http.StatusBadGateway
+	case errors.Is(err, errNotFound), errors.Is(err, browse.ErrNotFound), errors.Is(err, status.ErrUnknownMirror), errors.Is(err, status.ErrNone), errors.Is(err, status.ErrUnknownDrill):
+		code = http.StatusNotFound
+	case errors.Is(err, status.ErrExists), errors.Is(err, status.ErrState), errors.Is(err, status.ErrPlan), errors.Is(err, status.ErrRefusedParts), errors.Is(err, errRefused), errors.Is(err, browse.ErrUnavailable):
+		code = http.StatusConflict
 	}
-	if status == http.StatusInternalServerError {
+	if code == http.StatusInternalServerError {
 		s.log.Warn("HTTP request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
-	writeJSON(w, status, Problem{Error: err.Error()})
+	writeJSON(w, code, Problem{Error: err.Error()})
 }
 
 func writeJSON(w http.ResponseWriter, status int, value any) {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 	"tidemark/internal/core/types"
 )
@@ -99,7 +99,7 @@ func (s *Server) mirrorSummary(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) mirrorTrend(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
 	if _, ok := s.node.Image().Mirror(name); !ok {
-		return fmt.Errorf("%w: %s", mirror.ErrUnknownMirror, name)
+		return fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	}
 	return answer(w, Items[browse.Sample]{s.trends.Of(name)})
 }

@@ -11,7 +11,8 @@ import (
 	"net/url"
 	"strconv"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/internal/vault"
 )
@@ -93,49 +94,49 @@ func mirrorPath(name, suffix string) string {
 }
 
 // Create makes a mirror.
-func (c *Client) Create(ctx context.Context, spec mirror.Spec) (st mirror.Status, err error) {
+func (c *Client) Create(ctx context.Context, spec mirrorconfig.Spec) (st status.Status, err error) {
 	err = c.call(ctx, http.MethodPost, "/api/v1/mirrors", spec, &st)
 	return st, err
 }
 
 // Verb runs start, pause or resume.
-func (c *Client) Verb(ctx context.Context, name, verb string) (st mirror.Status, err error) {
+func (c *Client) Verb(ctx context.Context, name, verb string) (st status.Status, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/"+verb), nil, &st)
 	return st, err
 }
 
 // Failover promotes the topics' partitions, or all, of the present start.
-func (c *Client) Failover(ctx context.Context, name string, topics []string) (mirror.Status, error) {
+func (c *Client) Failover(ctx context.Context, name string, topics []string) (status.Status, error) {
 	return c.FailoverOf(ctx, name, FailoverRequest{Topics: topics})
 }
 
 // FailoverOf carries out a failover.
-func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest) (st mirror.Status, err error) {
+func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest) (st status.Status, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/failover"), r, &st)
 	return st, err
 }
 
 // StartID returns a mirror's current generation, without waiting for the partitions' leaders.
 func (c *Client) StartID(ctx context.Context, name string) (string, error) {
-	var st mirror.Status
+	var st status.Status
 	err := c.call(ctx, http.MethodGet, mirrorPath(name, "?only=startId"), nil, &st)
 	return st.StartID, err
 }
 
 // Status gives a mirror's state.
-func (c *Client) Status(ctx context.Context, name string) (st mirror.Status, err error) {
+func (c *Client) Status(ctx context.Context, name string) (st status.Status, err error) {
 	err = c.call(ctx, http.MethodGet, mirrorPath(name, ""), nil, &st)
 	return st, err
 }
 
 // Describe gives a mirror's state, spec and health.
-func (c *Client) Describe(ctx context.Context, name string) (d mirror.Description, err error) {
+func (c *Client) Describe(ctx context.Context, name string) (d status.Description, err error) {
 	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/describe"), nil, &d)
 	return d, err
 }
 
 // Mirrors lists the mirrors.
-func (c *Client) Mirrors(ctx context.Context) ([]mirror.Status, error) {
+func (c *Client) Mirrors(ctx context.Context) ([]status.Status, error) {
 	var l MirrorList
 	err := c.call(ctx, http.MethodGet, "/api/v1/mirrors", nil, &l)
 	return l.Mirrors, err
@@ -147,16 +148,16 @@ func (c *Client) Delete(ctx context.Context, name string) error {
 }
 
 // Verify compares both sides and calls progress for each report before the last.
-func (c *Client) Verify(ctx context.Context, name string, progress func(mirror.Verify)) (mirror.Verify, error) {
+func (c *Client) Verify(ctx context.Context, name string, progress func(status.Verify)) (status.Verify, error) {
 	body, err := c.request(ctx, http.MethodPost, mirrorPath(name, "/verify"), nil)
 	if err != nil {
-		return mirror.Verify{}, err
+		return status.Verify{}, err
 	}
 	defer body.Close()
 	lines := bufio.NewScanner(body)
 	lines.Buffer(nil, lineBytesMax)
 	for lines.Scan() {
-		var v mirror.Verify
+		var v status.Verify
 		if err := json.Unmarshal(lines.Bytes(), &v); err != nil {
 			return v, fmt.Errorf("verify response: %w", err)
 		}
@@ -165,7 +166,7 @@ func (c *Client) Verify(ctx context.Context, name string, progress func(mirror.V
 		}
 		progress(v)
 	}
-	return mirror.Verify{}, errors.Join(errors.New("verify ended without a result"), lines.Err())
+	return status.Verify{}, errors.Join(errors.New("verify ended without a result"), lines.Err())
 }
 
 // Meta gives the metadata below a key prefix as JSON.

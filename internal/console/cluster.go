@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -61,7 +61,7 @@ type Cluster struct {
 	// Recovery says how the elections after a restore of the metadata stand.
 	Recovery member.Recovery `json:"recovery"`
 	// Closed are the partitions that switchovers have closed to clients' writes here.
-	Closed []mirror.Closed `json:"closed"`
+	Closed []switchover.Closed `json:"closed"`
 	// Leaderless are the partitions without a leader.
 	Leaderless []control.Outage `json:"leaderless"`
 	// SingleReplica counts the partitions that depend on one node.
@@ -82,7 +82,7 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 	}
 	c.Levels, _ = image.FinalizedFeatures()
 	c.Supported, c.Recovery = s.node.Membership().Features(), s.node.Membership().Recovery()
-	c.Closed = mirror.ClosedForSwitchover(image, types.Millis(time.Now().UnixMilli()))
+	c.Closed = switchover.ClosedForSwitchover(image, types.Millis(time.Now().UnixMilli()))
 	c.Leaderless = control.Outages(image)
 	for p := range image.Partitions() {
 		if p.Record != nil && len(p.Record.Replicas)-len(p.Record.Adding) == 1 {

@@ -23,7 +23,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 	"tidemark/internal/console/web"
 	"tidemark/internal/core/meta"
@@ -58,22 +59,22 @@ type Node interface {
 
 // Mirrors are the node's mirrors. Every error names the mirror and the way out.
 type Mirrors interface {
-	Create(ctx context.Context, spec mirror.Spec) error
+	Create(ctx context.Context, spec mirrorconfig.Spec) error
 	Start(ctx context.Context, name string) error
 	Pause(ctx context.Context, name string) error
 	Resume(ctx context.Context, name string) error
 	// FailoverOf promotes the partitions of the order's topics, or of all when it names none.
-	FailoverOf(ctx context.Context, name string, order mirror.FailoverOrder) (mirror.Status, error)
+	FailoverOf(ctx context.Context, name string, order status.FailoverOrder) (status.Status, error)
 	// StatusEverywhere is how a mirror's partitions stand, each as its leader knows it.
-	StatusEverywhere(ctx context.Context, name string) (mirror.Status, error)
-	Describe(ctx context.Context, name string) (mirror.Description, error)
-	List(ctx context.Context) ([]mirror.Status, error)
+	StatusEverywhere(ctx context.Context, name string) (status.Status, error)
+	Describe(ctx context.Context, name string) (status.Description, error)
+	List(ctx context.Context) ([]status.Status, error)
 	// Verify compares both sides; progress is called now and then from the same goroutine.
-	Verify(ctx context.Context, name string, progress func(mirror.Verify)) (mirror.Verify, error)
+	Verify(ctx context.Context, name string, progress func(status.Verify)) (status.Verify, error)
 	Delete(ctx context.Context, name string) error
 	Changes
 	MirrorTools
-	Events() []mirror.Event
+	Events() []status.Event
 }
 
 // Vault is what cuts removed.

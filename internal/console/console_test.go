@@ -16,8 +16,10 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/refetch"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/browse"
 	"tidemark/internal/core/control"
@@ -156,11 +158,11 @@ type fakeMirrors struct {
 
 func (f *fakeMirrors) Planner() *preview.Planner { return nil }
 
-func (f *fakeMirrors) LastVerify(name string) (mirror.VerifyReport, error) {
-	return mirror.VerifyReport{Format: 1}, f.note("last verify", name)
+func (f *fakeMirrors) LastVerify(name string) (status.VerifyReport, error) {
+	return status.VerifyReport{Format: 1}, f.note("last verify", name)
 }
 
-func (f *fakeMirrors) Groups(_ context.Context, name string) ([]mirror.GroupSync, error) {
+func (f *fakeMirrors) Groups(_ context.Context, name string) ([]status.GroupSync, error) {
 	return nil, f.note("groups", name)
 }
 
@@ -171,12 +173,12 @@ func (f *fakeMirrors) Alter(_ context.Context, name string, a mirror.Alteration)
 func (f *fakeMirrors) note(verb, name string) error {
 	f.asked = append(f.asked, verb+" "+name)
 	if f.err == nil && name != "m" {
-		return fmt.Errorf("%w: %s", mirror.ErrUnknownMirror, name)
+		return fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	}
 	return f.err
 }
 
-func (f *fakeMirrors) Create(_ context.Context, s mirror.Spec) error {
+func (f *fakeMirrors) Create(_ context.Context, s mirrorconfig.Spec) error {
 	return f.note("create", s.Name)
 }
 func (f *fakeMirrors) Start(_ context.Context, name string) error  { return f.note("start", name) }
@@ -184,16 +186,16 @@ func (f *fakeMirrors) Pause(_ context.Context, name string) error  { return f.no
 func (f *fakeMirrors) Resume(_ context.Context, name string) error { return f.note("resume", name) }
 func (f *fakeMirrors) Delete(_ context.Context, name string) error { return f.note("delete", name) }
 
-func (f *fakeMirrors) Preview(_ context.Context, name string, _ mirror.PreviewRequest) (mirror.Preview, error) {
-	return mirror.Preview{Mirror: name, Plan: "p", Partitions: []mirror.PartitionPlan{}}, f.note("preview", name)
+func (f *fakeMirrors) Preview(_ context.Context, name string, _ status.PreviewRequest) (status.Preview, error) {
+	return status.Preview{Mirror: name, Plan: "p", Partitions: []status.PartitionPlan{}}, f.note("preview", name)
 }
 
-func (f *fakeMirrors) Failback(_ context.Context, name string, r mirror.FailbackRequest) (mirror.Preview, error) {
-	return mirror.Preview{Mirror: name, Plan: r.Plan, Partitions: []mirror.PartitionPlan{}}, f.note("failback", name)
+func (f *fakeMirrors) Failback(_ context.Context, name string, r status.FailbackRequest) (status.Preview, error) {
+	return status.Preview{Mirror: name, Plan: r.Plan, Partitions: []status.PartitionPlan{}}, f.note("failback", name)
 }
 
-func (f *fakeMirrors) Switchover(_ context.Context, name string, _ mirror.SwitchoverRequest) (mirror.Status, error) {
-	return mirror.Status{Mirror: name, Partitions: []mirror.PartitionStatus{}}, f.note("switchover", name)
+func (f *fakeMirrors) Switchover(_ context.Context, name string, _ status.SwitchoverRequest) (status.Status, error) {
+	return status.Status{Mirror: name, Partitions: []status.PartitionStatus{}}, f.note("switchover", name)
 }
 
 func (f *fakeMirrors) AbandonOf(_ context.Context, name string, _ []string, _ string) ([]string, error) {
@@ -204,17 +206,17 @@ func (f *fakeMirrors) AcceptGap(_ context.Context, name string, _ []string) ([]s
 	return []string{"t-0: goes on"}, f.note("accept-gap", name)
 }
 
-func (f *fakeMirrors) Drill(_ context.Context, name string, r mirror.DrillRequest) (mirror.DrillReport, error) {
-	return mirror.DrillReport{Mirror: name, Drill: r.Drill, DryRun: r.DryRun}, f.note("drill", name)
+func (f *fakeMirrors) Drill(_ context.Context, name string, r status.DrillRequest) (status.DrillReport, error) {
+	return status.DrillReport{Mirror: name, Drill: r.Drill, DryRun: r.DryRun}, f.note("drill", name)
 }
 
-func (f *fakeMirrors) Drills(context.Context) ([]mirror.Drill, error) {
-	return []mirror.Drill{{Drill: "friday", Mirror: "m"}}, nil
+func (f *fakeMirrors) Drills(context.Context) ([]status.Drill, error) {
+	return []status.Drill{{Drill: "friday", Mirror: "m"}}, nil
 }
 
 func (f *fakeMirrors) DeleteDrill(_ context.Context, drill string, dryRun bool) ([]string, error) {
 	if drill != "friday" {
-		return nil, mirror.ErrUnknownDrill
+		return nil, status.ErrUnknownDrill
 	}
 	return []string{fmt.Sprint("deleted, dry run: ", dryRun)}, nil
 }
@@ -227,7 +229,7 @@ func (f *fakeMirrors) Reopen(_ context.Context, topics []string) ([]string, erro
 	return topics, f.note("reopen", "m")
 }
 
-func (f *fakeMirrors) FailoverOf(_ context.Context, name string, o mirror.FailoverOrder) (mirror.Status, error) {
+func (f *fakeMirrors) FailoverOf(_ context.Context, name string, o status.FailoverOrder) (status.Status, error) {
 	how := "failover "
 	if o.Consistent {
 		how = "failover at a cut " + o.Plan + " "
@@ -235,26 +237,26 @@ func (f *fakeMirrors) FailoverOf(_ context.Context, name string, o mirror.Failov
 	if o.StartID != "" {
 		how += "of " + o.StartID + " "
 	}
-	return mirror.Status{Mirror: name, State: "STOPPED"}, f.note(how+strings.Join(o.Topics, "+"), name)
+	return status.Status{Mirror: name, State: "STOPPED"}, f.note(how+strings.Join(o.Topics, "+"), name)
 }
 
-func (f *fakeMirrors) StatusEverywhere(_ context.Context, name string) (mirror.Status, error) {
-	return mirror.Status{Mirror: name, State: "RUNNING", Partitions: []mirror.PartitionStatus{{Topic: "t", End: 7}}}, f.note("status", name)
+func (f *fakeMirrors) StatusEverywhere(_ context.Context, name string) (status.Status, error) {
+	return status.Status{Mirror: name, State: "RUNNING", Partitions: []status.PartitionStatus{{Topic: "t", End: 7}}}, f.note("status", name)
 }
 
-func (f *fakeMirrors) Describe(_ context.Context, name string) (mirror.Description, error) {
-	return mirror.Description{Status: mirror.Status{Mirror: name}}, f.note("describe", name)
+func (f *fakeMirrors) Describe(_ context.Context, name string) (status.Description, error) {
+	return status.Description{Status: status.Status{Mirror: name}}, f.note("describe", name)
 }
 
-func (f *fakeMirrors) List(context.Context) ([]mirror.Status, error) { return nil, f.err }
-func (f *fakeMirrors) Events() []mirror.Event                        { return nil }
+func (f *fakeMirrors) List(context.Context) ([]status.Status, error) { return nil, f.err }
+func (f *fakeMirrors) Events() []status.Event                        { return nil }
 
-func (f *fakeMirrors) Verify(_ context.Context, name string, progress func(mirror.Verify)) (mirror.Verify, error) {
+func (f *fakeMirrors) Verify(_ context.Context, name string, progress func(status.Verify)) (status.Verify, error) {
 	if err := f.note("verify", name); err != nil {
-		return mirror.Verify{}, err
+		return status.Verify{}, err
 	}
-	progress(mirror.Verify{Mirror: name, Bytes: 1, TotalBytes: 2})
-	return mirror.Verify{Mirror: name, Equal: true, Bytes: 2, TotalBytes: 2}, nil
+	progress(status.Verify{Mirror: name, Bytes: 1, TotalBytes: 2})
+	return status.Verify{Mirror: name, Equal: true, Bytes: 2, TotalBytes: 2}, nil
 }
 
 func serve(t *testing.T) (*fakeNode, *Client) {
@@ -373,7 +375,7 @@ func TestStatusCodes(t *testing.T) {
 	f(404, "openapi.json", "GET", "/api/v2/nothing", "")
 	f(404, "no route DELETE", "DELETE", "/healthz", "")
 	f(200, `"openapi"`, "GET", "/api/v1/openapi.json", "")
-	n.mirrors.err = fmt.Errorf("%w: paused", mirror.ErrState)
+	n.mirrors.err = fmt.Errorf("%w: paused", status.ErrState)
 	f(409, "paused", "POST", "/api/v1/mirrors/m/pause", "")
 	n.mirrors.err = errors.New("disk on fire")
 	f(500, "disk on fire", "POST", "/api/v1/mirrors/m/start", "")
@@ -388,7 +390,7 @@ func TestClientSpeaksTheAPI(t *testing.T) {
 	n, c := serve(t)
 	ctx := context.Background()
 	var seen []int64
-	v, err := c.Verify(ctx, "m", func(v mirror.Verify) { seen = append(seen, v.Bytes) })
+	v, err := c.Verify(ctx, "m", func(v status.Verify) { seen = append(seen, v.Bytes) })
 	if err != nil || !v.Equal || !v.Done || len(seen) != 1 {
 		t.Errorf("verify: %+v, %v, progress %v", v, err, seen)
 	}
@@ -420,14 +422,14 @@ func (f *fakeMirrors) Check(_ context.Context, name string) (verdict.Check, erro
 	return verdict.Assess(verdict.Evidence{Mirror: name}), nil
 }
 
-func (f *fakeMirrors) DropKept(_ context.Context, _ string, req mirror.RemovalRequest) (mirror.Removal, error) {
+func (f *fakeMirrors) DropKept(_ context.Context, _ string, req status.RemovalRequest) (status.Removal, error) {
 	return req.Planned(nil)
 }
 
-func (f *fakeMirrors) AcceptRemovals(_ context.Context, _ string, req mirror.RemovalRequest) (mirror.Removal, error) {
+func (f *fakeMirrors) AcceptRemovals(_ context.Context, _ string, req status.RemovalRequest) (status.Removal, error) {
 	return req.Planned(nil)
 }
 
 func (f *fakeMirrors) Refetch(context.Context, string, refetch.Request) ([]refetch.Result, error) {
-	return nil, mirror.ErrState
+	return nil, status.ErrState
 }

@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"net/url"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 )
 
 // Drills are forks of a mirror that clients may write to.
 type Drills interface {
-	Drill(ctx context.Context, name string, r mirror.DrillRequest) (mirror.DrillReport, error)
-	Drills(ctx context.Context) ([]mirror.Drill, error)
+	Drill(ctx context.Context, name string, r status.DrillRequest) (status.DrillReport, error)
+	Drills(ctx context.Context) ([]status.Drill, error)
 	DeleteDrill(ctx context.Context, drill string, dryRun bool) ([]string, error)
 	// Would says in words what a verb would do, and changes nothing.
 	Would(ctx context.Context, name, verb string, topics []string) ([]string, error)
@@ -19,7 +19,7 @@ type Drills interface {
 
 // DrillList is what GET /api/v1/drills tells.
 type DrillList struct {
-	Drills []mirror.Drill `json:"drills"`
+	Drills []status.Drill `json:"drills"`
 }
 
 func (s *Server) drillRoutes() []route {
@@ -34,7 +34,7 @@ func (s *Server) drillRoutes() []route {
 func isDryRun(r *http.Request) bool { return r.URL.Query().Get("dryRun") == "true" }
 
 func (s *Server) mirrorDrill(w http.ResponseWriter, r *http.Request) error {
-	var req mirror.DrillRequest
+	var req status.DrillRequest
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
@@ -63,13 +63,13 @@ func (s *Server) drillDelete(w http.ResponseWriter, r *http.Request) error {
 }
 
 // Drill makes a fork of a mirror's topics, or only says what it would fork.
-func (c *Client) Drill(ctx context.Context, name string, r mirror.DrillRequest) (report mirror.DrillReport, err error) {
+func (c *Client) Drill(ctx context.Context, name string, r status.DrillRequest) (report status.DrillReport, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/drill"), r, &report)
 	return report, err
 }
 
 // Drills lists the forks that are there.
-func (c *Client) Drills(ctx context.Context) ([]mirror.Drill, error) {
+func (c *Client) Drills(ctx context.Context) ([]status.Drill, error) {
 	var l DrillList
 	err := c.call(ctx, http.MethodGet, "/api/v1/drills", nil, &l)
 	return l.Drills, err
@@ -87,7 +87,7 @@ func (c *Client) DeleteDrill(ctx context.Context, drill string, dryRun bool) ([]
 }
 
 // TryVerb says what start, pause or resume would do.
-func (c *Client) TryVerb(ctx context.Context, name, verb string) (st mirror.Status, err error) {
+func (c *Client) TryVerb(ctx context.Context, name, verb string) (st status.Status, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/"+verb+"?dryRun=true"), nil, &st)
 	return st, err
 }

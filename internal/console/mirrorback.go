@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"net/http"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/restore"
+	"tidemark/internal/broker/mirror/status"
 )
 
 // Changes are the verbs that change sides.
 type Changes interface {
 	// Preview plays a failback and changes nothing.
-	Preview(ctx context.Context, name string, r mirror.PreviewRequest) (mirror.Preview, error)
-	Failback(ctx context.Context, name string, r mirror.FailbackRequest) (mirror.Preview, error)
-	Switchover(ctx context.Context, name string, r mirror.SwitchoverRequest) (mirror.Status, error)
+	Preview(ctx context.Context, name string, r status.PreviewRequest) (status.Preview, error)
+	Failback(ctx context.Context, name string, r status.FailbackRequest) (status.Preview, error)
+	Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (status.Status, error)
 	// AbandonOf takes a start back, the present one if start is empty.
 	AbandonOf(ctx context.Context, name string, topics []string, start string) ([]string, error)
 	AcceptGap(ctx context.Context, name string, topics []string) ([]string, error)
@@ -43,7 +43,7 @@ type TopicsRequest struct {
 }
 
 func (s *Server) mirrorPreview(w http.ResponseWriter, r *http.Request) error {
-	var req mirror.PreviewRequest
+	var req status.PreviewRequest
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (s *Server) mirrorPreview(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) mirrorFailback(w http.ResponseWriter, r *http.Request) error {
-	var req mirror.FailbackRequest
+	var req status.FailbackRequest
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (s *Server) mirrorFailback(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) mirrorSwitchover(w http.ResponseWriter, r *http.Request) error {
-	var req mirror.SwitchoverRequest
+	var req status.SwitchoverRequest
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
@@ -132,19 +132,19 @@ func startless(req TopicsRequest) error {
 }
 
 // Preview plays a failback.
-func (c *Client) Preview(ctx context.Context, name string, r mirror.PreviewRequest) (p mirror.Preview, err error) {
+func (c *Client) Preview(ctx context.Context, name string, r status.PreviewRequest) (p status.Preview, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/preview"), r, &p)
 	return p, err
 }
 
 // Failback makes topics that exist on the node mirrors.
-func (c *Client) Failback(ctx context.Context, name string, r mirror.FailbackRequest) (p mirror.Preview, err error) {
+func (c *Client) Failback(ctx context.Context, name string, r status.FailbackRequest) (p status.Preview, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/failback"), r, &p)
 	return p, err
 }
 
 // Switchover changes sides without loss. Ending ctx before it has promoted takes it back.
-func (c *Client) Switchover(ctx context.Context, name string, r mirror.SwitchoverRequest) (st mirror.Status, err error) {
+func (c *Client) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (st status.Status, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/switchover"), r, &st)
 	return st, err
 }

@@ -5,12 +5,13 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 )
 
 // MirrorList is what GET /api/v1/mirrors tells.
 type MirrorList struct {
-	Mirrors []mirror.Status `json:"mirrors"`
+	Mirrors []status.Status `json:"mirrors"`
 }
 
 func (s *Server) mirrorList(w http.ResponseWriter, r *http.Request) error {
@@ -19,13 +20,13 @@ func (s *Server) mirrorList(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if mirrors == nil {
-		mirrors = []mirror.Status{}
+		mirrors = []status.Status{}
 	}
 	return answer(w, MirrorList{Mirrors: mirrors})
 }
 
 func (s *Server) mirrorCreate(w http.ResponseWriter, r *http.Request) error {
-	var spec mirror.Spec
+	var spec mirrorconfig.Spec
 	if err := readJSON(r, &spec); err != nil {
 		return err
 	}
@@ -46,7 +47,7 @@ func (s *Server) statusOf(w http.ResponseWriter, r *http.Request, name string) e
 func (s *Server) mirrorStatus(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.Query().Get("only") == "startId" {
 		if e, ok := s.node.Image().Mirror(r.PathValue("name")); ok {
-			return answer(w, mirror.Status{Mirror: e.ID, StartID: e.Record.StartID, Partitions: []mirror.PartitionStatus{}})
+			return answer(w, status.Status{Mirror: e.ID, StartID: e.Record.StartID, Partitions: []status.PartitionStatus{}})
 		}
 	}
 	return s.statusOf(w, r, r.PathValue("name"))
@@ -120,7 +121,7 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// The operator's decision stands once it has been sent: it doesn't end with the connection.
-	st, err := s.node.Mirrors().FailoverOf(context.WithoutCancel(r.Context()), r.PathValue("name"), mirror.FailoverOrder{
+	st, err := s.node.Mirrors().FailoverOf(context.WithoutCancel(r.Context()), r.PathValue("name"), status.FailoverOrder{
 		Topics: req.Topics, StartID: req.StartID, Consistent: req.Consistent, Plan: req.Plan,
 	})
 	if err != nil {
@@ -134,7 +135,7 @@ func (s *Server) mirrorVerify(w http.ResponseWriter, r *http.Request) error {
 	enc := json.NewEncoder(w)
 	flusher, _ := w.(http.Flusher)
 	begun := false
-	send := func(v mirror.Verify) {
+	send := func(v status.Verify) {
 		if !begun {
 			w.Header().Set("Content-Type", "application/jsonlines")
 			begun = true

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -54,7 +54,7 @@ func (s *Server) meta(w http.ResponseWriter, r *http.Request) error {
 
 // Events is what /api/v1/events tells, oldest first.
 type Events struct {
-	Events []mirror.Event `json:"events"`
+	Events []status.Event `json:"events"`
 }
 
 // events tells all events, or those at or after ?since= (ms since 1970), of ?mirror= and of ?kind=.
@@ -64,7 +64,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return fmt.Errorf("%w: since %q: want milliseconds since 1970", errInput, q.Get("since"))
 	}
-	events := []mirror.Event{}
+	events := []status.Event{}
 	for _, e := range s.node.Mirrors().Events() {
 		if e.At >= types.Millis(since) && (q.Get("mirror") == "" || e.Mirror == q.Get("mirror")) && (q.Get("kind") == "" || slices.Contains(q["kind"], e.Kind)) {
 			events = append(events, e)

@@ -15,7 +15,7 @@ import (
 type MirrorTools interface {
 	Planner() *preview.Planner
 	// LastVerify gives the report of the last comparison that the node made.
-	LastVerify(name string) (mirror.VerifyReport, error)
+	LastVerify(name string) (status.VerifyReport, error)
 	// Alter changes what a mirror copies, where from, and how; or only says what it would change.
 	Alter(ctx context.Context, name string, a mirror.Alteration) (mirror.Altered, error)
 	// Check reports whether applications would work here if the source died now.
@@ -23,13 +23,13 @@ type MirrorTools interface {
 	// Refetch restores records that the source has below this node's log starts.
 	Refetch(ctx context.Context, name string, req refetch.Request) ([]refetch.Result, error)
 	// DropKept deletes the copies of topics that the source has deleted.
-	DropKept(ctx context.Context, name string, req mirror.RemovalRequest) (mirror.Removal, error)
+	DropKept(ctx context.Context, name string, req status.RemovalRequest) (status.Removal, error)
 	// AcceptRemovals copies the removals that were held because the source appeared to have lost its state.
-	AcceptRemovals(ctx context.Context, name string, req mirror.RemovalRequest) (mirror.Removal, error)
+	AcceptRemovals(ctx context.Context, name string, req status.RemovalRequest) (status.Removal, error)
 	// Route runs the route hook again.
 	Route(ctx context.Context, name string, req status.RouteRequest) (status.Route, error)
 	// Groups tells of each mirrored group offset.
-	Groups(ctx context.Context, name string) ([]mirror.GroupSync, error)
+	Groups(ctx context.Context, name string) ([]status.GroupSync, error)
 }
 
 func (s *Server) toolRoutes() []route {
@@ -54,14 +54,14 @@ func (s *Server) mirrorLastVerify(w http.ResponseWriter, r *http.Request) error 
 }
 
 // LastVerify gives the report of the last comparison that the node made.
-func (c *Client) LastVerify(ctx context.Context, name string) (r mirror.VerifyReport, err error) {
+func (c *Client) LastVerify(ctx context.Context, name string) (r status.VerifyReport, err error) {
 	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/verify"), nil, &r)
 	return r, err
 }
 
 // MirrorGroups is what GET /api/v1/mirrors/{name}/groups tells.
 type MirrorGroups struct {
-	Groups []mirror.GroupSync `json:"groups"`
+	Groups []status.GroupSync `json:"groups"`
 }
 
 func (s *Server) mirrorGroups(w http.ResponseWriter, r *http.Request) error {
@@ -70,13 +70,13 @@ func (s *Server) mirrorGroups(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if list == nil {
-		list = []mirror.GroupSync{}
+		list = []status.GroupSync{}
 	}
 	return answer(w, MirrorGroups{Groups: list})
 }
 
 // Groups tells of each mirrored group offset of the groups that the node coordinates.
-func (c *Client) Groups(ctx context.Context, name string) ([]mirror.GroupSync, error) {
+func (c *Client) Groups(ctx context.Context, name string) ([]status.GroupSync, error) {
 	var l MirrorGroups
 	err := c.call(ctx, http.MethodGet, mirrorPath(name, "/groups"), nil, &l)
 	return l.Groups, err

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -49,7 +49,7 @@ func (s *story) caughtUp(ctx context.Context, topics ...string) error {
 		if err != nil {
 			return err
 		}
-		have := map[types.TopicPartition]mirror.PartitionStatus{}
+		have := map[types.TopicPartition]status.PartitionStatus{}
 		for _, p := range st.Partitions {
 			have[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p
 		}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -272,17 +271,4 @@ func (r *Run) set(key, value string) (err error) {
 		err = fmt.Errorf("unknown word %q", key)
 	}
 	return err
-}
-
-// WritePlan prints the actions that a run kept.
-func (r *Result) WritePlan(w io.Writer) error {
-	for _, a := range r.plan {
-		if r.Run.Keep != nil && !slices.Contains(r.Run.Keep, a.Number) {
-			continue
-		}
-		if _, err := fmt.Fprintln(w, a); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -35,9 +35,6 @@ var draftAPIs = [...]API{
 	{Key: KeyDescribeClusterMirrors, Name: "DescribeClusterMirrors", Min: 0, Max: 0, FlexibleFrom: 0},
 }
 
-// DraftAPIs lists the APIs of proposals that are not final, in the order of keys.
-func DraftAPIs() []API { return draftAPIs[:] }
-
 // ListClusterMirrorsRequest asks for the names of a cluster's mirrors.
 type ListClusterMirrorsRequest struct {
 	Version int16

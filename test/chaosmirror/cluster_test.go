@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
@@ -330,7 +330,7 @@ func (c *cluster) operate(ctx context.Context, orphans kadm.TopicsSet) {
 }
 
 // status is the mirror's.
-func (c *cluster) status(ctx context.Context) (st mirror.Status, err error) {
+func (c *cluster) status(ctx context.Context) (st status.Status, err error) {
 	err = c.ask(ctx, callTimeout, func(ctx context.Context, cl *console.Client) (err error) {
 		st, err = cl.Status(ctx, mirrorName)
 		return err

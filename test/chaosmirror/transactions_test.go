@@ -16,7 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
@@ -269,7 +269,7 @@ func (w *world) readCommitted(c *cluster, tp types.TopicPartition, from types.Of
 }
 
 // promoted has the judge hear how the newest timelines of a cluster began.
-func (w *world) promoted(c *cluster, r records, st mirror.Status, consistent, clean bool) {
+func (w *world) promoted(c *cluster, r records, st status.Status, consistent, clean bool) {
 	for _, p := range st.Partitions {
 		tp := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 		rec := r.partitions[tp]

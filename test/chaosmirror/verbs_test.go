@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -63,7 +63,7 @@ func (w *world) failOver(s *cluster, mirrorName string, consistent bool) {
 			consistent = false
 			w.saw("consistent failovers that were given up", 1)
 		}
-		var st mirror.Status
+		var st status.Status
 		err := w.order(s, func(ctx context.Context, cl *console.Client) (err error) {
 			st, err = cl.FailoverOf(ctx, mirrorName, console.FailoverRequest{Consistent: consistent})
 			return err
@@ -99,9 +99,9 @@ func (w *world) failOver(s *cluster, mirrorName string, consistent bool) {
 // switchOver changes sides without loss, and reports whether it could: if not,
 // the operator fails over.
 func (w *world) switchOver(p, s *cluster) (clean bool) {
-	var st mirror.Status
+	var st status.Status
 	err := w.order(s, func(ctx context.Context, cl *console.Client) (err error) {
-		st, err = cl.Switchover(ctx, mirrorName, mirror.SwitchoverRequest{TimeoutMs: 15_000})
+		st, err = cl.Switchover(ctx, mirrorName, status.SwitchoverRequest{TimeoutMs: 15_000})
 		return err
 	})
 	if err == nil {
@@ -222,7 +222,7 @@ func (w *world) failBack(p, s *cluster, clean bool) map[types.TopicPartition]his
 			return errors.New("partitions began to mirror meanwhile")
 		}
 		err = w.order(p, func(ctx context.Context, cl *console.Client) error {
-			_, err := cl.Failback(ctx, mirrorName, mirror.FailbackRequest{Plan: plan})
+			_, err := cl.Failback(ctx, mirrorName, status.FailbackRequest{Plan: plan})
 			return err
 		})
 		if err == nil {
@@ -286,9 +286,9 @@ func (w *world) preview(p, s *cluster, pending []types.TopicPartition, cuts map[
 	if err != nil {
 		return "", err
 	}
-	var told mirror.Preview
+	var told status.Preview
 	if err := p.ask(ctx, verbTimeout, func(ctx context.Context, cl *console.Client) (err error) {
-		told, err = cl.Preview(ctx, mirrorName, mirror.PreviewRequest{})
+		told, err = cl.Preview(ctx, mirrorName, status.PreviewRequest{})
 		return err
 	}); err != nil {
 		return "", err
@@ -333,7 +333,7 @@ func (w *world) fork(ctx context.Context, of *cluster, tp types.TopicPartition, 
 
 // compare demands that a preview says what was computed. An error says that the
 // log has moved, as it may while records without an outcome arrive.
-func (w *world) compare(p *cluster, told mirror.Preview, views map[types.TopicPartition]history.View, must map[types.TopicPartition]history.Cut) error {
+func (w *world) compare(p *cluster, told status.Preview, views map[types.TopicPartition]history.View, must map[types.TopicPartition]history.Cut) error {
 	if len(told.Partitions) != len(views) {
 		return fmt.Errorf("the preview tells of %d partitions, %d are no mirrors", len(told.Partitions), len(views))
 	}

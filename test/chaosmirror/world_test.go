@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/await"
@@ -171,7 +171,7 @@ func (w *world) createMirror(on *cluster, name string, of *cluster) {
 			if _, err := cl.Status(ctx, name); err == nil {
 				return nil
 			}
-			_, err := cl.Create(ctx, mirror.Spec{Name: name, Bootstrap: of.seeds})
+			_, err := cl.Create(ctx, mirrorconfig.Spec{Name: name, Bootstrap: of.seeds})
 			return err
 		})
 	})

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -218,7 +219,7 @@ func adoptionPair(t *testing.T, n int) (source, standby *side, cluster *harness.
 	standby, cluster = startSideWith(t, "B", n, small...)
 	source.createTopic(t, 2)
 	source.write(t, 2, "first", 1)
-	mirrorOf(t, standby.any(), mirror.Spec{Bootstrap: source.addresses()})
+	mirrorOf(t, standby.any(), mirrorconfig.Spec{Bootstrap: source.addresses()})
 	awaitEqual(t, source, standby, 2)
 	return source, standby, cluster
 }
@@ -257,14 +258,14 @@ func pauseMirror(t *testing.T, standby *side) {
 
 func failOver(t *testing.T, standby *side, consistent bool) {
 	t.Helper()
-	if _, err := standby.any().Mirrors().FailoverOf(harness.Context(t), "m", mirror.FailoverOrder{Consistent: consistent}); err != nil {
+	if _, err := standby.any().Mirrors().FailoverOf(harness.Context(t), "m", mirrorstatus.FailoverOrder{Consistent: consistent}); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func switchOver(t *testing.T, standby *side, name string) {
 	t.Helper()
-	if _, err := standby.any().Mirrors().Switchover(harness.Context(t), name, mirror.SwitchoverRequest{Reverse: true}); err != nil {
+	if _, err := standby.any().Mirrors().Switchover(harness.Context(t), name, mirrorstatus.SwitchoverRequest{Reverse: true}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -276,9 +277,9 @@ func wantCommitted(t *testing.T, s *side, values ...string) {
 	awaitStable(t, s.addresses(), backTopic, slices.Concat(values, values, []string{"first-0-0", "first-1-0", "last-0-0", "last-1-0"})...)
 }
 
-func eventsOfKind(s *side, kind string) (events []mirror.Event) {
+func eventsOfKind(s *side, kind string) (events []mirrorstatus.Event) {
 	for _, node := range s.live() {
-		events = append(events, slices.DeleteFunc(node.Mirrors().Events(), func(e mirror.Event) bool { return e.Kind != kind })...)
+		events = append(events, slices.DeleteFunc(node.Mirrors().Events(), func(e mirrorstatus.Event) bool { return e.Kind != kind })...)
 	}
 	return events
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
@@ -106,9 +107,9 @@ func TestRetriedCommitAfterASwitchoverFromKafka(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := startSide(t, "B", 1)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: src.ListenAddrs()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: src.ListenAddrs()})
 	awaitEnd(t, b.any(), backTopic, 0, 2)
-	if _, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{SettleMs: 100}); err != nil {
+	if _, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{SettleMs: 100}); err != nil {
 		t.Fatal(err)
 	}
 	p.moveTo(b)
@@ -322,7 +323,7 @@ func TestAdoptionObeysACLs(t *testing.T) {
 	setPassword(t, source, "mirror", "m")
 	grant(t, source, allowed("mirror", acl.Read, acl.Topic, backTopic), allowed("mirror", acl.DescribeConfigs, acl.Topic, backTopic))
 	p := startRawProducer(t, a, "p", true)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, source, "SASL_PLAINTEXT")}, ClientConfig: map[string]string{
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, source, "SASL_PLAINTEXT")}, ClientConfig: map[string]string{
 		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256",
 		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="m";`}})
 	note := awaitSyncNote(t, standby, "producers", "may not read __transaction_state")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/e2e/harness"
@@ -67,7 +68,7 @@ func TestRequestsCannotUseTheNodesCredentials(t *testing.T) {
 	b := harness.StartBroker(t, harness.WithSetting("mirror.credential.allowlist", filepath.Dir(allowed)))
 	ctx, mirrors := harness.Context(t), b.Mirrors()
 	const url = "sasl.oauthbearer.token.endpoint.url"
-	spec := func(name, key, value string) (s mirror.Spec) {
+	spec := func(name, key, value string) (s mirrorconfig.Spec) {
 		authtest.Check(t, json.Unmarshal([]byte(`{"local":true,"-":true}`), &s))
 		s.Name, s.Bootstrap = name, []string{b.KafkaAddr()}
 		s.ClientConfig = map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER", "sasl.jaas.config": "OAuthBearerLoginModule required;", url: "file:" + allowed}

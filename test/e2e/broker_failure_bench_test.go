@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -46,7 +46,7 @@ func awaitWritable(b *testing.B, c *harness.Cluster, n int, nodes ...types.Broke
 					continue
 				}
 				proved := false
-				_ = p.Do(harness.Context(b), func(o *broker.Owned) error { // not led any more: asked again
+				_ = p.Do(harness.Context(b), func(o *partition.Owned) error { // not led any more: asked again
 					r, _ := o.Record()
 					proved = o.Serving() && o.AllFetched() && len(r.ISR) >= 2
 					return nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/wire"
 	"tidemark/test/e2e/harness"
 )
@@ -46,7 +46,7 @@ func TestLastMirroredEpochIsTold(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t, harness.WithSetting("mirror.kip1279.enable", "true"))
 	source.CreateTopic(t, "orders", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "orders", 0, harness.Values("v", 20)...)
 	awaitEnd(t, standby, "orders", 0, 20)
 	failover(t, standby)

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 
@@ -211,7 +211,7 @@ func TestConsumerProtocolMirrorFailover(t *testing.T) {
 	source := harness.StartBroker(t, quickConsumer()...)
 	standby := startStandby(t, quickConsumer()...)
 	source.CreateTopic(t, "t", 4, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	fill(t, source, "t", 4, 25)
 	var failedOver atomic.Bool // the one address that consumers know is the standby's then
 	dial := func(ctx context.Context, network, host string) (net.Conn, error) {

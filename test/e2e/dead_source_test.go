@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/verdict"
 	"tidemark/test/e2e/harness"
 )
@@ -14,7 +14,7 @@ func TestReportsWithDeadSource(t *testing.T) {
 	source, standby := harness.StartBroker(t), startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)
 	source.Produce(t, "a", 0, "one")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "a", 0, 1)
 	awaitFeatures := func(dated bool) {
 		harness.Eventually(t, "the features item", func() bool {

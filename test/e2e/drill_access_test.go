@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/test/e2e/harness"
 )
@@ -17,9 +18,9 @@ func TestDrillInheritsPermissions(t *testing.T) {
 	src, b := harness.StartBroker(t), guardedBroker(t)
 	src.CreateTopic(t, "orders", 1, nil)
 	src.Produce(t, "orders", 0, "a")
-	mirrorOf(t, b, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	awaitEnd(t, b, "orders", 0, 1)
-	var report mirror.DrillReport
+	var report mirrorstatus.DrillReport
 	operate(t, b).json(&report, "mirror", "drill", "m", "friday")
 	const fork = "drill.friday.orders"
 	b.CreateTopic(t, "drill.never.orders", 1, nil)

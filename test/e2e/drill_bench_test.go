@@ -5,7 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/test/e2e/harness"
 )
@@ -19,7 +20,7 @@ func BenchmarkDrill(b *testing.B) {
 				b.StopTimer()
 				source, standby := harness.StartBroker(b), startStandby(b)
 				source.CreateTopic(b, "t", n, nil)
-				mirrorOf(b, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+				mirrorOf(b, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 				harness.Eventually(b, "everything mirrors", func() bool {
 					running := int32(0)
 					for _, p := range status(b, standby).Partitions {
@@ -30,7 +31,7 @@ func BenchmarkDrill(b *testing.B) {
 					return running == n
 				})
 				b.StartTimer()
-				report, err := standby.Mirrors().Drill(harness.Context(b), "m", mirror.DrillRequest{Drill: "d"})
+				report, err := standby.Mirrors().Drill(harness.Context(b), "m", mirrorstatus.DrillRequest{Drill: "d"})
 				b.StopTimer()
 				if err != nil {
 					b.Fatal(err)

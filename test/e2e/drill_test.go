@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -63,7 +64,7 @@ func TestDrill(t *testing.T) {
 	src.Produce(t, "orders", 1, harness.Values("b", 5)...)
 	commit(t, src.Admin(t), "readers", "orders", 30, 2)
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	awaitEnd(t, standby, "orders", 0, 40)
 	awaitEnd(t, standby, "orders", 1, 5)
 	awaitEnd(t, standby, "left", 0, 0)
@@ -80,7 +81,7 @@ func TestDrill(t *testing.T) {
 		t.Errorf("the dry run left %v", left)
 	}
 	before := [][]byte{standby.LogBytes(t, "orders", 0), standby.LogBytes(t, "orders", 1)}
-	var report mirror.DrillReport
+	var report mirrorstatus.DrillReport
 	op.json(&report, "mirror", "drill", "m", "friday", "--topics", "orders")
 	checkDrill(t, report, 2)
 	if report.CopiedBytes > 0 || report.LinkedBytes != int64(len(before[0])+len(before[1])) {
@@ -89,7 +90,7 @@ func TestDrill(t *testing.T) {
 	if report.Loss == nil || report.Loss.Records != 0 || report.Partitions[0].End != 40 || report.Partitions[0].Loss == nil {
 		t.Errorf("the loss: %+v, %+v", report.Loss, report.Partitions)
 	}
-	if len(report.Groups) != 1 || report.Groups[0] != (mirror.DrillGroup{Group: "drill.friday.readers", Of: "readers", Offsets: 2}) {
+	if len(report.Groups) != 1 || report.Groups[0] != (mirrorstatus.DrillGroup{Group: "drill.friday.readers", Of: "readers", Offsets: 2}) {
 		t.Errorf("groups: %+v", report.Groups)
 	}
 	if at := committed(t, standby.Admin(t), "drill.friday.readers", "drill.friday.orders", 0); at != 30 {
@@ -119,7 +120,7 @@ func TestDrill(t *testing.T) {
 		t.Errorf("after a restart the fork holds %q", again)
 	}
 	op = operate(t, standby)
-	var list []mirror.Drill
+	var list []mirrorstatus.Drill
 	op.json(&list, "mirror", "drill", "list")
 	if len(list) != 1 || list[0].Drill != "friday" || list[0].Mirror != "m" || list[0].Partitions != 2 || !slices.Equal(list[0].Topics, []string{"drill.friday.orders"}) {
 		t.Errorf("list: %+v", list)
@@ -143,7 +144,7 @@ func TestDrill(t *testing.T) {
 }
 
 // checkDrill checks what every drill that was made says of itself.
-func checkDrill(t testing.TB, r mirror.DrillReport, partitions int) {
+func checkDrill(t testing.TB, r mirrorstatus.DrillReport, partitions int) {
 	t.Helper()
 	if len(r.Partitions) != partitions || r.FailoverMs <= 0 || len(r.Steps) != 9 || len(r.Message) < 2 {
 		t.Errorf("drill: %+v", r)
@@ -195,7 +196,7 @@ func TestDrillOnThreeNodes(t *testing.T) {
 	c := harness.StartCluster(t, 3, append([]harness.Option{
 		harness.WithSetting("mirror.replication.factor", "3"), harness.WithSetting("min.insync.replicas", "2"),
 	}, quick...)...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: src.ListenAddrs()})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: src.ListenAddrs()})
 	leaders := map[types.BrokerID]bool{}
 	for p := range int32(partitions) {
 		harness.Eventually(t, fmt.Sprintf("partition %d mirrors on three replicas", p), func() bool {
@@ -232,7 +233,7 @@ func TestDrillOnThreeNodes(t *testing.T) {
 	for p := range before {
 		before[p] = mirrored(int32(p))
 	}
-	report, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "d"})
+	report, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirrorstatus.DrillRequest{Drill: "d"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -291,10 +292,10 @@ func TestADrillThatCantBeMadeLeavesNothing(t *testing.T) {
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, "a")
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	awaitEnd(t, standby, "t", 0, 1)
 	standby.CreateTopic(t, "drill_d_t", 1, nil)
-	_, err := standby.Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "d"})
+	_, err := standby.Mirrors().Drill(harness.Context(t), "m", mirrorstatus.DrillRequest{Drill: "d"})
 	if err == nil || !strings.Contains(err.Error(), "nothing was created") {
 		t.Fatal(err)
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
@@ -115,7 +116,7 @@ func TestADrillOfManyTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := harness.StartCluster(t, 2, append([]harness.Option{harness.WithSetting("mirror.replication.factor", "2")}, quick...)...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: src.ListenAddrs()})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: src.ListenAddrs()})
 	allMirror := func(b *harness.Broker) {
 		t.Helper()
 		harness.Eventually(t, "every topic mirrors", func() bool {
@@ -149,7 +150,7 @@ func TestADrillOfManyTopics(t *testing.T) {
 		kept, let := c.Stores[1].Keep(ofDrill(n))
 		done = make(chan error, 1)
 		go func() {
-			_, err := c.Nodes[1].Mirrors().Drill(context.Background(), "m", mirror.DrillRequest{Drill: "many"})
+			_, err := c.Nodes[1].Mirrors().Drill(context.Background(), "m", mirrorstatus.DrillRequest{Drill: "many"})
 			done <- err
 		}()
 		harness.Eventually(t, "the drill is under way", func() bool {
@@ -171,7 +172,7 @@ func TestADrillOfManyTopics(t *testing.T) {
 		list, err := c.Nodes[2].Mirrors().Drills(harness.Context(t))
 		return err == nil && len(list) == 1 && len(list[0].Topics) > 0
 	})
-	if _, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "many"}); err == nil || !strings.Contains(err.Error(), "is being created by broker 1") {
+	if _, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirrorstatus.DrillRequest{Drill: "many"}); err == nil || !strings.Contains(err.Error(), "is being created by broker 1") {
 		t.Errorf("the same name on another node: %v", err)
 	}
 	if err := c.Nodes[2].Client(t).ProduceSync(harness.Context(t), &kgo.Record{Topic: "drill.many.t000", Value: []byte("too early")}).FirstErr(); err == nil {
@@ -205,7 +206,7 @@ func TestADrillOfManyTopics(t *testing.T) {
 	}
 
 	allMirror(c.Nodes[2])
-	report, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirror.DrillRequest{Drill: "many"})
+	report, err := c.Nodes[2].Mirrors().Drill(harness.Context(t), "m", mirrorstatus.DrillRequest{Drill: "many"})
 	if err != nil {
 		t.Fatal(err)
 	}

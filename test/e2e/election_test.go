@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
@@ -344,7 +344,7 @@ func expire(t *testing.T, c *harness.Cluster, id types.BrokerID) {
 }
 
 // readEnd reads at the high watermark and at the log end of one moment.
-func readEnd(p *broker.Partition) error {
+func readEnd(p *partition.Partition) error {
 	v, ok := p.View()
 	if !ok {
 		return nil

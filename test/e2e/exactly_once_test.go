@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -56,7 +58,7 @@ func laggingOutput(t *testing.T, standby *harness.Broker, opts ...kgo.Opt) *harn
 	src := harness.StartBroker(t, fewOffsets)
 	src.CreateTopic(t, "in", 1, nil)
 	src.CreateTopic(t, "out", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}, Settings: quickSamples})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: quickSamples})
 	src.Produce(t, "in", 0, harness.Values("a", 20)...)
 	stop := testCopier.Start(t, []string{src.Addr}, opts...)
 	awaitGroupAt(t, standby, "copier", "in", 20)
@@ -77,7 +79,7 @@ func laggingOutput(t *testing.T, standby *harness.Broker, opts ...kgo.Opt) *harn
 // requireOffsetsMatchOutput fails over consistently and compares the group with its output.
 func requireOffsetsMatchOutput(t *testing.T, standby *harness.Broker) {
 	t.Helper()
-	var st mirror.Status
+	var st mirrorstatus.Status
 	await.NoError(t, harness.Patience, "a consistent failover", func() (err error) {
 		st, err = standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
 		return err
@@ -90,7 +92,7 @@ func requireOffsetsMatchOutput(t *testing.T, standby *harness.Broker) {
 	}
 }
 
-func requireMessage(t *testing.T, st mirror.Status, text string) {
+func requireMessage(t *testing.T, st mirrorstatus.Status, text string) {
 	t.Helper()
 	if all := strings.Join(st.Message, "\n"); !strings.Contains(all, text) {
 		t.Errorf("no %q in:\n%s", text, all)
@@ -210,7 +212,7 @@ func TestExactlyOnceWithoutPermission(t *testing.T) {
 	grant(t, src, allowed("dr", acl.Read, acl.Topic, "in"), allowed("dr", acl.Describe, acl.Topic, "*"), allowed("dr", acl.DescribeConfigs, acl.Topic, "in"),
 		allowed("dr", acl.Describe, acl.Cluster, "kafka-cluster"), allowed("dr", acl.Describe, acl.Group, "app"))
 	standby := startStandby(t, fewOffsets)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, src, "SASL_PLAINTEXT")}, Groups: "app|private", ClientConfig: map[string]string{
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, src, "SASL_PLAINTEXT")}, Groups: "app|private", ClientConfig: map[string]string{
 		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256",
 		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="dr" password="secret";`,
 	}})

@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -156,7 +157,7 @@ func (b *side) mirrorOf(t *testing.T, a *side, partitions int32) {
 	a.createTopic(t, partitions)
 	a.write(t, partitions, "first", 5)
 	for _, s := range []struct{ of, to *side }{{b, a}, {a, b}} {
-		if err := s.of.any().Mirrors().Create(harness.Context(t), mirror.Spec{Name: "m", Bootstrap: s.to.addresses()}); err != nil {
+		if err := s.of.any().Mirrors().Create(harness.Context(t), mirrorconfig.Spec{Name: "m", Bootstrap: s.to.addresses()}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -305,7 +306,7 @@ func (s *side) failBack(t *testing.T, lost int) {
 	t.Helper()
 	ctx := harness.Context(t)
 	m := s.any().Mirrors()
-	preview, err := m.Preview(ctx, "m", mirror.PreviewRequest{})
+	preview, err := m.Preview(ctx, "m", mirrorstatus.PreviewRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -314,10 +315,10 @@ func (s *side) failBack(t *testing.T, lost int) {
 	}
 	if lost > 0 {
 		before := s.any().Image().Revision()
-		if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{}); !errors.Is(err, mirror.ErrPlan) || !strings.Contains(err.Error(), "PLAN_REQUIRED") {
+		if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{}); !errors.Is(err, mirrorstatus.ErrPlan) || !strings.Contains(err.Error(), "PLAN_REQUIRED") {
 			t.Errorf("a failback without a plan: %v", err)
 		}
-		if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: "0123456789ab"}); !errors.Is(err, mirror.ErrPlan) || !strings.Contains(err.Error(), "PLAN_STALE") {
+		if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: "0123456789ab"}); !errors.Is(err, mirrorstatus.ErrPlan) || !strings.Contains(err.Error(), "PLAN_STALE") {
 			t.Errorf("a failback with another plan: %v", err)
 		}
 		for p := range int32(len(preview.Partitions)) {
@@ -326,7 +327,7 @@ func (s *side) failBack(t *testing.T, lost int) {
 			}
 		}
 	}
-	if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: preview.Plan}); err != nil {
+	if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: preview.Plan}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -374,17 +375,17 @@ func TestFailbackPlanMustBeFresh(t *testing.T) {
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 3)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	b.pauseMirror(t)
 	a.write(t, 1, "lost", 2)
 	b.failOver(t, 1)
 	ctx, m := harness.Context(t), a.any().Mirrors()
-	if err := m.Create(ctx, mirror.Spec{Name: "m", Bootstrap: b.addresses()}); err != nil {
+	if err := m.Create(ctx, mirrorconfig.Spec{Name: "m", Bootstrap: b.addresses()}); err != nil {
 		t.Fatal(err)
 	}
 	commit(t, a.any().Admin(t), "readers", backTopic, 5)
-	first, err := m.Preview(ctx, "m", mirror.PreviewRequest{})
+	first, err := m.Preview(ctx, "m", mirrorstatus.PreviewRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -392,24 +393,24 @@ func TestFailbackPlanMustBeFresh(t *testing.T) {
 	if p.Records != 2 || p.CutAt != 3 || p.LogEnd != 5 || !first.PlanNeeded || p.Relation != "behind" || p.Producers != 1 || p.Bytes == 0 || p.MinTimestamp <= 0 {
 		t.Errorf("preview: %+v", first)
 	}
-	if len(p.Groups) != 1 || p.Groups[0] != (mirror.GroupPast{Group: "readers", Offset: 5}) {
+	if len(p.Groups) != 1 || p.Groups[0] != (mirrorstatus.GroupPast{Group: "readers", Offset: 5}) {
 		t.Errorf("groups past the cut: %+v", p.Groups)
 	}
-	if again, err := m.Preview(ctx, "m", mirror.PreviewRequest{}); err != nil || again.Plan != first.Plan {
+	if again, err := m.Preview(ctx, "m", mirrorstatus.PreviewRequest{}); err != nil || again.Plan != first.Plan {
 		t.Errorf("the same facts have plan %s, then %s (%v)", first.Plan, again.Plan, err)
 	}
 	a.write(t, 1, "more", 1)
-	if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: first.Plan}); !errors.Is(err, mirror.ErrPlan) {
+	if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: first.Plan}); !errors.Is(err, mirrorstatus.ErrPlan) {
 		t.Fatalf("a stale plan: %v", err)
 	}
 	if rec := a.record(0); !rec.Writable || rec.Mirror != nil {
 		t.Errorf("it changed the record: %+v", rec)
 	}
-	dry, err := m.Failback(ctx, "m", mirror.FailbackRequest{DryRun: true})
+	dry, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{DryRun: true})
 	if err != nil || dry.Records != 3 {
 		t.Fatalf("dry run: %+v, %v", dry, err)
 	}
-	if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: dry.Plan}); err != nil {
+	if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: dry.Plan}); err != nil {
 		t.Fatal(err)
 	}
 	awaitCopy(t, b, a, 1)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/meta"
 	"tidemark/test/e2e/harness"
 )
@@ -19,7 +19,7 @@ func BenchmarkFailover(b *testing.B) {
 				b.StopTimer()
 				source, standby := harness.StartBroker(b), startStandby(b)
 				source.CreateTopic(b, "t", n, nil)
-				mirrorOf(b, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+				mirrorOf(b, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 				harness.Eventually(b, "everything mirrors", func() bool {
 					running := int32(0)
 					for _, p := range status(b, standby).Partitions {

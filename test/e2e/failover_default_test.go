@@ -13,7 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli"
 	"tidemark/internal/console"
 	"tidemark/internal/core/verdict"
@@ -87,7 +88,7 @@ func TestConsistentIsRejectedAfterPlainFailover(t *testing.T) {
 func TestConsistentFailoversOfSingleTopicsCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	source, standby := harness.StartBroker(t), startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	for _, topic := range []string{"a", "b", "plain", "rest"} {
 		source.CreateTopic(t, topic, 1, nil)
 		awaitEnd(t, standby, topic, 0, 0)
@@ -96,7 +97,7 @@ func TestConsistentFailoversOfSingleTopicsCanBeRepeated(t *testing.T) {
 	if _, err := m.Failover(ctx, "m", []string{"plain"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.FailoverConsistent(ctx, "m", []string{"plain"}, ""); !errors.Is(err, mirror.ErrState) {
+	if _, err := m.FailoverConsistent(ctx, "m", []string{"plain"}, ""); !errors.Is(err, mirrorstatus.ErrState) {
 		t.Errorf("after a plain failover of the topic: %v", err)
 	}
 	for _, topics := range [][]string{{"a"}, {"b"}, {"a"}, nil, nil, {"b"}} {
@@ -112,7 +113,7 @@ func TestConsistentFailoverWaitsForAnElection(t *testing.T) {
 	source.CreateTopic(t, "t", 1, nil)
 	source.Produce(t, "t", 0, "x")
 	c := harness.StartCluster(t, 3, append(slices.Clone(quick), harness.WithSetting("mirror.replication.factor", "1"))...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	harness.Eventually(t, "the topic has a leader", func() bool { rec := c.Record("t", 0); return rec != nil && rec.Leader > 0 })
 	leader := c.Record("t", 0).Leader
 	awaitEnd(t, c.Nodes[leader], "t", 0, 1)
@@ -135,7 +136,7 @@ func TestHiddenOffsetsTopicIsNotCovered(t *testing.T) {
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	produceTo(t, c, "t", 0, "x")
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), Settings: quickSamples})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), Settings: quickSamples})
 	awaitEnd(t, standby, "t", 0, 1)
 	awaitNote(t, standby, verdict.Pass, "covers consumer offsets")
 	commit(t, kadm.NewClient(c), "app", "t", 1)

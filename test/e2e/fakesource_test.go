@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 
@@ -50,7 +50,7 @@ func epochResponseFor(req *kmsg.OffsetForLeaderEpochRequest, epoch int32, end in
 }
 
 // awaitReasonText waits until partition 0's reason contains the text, in any state.
-func awaitReasonText(t *testing.T, standby *harness.Broker, topic, text string) (p mirror.PartitionStatus) {
+func awaitReasonText(t *testing.T, standby *harness.Broker, topic, text string) (p mirrorstatus.PartitionStatus) {
 	t.Helper()
 	harness.Eventually(t, topic+" reports "+text, func() bool {
 		p = statusOf(t, standby, topic, 0)

@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
@@ -20,12 +21,12 @@ func TestGroupSyncOfSwitchoverReachesEveryCoordinator(t *testing.T) {
 	src.CreateTopic(t, "in", 1, nil)
 	src.Produce(t, "in", 0, harness.Values("a", 10)...)
 	standby := harness.StartCluster(t, 3, append(slices.Clone(quick), fewOffsets)...).Nodes[1]
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}, Settings: map[string]string{"mirror.group.sync.ms": "3600000"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: map[string]string{"mirror.group.sync.ms": "3600000"}})
 	awaitEnd(t, standby, "in", 0, 10)
 	for n := range int64(6) {
 		commit(t, src.Admin(t), fmt.Sprint("g", n), "in", n+1)
 	}
-	if _, err := standby.Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{}); err != nil {
+	if _, err := standby.Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	for n := range int64(6) {
@@ -42,7 +43,7 @@ func TestGroupSyncOfSwitchoverRequiresStableOffsets(t *testing.T) {
 	src.Produce(t, "in", 0, harness.Values("a", 10)...)
 	commit(t, src.Admin(t), "app", "in", 2)
 	standby := startStandby(t, fewOffsets)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	awaitEnd(t, standby, "in", 0, 10)
 
 	ctx, cl := harness.Context(t), txnClient(t, []string{src.Addr}, "app")
@@ -60,7 +61,7 @@ func TestGroupSyncOfSwitchoverRequiresStableOffsets(t *testing.T) {
 		}
 		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	})
-	if _, err := standby.Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{TimeoutMs: 3000}); err == nil || !strings.Contains(err.Error(), "still open at the source") {
+	if _, err := standby.Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 3000}); err == nil || !strings.Contains(err.Error(), "still open at the source") {
 		t.Fatalf("switchover with an unstable offset: %v", err)
 	}
 	end := kmsg.EndTxnRequest{TransactionalID: "app", ProducerID: id, ProducerEpoch: epoch, Commit: true}
@@ -68,7 +69,7 @@ func TestGroupSyncOfSwitchoverRequiresStableOffsets(t *testing.T) {
 		t.Fatalf("commit: %+v, %v", resp, err)
 	}
 	await.NoError(t, harness.Patience, "a switchover", func() error {
-		_, err := standby.Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{})
+		_, err := standby.Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{})
 		return err
 	})
 	if at := committed(t, standby.Admin(t), "app", "in", 0); at != 7 {

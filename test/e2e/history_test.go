@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/restore"
 	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
@@ -110,7 +110,7 @@ func TestRestoreUndoesMistakes(t *testing.T) {
 			src := harness.StartBroker(t, harness.WithSetting("log.retention.check.interval.ms", "50"))
 			src.CreateTopic(t, "orders", 1, map[string]string{"segment.bytes": "1000"})
 			standby := startStandby(t, quickHistory()...)
-			mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+			mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 			producer := src.Client(t)
 			for _, v := range good {
 				if err := producer.ProduceSync(harness.Context(t), &kgo.Record{Topic: "orders", Key: []byte("same"), Value: []byte(v)}).FirstErr(); err != nil {
@@ -156,7 +156,7 @@ func TestRestoreEndsInsideASegment(t *testing.T) {
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "orders", 1, nil)
 	standby := startStandby(t, quickHistory()...)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	good := harness.Values("good", 10)
 	src.Produce(t, "orders", 0, good...)
 	awaitEnd(t, standby, "orders", 0, 10)
@@ -201,7 +201,7 @@ func TestHistorySurvivesRebalancingAndALostNode(t *testing.T) {
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "orders", 1, map[string]string{"segment.bytes": "1000"})
 	c := harness.StartCluster(t, 3, append(quickHistory(), harness.WithSetting("mirror.replication.factor", "2"))...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	good := harness.Values("good", 60)
 	for _, v := range good {
 		src.Produce(t, "orders", 0, v)

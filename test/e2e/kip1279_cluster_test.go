@@ -5,7 +5,7 @@ import (
 	"maps"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
@@ -86,14 +86,14 @@ func (s *kipSide) keep(t *testing.T, state string) (awaitKept, let func()) {
 func (s *kipSide) failBackThroughElections(t *testing.T, source *kipSide, lost int) {
 	t.Helper()
 	ctx, m := harness.Context(t), s.any().Mirrors()
-	preview, err := m.Preview(ctx, "m", mirror.PreviewRequest{})
+	preview, err := m.Preview(ctx, "m", mirrorstatus.PreviewRequest{})
 	if err != nil || int(preview.Records) != lost {
 		t.Fatalf("preview of %s: %+v, %v; want %d records", s.name, preview, err, lost)
 	}
 	awaitKept, let := s.keep(t, meta.MirrorLogAlignment)
 	failed := make(chan error, 1)
 	go func() {
-		_, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: preview.Plan})
+		_, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: preview.Plan})
 		failed <- err
 	}()
 	awaitKept()
@@ -111,8 +111,8 @@ func (s *kipSide) failBackThroughElections(t *testing.T, source *kipSide, lost i
 	harness.Eventually(t, "the partition aligns", func() bool {
 		rec := s.record(0)
 		if rec.Writable { // the successor's look met the source's election: it went back, and nothing was cut
-			if p, err := m.Preview(ctx, "m", mirror.PreviewRequest{}); err == nil && int(p.Records) == lost {
-				_, err = m.Failback(ctx, "m", mirror.FailbackRequest{Plan: p.Plan})
+			if p, err := m.Preview(ctx, "m", mirrorstatus.PreviewRequest{}); err == nil && int(p.Records) == lost {
+				_, err = m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: p.Plan})
 				t.Logf("the failback once more: %v", err)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -80,12 +81,12 @@ func kipPair(t *testing.T, nodes int, partitions int32) (a, b *kipSide) {
 func (s *side) refusedBecause(t *testing.T, words ...string) {
 	t.Helper()
 	m := s.any().Mirrors()
-	preview, err := m.Preview(harness.Context(t), "m", mirror.PreviewRequest{})
+	preview, err := m.Preview(harness.Context(t), "m", mirrorstatus.PreviewRequest{})
 	if err != nil || len(preview.Partitions) == 0 {
 		t.Fatalf("preview %+v, %v", preview, err)
 	}
 	before := s.record(0)
-	_, err = m.Failback(harness.Context(t), "m", mirror.FailbackRequest{})
+	_, err = m.Failback(harness.Context(t), "m", mirrorstatus.FailbackRequest{})
 	if err == nil {
 		t.Fatalf("a failback of %s was let go on: %+v", s.name, preview)
 	}
@@ -165,7 +166,7 @@ func TestForgottenLastMirroredEpoch(t *testing.T) {
 	a.checkVaults(t)
 
 	// With the plan in hand everything goes, into the vault.
-	preview, err := a.any().Mirrors().Preview(harness.Context(t), "m", mirror.PreviewRequest{})
+	preview, err := a.any().Mirrors().Preview(harness.Context(t), "m", mirrorstatus.PreviewRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +178,7 @@ func TestForgottenLastMirroredEpoch(t *testing.T) {
 	if int(preview.Records) < len(a.cut) {
 		t.Errorf("the preview cuts %d records, %d values are held", preview.Records, len(a.cut))
 	}
-	if _, err := a.any().Mirrors().Failback(harness.Context(t), "m", mirror.FailbackRequest{Plan: preview.Plan}); err != nil {
+	if _, err := a.any().Mirrors().Failback(harness.Context(t), "m", mirrorstatus.FailbackRequest{Plan: preview.Plan}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "A holds what B holds", func() bool {
@@ -200,7 +201,7 @@ func TestKIP1279IsOff(t *testing.T) {
 	if rec := a.record(0); !rec.Writable || rec.Mirror != nil && rec.Mirror.State != meta.MirrorStopped {
 		t.Errorf("record %+v", rec)
 	}
-	if _, err := m.Failback(harness.Context(t), "m", mirror.FailbackRequest{Plan: "0123456789ab"}); !errors.Is(err, mirror.ErrPlan) {
+	if _, err := m.Failback(harness.Context(t), "m", mirrorstatus.FailbackRequest{Plan: "0123456789ab"}); !errors.Is(err, mirrorstatus.ErrPlan) {
 		t.Errorf("another plan: %v", err)
 	}
 }

@@ -6,14 +6,15 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 
 // mirrors names a mirror of a source at a side, which is not started.
 func (s *kipSide) mirrors(t *testing.T, name string, source *kipSide) {
 	t.Helper()
-	if err := s.any().Mirrors().Create(harness.Context(t), mirror.Spec{Name: name, Bootstrap: source.addresses()}); err != nil {
+	if err := s.any().Mirrors().Create(harness.Context(t), mirrorconfig.Spec{Name: name, Bootstrap: source.addresses()}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -22,11 +23,11 @@ func (s *kipSide) mirrors(t *testing.T, name string, source *kipSide) {
 func (s *kipSide) follows(t *testing.T, name string, lost int) {
 	t.Helper()
 	m := s.any().Mirrors()
-	p, err := m.Preview(harness.Context(t), name, mirror.PreviewRequest{})
+	p, err := m.Preview(harness.Context(t), name, mirrorstatus.PreviewRequest{})
 	if err != nil || int(p.Records) != lost {
 		t.Fatalf("preview of %s at %s: %+v, %v; want %d records", name, s.name, p, err, lost)
 	}
-	if _, err := m.Failback(harness.Context(t), name, mirror.FailbackRequest{Plan: p.Plan}); err != nil {
+	if _, err := m.Failback(harness.Context(t), name, mirrorstatus.FailbackRequest{Plan: p.Plan}); err != nil {
 		t.Fatalf("%s at %s: %v", name, s.name, err)
 	}
 }
@@ -120,11 +121,11 @@ func TestTriangleByKIP1279(t *testing.T) {
 	// tells one hop, so that it isn't seen; but C mirrored nothing from B, which would
 	// have to give up all that it holds, and that takes a plan.
 	b.mirrors(t, "c", c)
-	p, err := b.any().Mirrors().Preview(harness.Context(t), "c", mirror.PreviewRequest{})
+	p, err := b.any().Mirrors().Preview(harness.Context(t), "c", mirrorstatus.PreviewRequest{})
 	if err != nil || len(p.Partitions) != 1 || !p.PlanNeeded || p.Partitions[0].CutAt != 0 || !strings.Contains(p.Partitions[0].PlanWhy, "UNRELATED_LOGS") {
 		t.Errorf("the preview of the ring: %+v, %v", p, err)
 	}
-	if _, err := b.any().Mirrors().Failback(harness.Context(t), "c", mirror.FailbackRequest{}); !errors.Is(err, mirror.ErrPlan) {
+	if _, err := b.any().Mirrors().Failback(harness.Context(t), "c", mirrorstatus.FailbackRequest{}); !errors.Is(err, mirrorstatus.ErrPlan) {
 		t.Errorf("the ring was closed without a plan: %v", err)
 	}
 	if rec := b.record(0); !rec.Writable {

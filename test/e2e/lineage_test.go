@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -51,8 +51,8 @@ func chain(t testing.TB) (a, b, c *harness.Broker) {
 	t.Helper()
 	a, b, c = harness.StartBroker(t), startStandby(t), startStandby(t)
 	a.CreateTopic(t, "t", 2, nil)
-	mirrorOf(t, b, mirror.Spec{Bootstrap: []string{a.Addr}})
-	mirrorOf(t, c, mirror.Spec{Bootstrap: []string{b.Addr}})
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{a.Addr}})
+	mirrorOf(t, c, mirrorconfig.Spec{Bootstrap: []string{b.Addr}})
 	for p := range int32(2) {
 		a.Produce(t, "t", p, "1", "2")
 		awaitEnd(t, c, "t", p, 2)
@@ -65,7 +65,7 @@ func TestLineageOfATidemarkSource(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 3, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	var ids []string
 	for p := range int32(3) {
 		list := awaitLineage(t, source, standby, "t", p)
@@ -93,7 +93,7 @@ func TestLineageOfAnotherSourceIsDerived(t *testing.T) {
 	t.Parallel()
 	source, client := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: source.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: source.ListenAddrs()})
 	produceTo(t, client, "t", 0, "x")
 	awaitEnd(t, standby, "t", 0, 1)
 	topic, _ := standby.Image().TopicByName("t")
@@ -158,7 +158,7 @@ func TestMirrorLoopIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitReason(t, b, "t", 0, core.SourceTopicGone)
-	mirrorOf(t, a, mirror.Spec{Bootstrap: []string{c.Addr}})
+	mirrorOf(t, a, mirrorconfig.Spec{Bootstrap: []string{c.Addr}})
 	want := fmt.Sprintf("t: MIRROR_LOOP: the source copies from this cluster (it mirrors %s, which mirrors %s)", b.ClusterID(), a.ClusterID())
 	harness.Eventually(t, "the loop is told", func() bool { return strings.Contains(status(t, a).Reason, want) })
 	c.Produce(t, "own", 0, "x")

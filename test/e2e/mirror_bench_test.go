@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
@@ -62,7 +62,7 @@ func BenchmarkMirrorCatchUp(b *testing.B) {
 		bare := bareLoop(b, source)
 		standby := harness.StartBroker(b)
 		from := time.Now()
-		mirrorOf(b, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+		mirrorOf(b, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 		for p := range int32(benchPartitions) {
 			end := logEnd(b, source, p)
 			harness.Eventually(b, "caught up", func() bool { return logEnd(b, standby, p) >= end })

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
@@ -134,7 +134,7 @@ func TestAStandbyThatMissedTombstonesAndMarkersRepairsEveryReplica(t *testing.T)
 	standby := harness.StartCluster(t, 3, append(slices.Clone(quick), harness.WithSetting("mirror.replication.factor", "3"))...)
 	w, run := newKeyedWriter(t, source), commandAt(t, serveAPI(t, standby.Nodes[1]).Addr())
 	w.begin()
-	mirrorOf(t, standby.Nodes[1], mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	run("mirror wait m", 0)
 	run("mirror pause m", 0)
 	end := w.forget(source)
@@ -162,7 +162,7 @@ func TestAnUncheckedCopyIsNotCalledComplete(t *testing.T) {
 	source.CreateTopic(t, "state", 1, forgetful)
 	w, run := newKeyedWriter(t, source), commandAt(t, serveAPI(t, standby).Addr())
 	w.begin()
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	run("mirror wait m", 0)
 	run("mirror pause m", 0)
 	w.forget(source)
@@ -189,7 +189,7 @@ func TestAnUncompactedCopyIsRepairedOnlyOnRequest(t *testing.T) {
 	source.CreateTopic(t, "state", 1, forgetful)
 	w, run := newKeyedWriter(t, source), commandAt(t, serveAPI(t, standby).Addr())
 	w.begin()
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	run("mirror wait m", 0)
 	run("mirror pause m", 0)
 	end := w.forget(source)
@@ -211,7 +211,7 @@ func TestVerifyFindsWhatAnEarlierReleaseMissed(t *testing.T) {
 	source.CreateTopic(t, "state", 1, forgetful)
 	w := newKeyedWriter(t, source)
 	w.begin()
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "state", 0, 3)
 	standby.Stop(t)
 	end := w.forget(source)
@@ -284,7 +284,7 @@ func TestAnEmptiedMarkerDoesNotBlockAConsistentFailover(t *testing.T) {
 	w.must(w.txn.BeginTransaction())
 	w.put(w.txn, "k", []byte("v"))
 	w.must(w.txn.EndTransaction(harness.Context(t), kgo.TryCommit))
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "state", 0, 3)
 	run("mirror wait m", 0)
 	run("mirror verify m", 0)

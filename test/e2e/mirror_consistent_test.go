@@ -9,8 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/testkit/await"
@@ -31,17 +32,17 @@ func newTxnSource(t *testing.T, partitions int32) txnSource {
 	return s
 }
 
-func (s txnSource) append(t *testing.T, partition int32, raw []byte) {
+func (s txnSource) append(t *testing.T, number int32, raw []byte) {
 	t.Helper()
 	topic, ok := s.Image().TopicByName("tx")
 	if !ok {
 		t.Fatal("no topic tx")
 	}
-	p, ok := s.Partition(topic.Record.ID, partition)
+	p, ok := s.Partition(topic.Record.ID, number)
 	if !ok {
-		t.Fatalf("no partition tx-%d", partition)
+		t.Fatalf("no number tx-%d", number)
 	}
-	err := p.Do(harness.Context(t), func(o *broker.Owned) error {
+	err := p.Do(harness.Context(t), func(o *partition.Owned) error {
 		rec, _ := o.Record()
 		_, err := o.Log().AppendAsLeader(raw, rec.LeaderEpoch, log.LeaderAppend{Origin: log.OriginCoordinator})
 		return err
@@ -80,11 +81,11 @@ func (s txnSource) halfMirrored(t *testing.T) {
 }
 
 // awaitPlannedCuts waits until the preview cuts the partitions as wanted, and gives it.
-func awaitPlannedCuts(t *testing.T, standby *harness.Broker, want ...types.Offset) mirror.Preview {
+func awaitPlannedCuts(t *testing.T, standby *harness.Broker, want ...types.Offset) mirrorstatus.Preview {
 	t.Helper()
-	var p mirror.Preview
+	var p mirrorstatus.Preview
 	await.NoError(t, harness.Patience, fmt.Sprintf("a consistent failover would cut at %v", want), func() (err error) {
-		if p, err = standby.Mirrors().Preview(harness.Context(t), "m", mirror.PreviewRequest{Failover: true}); err != nil {
+		if p, err = standby.Mirrors().Preview(harness.Context(t), "m", mirrorstatus.PreviewRequest{Failover: true}); err != nil {
 			return err
 		}
 		var got []types.Offset
@@ -140,7 +141,7 @@ func TestConsistentFailover(t *testing.T) {
 	t.Parallel()
 	src := newTxnSource(t, 3)
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	src.halfMirrored(t)
 	written := standby.Now()
 	commit(t, src.Admin(t), "readers", "tx", 7, 6, 3)
@@ -156,7 +157,7 @@ func TestConsistentFailover(t *testing.T) {
 		t.Errorf("preview: %+v", p)
 	}
 	src.Stop(t)
-	if _, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "0123456789ab"); !errors.Is(err, mirror.ErrPlan) {
+	if _, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "0123456789ab"); !errors.Is(err, mirrorstatus.ErrPlan) {
 		t.Errorf("another plan: %v", err)
 	}
 	if st := status(t, standby); st.State != "RUNNING" {
@@ -186,7 +187,7 @@ func TestConsistentFailover(t *testing.T) {
 		t.Errorf("the vault has %v", got)
 	}
 	again, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
-	if err != nil || !slices.EqualFunc(st.Partitions, again.Partitions, func(a, b mirror.PartitionStatus) bool { return *a.Promotion == *b.Promotion }) {
+	if err != nil || !slices.EqualFunc(st.Partitions, again.Partitions, func(a, b mirrorstatus.PartitionStatus) bool { return *a.Promotion == *b.Promotion }) {
 		t.Errorf("the failover again: %+v, %v", again.Partitions, err)
 	}
 }
@@ -198,7 +199,7 @@ func TestConsistentFailoverOnReplicas(t *testing.T) {
 	c := harness.StartCluster(t, 3, append([]harness.Option{
 		harness.WithSetting("mirror.replication.factor", "3"), harness.WithSetting("min.insync.replicas", "2"),
 	}, quick...)...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	src.halfMirrored(t)
 	for p, end := range []int64{7, 6, 5} {
 		awaitEnd(t, c.Nodes[1], "tx", int32(p), end)
@@ -245,7 +246,7 @@ func TestConsistentFailoverIsRefused(t *testing.T) {
 	t.Parallel()
 	src := newTxnSource(t, 2)
 	standby := startStandby(t, harness.WithSetting("mirror.transaction.sample.ms", "-1")) // no history survives the restart
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	src.data(t, 7, 0, 0, "a", 0, 1)
 	src.commit(t, 7, 1, 0, 1)
 	awaitEnd(t, standby, "tx", 0, 3)
@@ -254,7 +255,7 @@ func TestConsistentFailoverIsRefused(t *testing.T) {
 	standby = standby.Restart(t)
 	harness.Eventually(t, "the mirror is at work again", func() bool { return len(status(t, standby).Partitions) == 2 })
 	_, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
-	if !errors.Is(err, mirror.ErrState) {
+	if !errors.Is(err, mirrorstatus.ErrState) {
 		t.Errorf("a node that never saw the source: %v", err)
 	}
 	for _, p := range status(t, standby).Partitions {

@@ -7,7 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 
@@ -24,7 +25,7 @@ func newCutStory(t testing.TB, opts ...harness.Option) *cutStory {
 	s.proxy = newProxy(t, s.source.Addr)
 	s.standby = startStandby(t, opts...)
 	s.source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, s.standby, mirror.Spec{Bootstrap: []string{s.proxy.ln.Addr().String()}})
+	mirrorOf(t, s.standby, mirrorconfig.Spec{Bootstrap: []string{s.proxy.ln.Addr().String()}})
 	s.source.Produce(t, "t", 0, "0", "1")
 	awaitEnd(t, s.standby, "t", 0, 2)
 	s.source.Stop(t)
@@ -68,7 +69,7 @@ func TestEventsOutliveARestart(t *testing.T) {
 	s := newCutStory(t)
 	failover(t, s.standby)
 	before := s.standby.Mirrors().Events()
-	find := func(list []mirror.Event, kind string) (found []mirror.Event) {
+	find := func(list []mirrorstatus.Event, kind string) (found []mirrorstatus.Event) {
 		for _, e := range list {
 			if e.Kind == kind {
 				found = append(found, e)
@@ -103,7 +104,7 @@ func TestEventsOutliveARestart(t *testing.T) {
 	if p := find(list, "PROMOTED"); len(p) != 1 || p[0].From != 3 {
 		t.Errorf("from the metadata: %+v", p)
 	}
-	if !slices.IsSortedFunc(list, func(a, b mirror.Event) int { return int(a.At - b.At) }) {
+	if !slices.IsSortedFunc(list, func(a, b mirrorstatus.Event) int { return int(a.At - b.At) }) {
 		t.Errorf("events are not in order: %s", fmt.Sprint(kinds(s.standby)))
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -42,7 +43,7 @@ func committed(t testing.TB, adm *kadm.Client, group, topic string, partition in
 	return -1
 }
 
-func failover(t testing.TB, standby *harness.Broker, topics ...string) mirror.Status {
+func failover(t testing.TB, standby *harness.Broker, topics ...string) mirrorstatus.Status {
 	t.Helper()
 	st, err := standby.Mirrors().Failover(harness.Context(t), "m", topics)
 	if err != nil {
@@ -61,7 +62,7 @@ func TestFailoverWithProducerAndGroup(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "orders", 2, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	for p := range int32(2) {
 		for i := range 20 {
 			source.Produce(t, "orders", p, fmt.Sprintf("%d-%d", p, i))
@@ -87,7 +88,7 @@ func TestFailoverWithProducerAndGroup(t *testing.T) {
 		}
 	}
 	again := failover(t, standby)
-	if !slices.EqualFunc(st.Partitions, again.Partitions, func(a, b mirror.PartitionStatus) bool { return *a.Promotion == *b.Promotion }) {
+	if !slices.EqualFunc(st.Partitions, again.Partitions, func(a, b mirrorstatus.PartitionStatus) bool { return *a.Promotion == *b.Promotion }) {
 		t.Errorf("a second failover changed something: %+v, before %+v", again.Partitions, st.Partitions)
 	}
 	if o := standby.Produce(t, "orders", 0, "after"); o != 20 {
@@ -122,7 +123,7 @@ func TestFailoverOfOneTopic(t *testing.T) {
 	standby := startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)
 	source.CreateTopic(t, "b", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "a", 0, "1")
 	source.Produce(t, "b", 0, "1")
 	awaitEnd(t, standby, "a", 0, 1)
@@ -157,7 +158,7 @@ func TestFailoverAbortsOpenTransactions(t *testing.T) {
 	}
 	t.Cleanup(source.Close)
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: source.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: source.ListenAddrs()})
 	producer := func(id string) *kgo.Client {
 		c := harness.Connect(t, kgo.SeedBrokers(source.ListenAddrs()...), kgo.TransactionalID(id), kgo.DefaultProduceTopic("tx"),
 			kgo.TransactionTimeout(10*time.Minute)) // longer than the test
@@ -205,7 +206,7 @@ func TestFailoverBeforeAnythingWasFetched(t *testing.T) {
 	}
 	source.KeepControl()
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: source.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: source.ListenAddrs()})
 	harness.Eventually(t, "the topic is found", func() bool { return statusOf(t, standby, "t", 0).Topic != "" })
 	source.Close()
 	st := failover(t, standby)
@@ -222,7 +223,7 @@ func TestPauseAndResume(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "t", 0, "1")
 	awaitEnd(t, standby, "t", 0, 1)
 	ctx := harness.Context(t)

@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	core "tidemark/internal/core/mirror"
 	"tidemark/test/e2e/harness"
 )
@@ -41,7 +42,7 @@ func TestThrottledFetchIsNoEvidence(t *testing.T) {
 	})
 	produceTo(t, c, "t", 0, "0", "1")
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs()})
 	awaitEnd(t, standby, "t", 0, 2)
 	checkVerify(t, standby)
 
@@ -70,7 +71,7 @@ func TestOldBrokerLosesItsTail(t *testing.T) {
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.MaxVersions(kversion.V2_3_0()))
 	produceTo(t, c, "t", 0, "0", "1", "2 lost", "3 lost")
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs()})
 	awaitEnd(t, standby, "t", 0, 4)
 	standby.Stop(t)
 	k.ShufflePartitionLeaders()
@@ -125,7 +126,7 @@ func TestOldMessageFormatIsConverted(t *testing.T) {
 	k, _ := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	log := serveFormatV1(k, "a")
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs()})
 	awaitEnd(t, standby, "t", 0, 1)
 	standby = standby.Restart(t)
 	log.Store("abcde")
@@ -157,7 +158,7 @@ func TestOversizedBatchRaisesTheLimit(t *testing.T) {
 		return nil
 	})
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), ClientConfig: map[string]string{"max.partition.fetch.bytes": "100000"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), ClientConfig: map[string]string{"max.partition.fetch.bytes": "100000"}})
 	awaitEnd(t, standby, "t", 0, 1)
 }
 
@@ -188,7 +189,7 @@ func TestHangingRequestStallsNothingElse(t *testing.T) {
 				return nil, nil, false
 			})
 			standby := startStandby(t)
-			mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), Exclude: "live", ClientConfig: map[string]string{"request.timeout.ms": "3600000"}})
+			mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), Exclude: "live", ClientConfig: map[string]string{"request.timeout.ms": "3600000"}})
 			harness.Eventually(t, "the request hangs", hanging.Load)
 			if _, err := kadm.NewClient(c).CreateTopic(harness.Context(t), 1, 1, nil, "live"); err != nil {
 				t.Fatal(err)

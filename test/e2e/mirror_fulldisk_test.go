@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/vfs"
 	"tidemark/test/e2e/harness"
 )
@@ -29,7 +29,7 @@ func TestFailoverOnAFullDiskIsNotReportedWritable(t *testing.T) {
 	source, standby := harness.StartBroker(t), startStandby(t, harness.WithOptions(broker.Options{FS: disk}))
 	source.CreateTopic(t, "t", 1, nil)
 	source.Produce(t, "t", 0, "a")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "t", 0, 1)
 	run := commandAt(t, serveAPI(t, standby).Addr())
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -21,7 +21,7 @@ const farGroups = 9
 func startFarStandby(t testing.TB, addrs ...string) *harness.Cluster {
 	t.Helper()
 	c := harness.StartCluster(t, 3, append([]harness.Option{harness.WithSetting("mirror.replication.factor", "1")}, quick...)...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: addrs})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: addrs})
 	return c
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
@@ -17,7 +17,7 @@ func TestGroupOffsetsFollowARecopiedTopic(t *testing.T) {
 	source.CreateTopic(t, "t", 1, nil)
 	source.Produce(t, "t", 0, "a", "b", "c")
 	commit(t, source.Admin(t), "reader", "t", 2)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	copied := func() bool { return groupOf(t, standby, "reader", "t").Standby == 2 }
 	harness.Eventually(t, "the offset is copied", copied)
 
@@ -39,7 +39,7 @@ func TestGroupOffsetsFollowARollback(t *testing.T) {
 	source, standby := harness.StartBroker(t), startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
 	source.Produce(t, "t", 0, "a")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "t", 0, 1)
 	failover(t, standby)
 	for _, b := range []*harness.Broker{source, standby} {

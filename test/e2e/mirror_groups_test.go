@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
 
 // groupOf gives what the mirror says of one group's offset of partition 0.
-func groupOf(t testing.TB, b *harness.Broker, group, topic string) mirror.GroupSync {
+func groupOf(t testing.TB, b *harness.Broker, group, topic string) mirrorstatus.GroupSync {
 	t.Helper()
 	list, err := b.Mirrors().Groups(harness.Context(t), "m")
 	if err != nil {
@@ -21,7 +22,7 @@ func groupOf(t testing.TB, b *harness.Broker, group, topic string) mirror.GroupS
 			return g
 		}
 	}
-	return mirror.GroupSync{Source: -2, Standby: -2, Clamped: -2}
+	return mirrorstatus.GroupSync{Source: -2, Standby: -2, Clamped: -2}
 }
 
 // A cut takes a group's offset back; that is shown with what it was, also after a restart.
@@ -54,7 +55,7 @@ func TestGroupsShowAClamp(t *testing.T) {
 	source.CreateTopic(t, "big", 1, nil)
 	produceBig(t, source, "big")
 	commit(t, source.Admin(t), "ahead", "big", bigRecords)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.throttle.bytes.per.second": "1000"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.throttle.bytes.per.second": "1000"}})
 	harness.Eventually(t, "the group waits", func() bool {
 		g := groupOf(t, standby, "ahead", "big")
 		return g.Source == bigRecords && g.Standby == -1 && g.Reason == "PENDING"

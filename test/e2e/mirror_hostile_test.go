@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/test/e2e/harness"
@@ -67,7 +67,7 @@ func TestPendingGroupOffset(t *testing.T) {
 	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.ListenFn(poisoned))
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), Groups: "read.*"})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), Groups: "read.*"})
 	produceTo(t, c, "t", 0, "good", "POISON", "never")
 	awaitReason(t, standby, "t", 0, core.CorruptSource)
 	commit(t, kadm.NewClient(c), "readers", "t", 3)
@@ -92,7 +92,7 @@ func TestPoisonedPartitionHurtsNoOther(t *testing.T) {
 	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(3, "t"), kfake.ListenFn(poisoned))
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs()})
 	produceTo(t, c, "t", 1, "good", "POISON", "never")
 	for i := range 20 {
 		produceTo(t, c, "t", 0, fmt.Sprint(i))
@@ -137,7 +137,7 @@ func TestSourceRewritten(t *testing.T) {
 	at := newProxy(t, source.Addr)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
 	source.Produce(t, "t", 0, "first", "second")
 	awaitEnd(t, standby, "t", 0, 2)
 	source.Stop(t)
@@ -159,7 +159,7 @@ func TestVerifyFindsADifference(t *testing.T) {
 	standby := startStandby(t)
 	at := newProxy(t, source.Addr)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
 	source.Produce(t, "t", 0, "a", "first", "second", "third")
 	awaitEnd(t, standby, "t", 0, 4)
 	checkVerify(t, standby)
@@ -181,7 +181,7 @@ func TestOldFetchVersions(t *testing.T) {
 	versions := kversion.V2_3_0()
 	k, c := newKfake(t, kfake.NumBrokers(2), kfake.SeedTopics(2, "t"), kfake.MaxVersions(versions))
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs()})
 	produceTo(t, c, "t", 0, "1", "2")
 	awaitEnd(t, standby, "t", 0, 2)
 	k.ShufflePartitionLeaders()
@@ -209,13 +209,13 @@ func TestSourceWithLogIn(t *testing.T) {
 			"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="` + password + `";`,
 		}
 	}
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), ClientConfig: props("right")})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), ClientConfig: props("right")})
 	harness.Eventually(t, "the topic mirrors", func() bool { return statusOf(t, standby, "t", 0).State == meta.MirrorMirroring })
 	d, err := standby.Mirrors().Describe(harness.Context(t), "m")
 	if err != nil || strings.Contains(fmt.Sprint(d), "right") {
 		t.Errorf("describe shows the password: %v, %v", d, err)
 	}
-	wrong := mirror.Spec{Name: "wrong", Bootstrap: k.ListenAddrs(), ClientConfig: props("wrong")}
+	wrong := mirrorconfig.Spec{Name: "wrong", Bootstrap: k.ListenAddrs(), ClientConfig: props("wrong")}
 	if err := standby.Mirrors().Create(harness.Context(t), wrong); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	core "tidemark/internal/core/mirror"
 	"tidemark/test/e2e/harness"
 )
@@ -38,7 +39,7 @@ func mirrorIDlessSource(t *testing.T) *idlessSource {
 	})
 	produceTo(t, s.c, "t", 0, "0", "1", "2")
 	s.standby = startStandby(t)
-	mirrorOf(t, s.standby, mirror.Spec{Bootstrap: s.k.ListenAddrs(), Settings: map[string]string{"gap.policy": "continue"}})
+	mirrorOf(t, s.standby, mirrorconfig.Spec{Bootstrap: s.k.ListenAddrs(), Settings: map[string]string{"gap.policy": "continue"}})
 	awaitEnd(t, s.standby, "t", 0, 3)
 	return s
 }

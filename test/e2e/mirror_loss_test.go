@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
@@ -35,7 +36,7 @@ func TestLossIsStatedWithoutTheSource(t *testing.T) {
 	source.Produce(t, "idle", 0, "1")
 	const records = bigRecords
 	produceBig(t, source, "big")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.throttle.bytes.per.second": "1000"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.throttle.bytes.per.second": "1000"}})
 	harness.Eventually(t, "the source's end is seen before its records are here", func() bool {
 		p := statusOf(t, standby, "big", 0)
 		return p.Loss != nil && p.Loss.Known && p.Loss.Records > 0 && p.SrcEnd == records
@@ -77,9 +78,9 @@ func TestIdlePartitionIsSeen(t *testing.T) {
 	standby := startStandby(t, harness.WithSetting("mirror.metadata.refresh.ms", "600000"))
 	source.CreateTopic(t, "idle", 1, nil)
 	source.Produce(t, "idle", 0, "1")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "idle", 0, 1)
-	var first *mirror.Loss
+	var first *mirrorstatus.Loss
 	harness.Eventually(t, "the source is seen", func() bool { first = statusOf(t, standby, "idle", 0).Loss; return first != nil && first.Known })
 	harness.Eventually(t, "the source is seen again and again", func() bool {
 		l := statusOf(t, standby, "idle", 0).Loss

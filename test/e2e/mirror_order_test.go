@@ -6,7 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/test/e2e/harness"
 )
@@ -18,11 +19,11 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "orders", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "orders", 0, "1")
 	awaitEnd(t, standby, "orders", 0, 1)
 	ctx, m := harness.Context(t), standby.Mirrors()
-	status := func() mirror.Status {
+	status := func() mirrorstatus.Status {
 		t.Helper()
 		st, err := m.Status(ctx, "m")
 		if err != nil {
@@ -31,7 +32,7 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 		return st
 	}
 	first := status().StartID
-	order := mirror.FailoverOrder{StartID: first}
+	order := mirrorstatus.FailoverOrder{StartID: first}
 	done, err := m.FailoverOf(ctx, "m", order)
 	if err != nil || first == "" || done.Partitions[0].Promotion == nil {
 		t.Fatalf("failover of start %q: %+v, %v", first, done, err)
@@ -40,18 +41,18 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 	if err != nil || *again.Partitions[0].Promotion != *done.Partitions[0].Promotion {
 		t.Errorf("the same order again: %+v, %v; the first time %+v", again, err, done)
 	}
-	repeated, err := m.Switchover(ctx, "m", mirror.SwitchoverRequest{StartID: first})
+	repeated, err := m.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{StartID: first})
 	if err != nil || *repeated.Partitions[0].Promotion != *done.Partitions[0].Promotion ||
 		!slices.ContainsFunc(repeated.Message, func(line string) bool { return strings.Contains(line, "has already failed over") }) {
 		t.Errorf("a switchover of a start that has ended: %+v, %v", repeated, err)
 	}
 
-	req := mirror.PreviewRequest{Rollback: true}
+	req := mirrorstatus.PreviewRequest{Rollback: true}
 	p, err := m.Preview(ctx, "m", req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{PreviewRequest: req, Plan: p.Plan}); err != nil {
+	if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{PreviewRequest: req, Plan: p.Plan}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "the topic is a mirror again", func() bool { return status().Partitions[0].State == meta.MirrorMirroring })
@@ -61,17 +62,17 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 	}
 	stale := func(what string, err error) {
 		t.Helper()
-		if !errors.Is(err, mirror.ErrState) || !strings.Contains(err.Error(), first) || !strings.Contains(err.Error(), second) {
+		if !errors.Is(err, mirrorstatus.ErrState) || !strings.Contains(err.Error(), first) || !strings.Contains(err.Error(), second) {
 			t.Errorf("%s of the earlier start: %v", what, err)
 		}
 	}
 	_, err = m.FailoverOf(ctx, "m", order)
 	stale("failover", err)
-	_, err = m.FailoverOf(ctx, "m", mirror.FailoverOrder{StartID: first, Topics: []string{"orders"}})
+	_, err = m.FailoverOf(ctx, "m", mirrorstatus.FailoverOrder{StartID: first, Topics: []string{"orders"}})
 	stale("failover of a topic", err)
-	_, err = m.FailoverOf(ctx, "m", mirror.FailoverOrder{StartID: first, Consistent: true})
+	_, err = m.FailoverOf(ctx, "m", mirrorstatus.FailoverOrder{StartID: first, Consistent: true})
 	stale("consistent failover", err)
-	_, err = m.Switchover(ctx, "m", mirror.SwitchoverRequest{StartID: first})
+	_, err = m.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{StartID: first})
 	stale("switchover", err)
 	_, err = m.AbandonOf(ctx, "m", nil, first)
 	stale("abandon", err)
@@ -80,7 +81,7 @@ func TestAnOrderSentTwiceIsOneOrder(t *testing.T) {
 	}
 	source.Produce(t, "orders", 0, "2")
 	awaitEnd(t, standby, "orders", 0, 2)
-	if st, err := m.FailoverOf(ctx, "m", mirror.FailoverOrder{StartID: second}); err != nil || st.Partitions[0].Promotion == nil {
+	if st, err := m.FailoverOf(ctx, "m", mirrorstatus.FailoverOrder{StartID: second}); err != nil || st.Partitions[0].Promotion == nil {
 		t.Errorf("failover of the present start: %+v, %v", st, err)
 	}
 }
@@ -94,12 +95,12 @@ func TestALateOrderForATopic(t *testing.T) {
 	standby := startStandby(t)
 	source.CreateTopic(t, "orders", 2, nil)
 	source.CreateTopic(t, "others", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "orders", 0, "1")
 	awaitEnd(t, standby, "orders", 0, 1)
 	awaitEnd(t, standby, "others", 0, 0)
 	ctx, m, only := harness.Context(t), standby.Mirrors(), []string{"orders"}
-	status := func() mirror.Status {
+	status := func() mirrorstatus.Status {
 		t.Helper()
 		st, err := m.Status(ctx, "m")
 		if err != nil {
@@ -109,20 +110,20 @@ func TestALateOrderForATopic(t *testing.T) {
 	}
 	failBack := func() {
 		t.Helper()
-		req := mirror.PreviewRequest{Rollback: true, Topics: only}
+		req := mirrorstatus.PreviewRequest{Rollback: true, Topics: only}
 		p, err := m.Preview(ctx, "m", req)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{PreviewRequest: req, Plan: p.Plan}); err != nil {
+		if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{PreviewRequest: req, Plan: p.Plan}); err != nil {
 			t.Fatal(err)
 		}
 		harness.Eventually(t, "the topic is a mirror again", func() bool {
-			return !slices.ContainsFunc(status().Partitions, func(p mirror.PartitionStatus) bool { return p.State != meta.MirrorMirroring })
+			return !slices.ContainsFunc(status().Partitions, func(p mirrorstatus.PartitionStatus) bool { return p.State != meta.MirrorMirroring })
 		})
 	}
 	start := status().StartID
-	var orders []mirror.FailoverOrder
+	var orders []mirrorstatus.FailoverOrder
 	for round := range 3 {
 		now := status().StartsOf(only)
 		want := start
@@ -136,12 +137,12 @@ func TestALateOrderForATopic(t *testing.T) {
 			_, err := m.FailoverOf(ctx, "m", late)
 			_, abandoned := m.AbandonOf(ctx, "m", only, late.StartID)
 			for what, err := range map[string]error{"failover": err, "abandon": abandoned} {
-				if !errors.Is(err, mirror.ErrState) || !strings.Contains(err.Error(), "STALE_REQUEST: the request is for generation "+late.StartID) || !strings.Contains(err.Error(), "is now in generation "+want) {
+				if !errors.Is(err, mirrorstatus.ErrState) || !strings.Contains(err.Error(), "STALE_REQUEST: the request is for generation "+late.StartID) || !strings.Contains(err.Error(), "is now in generation "+want) {
 					t.Errorf("round %d: a late %s of start %s: %v", round, what, late.StartID, err)
 				}
 			}
 		}
-		if st := status(); slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool { return p.State != meta.MirrorMirroring }) {
+		if st := status(); slices.ContainsFunc(st.Partitions, func(p mirrorstatus.PartitionStatus) bool { return p.State != meta.MirrorMirroring }) {
 			t.Fatalf("round %d: late orders changed the mirror: %+v", round, st)
 		}
 		orders = append(orders, now[0])
@@ -159,11 +160,11 @@ func TestALateOrderForATopic(t *testing.T) {
 		t.Errorf("the topics' starts are %+v", orders)
 	}
 	// An order that names no start, and one for the whole mirror, are for what there is.
-	if st, err := m.FailoverOf(ctx, "m", mirror.FailoverOrder{Topics: only}); err != nil || st.Partitions[0].Promotion == nil {
+	if st, err := m.FailoverOf(ctx, "m", mirrorstatus.FailoverOrder{Topics: only}); err != nil || st.Partitions[0].Promotion == nil {
 		t.Errorf("an order without a start: %+v, %v", st, err)
 	}
 	failBack()
-	if st, err := m.FailoverOf(ctx, "m", mirror.FailoverOrder{StartID: start}); err != nil || slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool { return p.Promotion == nil }) {
+	if st, err := m.FailoverOf(ctx, "m", mirrorstatus.FailoverOrder{StartID: start}); err != nil || slices.ContainsFunc(st.Partitions, func(p mirrorstatus.PartitionStatus) bool { return p.Promotion == nil }) {
 		t.Errorf("an order for the mirror: %+v, %v", st, err)
 	}
 }

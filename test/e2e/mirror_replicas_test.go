@@ -6,7 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -23,7 +24,7 @@ func TestAMirrorWithThreeReplicas(t *testing.T) {
 	c := harness.StartCluster(t, 3, append([]harness.Option{
 		harness.WithSetting("mirror.replication.factor", "3"), harness.WithSetting("min.insync.replicas", "2"),
 	}, quick...)...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	leaderOf := func() *harness.Broker {
 		var b *harness.Broker
 		harness.Eventually(t, "somebody leads the mirror's partition", func() bool {
@@ -77,7 +78,7 @@ func TestAFailoverReachesEveryLeader(t *testing.T) {
 		src.Produce(t, "t", p, "a")
 	}
 	c := harness.StartCluster(t, 3, quick...) // three brokers: three replicas, unasked
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	leaders := map[types.BrokerID]bool{}
 	for p := range int32(partitions) {
 		harness.Eventually(t, "the mirror runs", func() bool {
@@ -89,7 +90,7 @@ func TestAFailoverReachesEveryLeader(t *testing.T) {
 	if len(leaders) < 2 {
 		t.Fatalf("led by %v: nothing to see", leaders)
 	}
-	if d, err := c.Nodes[1].Mirrors().Describe(harness.Context(t), "m"); err != nil || d.Replication != (mirror.Replication{New: 3}) {
+	if d, err := c.Nodes[1].Mirrors().Describe(harness.Context(t), "m"); err != nil || d.Replication != (mirrorstatus.Replication{New: 3}) {
 		t.Errorf("described as %+v, %v", d.Replication, err)
 	}
 	src.Stop(t)

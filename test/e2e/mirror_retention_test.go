@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/cli"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
@@ -71,8 +71,8 @@ func TestStandbyDeletesOnlyWhatTheSourceDeletes(t *testing.T) {
 	source.CreateTopic(t, "overdue", 1, map[string]string{"retention.ms": "1000"})
 	produceAged(t, source, "inherited")
 	produceAged(t, source, "overdue")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
-	mirrorOf(t, archive, mirror.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.retention.ms": "-1"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, archive, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.retention.ms": "-1"}})
 	awaitEnd(t, standby, "inherited", 0, 100)
 	awaitEnd(t, standby, "overdue", 0, 100)
 	awaitEnd(t, archive, "overdue", 0, 100)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 
@@ -14,7 +14,7 @@ func TestCheckNamesUsersWithoutRights(t *testing.T) {
 	ctx, source := harness.Context(t), harness.StartBroker(t)
 	standby := startStandby(t, harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS;User:root"))
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	var users []kadm.UpsertSCRAM
 	for _, name := range []string{"admin", "billing", "denied", "root"} {
 		users = append(users, kadm.UpsertSCRAM{User: name, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"})

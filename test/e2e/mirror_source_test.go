@@ -15,7 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -25,9 +26,9 @@ import (
 )
 
 // awaitReason waits until a partition says why it doesn't move, and has failed.
-func awaitReason(t testing.TB, standby *harness.Broker, topic string, partition int32, reason core.Reason) mirror.PartitionStatus {
+func awaitReason(t testing.TB, standby *harness.Broker, topic string, partition int32, reason core.Reason) mirrorstatus.PartitionStatus {
 	t.Helper()
-	var p mirror.PartitionStatus
+	var p mirrorstatus.PartitionStatus
 	harness.Eventually(t, fmt.Sprintf("%s-%d says %s", topic, partition, reason), func() bool {
 		p = statusOf(t, standby, topic, partition)
 		return p.State == meta.MirrorFailed && strings.HasPrefix(p.Reason, string(reason))
@@ -39,7 +40,7 @@ func TestTopicsAndPartitionsAreFound(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Topics: "app[.].*", Exclude: ".*[.]tmp"})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Topics: "app[.].*", Exclude: ".*[.]tmp"})
 	source.CreateTopic(t, "app.a", 1, nil)
 	source.CreateTopic(t, "app.b.tmp", 1, nil)
 	source.CreateTopic(t, "other", 1, nil)
@@ -75,7 +76,7 @@ func TestRecreatedTopic(t *testing.T) {
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
 	source.CreateTopic(t, "u", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "t", 0, "old", "old too")
 	awaitEnd(t, standby, "t", 0, 2)
 	if _, err := source.Admin(t).DeleteTopics(harness.Context(t), "t"); err != nil {
@@ -171,7 +172,7 @@ func TestOtherClusterAtTheAddress(t *testing.T) {
 	}
 	p := newProxy(t, one.ListenAddrs()[0])
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{p.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{p.ln.Addr().String()}})
 	c := harness.Connect(t, kgo.SeedBrokers(one.ListenAddrs()...))
 	if err := c.ProduceSync(harness.Context(t), &kgo.Record{Topic: "t", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -202,7 +203,7 @@ func TestSourceGap(t *testing.T) {
 			source := harness.StartBroker(t)
 			standby := startStandby(t)
 			source.CreateTopic(t, "t", 1, nil)
-			mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"gap.policy": policy}})
+			mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"gap.policy": policy}})
 			source.Produce(t, "t", 0, "0", "1")
 			awaitEnd(t, standby, "t", 0, 2)
 			if err := standby.Mirrors().Pause(harness.Context(t), "m"); err != nil {
@@ -237,7 +238,7 @@ func TestSourceLogStartMovesOn(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "t", 0, "0", "1", "2")
 	awaitEnd(t, standby, "t", 0, 3)
 	offsets := kadm.Offsets{}
@@ -281,7 +282,7 @@ func TestSourcePartitionWithoutLeader(t *testing.T) {
 	c.CreateTopic(t, "orders", []types.BrokerID{2}, nil)
 	c.ProduceAll(t, "orders", kgo.AllISRAcks(), harness.Values("v", 3)...)
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{c.Nodes[1].Addr}, Topics: "orders"})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{c.Nodes[1].Addr}, Topics: "orders"})
 	awaitEnd(t, standby, "orders", 0, 3)
 	c.Nodes[2].Stop(t)
 	p := awaitReason(t, standby, "orders", 0, core.SourceNoLeader)
@@ -306,7 +307,7 @@ func TestSourceLosesItsTail(t *testing.T) {
 	at := newProxy(t, source.Addr)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
 	source.Produce(t, "t", 0, "0", "1")
 	awaitEnd(t, standby, "t", 0, 2)
 	source.Stop(t)
@@ -330,7 +331,7 @@ func TestSourceLosesItsTail(t *testing.T) {
 	source.Produce(t, "t", 0, "2 new")
 	awaitEnd(t, standby, "t", 0, 3)
 	checkEqual(t, source.Client(t), standby.Client(t), compare.Options{}, "t")
-	var cut, lowered mirror.Event
+	var cut, lowered mirrorstatus.Event
 	for _, e := range standby.Mirrors().Events() {
 		switch e.Kind {
 		case "CUT":
@@ -356,7 +357,7 @@ func TestStandbyRestartsUnderLoad(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 4, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	c := source.Client(t, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
 	for round := range 3 {
 		for i := range 400 {
@@ -387,7 +388,7 @@ func TestSourceLeadersMove(t *testing.T) {
 	}
 	t.Cleanup(source.Close)
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: source.ListenAddrs()})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: source.ListenAddrs()})
 	c := harness.Connect(t, kgo.SeedBrokers(source.ListenAddrs()...), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.DefaultProduceTopic("t"))
 	for range 5 {
 		for i := range 60 {
@@ -408,21 +409,21 @@ func TestRefusedSources(t *testing.T) {
 	standby := startStandby(t)
 	for _, tc := range []struct {
 		name string
-		spec mirror.Spec
+		spec mirrorconfig.Spec
 		want string
 	}{
-		{"no address", mirror.Spec{Name: "x"}, "names no broker"},
-		{"bad expression", mirror.Spec{Name: "x", Bootstrap: []string{"h:1"}, Topics: "("}, "RE2"},
-		{"unknown property", mirror.Spec{Name: "x", Bootstrap: []string{"h:1"}, ClientConfig: map[string]string{"securty.protocol": "SSL"}}, "security.protocol"},
-		{"unknown setting", mirror.Spec{Name: "x", Bootstrap: []string{"h:1"}, Settings: map[string]string{"gap": "fail"}}, "gap.policy"},
-		{"bad setting", mirror.Spec{Name: "x", Bootstrap: []string{"h:1"}, Settings: map[string]string{"gap.policy": "maybe"}}, "maybe"},
-		{"bad name", mirror.Spec{Name: "a b", Bootstrap: []string{"h:1"}}, "mirror name"},
+		{"no address", mirrorconfig.Spec{Name: "x"}, "names no broker"},
+		{"bad expression", mirrorconfig.Spec{Name: "x", Bootstrap: []string{"h:1"}, Topics: "("}, "RE2"},
+		{"unknown property", mirrorconfig.Spec{Name: "x", Bootstrap: []string{"h:1"}, ClientConfig: map[string]string{"securty.protocol": "SSL"}}, "security.protocol"},
+		{"unknown setting", mirrorconfig.Spec{Name: "x", Bootstrap: []string{"h:1"}, Settings: map[string]string{"gap": "fail"}}, "gap.policy"},
+		{"bad setting", mirrorconfig.Spec{Name: "x", Bootstrap: []string{"h:1"}, Settings: map[string]string{"gap.policy": "maybe"}}, "maybe"},
+		{"bad name", mirrorconfig.Spec{Name: "a b", Bootstrap: []string{"h:1"}}, "mirror name"},
 	} {
 		if err := standby.Mirrors().Create(harness.Context(t), tc.spec); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: got %v, want %q", tc.name, err, tc.want)
 		}
 	}
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{standby.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{standby.Addr}})
 	harness.Eventually(t, "a mirror of itself is refused", func() bool { return strings.Contains(status(t, standby).Reason, "this cluster itself") })
 }
 
@@ -435,8 +436,8 @@ func TestMirrorReconnects(t *testing.T) {
 	standby := startStandby(t)
 	source.CreateTopic(t, "moved", 1, nil)
 	produceTo(t, source.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner())), "moved", 0, "a", "b")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{"127.0.0.1:1"}, Topics: "moved"})
-	f := func(spec mirror.Spec, want ...string) {
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{"127.0.0.1:1"}, Topics: "moved"})
+	f := func(spec mirrorconfig.Spec, want ...string) {
 		t.Helper()
 		spec.Name = "m"
 		words, err := standby.Mirrors().Reconnect(harness.Context(t), spec)
@@ -449,10 +450,10 @@ func TestMirrorReconnects(t *testing.T) {
 			}
 		}
 	}
-	f(mirror.Spec{Bootstrap: []string{"127.0.0.1:1"}, Topics: "moved"})
-	f(mirror.Spec{Bootstrap: []string{source.Addr}, Topics: "mo.*", Groups: "g"}, `topics stays "moved"`, `groups stays ""`, "addresses or client properties were updated")
+	f(mirrorconfig.Spec{Bootstrap: []string{"127.0.0.1:1"}, Topics: "moved"})
+	f(mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Topics: "mo.*", Groups: "g"}, `topics stays "moved"`, `groups stays ""`, "addresses or client properties were updated")
 	awaitEnd(t, standby, "moved", 0, 2)
-	if _, err := standby.Mirrors().Reconnect(harness.Context(t), mirror.Spec{Name: "m", Bootstrap: []string{"nowhere"}}); !errors.Is(err, mirror.ErrSpec) {
+	if _, err := standby.Mirrors().Reconnect(harness.Context(t), mirrorconfig.Spec{Name: "m", Bootstrap: []string{"nowhere"}}); !errors.Is(err, mirrorconfig.ErrSpec) {
 		t.Errorf("a bad address: %v", err)
 	}
 }

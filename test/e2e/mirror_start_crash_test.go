@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -26,13 +27,13 @@ func oldPrimary(t *testing.T, settings ...harness.Option) (a, b *side) {
 	b = startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 3)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	b.pauseMirror(t)
 	clear(a.written)
 	a.write(t, 1, "own", 2)
 	b.failOver(t, 1)
-	if err := a.any().Mirrors().Create(harness.Context(t), mirror.Spec{Name: "m", Bootstrap: b.addresses()}); err != nil {
+	if err := a.any().Mirrors().Create(harness.Context(t), mirrorconfig.Spec{Name: "m", Bootstrap: b.addresses()}); err != nil {
 		t.Fatal(err)
 	}
 	return a, b
@@ -66,7 +67,7 @@ func putRecord(t *testing.T, b *harness.Broker, topic string, change func(*meta.
 func interrupted(t *testing.T, a *side, away func()) {
 	t.Helper()
 	ctx, m := harness.Context(t), a.any().Mirrors()
-	preview, err := m.Preview(ctx, "m", mirror.PreviewRequest{})
+	preview, err := m.Preview(ctx, "m", mirrorstatus.PreviewRequest{})
 	if err != nil || preview.Records != 2 {
 		t.Fatalf("preview: %+v, %v", preview, err)
 	}
@@ -140,11 +141,11 @@ func TestAnInterruptedAlignmentGoesOn(t *testing.T) {
 	t.Parallel()
 	a, b := oldPrimary(t)
 	ctx, m := harness.Context(t), a.any().Mirrors()
-	p, err := m.Failback(ctx, "m", mirror.FailbackRequest{DryRun: true})
+	p, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{DryRun: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: p.Plan}); err != nil {
+	if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: p.Plan}); err != nil {
 		t.Fatal(err)
 	}
 	a.restart(t) // wherever it was: adopted, cut, or copying
@@ -194,7 +195,7 @@ func TestReopen(t *testing.T) {
 	if got := b.Consume(t, "t", 0, 0, 2); got[1] != "b" {
 		t.Errorf("reads %q", got)
 	}
-	if _, err := b.Mirrors().Reopen(harness.Context(t), nil); !errors.Is(err, mirror.ErrState) {
+	if _, err := b.Mirrors().Reopen(harness.Context(t), nil); !errors.Is(err, mirrorstatus.ErrState) {
 		t.Errorf("opened twice: %v", err)
 	}
 	// One that nobody leads stays closed, and that is told, whatever else was opened.
@@ -226,7 +227,7 @@ func TestAcceptGap(t *testing.T) {
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, "0", "1")
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}, Settings: map[string]string{"gap.policy": "fail"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: map[string]string{"gap.policy": "fail"}})
 	awaitEnd(t, standby, "t", 0, 2)
 	op := operate(t, standby)
 	if says := op.fails("mirror", "accept-gap", "m", "--yes"); !strings.Contains(says, "no partition is blocked by a gap") {
@@ -279,7 +280,7 @@ func TestDryRunsOfPlainVerbs(t *testing.T) {
 	src.CreateTopic(t, "t", 1, nil)
 	standby := startStandby(t)
 	op := operate(t, standby)
-	if err := standby.Mirrors().Create(harness.Context(t), mirror.Spec{Name: "m", Bootstrap: []string{src.Addr}}); err != nil {
+	if err := standby.Mirrors().Create(harness.Context(t), mirrorconfig.Spec{Name: "m", Bootstrap: []string{src.Addr}}); err != nil {
 		t.Fatal(err)
 	}
 	says := func(want string, args ...string) {

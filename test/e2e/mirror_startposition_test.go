@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 
@@ -26,7 +27,7 @@ func TestStartPositionOnThreeNodes(t *testing.T) {
 	source.Produce(t, "t", 0, "0", "1", "2")
 	commit(t, source.Admin(t), "behind", "t", 1)
 	c := harness.StartCluster(t, 3, quick...)
-	mirrorOf(t, c.Nodes[1], mirror.Spec{Bootstrap: []string{source.Addr}, Settings: startingFrom("latest")})
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: startingFrom("latest")})
 	for _, n := range c.Nodes {
 		n.AwaitEnd(t, "t", 3)
 	}
@@ -56,7 +57,7 @@ func TestStartPositionWaitsOnlyForExistingTopics(t *testing.T) {
 		return offsetsResponseFor(req, kerr.LeaderNotAvailable.Code, nil)
 	})
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: k.ListenAddrs(), Settings: startingFrom("latest")})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), Settings: startingFrom("latest")})
 	harness.Eventually(t, "the first discovery has ended", func() bool {
 		m, _ := standby.Image().Mirror("m")
 		return slices.Equal(m.Record.PendingStart.Topics, []string{"slow"})
@@ -74,12 +75,12 @@ func TestStartPositionWaitsOnlyForExistingTopics(t *testing.T) {
 			t.Errorf("%+v, want start %d", p, start)
 		}
 	}
-	if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: startingFrom("earliest")}); !errors.Is(err, mirror.ErrSpec) {
+	if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: startingFrom("earliest")}); !errors.Is(err, mirrorconfig.ErrSpec) {
 		t.Errorf("altering the position: %v", err)
 	}
 	for _, bad := range []string{"", "end", "1000", "2026-03-01T08:00:00", "1969-12-31T23:59:59.999Z", "9999-01-01"} {
-		spec := mirror.Spec{Name: "bad", Bootstrap: k.ListenAddrs(), Settings: startingFrom(bad)}
-		if err := standby.Mirrors().Create(harness.Context(t), spec); !errors.Is(err, mirror.ErrSpec) {
+		spec := mirrorconfig.Spec{Name: "bad", Bootstrap: k.ListenAddrs(), Settings: startingFrom(bad)}
+		if err := standby.Mirrors().Create(harness.Context(t), spec); !errors.Is(err, mirrorconfig.ErrSpec) {
 			t.Errorf("position %q: %v", bad, err)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
@@ -21,16 +22,16 @@ func TestAnyNodeKnowsHowAMirrorStands(t *testing.T) {
 		source.Produce(t, "orders", p, harness.Values("v", int(p)+1)...)
 	}
 	c := harness.StartCluster(t, 3, append(slices.Clone(quick), harness.WithSetting("default.replication.factor", "3"))...)
-	mirrorOf(t, c.Any(), mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, c.Any(), mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	ctx := harness.Context(t)
 	for id, b := range c.Nodes {
-		var st mirror.Status
+		var st mirrorstatus.Status
 		harness.Eventually(t, fmt.Sprintf("node %d tells of all partitions as they are", id), func() bool {
 			var err error
 			if st, err = b.Mirrors().StatusEverywhere(ctx, "m"); err != nil || len(st.Partitions) != 6 {
 				return false
 			}
-			return !slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool {
+			return !slices.ContainsFunc(st.Partitions, func(p mirrorstatus.PartitionStatus) bool {
 				return p.End != types.Offset(p.Partition)+1 || p.LagRecords != 0
 			})
 		})

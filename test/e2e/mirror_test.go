@@ -7,7 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -29,7 +30,7 @@ func startStandby(t testing.TB, opts ...harness.Option) *harness.Broker {
 }
 
 // mirrorOf creates and starts mirror "m" of the addresses on a standby.
-func mirrorOf(t testing.TB, standby *harness.Broker, spec mirror.Spec) {
+func mirrorOf(t testing.TB, standby *harness.Broker, spec mirrorconfig.Spec) {
 	t.Helper()
 	spec.Name = "m"
 	if err := standby.Mirrors().Create(harness.Context(t), spec); err != nil {
@@ -40,7 +41,7 @@ func mirrorOf(t testing.TB, standby *harness.Broker, spec mirror.Spec) {
 	}
 }
 
-func status(t testing.TB, standby *harness.Broker) mirror.Status {
+func status(t testing.TB, standby *harness.Broker) mirrorstatus.Status {
 	t.Helper()
 	st, err := standby.Mirrors().Status(harness.Context(t), "m")
 	if err != nil {
@@ -50,14 +51,14 @@ func status(t testing.TB, standby *harness.Broker) mirror.Status {
 }
 
 // statusOf gives one partition's status; the zero value if the mirror doesn't have it.
-func statusOf(t testing.TB, standby *harness.Broker, topic string, partition int32) mirror.PartitionStatus {
+func statusOf(t testing.TB, standby *harness.Broker, topic string, partition int32) mirrorstatus.PartitionStatus {
 	t.Helper()
 	for _, p := range status(t, standby).Partitions {
 		if p.Topic == topic && p.Partition == partition {
 			return p
 		}
 	}
-	return mirror.PartitionStatus{}
+	return mirrorstatus.PartitionStatus{}
 }
 
 // awaitEnd waits until a mirrored partition has reached a log end.
@@ -108,7 +109,7 @@ func TestMirrorOfAllCodecs(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
 	source.CreateTopic(t, "mixed", 3, map[string]string{"retention.ms": "123456789"})
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
 	for i, codec := range codecs {
 		c := source.Client(t, kgo.ProducerBatchCompression(codec), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("mixed"))

@@ -10,7 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 
@@ -25,12 +27,12 @@ func TestVerifyInTheBackground(t *testing.T) {
 	if err := source.Client(t).ProduceSync(harness.Context(t), &kgo.Record{Topic: "c", Key: []byte("k"), Value: []byte("0")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.verify.interval.ms": "100"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.verify.interval.ms": "100"}})
 	awaitEnd(t, standby, "t", 0, 3)
 	awaitEnd(t, standby, "c", 0, 1)
-	var r mirror.VerifyReport
+	var r mirrorstatus.VerifyReport
 	proved := func(topic string, to int64) bool {
-		return slices.ContainsFunc(r.Result.Partitions, func(p mirror.VerifyPartition) bool {
+		return slices.ContainsFunc(r.Result.Partitions, func(p mirrorstatus.VerifyPartition) bool {
 			return p.Topic == topic && p.Partition == 0 && int64(p.VerifiedTo) == to && p.Difference == "" && p.Error == "" && (p.SHA256 != "") == (topic == "t")
 		})
 	}
@@ -49,7 +51,7 @@ func TestVerifyInTheBackground(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var kept mirror.VerifyReport
+	var kept mirrorstatus.VerifyReport
 	if err := json.Unmarshal(data, &kept); err != nil || kept.ClusterID != standby.ClusterID() || kept.SourceClusterID != source.ClusterID() || !kept.Result.Equal {
 		t.Errorf("the file %s holds %+v, %v", r.File, kept, err)
 	}
@@ -79,7 +81,7 @@ func TestVerifyTellsADifference(t *testing.T) {
 	source.CreateTopic(t, "z", 1, nil)
 	source.Produce(t, "a", 0, "alike", "DIFFERS", "alike")
 	source.Produce(t, "z", 0, "1")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "a", 0, 3)
 	awaitEnd(t, standby, "z", 0, 1)
 	standby.Stop(t)
@@ -110,7 +112,7 @@ func TestVerifyTellsADifference(t *testing.T) {
 	if _, err := os.Stat(file); err != nil {
 		t.Error(err)
 	}
-	if !slices.Contains(kinds(standby), mirror.VerifyDiffers) {
+	if !slices.Contains(kinds(standby), eventlog.VerifyDiffers) {
 		t.Errorf("events: %v", kinds(standby))
 	}
 	if said := op.fails("mirror", "verify", "m", "--last"); !strings.Contains(said, "offset 1") {

@@ -10,11 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
 
-func eventsOf(b *harness.Broker, kind string) (out []mirror.Event) {
+func eventsOf(b *harness.Broker, kind string) (out []mirrorstatus.Event) {
 	for _, e := range b.Mirrors().Events() {
 		if e.Kind == kind {
 			out = append(out, e)
@@ -31,7 +34,7 @@ func TestOldSourceGoesOn(t *testing.T) {
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "100"))
 	source.CreateTopic(t, "t", 1, nil)
 	source.CreateTopic(t, "quiet", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
 	source.Produce(t, "t", 0, "0", "1")
 	source.Produce(t, "quiet", 0, "0")
 	awaitEnd(t, standby, "t", 0, 2)
@@ -47,14 +50,14 @@ func TestOldSourceGoesOn(t *testing.T) {
 
 	source = source.Restart(t)
 	at.setTarget(source.Addr)
-	harness.Eventually(t, "the old source is seen again", func() bool { return len(eventsOf(standby, mirror.SourceAhead)) > 0 })
-	if e := eventsOf(standby, mirror.SourceAhead)[0]; e.Topic != "t" || e.From != 2 || e.To != 4 || e.Records != 2 {
+	harness.Eventually(t, "the old source is seen again", func() bool { return len(eventsOf(standby, eventlog.SourceAhead)) > 0 })
+	if e := eventsOf(standby, eventlog.SourceAhead)[0]; e.Topic != "t" || e.From != 2 || e.To != 4 || e.Records != 2 {
 		t.Errorf("ahead: %+v", e)
 	}
 	if p := statusOf(t, standby, "t", 0); p.SrcEnd != 4 || p.OldSource.Unmirrored != 2 {
 		t.Errorf("the tail is not shown: %+v", p)
 	}
-	if got := eventsOf(standby, mirror.SplitBrain); len(got) != 0 {
+	if got := eventsOf(standby, eventlog.SplitBrain); len(got) != 0 {
 		t.Errorf("an alarm without a move: %+v", got)
 	}
 
@@ -62,7 +65,7 @@ func TestOldSourceGoesOn(t *testing.T) {
 	standby = standby.Restart(t)
 	source.Produce(t, "t", 0, "4 split")
 	harness.Eventually(t, "the alarm", func() bool { return statusOf(t, standby, "t", 0).SplitBrain != nil })
-	harness.Eventually(t, "the alarm's event", func() bool { return len(eventsOf(standby, mirror.SplitBrain)) > 0 })
+	harness.Eventually(t, "the alarm's event", func() bool { return len(eventsOf(standby, eventlog.SplitBrain)) > 0 })
 	if a := statusOf(t, standby, "t", 0).SplitBrain; a.From != 4 || a.To != 5 || a.FirstAt <= 0 {
 		t.Errorf("alarm: %+v", a)
 	}
@@ -77,7 +80,7 @@ func TestOldSourceGoesOn(t *testing.T) {
 		a := statusOf(t, standby, "t", 0).SplitBrain
 		return a != nil && a.From == 4 && a.To == 6
 	})
-	if n := len(eventsOf(standby, mirror.SplitBrain)); n != 1 {
+	if n := len(eventsOf(standby, eventlog.SplitBrain)); n != 1 {
 		t.Errorf("%d events in a minute", n)
 	}
 }
@@ -89,7 +92,7 @@ func TestOldSourceEndsTransactions(t *testing.T) {
 	at := newProxy(t, source.Addr)
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
 	var producers []*kgo.Client
 	for _, id := range []string{"aborts", "commits"} {
 		cl := source.Client(t, kgo.TransactionalID(id))
@@ -102,7 +105,7 @@ func TestOldSourceEndsTransactions(t *testing.T) {
 	failover(t, standby)
 	requireSeen := func(end types.Offset, unmirrored int64, after types.Millis) {
 		t.Helper()
-		var p mirror.PartitionStatus
+		var p mirrorstatus.PartitionStatus
 		harness.Eventually(t, "the source's end is seen", func() bool {
 			p = statusOf(t, standby, "t", 0)
 			return p.OldSource != nil && p.OldSource.End == end && p.OldSource.SeenAt > after
@@ -134,7 +137,7 @@ func TestOldSourceNeverStopped(t *testing.T) {
 	source := harness.StartBroker(t)
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "600000"))
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	source.Produce(t, "t", 0, "0")
 	awaitEnd(t, standby, "t", 0, 1)
 	failover(t, standby)
@@ -158,7 +161,7 @@ func TestMirrorAlter(t *testing.T) {
 	standby := startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)
 	source.CreateTopic(t, "b", 1, nil)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}, Topics: "a"})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Topics: "a"})
 	source.Produce(t, "a", 0, "0")
 	source.Produce(t, "b", 0, "0")
 	awaitEnd(t, standby, "a", 0, 1)

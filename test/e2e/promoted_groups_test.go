@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 
@@ -13,7 +13,7 @@ func TestOffsetsCommittedAfterFailoverStay(t *testing.T) {
 	source, standby := harness.StartBroker(t), startStandby(t)
 	source.CreateTopic(t, "a", 1, nil)
 	source.Produce(t, "a", 0, "one")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "a", 0, 1)
 	failOver := func() {
 		if _, err := standby.Mirrors().Failover(harness.Context(t), "m", nil); err != nil {

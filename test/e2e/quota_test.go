@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 
@@ -97,7 +97,7 @@ func TestQuotasAreMirrored(t *testing.T) {
 	for _, client := range []string{"a", "b", "c"} {
 		setClientQuota(t, src, client, key, 1)
 	}
-	mirrorOf(t, b, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	await("1", "1", "1")
 	setClientQuota(t, b, "a", key, 9)
 	b = b.Restart(t)

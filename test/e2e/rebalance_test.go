@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
@@ -20,7 +20,7 @@ func TestRebalanceGrowsMirroredTopics(t *testing.T) {
 	c := harness.StartCluster(t, 3, append([]harness.Option{harness.WithSetting("mirror.replication.factor", "1"),
 		harness.WithSetting("replica.fetch.max.bytes", "1024"), harness.WithSetting("offsets.topic.num.partitions", "3")}, quick...)...)
 	node := c.Any()
-	mirrorOf(t, node, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, node, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	harness.Eventually(t, "the topic is mirrored", func() bool { return c.Record("t", 0) != nil })
 	first := c.Record("t", 0).Leader
 	c.Nodes[first].AwaitEnd(t, "t", 20)

@@ -19,7 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
 )
@@ -165,14 +166,14 @@ func TestFormerPrimarySendsItsClientsOn(t *testing.T) {
 	a, _ := startSideWith(t, "A", 3, sendsClientsTo(b.appAddresses())...)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 2)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	apps := newApplications(t)
 	defer apps.stop()
 	apps.runFranz(kgo.SeedBrokers(a.appAddresses()...))
 	apps.runSarama(a.appAddresses())
 	apps.awaitProgress()
-	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{})
+	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,7 +217,7 @@ func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
 	}
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 2)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	expect("before a failover", b, b)
 	writer := harness.Connect(t, kgo.SeedBrokers(b.appAddresses()...))
@@ -225,10 +226,10 @@ func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
 	}
 	b.failOver(t, 1)
 	ctx := harness.Context(t)
-	if err := a.any().Mirrors().Create(ctx, mirror.Spec{Name: "back", Bootstrap: b.appAddresses()}); err != nil {
+	if err := a.any().Mirrors().Create(ctx, mirrorconfig.Spec{Name: "back", Bootstrap: b.appAddresses()}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.any().Mirrors().Failback(ctx, "back", mirror.FailbackRequest{}); err != nil {
+	if _, err := a.any().Mirrors().Failback(ctx, "back", mirrorstatus.FailbackRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	expect("after the failback", a, b)

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
@@ -40,7 +40,7 @@ func awaitProved(t *testing.T, leader *harness.Broker, topic string) {
 	harness.Eventually(t, fmt.Sprintf("every in-sync replica of %s has fetched from node %d", topic, leader.NodeID()), func() bool {
 		p, ok := leader.PartitionByName(topic, 0)
 		all := false
-		return ok && p.Do(harness.Context(t), func(o *broker.Owned) error { all = o.Serving() && o.AllFetched(); return nil }) == nil && all
+		return ok && p.Do(harness.Context(t), func(o *partition.Owned) error { all = o.Serving() && o.AllFetched(); return nil }) == nil && all
 	})
 }
 

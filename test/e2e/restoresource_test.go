@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/test/e2e/harness"
 )
@@ -16,7 +16,7 @@ func TestRestoreAtATidemarkSource(t *testing.T) {
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "orders", 1, nil)
 	standby := startStandby(t, quickHistory()...)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{src.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	src.Produce(t, "orders", 0, good...)
 	atSource, here, op := src.Admin(t), standby.Admin(t), operate(t, standby)
 	commit(t, atSource, "readers", "orders", 12)

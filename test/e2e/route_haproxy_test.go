@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -66,7 +67,7 @@ func TestClientsFollowHAProxyWithSASLSSL(t *testing.T) {
 	standby.RestartWith(t, 2, securedListener(t, nodes[1], nodes[1], ca, "other.example")...)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 2)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	if got := routingItems(t, b, "m"); got != "fail: node 2: listener APP: its certificate is not valid for localhost" {
 		t.Errorf("the check says %q", got)
@@ -82,7 +83,7 @@ func TestClientsFollowHAProxyWithSASLSSL(t *testing.T) {
 	defer apps.stop()
 	apps.runFranz(kgo.SeedBrokers(names...), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism()))
 	apps.awaitProgress()
-	if _, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{}); err != nil {
+	if _, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	apps.awaitProgress()

@@ -26,7 +26,7 @@ func stallSwitchover(ctx context.Context, t *testing.T, a, b *side) <-chan error
 	a.write(t, 1, strings.Repeat("y", 1000), 3)
 	first, ended := b.any(), make(chan error, 1)
 	go func() {
-		_, err := first.Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience.Milliseconds())})
+		_, err := first.Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience.Milliseconds())})
 		ended <- err
 	}()
 	harness.Eventually(t, "the source is fenced", func() bool { return a.record(0).Fence != nil })
@@ -45,7 +45,7 @@ func TestSwitchoverSurvivesAFailedCut(t *testing.T) {
 	hook := newScriptedHook(t)
 	a, b, _ := startRouted(t, 1, hook.setting())
 	hook.misbehave(t, "fail-cut")
-	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{})
+	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{})
 	if err != nil || st.Route.State != meta.RouteDone || !strings.Contains(strings.Join(st.Message, "\n"), "did not cut") {
 		t.Fatalf("%v: %+v, %q", err, st.Route, st.Message)
 	}

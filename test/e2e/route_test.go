@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/test/e2e/harness"
@@ -68,12 +69,12 @@ func startRouted(t *testing.T, n int, opts ...harness.Option) (a, b *side, c *ha
 	b, c = startSideWith(t, "B", n, opts...)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 2)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	return a, b, c
 }
 
-func failOverRouted(t *testing.T, b *side, o mirror.FailoverOrder, wantState string) mirror.Status {
+func failOverRouted(t *testing.T, b *side, o mirrorstatus.FailoverOrder, wantState string) mirrorstatus.Status {
 	t.Helper()
 	st, err := b.any().Mirrors().FailoverOf(harness.Context(t), "m", o)
 	if err != nil || st.Route == nil || st.Route.State != wantState || !slices.Contains(st.Message, st.Route.Message) {
@@ -88,9 +89,9 @@ func TestFailoverMovesTheAddressesOnce(t *testing.T) {
 		t.Run(fmt.Sprint("consistent=", consistent), func(t *testing.T) {
 			hook := newScriptedHook(t)
 			_, b, _ := startRouted(t, 1, hook.setting())
-			failOverRouted(t, b, mirror.FailoverOrder{Consistent: consistent}, meta.RouteDone)
+			failOverRouted(t, b, mirrorstatus.FailoverOrder{Consistent: consistent}, meta.RouteDone)
 			b.restart(t)
-			failOverRouted(t, b, mirror.FailoverOrder{}, meta.RouteDone)
+			failOverRouted(t, b, mirrorstatus.FailoverOrder{}, meta.RouteDone)
 			if got := hook.moves(); got != "standby" {
 				t.Errorf("the hook moved to: %s", got)
 			}
@@ -106,11 +107,11 @@ func TestFailedHookBlocksNoPromotion(t *testing.T) {
 			_, b, _ := startRouted(t, 1, hook.setting(), harness.WithSetting("mirror.route.timeout.ms", "2000"))
 			hook.misbehave(t, "hang-cut")
 			repair := hook.misbehave(t, how)
-			st := failOverRouted(t, b, mirror.FailoverOrder{}, meta.RouteFailed)
+			st := failOverRouted(t, b, mirrorstatus.FailoverOrder{}, meta.RouteFailed)
 			if text := st.Route.Message; !strings.Contains(text, want) || !strings.Contains(text, "tidemark mirror route m") {
 				t.Errorf("it reports %q", text)
 			}
-			if !slices.ContainsFunc(b.any().Mirrors().Events(), func(e mirror.Event) bool { return e.Kind == "ROUTE_FAILED" && e.Message == st.Route.Message }) {
+			if !slices.ContainsFunc(b.any().Mirrors().Events(), func(e mirrorstatus.Event) bool { return e.Kind == "ROUTE_FAILED" && e.Message == st.Route.Message }) {
 				t.Error("no event reports the failure")
 			}
 			b.write(t, 1, "promoted", 1)
@@ -126,18 +127,18 @@ func TestPartialFailoverMovesNothing(t *testing.T) {
 	t.Parallel()
 	hook := newScriptedHook(t)
 	a, b, _ := startRouted(t, 1, hook.setting())
-	failOverRouted(t, b, mirror.FailoverOrder{Topics: []string{backTopic}}, mirrorstatus.RouteSkipped)
+	failOverRouted(t, b, mirrorstatus.FailoverOrder{Topics: []string{backTopic}}, mirrorstatus.RouteSkipped)
 
 	if _, err := b.any().Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Topics: new(backTopic)}); err != nil {
 		t.Fatal(err)
 	}
 	mirrors, ctx := b.any().Mirrors(), harness.Context(t)
-	if err := errors.Join(mirrors.Create(ctx, mirror.Spec{Name: "second", Bootstrap: a.addresses(), Topics: "other"}), mirrors.Start(ctx, "second")); err != nil {
+	if err := errors.Join(mirrors.Create(ctx, mirrorconfig.Spec{Name: "second", Bootstrap: a.addresses(), Topics: "other"}), mirrors.Start(ctx, "second")); err != nil {
 		t.Fatal(err)
 	}
 	a.any().CreateTopic(t, "other", 1, nil)
 	harness.Eventually(t, "the second mirror has its topic", func() bool { return b.any().RecordOf("other", 0) != nil })
-	if st := failOverRouted(t, b, mirror.FailoverOrder{}, mirrorstatus.RouteSkipped); !strings.Contains(st.Route.Error, "mirror second") {
+	if st := failOverRouted(t, b, mirrorstatus.FailoverOrder{}, mirrorstatus.RouteSkipped); !strings.Contains(st.Route.Error, "mirror second") {
 		t.Errorf("it reports %q", st.Route.Error)
 	}
 	if runs := hook.runs(); len(runs) > 0 {
@@ -165,7 +166,7 @@ func TestAnotherNodeFinishesAMove(t *testing.T) {
 func TestOnlyStaticConfigurationSetsTheHook(t *testing.T) {
 	t.Parallel()
 	b, ctx := harness.StartBroker(t), harness.Context(t)
-	spec := mirror.Spec{Name: "m", Bootstrap: []string{b.Addr}, Settings: map[string]string{"mirror.route.hook": "/bin/true"}}
+	spec := mirrorconfig.Spec{Name: "m", Bootstrap: []string{b.Addr}, Settings: map[string]string{"mirror.route.hook": "/bin/true"}}
 	if err := b.Mirrors().Create(ctx, spec); err == nil {
 		t.Error("a mirror's settings took a hook")
 	}

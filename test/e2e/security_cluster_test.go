@@ -18,6 +18,8 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/storetest"
@@ -218,21 +220,21 @@ func TestLockedSidesChangeRoles(t *testing.T) {
 	a, b := lockedSide(t), lockedSide(t)
 	a.CreateTopic(t, "orders", 1, nil)
 	a.Produce(t, "orders", 0, "a")
-	mirrorOf(t, b, mirror.Spec{Bootstrap: []string{at(t, a, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("between")})
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{at(t, a, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("between")})
 	awaitEnd(t, b, "orders", 0, 1)
 	harness.Eventually(t, "it mirrors", func() bool { return statusOf(t, b, "orders", 0).State == meta.MirrorMirroring })
 	refused := func(what string, texts ...string) {
 		t.Helper()
-		_, err := b.Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{Reverse: true})
+		_, err := b.Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{Reverse: true})
 		for _, text := range append(texts, "nothing was changed", at(t, b, "SASL_PLAINTEXT")) {
-			if err == nil || !errors.Is(err, mirror.ErrState) || !strings.Contains(err.Error(), text) {
+			if err == nil || !errors.Is(err, mirrorstatus.ErrState) || !strings.Contains(err.Error(), text) {
 				t.Errorf("%s: %v doesn't say %q", what, err, text)
 			}
 		}
 		a.Produce(t, "orders", 0, what) // the old side takes writes as before
 	}
 	refused("no log-in at all", "mirror create m-back --no-start", "--source-config")
-	back := mirror.Spec{Name: "m-back", Bootstrap: []string{at(t, b, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("wrong")}
+	back := mirrorconfig.Spec{Name: "m-back", Bootstrap: []string{at(t, b, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("wrong")}
 	if err := a.Mirrors().Create(harness.Context(t), back); err != nil {
 		t.Fatal(err)
 	}
@@ -240,7 +242,7 @@ func TestLockedSidesChangeRoles(t *testing.T) {
 	if _, err := a.Mirrors().Alter(harness.Context(t), "m-back", mirror.Alteration{ClientConfig: mirrorLogIn("between")}); err != nil {
 		t.Fatal(err)
 	}
-	st, err := b.Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{Reverse: true})
+	st, err := b.Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{Reverse: true})
 	if err != nil || !strings.Contains(strings.Join(st.Message, "\n"), "now mirrors this cluster") {
 		t.Fatalf("%v, %q", err, st.Message)
 	}
@@ -249,7 +251,7 @@ func TestLockedSidesChangeRoles(t *testing.T) {
 	if err := produceAs(t, a.Client(t, kgo.RecordRetries(0)), "orders"); err == nil {
 		t.Error("the old side is written")
 	}
-	if _, err := a.Mirrors().Switchover(harness.Context(t), "m-back", mirror.SwitchoverRequest{}); err != nil {
+	if _, err := a.Mirrors().Switchover(harness.Context(t), "m-back", mirrorstatus.SwitchoverRequest{}); err != nil {
 		t.Fatalf("and back: %v", err)
 	}
 	if got := a.Produce(t, "orders", 0, "home"); got != 4 {

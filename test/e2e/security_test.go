@@ -18,7 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 	xdg "github.com/xdg-go/scram"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/test/e2e/harness"
@@ -261,7 +262,7 @@ func TestMirrorCopiesSecurity(t *testing.T) {
 		allowed("mirror", acl.Describe, acl.Group, "*"), allowed("mirror", acl.Alter, acl.Cluster, acl.ClusterName))
 	own, same := allowed("operator", acl.All, acl.Topic, "*"), read
 	grant(t, standby, own)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, source, "SASL_SSL")}, ClientConfig: map[string]string{
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, source, "SASL_SSL")}, ClientConfig: map[string]string{
 		"security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": cert, "sasl.mechanism": "SCRAM-SHA-512",
 		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="m";`}})
 
@@ -321,7 +322,7 @@ func deleteACLs(t *testing.T, b *harness.Broker, a acl.Binding) {
 	}
 }
 
-func describe(t *testing.T, b *harness.Broker) mirror.Description {
+func describe(t *testing.T, b *harness.Broker) mirrorstatus.Description {
 	t.Helper()
 	d, err := b.Mirrors().Describe(harness.Context(t), "m")
 	if err != nil {
@@ -330,13 +331,13 @@ func describe(t *testing.T, b *harness.Broker) mirror.Description {
 	return d
 }
 
-func syncOf(d mirror.Description, name string) mirror.SyncHealth {
+func syncOf(d mirrorstatus.Description, name string) mirrorstatus.SyncHealth {
 	for _, s := range d.Syncs {
 		if s.Name == name {
 			return s
 		}
 	}
-	return mirror.SyncHealth{AgeMs: -1}
+	return mirrorstatus.SyncHealth{AgeMs: -1}
 }
 
 // TestMirrorOfAnOpenSource: a source without an authorizer has no ACLs to copy and
@@ -348,7 +349,7 @@ func TestMirrorOfAnOpenSource(t *testing.T) {
 	setPassword(t, source, "alice", "secret")
 	own := allowed("operator", acl.All, acl.Topic, "*")
 	grant(t, standby, own)
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	harness.Eventually(t, "it is told what can't be copied", func() bool {
 		d := describe(t, standby)
 		return strings.Contains(syncOf(d, "acls").Detail, "no authorizer") && syncOf(d, "acls").Error == "" && strings.Contains(syncOf(d, "scram").Error, "authorizer=acl") &&

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/verdict"
@@ -25,7 +27,7 @@ func withKeptCopy(t *testing.T) (source, standby *harness.Broker) {
 		source.CreateTopic(t, topic, 1, nil)
 		source.Produce(t, topic, 0, "old")
 	}
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "live", 0, 1)
 	awaitEnd(t, standby, "gone", 0, 1)
 	if _, err := source.Admin(t).DeleteTopic(harness.Context(t), "gone"); err != nil {
@@ -70,10 +72,10 @@ func TestKeptCopyBlocksNothing(t *testing.T) {
 	if v, err := m.Verify(ctx, "m", nil); err != nil || !v.Equal || !slices.Equal(v.Kept, []string{"gone"}) {
 		t.Errorf("verify: %+v, %v", v, err)
 	}
-	if d, err := m.Drill(ctx, "m", mirror.DrillRequest{Drill: "d"}); err != nil || len(d.Partitions) != 2 || !d.Partitions[0].Proved {
+	if d, err := m.Drill(ctx, "m", mirrorstatus.DrillRequest{Drill: "d"}); err != nil || len(d.Partitions) != 2 || !d.Partitions[0].Proved {
 		t.Errorf("drill: %+v, %v", d, err)
 	}
-	if _, err := m.Switchover(ctx, "m", mirror.SwitchoverRequest{}); err != nil {
+	if _, err := m.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := standby.Consume(t, "gone", 0, 0, 1); got[0] != "old" {
@@ -101,7 +103,7 @@ func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
 	if st, err := m.FailoverConsistent(ctx, "m", nil, ""); err != nil || !st.Partitions[0].IsWritable() || st.Partitions[1].End != 3 {
 		t.Fatalf("failover: %+v, %v", st, err)
 	}
-	req := mirror.FailbackRequest{PreviewRequest: mirror.PreviewRequest{Rollback: true}}
+	req := mirrorstatus.FailbackRequest{PreviewRequest: mirrorstatus.PreviewRequest{Rollback: true}}
 	plan, err := m.Preview(ctx, "m", req.PreviewRequest)
 	if req.Plan = plan.Plan; err == nil {
 		_, err = m.Failback(ctx, "m", req)
@@ -111,7 +113,7 @@ func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
 	}
 	awaitEnd(t, standby, "live", 0, 3)
 	checkVerify(t, standby)
-	if _, err := m.Drill(ctx, "m", mirror.DrillRequest{Drill: "d", DryRun: true}); err != nil {
+	if _, err := m.Drill(ctx, "m", mirrorstatus.DrillRequest{Drill: "d", DryRun: true}); err != nil {
 		t.Error(err)
 	}
 }
@@ -120,27 +122,27 @@ func TestDropKeptCopyOfARecreatedTopic(t *testing.T) {
 	t.Parallel()
 	source, standby := withKeptCopy(t)
 	ctx, m := harness.Context(t), standby.Mirrors()
-	preview, err := m.DropKept(ctx, "m", mirror.RemovalRequest{DryRun: true})
+	preview, err := m.DropKept(ctx, "m", mirrorstatus.RemovalRequest{DryRun: true})
 	if err != nil || len(preview.Items) != 1 {
 		t.Fatalf("dry run: %+v, %v", preview, err)
 	}
 	source.CreateTopic(t, "gone", 1, nil)
 	source.Produce(t, "gone", 0, "new", "newer")
-	if _, err := m.DropKept(ctx, "m", mirror.RemovalRequest{Plan: preview.Plan}); !errors.Is(err, mirror.ErrPlan) {
+	if _, err := m.DropKept(ctx, "m", mirrorstatus.RemovalRequest{Plan: preview.Plan}); !errors.Is(err, mirrorstatus.ErrPlan) {
 		t.Errorf("with an outdated plan: %v", err)
 	}
 	awaitReason(t, standby, "gone", 0, core.TopicIDMismatch)
 	awaitNote(t, standby, verdict.Fail, "recreated")
-	if _, err := m.Switchover(ctx, "m", mirror.SwitchoverRequest{DryRun: true}); err == nil {
+	if _, err := m.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{DryRun: true}); err == nil {
 		t.Error("a switchover would lose the new topic")
 	}
-	if r, err := m.DropKept(ctx, "m", mirror.RemovalRequest{}); err != nil || len(r.Items) != 0 || len(r.Message) != 1 {
+	if r, err := m.DropKept(ctx, "m", mirrorstatus.RemovalRequest{}); err != nil || len(r.Items) != 0 || len(r.Message) != 1 {
 		t.Errorf("without naming it: %+v, %v", r, err)
 	}
-	if _, err := m.DropKept(ctx, "m", mirror.RemovalRequest{Topics: []string{"gone", "live"}}); !errors.Is(err, mirror.ErrSpec) {
+	if _, err := m.DropKept(ctx, "m", mirrorstatus.RemovalRequest{Topics: []string{"gone", "live"}}); !errors.Is(err, mirrorconfig.ErrSpec) {
 		t.Errorf("with a live topic: %v", err)
 	}
-	if _, err := m.DropKept(ctx, "m", mirror.RemovalRequest{Topics: []string{"gone"}}); err != nil {
+	if _, err := m.DropKept(ctx, "m", mirrorstatus.RemovalRequest{Topics: []string{"gone"}}); err != nil {
 		t.Fatal(err)
 	}
 	awaitEnd(t, standby, "gone", 0, 2)
@@ -205,7 +207,7 @@ func mirrorGoverned(t *testing.T, names ...string) (g governed, c *kgo.Client, s
 	produceTo(t, c, "b", 0, "0", "1")
 	commit(t, g.adm, "app", "b", 1)
 	standby = startStandby(t, harness.WithSetting("mirror.acl.sync.ms", "100"))
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{front.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{front.ln.Addr().String()}})
 	awaitGoverned(t, standby, len(names))
 	awaitEnd(t, standby, "b", 0, 2)
 	adm := standby.Admin(t)
@@ -245,7 +247,7 @@ func TestLostSettingsAndAccessAreHeld(t *testing.T) {
 		t.Fatalf("the standby has %v, and its log starts at %d", got, p.Start)
 	}
 
-	if r, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirror.RemovalRequest{}); err != nil || len(r.Items) != 3 {
+	if r, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{}); err != nil || len(r.Items) != 3 {
 		t.Fatalf("accept: %+v, %v", r, err)
 	}
 	if got := governedCounts(standby); got != [3]int{1, 1, 1} {
@@ -274,7 +276,7 @@ func TestEmptySourceRemovesNothing(t *testing.T) {
 				standby = standby.Restart(t)
 				awaitNote(t, standby, verdict.Fail, report)
 			}
-			r, _ := standby.Mirrors().DropKept(harness.Context(t), "m", mirror.RemovalRequest{})
+			r, _ := standby.Mirrors().DropKept(harness.Context(t), "m", mirrorstatus.RemovalRequest{})
 			if p := statusOf(t, standby, "b", 0); p.Kept || len(r.Items) > 0 {
 				t.Errorf("a lost topic counts as a kept copy: %+v, %+v", p, r)
 			}
@@ -332,7 +334,7 @@ func TestRetiredBootstrapAddress(t *testing.T) {
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	front, standby := newProxy(t, k.ListenAddrs()[0]), startStandby(t)
 	produceTo(t, c, "t", 0, "0")
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{front.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{front.ln.Addr().String()}})
 	awaitEnd(t, standby, "t", 0, 1)
 	front.ln.Close()
 	awaitNote(t, standby, verdict.Warn, "no configured address of the source responds")
@@ -351,7 +353,7 @@ func TestLostUsersAreHeld(t *testing.T) {
 		setPassword(t, source, user, "secret")
 	}
 	grant(t, source, allowed("mirror", acl.Alter, acl.Cluster, acl.ClusterName))
-	mirrorOf(t, standby, mirror.Spec{Bootstrap: []string{at(t, source, "SASL_SSL")}, ClientConfig: map[string]string{
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, source, "SASL_SSL")}, ClientConfig: map[string]string{
 		"security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": cert, "sasl.mechanism": "SCRAM-SHA-512",
 		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="secret";`}})
 	copied := func() int { return len(slices.Collect(standby.Image().Scrams())) }
@@ -376,7 +378,7 @@ func TestLostUsersAreHeld(t *testing.T) {
 	if copied() != 6 {
 		t.Errorf("%d credentials are left", copied())
 	}
-	if _, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirror.RemovalRequest{}); err != nil || copied() != 2 {
+	if _, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{}); err != nil || copied() != 2 {
 		t.Errorf("after accepting, %d credentials are left: %v", copied(), err)
 	}
 }

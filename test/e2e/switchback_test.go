@@ -8,6 +8,9 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -32,11 +35,11 @@ func startSwitchback(t *testing.T) *switchback {
 	s.b, s.cluster = startSideWith(t, "B", 3)
 	s.a.createTopic(t, 1)
 	s.a.write(t, 1, "first", 2)
-	mirrorOf(t, s.b.any(), mirror.Spec{Bootstrap: s.a.addresses(), Settings: map[string]string{throttleSetting: "1"}})
+	mirrorOf(t, s.b.any(), mirrorconfig.Spec{Bootstrap: s.a.addresses(), Settings: map[string]string{throttleSetting: "1"}})
 	harness.Eventually(t, "it mirrors", func() bool { return s.b.record(0).Mirror != nil && s.b.record(0).Mirror.State == meta.MirrorMirroring })
 	s.a.write(t, 1, strings.Repeat("x", 1000), 3)
 	go func() {
-		_, err := s.b.nodes[1].Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience.Milliseconds())})
+		_, err := s.b.nodes[1].Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience.Milliseconds())})
 		s.done <- err
 	}()
 	harness.Eventually(t, "the source is closed", func() bool { return s.a.record(0).Fence != nil })
@@ -77,8 +80,8 @@ func TestASourceOpensAfterItsSwitchoversNode(t *testing.T) {
 	s.a.write(t, 1, "goes on", 2)
 	harness.Eventually(t, "it is told", func() bool {
 		for _, id := range []types.BrokerID{2, 3} {
-			if slices.ContainsFunc(s.b.nodes[id].Mirrors().Events(), func(e mirror.Event) bool {
-				return e.Kind == mirror.SwitchoverReturned && strings.Contains(e.Message, "on broker 1 was interrupted") && strings.Contains(e.Message, "1 source partitions accept writes again")
+			if slices.ContainsFunc(s.b.nodes[id].Mirrors().Events(), func(e mirrorstatus.Event) bool {
+				return e.Kind == eventlog.SwitchoverReturned && strings.Contains(e.Message, "on broker 1 was interrupted") && strings.Contains(e.Message, "1 source partitions accept writes again")
 			}) {
 				return true
 			}
@@ -92,7 +95,7 @@ func TestASourceOpensAfterItsSwitchoversNode(t *testing.T) {
 	if _, err := s.b.nodes[2].Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{throttleSetting: unthrottled}}); err != nil {
 		t.Fatal(err)
 	}
-	if err, _ := harness.Receive(t, "the switchover ends", s.done); err == nil || !errors.Is(err, mirror.ErrState) && !strings.Contains(err.Error(), "the switchover was canceled") {
+	if err, _ := harness.Receive(t, "the switchover ends", s.done); err == nil || !errors.Is(err, mirrorstatus.ErrState) && !strings.Contains(err.Error(), "the switchover was canceled") {
 		t.Errorf("the switchover of the frozen node: %v", err)
 	}
 	harness.Eventually(t, "the mirror has everything", func() bool {
@@ -110,14 +113,14 @@ func TestASourceOpensAfterALoneNodesRestart(t *testing.T) {
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 1)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses(), Settings: map[string]string{throttleSetting: "1"}})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses(), Settings: map[string]string{throttleSetting: "1"}})
 	harness.Eventually(t, "it mirrors", func() bool { return b.record(0).Mirror != nil && b.record(0).Mirror.State == meta.MirrorMirroring })
 	a.write(t, 1, strings.Repeat("x", 1000), 3)
 	done, m := make(chan struct{}), b.any().Mirrors()
 	ctx, hangUp := context.WithCancel(harness.Context(t))
 	go func() {
 		defer close(done)
-		_, _ = m.Switchover(ctx, "m", mirror.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience.Milliseconds())})
+		_, _ = m.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience.Milliseconds())})
 	}()
 	harness.Eventually(t, "the source is closed", func() bool { return a.record(0).Fence != nil })
 	b.any().Stop(t)

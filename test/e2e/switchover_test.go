@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -35,7 +36,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 			a, b := startSide(t, "A", n), startSide(t, "B", n)
 			a.createTopic(t, 2)
 			a.write(t, 2, "first", 3)
-			if err := b.any().Mirrors().Create(harness.Context(t), mirror.Spec{Name: "m", Bootstrap: a.addresses()}); err != nil {
+			if err := b.any().Mirrors().Create(harness.Context(t), mirrorconfig.Spec{Name: "m", Bootstrap: a.addresses()}); err != nil {
 				t.Fatal(err)
 			}
 			if err := b.any().Mirrors().Start(harness.Context(t), "m"); err != nil {
@@ -43,7 +44,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 			}
 			awaitCopy(t, a, b, 2)
 			acked := a.writeUntilRefused(t)
-			st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{Reverse: true})
+			st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{Reverse: true})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -74,7 +75,7 @@ func TestSwitchoverAndBack(t *testing.T) {
 			}
 			a.checkVaults(t) // nothing was cut anywhere
 			b.checkVaults(t)
-			if _, err := a.any().Mirrors().Switchover(harness.Context(t), "m-back", mirror.SwitchoverRequest{}); err != nil {
+			if _, err := a.any().Mirrors().Switchover(harness.Context(t), "m-back", mirrorstatus.SwitchoverRequest{}); err != nil {
 				t.Fatalf("and back: %v", err)
 			}
 			a.write(t, 2, "home", 1)
@@ -120,11 +121,11 @@ func TestSwitchoverGoesBack(t *testing.T) {
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 2)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses(), Settings: map[string]string{"mirror.throttle.bytes.per.second": "1"}})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses(), Settings: map[string]string{"mirror.throttle.bytes.per.second": "1"}})
 	harness.Eventually(t, "it mirrors", func() bool { return b.record(0).Mirror != nil && b.record(0).Mirror.State == meta.MirrorMirroring })
 	a.write(t, 1, strings.Repeat("x", 1000), 3) // more than the throttle lets through
 	before := a.record(0).LeaderEpoch
-	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: 3000})
+	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 3000})
 	if err == nil || !strings.Contains(err.Error(), "the switchover was canceled") {
 		t.Fatalf("a switchover that can't drain: %v", err)
 	}
@@ -144,7 +145,7 @@ func TestSwitchoverFromAnotherSource(t *testing.T) {
 	src, client := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, backTopic))
 	b := startSide(t, "B", 1)
 	produceTo(t, client, backTopic, 0, "1")
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: src.ListenAddrs()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: src.ListenAddrs()})
 	awaitEnd(t, b.any(), backTopic, 0, 1)
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -158,13 +159,13 @@ func TestSwitchoverFromAnotherSource(t *testing.T) {
 			}
 		}
 	}()
-	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: 3000, SettleMs: 2000}) // a stall that the writer shares is shorter
+	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 3000, SettleMs: 2000}) // a stall that the writer shares is shorter
 	close(stop)
 	harness.Receive(t, "the writer ends", done)
 	if err == nil || !strings.Contains(err.Error(), "still advancing") {
 		t.Fatalf("a source that moves: %v", err)
 	}
-	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirror.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience / time.Millisecond), SettleMs: 200, Reverse: true})
+	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience / time.Millisecond), SettleMs: 200, Reverse: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,7 +183,7 @@ func TestAbandonReadsTheCutBack(t *testing.T) {
 	a, b := startSide(t, "A", 3), startSide(t, "B", 1)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 3)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	awaitCopy(t, a, b, 1)
 	b.pauseMirror(t)
 	a.write(t, 1, "own", 2)
@@ -196,17 +197,17 @@ func TestAbandonReadsTheCutBack(t *testing.T) {
 	harness.Eventually(t, "the leader is alone in sync", func() bool { return len(a.record(0).ISR) == 1 && a.record(0).Leader == leader.NodeID() })
 	before := leader.LogBytes(t, backTopic, 0)
 	ctx, m := harness.Context(t), leader.Mirrors()
-	if err := m.Create(ctx, mirror.Spec{Name: "m", Bootstrap: b.addresses()}); err != nil {
+	if err := m.Create(ctx, mirrorconfig.Spec{Name: "m", Bootstrap: b.addresses()}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Abandon(ctx, "m", nil); !errors.Is(err, mirror.ErrState) {
+	if _, err := m.Abandon(ctx, "m", nil); !errors.Is(err, mirrorstatus.ErrState) {
 		t.Errorf("nothing to abandon: %v", err)
 	}
-	p, err := m.Failback(ctx, "m", mirror.FailbackRequest{DryRun: true})
+	p, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{DryRun: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Failback(ctx, "m", mirror.FailbackRequest{Plan: p.Plan}); err != nil {
+	if _, err := m.Failback(ctx, "m", mirrorstatus.FailbackRequest{Plan: p.Plan}); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "the leader has made its first cut and waits", func() bool {
@@ -223,7 +224,7 @@ func TestAbandonReadsTheCutBack(t *testing.T) {
 	if len(rec.Timelines) != 2 || rec.Timelines[1].FirstOffset != 5 || len(rec.Promotions) != 0 || len(rec.OwnTimelines) != 1 {
 		t.Errorf("timelines %v, own %v, promotions %v", rec.Timelines, rec.OwnTimelines, rec.Promotions)
 	}
-	if _, err := m.Abandon(ctx, "m", nil); !errors.Is(err, mirror.ErrState) {
+	if _, err := m.Abandon(ctx, "m", nil); !errors.Is(err, mirrorstatus.ErrState) {
 		t.Errorf("abandoned twice: %v", err)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/test/e2e/harness"
@@ -135,13 +136,13 @@ func TestSwitchoverKeepsTransactionsWhole(t *testing.T) {
 				a, b := startSide(t, "A", n), startSide(t, "B", n)
 				a.createTopic(t, 2)
 				a.write(t, 2, "first", 1)
-				mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+				mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 				awaitCopy(t, a, b, 2)
 				load := &txnLoad{outcomes: map[string]txnOutcome{}, perTxn: 4}
 				from, to, name := a, b, "m"
 				for range 2 {
 					load.start(t, from, name, 4, opts...)
-					st, err := to.any().Mirrors().Switchover(harness.Context(t), name, mirror.SwitchoverRequest{Reverse: true})
+					st, err := to.any().Mirrors().Switchover(harness.Context(t), name, mirrorstatus.SwitchoverRequest{Reverse: true})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -171,7 +172,7 @@ func TestSwitchoverAbortsWhatIsOpen(t *testing.T) {
 	t.Parallel()
 	a, b := startSide(t, "A", 1), startSide(t, "B", 1)
 	a.createTopic(t, 2)
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: a.addresses()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
 	c := txnClient(t, a.addresses(), "idle")
 	if err := c.BeginTransaction(); err != nil {
 		t.Fatal(err)
@@ -183,14 +184,14 @@ func TestSwitchoverAbortsWhatIsOpen(t *testing.T) {
 		}
 	}
 	awaitCopy(t, a, b, 2)
-	st, err := b.any().Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{DryRun: true})
+	st, err := b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{DryRun: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "1 producers have an open transaction") {
 		t.Errorf("the dry run says %s", text)
 	}
-	if st, err = b.any().Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{}); err != nil {
+	if st, err = b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "aborted there: idle") {
@@ -230,16 +231,16 @@ func TestSwitchoverWaitsForTransactionsOfAnotherSource(t *testing.T) {
 	if err := c.ProduceSync(ctx, &kgo.Record{Topic: backTopic, Value: []byte("open")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	mirrorOf(t, b.any(), mirror.Spec{Bootstrap: src.ListenAddrs()})
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: src.ListenAddrs()})
 	awaitEnd(t, b.any(), backTopic, 0, 1)
-	_, err := b.any().Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{TimeoutMs: 600, SettleMs: 100})
+	_, err := b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 600, SettleMs: 100})
 	if err == nil || !strings.Contains(err.Error(), "ends after transaction.timeout.ms") || !strings.Contains(err.Error(), "orders-0 has an open transaction of producer") {
 		t.Fatalf("with a transaction open: %v", err)
 	}
 	if err := c.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.any().Mirrors().Switchover(ctx, "m", mirror.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience / time.Millisecond), SettleMs: 100}); err != nil {
+	if _, err := b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience / time.Millisecond), SettleMs: 100}); err != nil {
 		t.Fatal(err)
 	}
 	if made := b.record(0).Promotions[0]; made.LogEnd != 2 {

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
@@ -394,7 +394,7 @@ func (u *upgrade) judge(l, atSource *workload, source *harness.Broker, everywher
 	for tp, end := range far {
 		harness.Eventually(t, fmt.Sprintf("%s is mirrored up to %d", tp, end), func() bool {
 			st, err := u.nodes[0].API().Status(harness.Context(t), "m")
-			return err == nil && slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool {
+			return err == nil && slices.ContainsFunc(st.Partitions, func(p mirrorstatus.PartitionStatus) bool {
 				return p.Topic == tp.Topic && p.Partition == tp.Partition && p.End == end && p.LagRecords == 0
 			})
 		})

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -64,7 +64,7 @@ func TestVersionsUpgradeToKRaft(t *testing.T) {
 		var offsets kadm.Offsets
 		offsets.AddOffset("t", 0, end, -1)
 		eventually(t, time.Minute, "a commit", func() error { return kadm.NewClient(s.cl).CommitAllOffsets(s.ctx, "app", offsets) })
-		n.awaitDescription("the group follows", func(d mirror.Description) bool { return len(d.Groups) == 1 && int64(d.Groups[0].Standby) == end })
+		n.awaitDescription("the group follows", func(d status.Description) bool { return len(d.Groups) == 1 && int64(d.Groups[0].Standby) == end })
 	}
 	step()
 	second := newNode(t, "standby", append([]string{"--source", s.Bootstrap()}, quickRetries...)...)
@@ -75,7 +75,7 @@ func TestVersionsUpgradeToKRaft(t *testing.T) {
 	step()
 	s.Upgrade(cluster.V28, map[string]string{"inter.broker.protocol.version": ""})
 	step()
-	second.awaitDescription("the id has been seen", func(d mirror.Description) bool {
+	second.awaitDescription("the id has been seen", func(d status.Description) bool {
 		p := d.Partitions[len(d.Partitions)-1]
 		return int64(p.End) == end || strings.HasPrefix(p.Reason, "TOPIC_ID_MISMATCH")
 	})
@@ -204,7 +204,7 @@ func TestVersionsOldMessageFormats(t *testing.T) {
 				t.Errorf("standby has %.30q, source %.30q", got, want)
 			}
 			s.mustMatch(n, "v1", 0, 50)
-			var result mirror.Verify
+			var result status.Verify
 			n.decode(&result, "mirror", "verify", "standby")
 			for i, want := range []batch.Range{{To: 50}, {To: 41}, {To: 41}} {
 				if p := result.Partitions[i]; p.VerifiedTo != 50 || !slices.Equal(p.RecordEqual, []batch.Range{want}) {

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -53,12 +53,12 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 			// A consistent failover is rejected while a mirror lags behind a purge.
 			const noPurge = "repartition.purge.interval.ms=9000000000000"
 			stopApp, failover = app.start(t, p.kafka.AdminBootstrap(), noPurge), failover+" --consistent"
-			p.await("the counts are mirrored", func(s mirror.PartitionStatus) bool { return s.Topic == "counts" && s.End > 300 })
+			p.await("the counts are mirrored", func(s status.PartitionStatus) bool { return s.Topic == "counts" && s.End > 300 })
 		}
 		for range 40 { // more than the quota lets through before the kill
 			p.write(p.cl, "bulk", 900_000, time.Now())
 		}
-		p.await("the lag behind the quota is seen", func(s mirror.PartitionStatus) bool { return s.Topic == "bulk" && s.SrcEnd == 40 })
+		p.await("the lag behind the quota is seen", func(s status.PartitionStatus) bool { return s.Topic == "bulk" && s.SrcEnd == 40 })
 		p.run("mirror wait standby --timeout 2s", 3)
 		srcStarts, err := kadm.NewClient(p.cl).ListStartOffsets(p.ctx) // a killed Kafka can forget a recent DeleteRecords
 		if err := errors.Join(err, srcStarts.Error()); err != nil {
@@ -68,7 +68,7 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		stopApp()
 		stopFeed()
 
-		var report mirror.Status
+		var report status.Status
 		if err := json.Unmarshal([]byte(p.run(failover, 0, "Verdict: incomplete", "has no SASL_PLAINTEXT listener")), &report); err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +155,7 @@ func (p *production) grantStepByStep() {
 }
 
 // compareLogs checks the report of each partition against both clusters.
-func (p *production) compareLogs(report mirror.Status, srcStarts kadm.ListedOffsets) {
+func (p *production) compareLogs(report status.Status, srcStarts kadm.ListedOffsets) {
 	here := client(p.t, p.standby.kafka)
 	var srcEnds, starts kadm.ListedOffsets
 	eventually(p.t, time.Minute, "both clusters list their offsets", func() error {
@@ -193,7 +193,7 @@ func (p *production) compareLogs(report mirror.Status, srcStarts kadm.ListedOffs
 }
 
 // compareSettings requires every config that both clusters know to be equal, or reported.
-func (p *production) compareSettings(report mirror.Status) {
+func (p *production) compareSettings(report status.Status) {
 	here := client(p.t, p.standby.kafka)
 	read := func(cl *kgo.Client, topic string) map[string]string {
 		all, err := kadm.NewClient(cl).DescribeTopicConfigs(p.ctx, topic)
@@ -244,10 +244,10 @@ func (p *production) write(cl *kgo.Client, topic string, size int, at time.Time)
 	}
 }
 
-func (p *production) await(what string, some func(mirror.PartitionStatus) bool) {
+func (p *production) await(what string, some func(status.PartitionStatus) bool) {
 	p.t.Helper()
 	eventually(p.t, time.Minute, what, func() error {
-		var st mirror.Status
+		var st status.Status
 		out := p.run("mirror status standby -o json", 0)
 		if json.Unmarshal([]byte(out), &st) != nil || !slices.ContainsFunc(st.Partitions, some) {
 			return errors.New(p.run("mirror status standby", 0))

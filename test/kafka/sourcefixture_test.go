@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/test/kafka/cluster"
 )
@@ -83,10 +83,10 @@ func (s *realSource) mustMatch(n *node, topic string, from, to int64) {
 	}
 }
 
-func (n *node) awaitDescription(what string, ok func(mirror.Description) bool) {
+func (n *node) awaitDescription(what string, ok func(status.Description) bool) {
 	n.t.Helper()
 	eventually(n.t, time.Minute, what, func() error {
-		var d mirror.Description
+		var d status.Description
 		_, out, errOut := n.tidemark("mirror", "describe", "standby", "-o", "json")
 		if err := json.Unmarshal([]byte(out), &d); err != nil {
 			return errors.New(errOut)
@@ -99,10 +99,10 @@ func (n *node) awaitDescription(what string, ok func(mirror.Description) bool) {
 }
 
 // awaitPartition waits until partition 0 has the reason code (or none) and the log end.
-func (n *node) awaitPartition(topic, reason string, end int64) (found mirror.PartitionStatus) {
+func (n *node) awaitPartition(topic, reason string, end int64) (found status.PartitionStatus) {
 	n.t.Helper()
-	n.awaitDescription(fmt.Sprintf("%s ends at %d with reason %q", topic, end, reason), func(d mirror.Description) bool {
-		return slices.ContainsFunc(d.Partitions, func(p mirror.PartitionStatus) bool {
+	n.awaitDescription(fmt.Sprintf("%s ends at %d with reason %q", topic, end, reason), func(d status.Description) bool {
+		return slices.ContainsFunc(d.Partitions, func(p status.PartitionStatus) bool {
 			found = p
 			code, _, _ := strings.Cut(p.Reason, ":")
 			return p.Topic == topic && p.Partition == 0 && code == reason && p.End == types.Offset(end)
@@ -114,16 +114,16 @@ func (n *node) awaitPartition(topic, reason string, end int64) (found mirror.Par
 // awaitSyncNote waits for a note whose detail or fix contains the text.
 func (n *node) awaitSyncNote(sync, text string) {
 	n.t.Helper()
-	n.awaitDescription(sync+" notes "+text, func(d mirror.Description) bool {
-		return slices.ContainsFunc(d.Syncs, func(s mirror.SyncHealth) bool { return s.Name == sync && strings.Contains(fmt.Sprint(s.Notes), text) })
+	n.awaitDescription(sync+" notes "+text, func(d status.Description) bool {
+		return slices.ContainsFunc(d.Syncs, func(s status.SyncHealth) bool { return s.Name == sync && strings.Contains(fmt.Sprint(s.Notes), text) })
 	})
 }
 
 // awaitHealthySyncs waits until the syncs have succeeded and show no error.
 func (n *node) awaitHealthySyncs(names ...string) {
 	n.t.Helper()
-	n.awaitDescription(fmt.Sprint(names, " are healthy"), func(d mirror.Description) bool {
-		return len(names) == len(slices.DeleteFunc(slices.Clone(d.Syncs), func(s mirror.SyncHealth) bool {
+	n.awaitDescription(fmt.Sprint(names, " are healthy"), func(d status.Description) bool {
+		return len(names) == len(slices.DeleteFunc(slices.Clone(d.Syncs), func(s status.SyncHealth) bool {
 			return !slices.Contains(names, s.Name) || s.Error != "" || s.LastSuccess == 0
 		}))
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -31,7 +31,7 @@ func TestVersionsFetchQuota(t *testing.T) {
 		s.write("t", strings.Repeat("x", 900_000), 1) // never fits
 		s.write("t", "small", 100)
 		n.awaitPartition("t", "SOURCE_THROTTLED", 12)
-		n.awaitDescription("101 records are missing", func(d mirror.Description) bool { return d.Loss.Records == 101 })
+		n.awaitDescription("101 records are missing", func(d status.Description) bool { return d.Loss.Records == 101 })
 		n.awaitSyncNote("reads", "consumer_byte_rate")
 
 		s.SetFetchQuota("client-id", "tidemark-standby", 100_000_000)
@@ -74,7 +74,7 @@ func TestVersionsLeastACLs(t *testing.T) {
 		s.mustMatch(n, "closed", 0, 5)
 		n.awaitHealthySyncs("metadata", "topics", "configs", "groups", "acls", "scram")
 		n.awaitSyncNote("acls", "6 ACLs copied from the source but not enforced")
-		n.awaitDescription("the group is copied", func(d mirror.Description) bool { return len(d.Groups) == 1 && d.Groups[0].Standby == 3 })
+		n.awaitDescription("the group is copied", func(d status.Description) bool { return len(d.Groups) == 1 && d.Groups[0].Standby == 3 })
 		mustVerify(t, n)
 	})
 }

@@ -3,6 +3,8 @@ package manual
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -66,14 +68,29 @@ func TestCitedRulesAreDefined(t *testing.T) {
 	}
 }
 
-func TestEveryRouteIsListed(t *testing.T) {
-	var api struct{ Paths map[string]any }
+// TestHTTPReferenceIsCurrent compares docs/http-api.md with what the OpenAPI document says.
+func TestHTTPReferenceIsCurrent(t *testing.T) {
+	var api struct {
+		Paths map[string]map[string]struct{ Summary string }
+	}
 	must(t, json.Unmarshal([]byte(read(t, "internal/console/openapi.json")), &api))
-	page := read(t, "docs/interfaces.md")
-	for route := range api.Paths {
-		if !strings.Contains(page, "`"+strings.TrimPrefix(route, "/api/v1")+"`") {
-			t.Errorf("docs/interfaces.md does not list %s", route)
+	const page, update = "docs/http-api.md", "TIDEMARK_UPDATE_DOCS=1 go test ./test/manual -run HTTPReference"
+	want := "# HTTP routes\n\nGenerated from the [OpenAPI document](../internal/console/openapi.json) by `" + update + "`; do not edit.\n" +
+		"[CLI and HTTP API](interfaces.md#http-api) covers tokens and retries.\n\n| Method | Route | Purpose |\n|---|---|---|\n"
+	for _, route := range slices.Sorted(maps.Keys(api.Paths)) {
+		for _, method := range slices.Sorted(maps.Keys(api.Paths[route])) {
+			summary := api.Paths[route][method].Summary
+			if summary == "" {
+				t.Errorf("%s %s has no summary", method, route)
+			}
+			want += fmt.Sprintf("| %s | `%s` | %s |\n", strings.ToUpper(method), route, strings.ReplaceAll(summary, "|", `\|`))
 		}
+	}
+	if os.Getenv("TIDEMARK_UPDATE_DOCS") != "" {
+		must(t, os.WriteFile(path.Join(root, page), []byte(want), 0o644))
+	}
+	if read(t, page) != want {
+		t.Errorf("%s is out of date: run %s", page, update)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/history"
 )
 
@@ -26,19 +26,19 @@ func (p *Partition) attachHistory() {
 }
 
 // ForkPast creates a fork from the history of a partition, which the node may no longer hold.
-func (set *Set) ForkPast(ctx context.Context, past *history.Past, r mirror.ForkRequest) error {
+func (set *Set) ForkPast(ctx context.Context, past *history.Past, r host.ForkRequest) error {
 	path, create, err := past.Fork(ctx, r.Of, r.Start, r.To)
 	if err != nil {
 		return err
 	}
 	for _, dir := range set.dirs.Opened() {
 		if filepath.Clean(dir.Path) == filepath.Clean(path) && dir.Failure() == nil {
-			_, err := set.forkOnceIn(ctx, dir, r, func() (mirror.ForkSize, error) {
+			_, err := set.forkOnceIn(ctx, dir, r, func() (host.ForkSize, error) {
 				marks, err := create(logFork(dir, r))
 				if err == nil {
 					dir.Checkpoints.Put(r.Name, marks)
 				}
-				return mirror.ForkSize{}, err
+				return host.ForkSize{}, err
 			})
 			return err
 		}

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
@@ -102,7 +102,7 @@ func (i *Inline) PrepareAgain() error {
 func (i *Inline) Partition() *Partition { return i.p }
 
 // Mirrored is the partition as its mirror sees it.
-func (i *Inline) Mirrored() mirror.Partition { return mirrorPartition{i.p} }
+func (i *Inline) Mirrored() host.Partition { return mirrorPartition{i.p} }
 
 // Report is what the replica says of its log before an unclean election (R11).
 func (i *Inline) Report() meta.LogReport { return i.p.report() }

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
@@ -342,13 +342,13 @@ var _ api.Partition = (*Partition)(nil)
 // mirrorPartition is a partition as its mirror sees it.
 type mirrorPartition struct{ *Partition }
 
-// Do implements mirror.Partition.
-func (p mirrorPartition) Do(ctx context.Context, f func(mirror.Owned) error) error {
+// Do implements host.Partition.
+func (p mirrorPartition) Do(ctx context.Context, f func(host.Owned) error) error {
 	return p.Partition.Do(ctx, func(o *Owned) error { return f(o) })
 }
 
 // Mirrored returns the partition as its mirror sees it.
-func (p *Partition) Mirrored() mirror.Partition { return mirrorPartition{p} }
+func (p *Partition) Mirrored() host.Partition { return mirrorPartition{p} }
 
 // Dir returns the log directory that holds the partition.
 func (p *Partition) Dir() *logdir.Dir { return p.dir }

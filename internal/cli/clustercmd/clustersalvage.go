@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -78,7 +79,7 @@ func fromFolders(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	taken, empty, err := broker.BackupOfFolders(vfs.OS(), cfg, types.Millis(time.Now().UnixMilli()))
+	taken, empty, err := logdir.BackupOfFolders(vfs.OS(), cfg, types.Millis(time.Now().UnixMilli()))
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"os"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/config"
 	"tidemark/internal/source"
 )
@@ -30,8 +30,8 @@ func ReadClientFile(path string) *source.ClientFile {
 }
 
 // Spec reads the source's properties file and checks it before anything is started.
-func (f *Source) Spec(name string, settings map[string]string) (mirror.Spec, error) {
-	spec := mirror.Spec{Name: name, Bootstrap: f.Source, Topics: f.Topics, Exclude: f.Exclude, Groups: f.Groups, Settings: settings, Local: true}
+func (f *Source) Spec(name string, settings map[string]string) (mirrorconfig.Spec, error) {
+	spec := mirrorconfig.Spec{Name: name, Bootstrap: f.Source, Topics: f.Topics, Exclude: f.Exclude, Groups: f.Groups, Settings: settings, Local: true}
 	if f.StartFrom != "" {
 		spec.Settings = map[string]string{config.StartPositionKey: f.StartFrom}
 		if maps.Copy(spec.Settings, settings); spec.Settings[config.StartPositionKey] != f.StartFrom {

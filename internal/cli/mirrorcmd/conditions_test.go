@@ -5,13 +5,13 @@ import (
 	"io"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 )
 
 func TestHeadlineOfAFailingMirror(t *testing.T) {
-	dead := mirror.Status{Mirror: "dr", State: "RUNNING", Reason: "a:9092: connect: can't be reached: connection refused", FailingMs: 190_400}
+	dead := status.Status{Mirror: "dr", State: "RUNNING", Reason: "a:9092: connect: can't be reached: connection refused", FailingMs: 190_400}
 	if got := headline(dead); got != "mirror dr of cluster -: RUNNING: a:9092: connect: can't be reached: connection refused (for 3m10s)" {
 		t.Errorf("headline: %q", got)
 	}
@@ -21,22 +21,22 @@ func TestHeadlineOfAFailingMirror(t *testing.T) {
 func TestVerifyOfNothing(t *testing.T) {
 	c := mirrorVerifyCmd{named: named{Name: "dr"}}
 	c.Output = "json"
-	f := func(v mirror.Verify, ok bool) {
+	f := func(v status.Verify, ok bool) {
 		t.Helper()
 		if err := c.show(cmdenv.Streams{Out: io.Discard, Err: io.Discard}, v, nil); errors.Is(err, cmdenv.ErrUnmet) == ok {
 			t.Errorf("%+v: %v", v, err)
 		}
 	}
-	f(mirror.Verify{Done: true, Equal: true, Partitions: []mirror.VerifyPartition{{Topic: "a"}}}, true)
-	f(mirror.Verify{Done: true, Equal: true}, false)
-	f(mirror.Verify{Done: true, Equal: true, NotHere: 3}, false)
+	f(status.Verify{Done: true, Equal: true, Partitions: []status.VerifyPartition{{Topic: "a"}}}, true)
+	f(status.Verify{Done: true, Equal: true}, false)
+	f(status.Verify{Done: true, Equal: true, NotHere: 3}, false)
 }
 
 // TestWaitSeesTopicsThatAreRefused: a topic that can't be mirrored has no partition,
 // and a mirror without it is not caught up.
 func TestWaitSeesTopicsThatAreRefused(t *testing.T) {
 	c := mirrorWaitCmd{For: "caught-up"}
-	st := mirror.Status{Mirror: "dr", State: "RUNNING", Partitions: []mirror.PartitionStatus{{Topic: "a", State: meta.MirrorMirroring}}}
+	st := status.Status{Mirror: "dr", State: "RUNNING", Partitions: []status.PartitionStatus{{Topic: "a", State: meta.MirrorMirroring}}}
 	if got := c.missing(st); got != "" {
 		t.Errorf("it waits for %q", got)
 	}
@@ -53,7 +53,7 @@ func TestWhatAMirrorWaitsFor(t *testing.T) {
 	c := &mirrorWaitCmd{For: "caught-up", MaxLag: 5}
 	f := func(lag int64, want string) {
 		t.Helper()
-		if got := c.missing(mirror.Status{Partitions: []mirror.PartitionStatus{{Topic: "t", State: "MIRRORING", LagRecords: lag}}}); got != want {
+		if got := c.missing(status.Status{Partitions: []status.PartitionStatus{{Topic: "t", State: "MIRRORING", LagRecords: lag}}}); got != want {
 			t.Errorf("%d: %q, want %q", lag, got, want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
@@ -53,8 +53,8 @@ func (c *EventsCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // look asks every node for its events at or after since.
-func (c *EventsCmd) look(ctx context.Context, s cmdenv.Streams, since types.Millis) ([]mirror.Event, error) {
-	list := []mirror.Event{}
+func (c *EventsCmd) look(ctx context.Context, s cmdenv.Streams, since types.Millis) ([]status.Event, error) {
+	list := []status.Event{}
 	err := c.EachNode(ctx, s, func(_ types.BrokerID, cl *console.Client) error {
 		e, err := cl.Events(ctx, console.EventFilter{Since: since, Mirror: c.Mirror, Kinds: c.Kind})
 		for _, one := range e.Events {
@@ -64,7 +64,7 @@ func (c *EventsCmd) look(ctx context.Context, s cmdenv.Streams, since types.Mill
 		}
 		return err
 	})
-	slices.SortStableFunc(list, func(a, b mirror.Event) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Seq, b.Seq)) })
+	slices.SortStableFunc(list, func(a, b status.Event) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Seq, b.Seq)) })
 	return list, err
 }
 
@@ -73,7 +73,7 @@ func (c *EventsCmd) look(ctx context.Context, s cmdenv.Streams, since types.Mill
 const watchOverlap = 30 * time.Second
 
 // follow prints one line an event, what there is first, then what comes.
-func (c *EventsCmd) follow(ctx context.Context, s cmdenv.Streams, list []mirror.Event) error {
+func (c *EventsCmd) follow(ctx context.Context, s cmdenv.Streams, list []status.Event) error {
 	told := map[eventIdentity]types.Millis{}
 	return cmdenv.Watch(ctx, c.Interval, func() (bool, error) {
 		if list == nil {
@@ -108,7 +108,7 @@ func (c *EventsCmd) follow(ctx context.Context, s cmdenv.Streams, list []mirror.
 }
 
 // line prints one event: JSON on one line, or text.
-func (c *EventsCmd) line(s cmdenv.Streams, e mirror.Event) error {
+func (c *EventsCmd) line(s cmdenv.Streams, e status.Event) error {
 	if c.Output == "json" || c.Output == "yaml" {
 		return json.NewEncoder(s.Out).Encode(e)
 	}
@@ -116,7 +116,7 @@ func (c *EventsCmd) line(s cmdenv.Streams, e mirror.Event) error {
 	return err
 }
 
-func eventTable(list []mirror.Event) cmdenv.Table {
+func eventTable(list []status.Event) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"AT", "KIND", "MIRROR", "TOPIC", "PARTITION", "FROM", "TO", "RECORDS", "VAULT-ENTRY", "REQUIRED-BY", "MESSAGE", "NODE", "SEQ"}, WideFrom: 11}
 	for _, e := range list {
 		out.Rows = append(out.Rows, []string{cmdenv.MillisText(int64(e.At)), e.Kind, cmdenv.OrDash(e.Mirror), cmdenv.OrDash(e.Topic), fmt.Sprint(e.Partition), fmt.Sprint(e.From), fmt.Sprint(e.To),

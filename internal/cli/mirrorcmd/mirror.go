@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
@@ -92,14 +91,14 @@ func (c *mirrorCreateCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 // nameIsFree refuses the name of a mirror that there is.
 func nameIsFree(ctx context.Context, cl *console.Client, name string) error {
 	all, err := cl.Mirrors(ctx)
-	if err == nil && slices.ContainsFunc(all, func(m mirror.Status) bool { return m.Mirror == name }) {
+	if err == nil && slices.ContainsFunc(all, func(m status.Status) bool { return m.Mirror == name }) {
 		err = fmt.Errorf("mirror %s exists: choose another name, or delete it first", name)
 	}
 	return err
 }
 
 // printStatus prints a mirror's situation, and then its partitions.
-func printStatus(t cmdenv.Target, s cmdenv.Streams, st mirror.Status) error {
+func printStatus(t cmdenv.Target, s cmdenv.Streams, st status.Status) error {
 	if !isStructured(t) {
 		printLead(s.Err, st)
 	} else if st.Reason != "" || len(st.Partitions) == 0 {
@@ -110,7 +109,7 @@ func printStatus(t cmdenv.Target, s cmdenv.Streams, st mirror.Status) error {
 
 func isStructured(t cmdenv.Target) bool { return t.Output == "json" || t.Output == "yaml" }
 
-func statusTable(st mirror.Status, output string) cmdenv.Table {
+func statusTable(st status.Status, output string) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "SOURCE-END", "END-HERE", "LAG", "LAG-MS", "REASON", "SOURCE-EPOCH", "EPOCH-HERE", "SOURCE-START", "START-HERE",
 		"LAG-BYTES", "VERIFIED-TO", "MAX-LOST-RECORDS", "MAX-LOST-MS", "SOURCE-LAST-SEEN"}, WideFrom: 8, Limit: statusRows}
 	for _, p := range worstFirst(st, nil, statusRows) {
@@ -129,7 +128,7 @@ func statusTable(st mirror.Status, output string) cmdenv.Table {
 }
 
 // stateText explains STOPPED, which alone reads like a failure after a successful failover.
-func stateText(p mirror.PartitionStatus) string {
+func stateText(p status.PartitionStatus) string {
 	if p.State == meta.MirrorStopped && p.IsWritable() {
 		return p.State + " (promoted, writable)"
 	}
@@ -137,7 +136,7 @@ func stateText(p mirror.PartitionStatus) string {
 }
 
 // headline is a mirror's state in one line.
-func headline(st mirror.Status) string {
+func headline(st status.Status) string {
 	line := fmt.Sprintf("mirror %s of cluster %s: %s", st.Mirror, cmdenv.OrDash(st.SourceClusterID), st.State)
 	if st.Reason != "" {
 		line += ": " + st.Reason
@@ -276,7 +275,7 @@ func (c *mirrorDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return c.Print(s.Out, d, func() cmdenv.Table { return statusTable(d.Status, c.Output) })
 }
 
-func syncTable(d mirror.Description) cmdenv.Table {
+func syncTable(d status.Description) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"SYNC", "LAST-SUCCESS", "AGE-MS", "DETAIL", "ERROR"}}
 	for _, h := range d.Syncs {
 		out.Rows = append(out.Rows, []string{h.Name, cmdenv.MillisText(int64(h.LastSuccess)), fmt.Sprint(h.AgeMs), h.Detail, h.Error})

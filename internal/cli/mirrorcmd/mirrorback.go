@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	core "tidemark/internal/core/mirror"
@@ -29,7 +29,7 @@ func (c *mirrorPreviewCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Rollback: c.Rollback, Failover: c.Failover})
+	p, err := cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Rollback: c.Rollback, Failover: c.Failover})
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (c *mirrorPreviewCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // printPreview omits the node's request for a plan if the user has already confirmed it.
-func (n named) printPreview(s cmdenv.Streams, p mirror.Preview, confirmed bool) error {
+func (n named) printPreview(s cmdenv.Streams, p status.Preview, confirmed bool) error {
 	for _, line := range p.Message {
 		if !confirmed || !strings.HasPrefix(line, "A plan is needed") {
 			fmt.Fprintln(s.Err, line)
@@ -49,12 +49,12 @@ func (n named) printPreview(s cmdenv.Streams, p mirror.Preview, confirmed bool) 
 	return n.Print(s.Out, p, func() cmdenv.Table { return previewTable(p, n.Output == "wide") })
 }
 
-func previewTable(p mirror.Preview, wide bool) cmdenv.Table {
+func previewTable(p status.Preview, wide bool) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "RELATION", "END", "TRUNCATE-TO", "RECORDS", "BYTES", "GROUPS-MOVED-BACK", "REJECTED", "OLDEST", "NEWEST", "VAULT", "TRUNCATIONS", "PRODUCERS", "MARKERS"},
 		WideFrom: 9, Limit: previewRows}
 	list, seen := slices.Clone(p.Partitions), map[core.Reason]bool{}
 	if len(list) > previewRows {
-		slices.SortStableFunc(list, func(a, b mirror.PartitionPlan) int {
+		slices.SortStableFunc(list, func(a, b status.PartitionPlan) int {
 			return cmp.Or(cmp.Compare(min(len(b.Refused), 1), min(len(a.Refused), 1)), cmp.Compare(b.Records, a.Records))
 		})
 	}
@@ -103,7 +103,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	req := mirror.PreviewRequest{Topics: c.Topic, Rollback: c.Rollback}
+	req := status.PreviewRequest{Topics: c.Topic, Rollback: c.Rollback}
 	plan := c.Plan
 	if plan == "" || c.DryRun || !c.Yes { // whoever is asked sees what it is about
 		p, err := cl.Preview(ctx, c.Name, req)
@@ -122,7 +122,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
 		return err
 	}
-	p, err := cl.Failback(ctx, c.Name, mirror.FailbackRequest{PreviewRequest: req, Plan: plan})
+	p, err := cl.Failback(ctx, c.Name, status.FailbackRequest{PreviewRequest: req, Plan: plan})
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req := mirror.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()), Reverse: c.Reverse, DryRun: c.DryRun}
+	req := status.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()), Reverse: c.Reverse, DryRun: c.DryRun}
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (c onTopics) run(ctx context.Context, s cmdenv.Streams, verb, warning strin
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	orders := []mirror.FailoverOrder{{Topics: c.Topic}}
+	orders := []status.FailoverOrder{{Topics: c.Topic}}
 	if verb == "abandon" {
 		st, err := cl.Status(ctx, c.Name)
 		if err != nil {
@@ -220,7 +220,7 @@ func (c onTopics) run(ctx context.Context, s cmdenv.Streams, verb, warning strin
 }
 
 // order sends the verb's orders one after another, until one fails, and gives what was, or would be, done.
-func (c onTopics) order(ctx context.Context, cl *console.Client, verb string, orders []mirror.FailoverOrder, dryRun bool) (words []string, err error) {
+func (c onTopics) order(ctx context.Context, cl *console.Client, verb string, orders []status.FailoverOrder, dryRun bool) (words []string, err error) {
 	for _, o := range orders {
 		did, err := cl.OnTopics(ctx, c.Name, verb, console.TopicsRequest{Topics: o.Topics, DryRun: dryRun, StartID: o.StartID})
 		if words = append(words, did...); err != nil {

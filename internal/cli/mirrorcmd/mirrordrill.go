@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 )
 
@@ -29,7 +29,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	report, err := cl.Drill(ctx, c.Name, mirror.DrillRequest{Drill: c.Drill, Topics: c.Topics, Groups: c.Groups, DryRun: c.DryRun})
+	report, err := cl.Drill(ctx, c.Name, status.DrillRequest{Drill: c.Drill, Topics: c.Topics, Groups: c.Groups, DryRun: c.DryRun})
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // unproved counts what of a drill that was made doesn't work.
-func unproved(r mirror.DrillReport) int {
+func unproved(r status.DrillReport) int {
 	n := 0
 	for _, p := range r.Partitions {
 		if !p.Proved && !r.DryRun {
@@ -73,7 +73,7 @@ func unproved(r mirror.DrillReport) int {
 	return n
 }
 
-func drillStepTable(r mirror.DrillReport) cmdenv.Table {
+func drillStepTable(r status.DrillReport) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"STEP", "MS", "PART-OF-FAILOVER"}}
 	for _, st := range r.Steps {
 		out.Rows = append(out.Rows, []string{st.Name, fmt.Sprintf("%.1f", st.Ms), fmt.Sprint(st.Failover)})
@@ -81,7 +81,7 @@ func drillStepTable(r mirror.DrillReport) cmdenv.Table {
 	return out
 }
 
-func drillGroupTable(r mirror.DrillReport) cmdenv.Table {
+func drillGroupTable(r status.DrillReport) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"GROUP", "OFFSETS", "LOWERED", "ERROR"}}
 	for _, g := range r.Groups {
 		out.Rows = append(out.Rows, []string{g.Group, fmt.Sprint(g.Offsets), fmt.Sprint(g.Clamped), cmdenv.OrDash(g.Fault)})
@@ -89,14 +89,14 @@ func drillGroupTable(r mirror.DrillReport) cmdenv.Table {
 	return out
 }
 
-func drillTable(r mirror.DrillReport) cmdenv.Table {
+func drillTable(r status.DrillReport) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "END", "MAX-LOST-RECORDS", "MAX-LOST-MS", "IN-SYNC", "WRITABLE", "ERROR", "START", "EPOCH", "LEADER", "FORK-OF"}, WideFrom: 8}
 	for _, p := range r.Partitions {
 		inSync := make([]string, len(p.InSync))
 		for i, id := range p.InSync {
 			inSync[i] = fmt.Sprint(id)
 		}
-		loss := lossColumns(mirror.PartitionStatus{Loss: p.Loss})
+		loss := lossColumns(status.PartitionStatus{Loss: p.Loss})
 		out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), fmt.Sprint(p.End), loss[0], loss[1], strings.Join(inSync, ","), fmt.Sprint(p.Proved),
 			cmdenv.OrDash(p.Fault), fmt.Sprint(p.Start), fmt.Sprint(p.Epoch), fmt.Sprint(p.Leader), p.Of})
 	}
@@ -117,7 +117,7 @@ func (c *mirrorDrillListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return printDrills(c.Target, s, list)
 }
 
-func printDrills(t cmdenv.Target, s cmdenv.Streams, list []mirror.Drill) error {
+func printDrills(t cmdenv.Target, s cmdenv.Streams, list []status.Drill) error {
 	err := t.Print(s.Out, list, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"DRILL", "MIRROR", "STATE", "STARTED", "TOPICS", "PARTITIONS", "OFFLINE", "TOPIC-NAMES"}, WideFrom: 7}
 		for _, d := range list {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
@@ -37,7 +36,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	// The order names the start that is looked at here: what is asked for later is no other's.
-	var st mirror.Status
+	var st status.Status
 	if c.Yes && !c.DryRun && len(c.Topic) == 0 {
 		st.StartID, err = cl.StartID(ctx, c.Name)
 	} else {
@@ -74,7 +73,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // order sends a failover, one order for each start that its topics are in.
-func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, orders []mirror.FailoverOrder) (all mirror.Status, err error) {
+func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, orders []status.FailoverOrder) (all status.Status, err error) {
 	if c.Consistent && len(orders) > 1 {
 		return all, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage)
 	}
@@ -92,7 +91,7 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, order
 }
 
 // explain shows what the failover would lose, and proposes a consistent one where groups need it.
-func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st mirror.Status) error {
+func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) error {
 	printLead(s.Err, st)
 	if st.Situation == nil && st.Loss != nil {
 		fmt.Fprintln(s.Err, st.Loss.Statement)
@@ -115,7 +114,7 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 	case !c.Consistent && !propose:
 		return lossTable(st, c.Topic, c.Output).Write(s.Err, c.Output == "wide")
 	}
-	p, err := cl.Preview(ctx, c.Name, mirror.PreviewRequest{Topics: c.Topic, Failover: true})
+	p, err := cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true})
 	switch {
 	case err != nil && propose && ctx.Err() == nil:
 		fmt.Fprintf(s.Err, "A consistent failover is not possible now: %v\n", err)
@@ -130,8 +129,8 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 }
 
 // groupsAtRisk names the transactional groups of the selected topics, until those have failed over.
-func (c *mirrorFailoverCmd) groupsAtRisk(st mirror.Status) (names []string) {
-	if !slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool {
+func (c *mirrorFailoverCmd) groupsAtRisk(st status.Status) (names []string) {
+	if !slices.ContainsFunc(st.Partitions, func(p status.PartitionStatus) bool {
 		return p.Promotion == nil && (len(c.Topic) == 0 || slices.Contains(c.Topic, p.Topic))
 	}) {
 		return nil
@@ -143,7 +142,7 @@ func (c *mirrorFailoverCmd) groupsAtRisk(st mirror.Status) (names []string) {
 }
 
 // warning says which kind of failover is being confirmed.
-func (c *mirrorFailoverCmd) warning(st mirror.Status) string {
+func (c *mirrorFailoverCmd) warning(st status.Status) string {
 	text := fmt.Sprintf("This makes the topics of mirror %s writable here and stops mirroring them. Make sure that nobody writes to the source any more.", c.Name)
 	switch groups := c.groupsAtRisk(st); {
 	case c.Consistent:
@@ -155,7 +154,7 @@ func (c *mirrorFailoverCmd) warning(st mirror.Status) string {
 }
 
 // unpromoted counts the partitions of the topics (all if none are named) that aren't writable.
-func unpromoted(st mirror.Status, topics []string) int {
+func unpromoted(st status.Status, topics []string) int {
 	n := 0
 	for _, p := range st.Partitions {
 		if !p.IsWritable() && (len(topics) == 0 || slices.Contains(topics, p.Topic)) {
@@ -165,7 +164,7 @@ func unpromoted(st mirror.Status, topics []string) int {
 	return n
 }
 
-func promotionTable(st mirror.Status) cmdenv.Table {
+func promotionTable(st status.Status) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "MIRRORED-TO", "SOURCE-END", "SOURCE-LAST-SEEN", "MAX-LOST-RECORDS", "MAX-LOST-MS", "PROMOTED-EPOCH", "LAST-MIRRORED-EPOCH", "REASON"}, WideFrom: 8, Limit: previewRows}
 	for _, p := range worstFirst(st, nil, previewRows) {
 		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, "-", "-", "-", "-", "-", "-", "-", p.Reason}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
@@ -19,7 +19,7 @@ type mirrorGroupsCmd struct {
 }
 
 func (c *mirrorGroupsCmd) Run(ctx context.Context, s cmdenv.Streams) error {
-	list := []mirror.GroupSync{}
+	list := []status.GroupSync{}
 	err := c.EachNode(ctx, s, func(_ types.BrokerID, cl *console.Client) error {
 		groups, err := cl.Groups(ctx, c.Name)
 		list = append(list, groups...)
@@ -28,16 +28,16 @@ func (c *mirrorGroupsCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(list, func(g mirror.GroupSync) bool {
+	list = slices.DeleteFunc(list, func(g status.GroupSync) bool {
 		return (c.Group != "" && g.Group != c.Group) || (c.Problems && g.Reason == "" && g.Clamped < 0)
 	})
-	slices.SortFunc(list, func(a, b mirror.GroupSync) int {
+	slices.SortFunc(list, func(a, b status.GroupSync) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return c.Print(s.Out, list, func() cmdenv.Table { return groupTable(list) })
 }
 
-func groupTable(list []mirror.GroupSync) cmdenv.Table {
+func groupTable(list []status.GroupSync) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"GROUP", "TOPIC", "PARTITION", "SOURCE", "STANDBY", "LOWERED-FROM", "AGE-MS", "REASON", "TYPE", "LOWERED-AT"}, WideFrom: 8}
 	dash := func(n int64) string {
 		if n < 0 {

@@ -3,12 +3,12 @@ package mirrorcmd
 import (
 	"fmt"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 )
 
 // lossColumns are a partition's loss in a table: records, ms, when the source was seen.
-func lossColumns(p mirror.PartitionStatus) []string {
+func lossColumns(p status.PartitionStatus) []string {
 	if p.Loss != nil && p.Loss.SourceDeleted {
 		return []string{"-", "-", "-"}
 	}
@@ -19,7 +19,7 @@ func lossColumns(p mirror.PartitionStatus) []string {
 }
 
 // lossTable shows what a failover of the topics, or of all, would lose.
-func lossTable(st mirror.Status, topics []string, output string) cmdenv.Table {
+func lossTable(st status.Status, topics []string, output string) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "END-HERE", "SOURCE-END", "MAX-LOST-RECORDS", "MAX-LOST-MS", "SOURCE-LAST-SEEN", "STATE", "REASON", "SOURCE-EPOCH"},
 		WideFrom: 7, Limit: previewRows}
 	for _, p := range worstFirst(st, topics, previewRows) {

@@ -10,7 +10,7 @@ import (
 	"os"
 	"slices"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
@@ -36,7 +36,7 @@ func (c *mirrorVerifyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return c.show(s, r.Result, &r)
 	}
 	p := cmdenv.NewProgress(s, "verify")
-	v, err := cl.Verify(ctx, c.Name, func(v mirror.Verify) { p.At(v.Bytes, v.TotalBytes) })
+	v, err := cl.Verify(ctx, c.Name, func(v status.Verify) { p.At(v.Bytes, v.TotalBytes) })
 	p.End()
 	if failed, ok := errors.AsType[*console.ResponseError](err); ok && failed.Status == http.StatusInternalServerError {
 		return fmt.Errorf("%w: nothing was compared: %w", cmdenv.ErrUnmet, err)
@@ -49,7 +49,7 @@ func (c *mirrorVerifyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return err
 		}
 	}
-	var r *mirror.VerifyReport
+	var r *status.VerifyReport
 	if c.Report != "" && v.Error == "" {
 		last, err := cl.LastVerify(ctx, c.Name)
 		if err != nil {
@@ -70,12 +70,12 @@ func (c *mirrorVerifyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return nil
 }
 
-func failedOver(st mirror.Status) bool {
-	return !slices.ContainsFunc(st.Partitions, func(p mirror.PartitionStatus) bool { return p.Promotion == nil })
+func failedOver(st status.Status) bool {
+	return !slices.ContainsFunc(st.Partitions, func(p status.PartitionStatus) bool { return p.Promotion == nil })
 }
 
 // verifyElsewhere has other nodes compare their replicas until every partition is covered.
-func (c *mirrorVerifyCmd) verifyElsewhere(ctx context.Context, s cmdenv.Streams, v *mirror.Verify) error {
+func (c *mirrorVerifyCmd) verifyElsewhere(ctx context.Context, s cmdenv.Streams, v *status.Verify) error {
 	covered, first := map[types.TopicPartition]bool{}, true
 	for _, p := range v.Partitions {
 		covered[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = true
@@ -85,7 +85,7 @@ func (c *mirrorVerifyCmd) verifyElsewhere(ctx context.Context, s cmdenv.Streams,
 			first = false
 			return nil
 		}
-		other, err := cl.Verify(ctx, c.Name, func(mirror.Verify) {})
+		other, err := cl.Verify(ctx, c.Name, func(status.Verify) {})
 		if err != nil {
 			return err
 		}
@@ -104,7 +104,7 @@ func (c *mirrorVerifyCmd) verifyElsewhere(ctx context.Context, s cmdenv.Streams,
 }
 
 // show prints a comparison, writes its report if that is asked for, and says what it found.
-func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v mirror.Verify, r *mirror.VerifyReport) error {
+func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v status.Verify, r *status.VerifyReport) error {
 	var value any = v
 	if c.Last {
 		value = r
@@ -127,11 +127,11 @@ func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v mirror.Verify, r *mirror.Veri
 		fmt.Fprintf(s.Err, "kept copies were not compared, because the source has deleted their topics: %s\n", verdict.Names(v.Kept))
 	}
 	printVerdict(s.Err, v.Verdict, nil)
-	skipped := slices.IndexFunc(v.Partitions, func(p mirror.VerifyPartition) bool { return p.Error != "" })
+	skipped := slices.IndexFunc(v.Partitions, func(p status.VerifyPartition) bool { return p.Error != "" })
 	switch {
 	case v.Error != "":
 		return fmt.Errorf("%w: verify could not finish: %s", cmdenv.ErrUnmet, v.Error)
-	case skipped >= 0 && !slices.ContainsFunc(v.Partitions, func(p mirror.VerifyPartition) bool { return p.Difference != "" }):
+	case skipped >= 0 && !slices.ContainsFunc(v.Partitions, func(p status.VerifyPartition) bool { return p.Difference != "" }):
 		p := v.Partitions[skipped]
 		return fmt.Errorf("%w: not everything was compared: %s-%d: %s", cmdenv.ErrUnmet, p.Topic, p.Partition, p.Error)
 	case !v.Equal:
@@ -146,7 +146,7 @@ func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v mirror.Verify, r *mirror.Veri
 	return nil
 }
 
-func writeReport(file string, r *mirror.VerifyReport) error {
+func writeReport(file string, r *status.VerifyReport) error {
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func writeReport(file string, r *mirror.VerifyReport) error {
 	return os.WriteFile(file+".txt", []byte(r.Text()), 0o644)
 }
 
-func verifyTable(v mirror.Verify) cmdenv.Table {
+func verifyTable(v status.Verify) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "FROM", "VERIFIED-TO", "BATCHES", "BYTES", "DIFFERENCE", "ERROR", "SHA-256"}, WideFrom: 7}
 	for _, p := range v.Partitions {
 		diff := p.Difference

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
@@ -60,7 +60,7 @@ func (c *mirrorWaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return err
 }
 
-func lagBytes(st mirror.Status) (sum int64) {
+func lagBytes(st status.Status) (sum int64) {
 	for _, p := range st.Partitions {
 		sum += max(p.LagBytes, 0)
 	}
@@ -68,7 +68,7 @@ func lagBytes(st mirror.Status) (sum int64) {
 }
 
 // missing says what is still in the way of the condition, or "".
-func (c *mirrorWaitCmd) missing(st mirror.Status) string {
+func (c *mirrorWaitCmd) missing(st status.Status) string {
 	if len(st.Partitions) == 0 {
 		return headline(st) + ", no partition yet"
 	}

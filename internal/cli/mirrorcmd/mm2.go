@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
@@ -38,9 +37,9 @@ type mm2Line struct {
 
 // mm2Import is a MirrorMaker 2 flow as a mirror.
 type mm2Import struct {
-	Flow  string      `json:"flow"`
-	Spec  mirror.Spec `json:"spec"`
-	Lines []mm2Line   `json:"lines"`
+	Flow  string            `json:"flow"`
+	Spec  mirrorconfig.Spec `json:"spec"`
+	Lines []mm2Line         `json:"lines"`
 
 	client *source.ClientFile
 }
@@ -50,7 +49,7 @@ type mm2File struct {
 	props    []mm2Line
 	clusters []string
 	from, to string // aliases of the flow
-	spec     mirror.Spec
+	spec     mirrorconfig.Spec
 	err      error
 
 	connector bool
@@ -63,7 +62,7 @@ func importMM2(file, flow, name string) (*mm2Import, error) {
 	if err != nil {
 		return nil, err
 	}
-	f.spec = mirror.Spec{Name: cmp.Or(name, f.from), Local: true, Settings: map[string]string{}}
+	f.spec = mirrorconfig.Spec{Name: cmp.Or(name, f.from), Local: true, Settings: map[string]string{}}
 	for i := range f.props {
 		f.props[i].Fate, f.props[i].Why = f.fate(&f.props[i])
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 )
@@ -17,17 +17,17 @@ const (
 
 // worstFirst returns the partitions of the topics, or of all. If they exceed a table's rows, those that
 // need attention come first.
-func worstFirst(st mirror.Status, topics []string, rows int) []mirror.PartitionStatus {
-	list := slices.DeleteFunc(slices.Clone(st.Partitions), func(p mirror.PartitionStatus) bool { return len(topics) > 0 && !slices.Contains(topics, p.Topic) })
+func worstFirst(st status.Status, topics []string, rows int) []status.PartitionStatus {
+	list := slices.DeleteFunc(slices.Clone(st.Partitions), func(p status.PartitionStatus) bool { return len(topics) > 0 && !slices.Contains(topics, p.Topic) })
 	if len(list) > rows {
-		slices.SortStableFunc(list, func(a, b mirror.PartitionStatus) int {
+		slices.SortStableFunc(list, func(a, b status.PartitionStatus) int {
 			return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(missing(b), missing(a)))
 		})
 	}
 	return list
 }
 
-func urgency(p mirror.PartitionStatus) int {
+func urgency(p status.PartitionStatus) int {
 	switch {
 	case p.Kept:
 		return 0
@@ -42,7 +42,7 @@ func urgency(p mirror.PartitionStatus) int {
 }
 
 // missing bounds the source's records that a partition does not have.
-func missing(p mirror.PartitionStatus) int64 {
+func missing(p status.PartitionStatus) int64 {
 	switch {
 	case p.OldSource != nil:
 		return p.OldSource.Unmirrored
@@ -53,7 +53,7 @@ func missing(p mirror.PartitionStatus) int64 {
 }
 
 // reasonText is a partition's reason. Where the situation states it in full, its code is enough.
-func reasonText(st mirror.Status, p mirror.PartitionStatus, output string) string {
+func reasonText(st status.Status, p status.PartitionStatus, output string) string {
 	text := cmp.Or(p.NotWritable, p.Reason)
 	if code, _ := core.ReasonOf(text); st.Situation != nil && output != "wide" {
 		return string(code)

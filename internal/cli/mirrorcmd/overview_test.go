@@ -4,19 +4,19 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/situation"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/verdict"
 )
 
 func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {
 	const refused = "SOURCE_UNREACHABLE: kafka1:9092: connection refused"
-	st := mirror.Status{Mirror: "m", State: "RUNNING", FailingMs: 47_000, Reason: "kafka1:9092: connection refused", Verdict: &verdict.Verdict{State: verdict.Incomplete}}
-	var plan mirror.Preview
+	st := status.Status{Mirror: "m", State: "RUNNING", FailingMs: 47_000, Reason: "kafka1:9092: connection refused", Verdict: &verdict.Verdict{State: verdict.Incomplete}}
+	var plan status.Preview
 	for i := range int32(10_000) {
-		st.Partitions = append(st.Partitions, mirror.PartitionStatus{Topic: "t", Partition: i, State: "MIRRORING", Reason: refused})
-		plan.Partitions = append(plan.Partitions, mirror.PartitionPlan{Topic: "t", Partition: i, Refused: refused})
+		st.Partitions = append(st.Partitions, status.PartitionStatus{Topic: "t", Partition: i, State: "MIRRORING", Reason: refused})
+		plan.Partitions = append(plan.Partitions, status.PartitionPlan{Topic: "t", Partition: i, Refused: refused})
 	}
 	st.Partitions[7777].State, st.Partitions[8888].LagRecords = "FAILED", 5
 	st.Situation = situation.Describe(situation.Facts{Status: &st})

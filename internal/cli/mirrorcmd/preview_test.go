@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 )
 
 func TestConfirmedPreviewDoesNotAskForAPlan(t *testing.T) {
 	const summary, request = "1 partitions would become mirrors.", "A plan is needed, starting with t-0"
-	p := mirror.Preview{Plan: "abc", Message: []string{summary, request}}
+	p := status.Preview{Plan: "abc", Message: []string{summary, request}}
 	for confirmed, want := range map[bool]string{
 		false: summary + "\n" + request + "\nplan abc\n",
 		true:  summary + "\nplan abc\n",

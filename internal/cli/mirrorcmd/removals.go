@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/verdict"
@@ -17,7 +17,7 @@ type removing struct {
 	DryRun bool `help:"List what would be removed without changing anything."`
 }
 
-type removalCall func(*console.Client, context.Context, string, mirror.RemovalRequest) (mirror.Removal, error)
+type removalCall func(*console.Client, context.Context, string, status.RemovalRequest) (status.Removal, error)
 
 func (c removing) remove(ctx context.Context, s cmdenv.Streams, call removalCall, topics []string, warning string) error {
 	cl, err := c.Client()
@@ -27,7 +27,7 @@ func (c removing) remove(ctx context.Context, s cmdenv.Streams, call removalCall
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	r, err := call(cl, ctx, c.Name, mirror.RemovalRequest{Topics: topics, DryRun: c.DryRun || !c.Yes})
+	r, err := call(cl, ctx, c.Name, status.RemovalRequest{Topics: topics, DryRun: c.DryRun || !c.Yes})
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (c removing) remove(ctx context.Context, s cmdenv.Streams, call removalCall
 		if err := cmdenv.Confirm(s, false, warning, c.Name); err != nil {
 			return err
 		}
-		if r, err = call(cl, ctx, c.Name, mirror.RemovalRequest{Topics: topics, Plan: r.Plan}); err != nil {
+		if r, err = call(cl, ctx, c.Name, status.RemovalRequest{Topics: topics, Plan: r.Plan}); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func (c removing) remove(ctx context.Context, s cmdenv.Streams, call removalCall
 	return nil
 }
 
-func removalTable(r mirror.Removal) cmdenv.Table {
+func removalTable(r status.Removal) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"KIND", "NAME", "DETAIL"}}
 	for _, item := range r.Items {
 		out.Rows = append(out.Rows, []string{item.Kind, item.Name, cmdenv.OrDash(item.Detail)})

@@ -3,11 +3,11 @@ package mirrorcmd
 import (
 	"fmt"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 )
 
 // replicationText says how many replicas a mirror's new topics get, by what, and which have fewer.
-func replicationText(r mirror.Replication) string {
+func replicationText(r status.Replication) string {
 	by := "set by mirror.replication.factor"
 	if r.Setting == 0 {
 		by = "one on each live broker, at most three, as mirror.replication.factor is not set"

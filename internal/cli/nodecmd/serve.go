@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
 	"tidemark/internal/console"
@@ -233,7 +233,7 @@ func (c *StandbyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // warnOfOpenListeners reports listeners that would republish a secured source's data.
-func (n *node) warnOfOpenListeners(spec mirror.Spec) {
+func (n *node) warnOfOpenListeners(spec mirrorconfig.Spec) {
 	protocol := strings.ToUpper(spec.ClientConfig["security.protocol"])
 	for _, l := range n.cfg.Listeners {
 		if protocol != "" && protocol != "PLAINTEXT" && n.cfg.Protocol(l.Name) == "PLAINTEXT" {
@@ -246,7 +246,7 @@ func (n *node) warnOfOpenListeners(spec mirror.Spec) {
 func (n *node) runStandby(ctx context.Context, live *liveLine) error {
 	told, end := context.WithCancel(ctx)
 	var work sync.WaitGroup
-	w := &copyWatch{log: n.log, line: live, status: func(ctx context.Context) (mirror.Status, error) {
+	w := &copyWatch{log: n.log, line: live, status: func(ctx context.Context) (status.Status, error) {
 		return n.Broker.Mirrors().StatusEverywhere(ctx, standbyMirror)
 	}}
 	work.Go(func() { w.run(told) })
@@ -258,7 +258,7 @@ func (n *node) runStandby(ctx context.Context, live *liveLine) error {
 // ensureMirror creates and starts the mirror unless an earlier run of the same
 // command did: a restarted standby goes on with what it has, also after a
 // failover, when it is a standby no more.
-func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
+func (n *node) ensureMirror(ctx context.Context, spec mirrorconfig.Spec) error {
 	mirrors := n.Broker.Mirrors()
 	st, err := mirrors.Status(ctx, spec.Name)
 	switch {
@@ -269,13 +269,13 @@ func (n *node) ensureMirror(ctx context.Context, spec mirror.Spec) error {
 			n.log.Warn("flags differ from the mirror's stored settings", "mirror", spec.Name, "so", w)
 		}
 		return err
-	case !errors.Is(err, mirror.ErrUnknownMirror):
+	case !errors.Is(err, status.ErrUnknownMirror):
 		return err
 	}
 	if err := n.awaitSeedNodes(ctx); err != nil {
 		return err
 	}
-	if err := mirrors.Create(ctx, spec); errors.Is(err, mirror.ErrExists) {
+	if err := mirrors.Create(ctx, spec); errors.Is(err, status.ErrExists) {
 		return nil // another node with the same command line created it, and starts it
 	} else if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 )
 
@@ -65,7 +65,7 @@ type copyState struct {
 	isComplete, isStarted bool
 }
 
-func copyStateOf(st mirror.Status) copyState {
+func copyStateOf(st status.Status) copyState {
 	c := copyState{partitions: len(st.Partitions), state: st.State, reason: st.Reason, isStarted: len(st.Partitions) > 0}
 	for _, p := range st.Partitions {
 		c.bytes += max(p.Bytes, 0)
@@ -131,7 +131,7 @@ func (c copyState) text(r *rate) string {
 
 // copyWatch tells of a mirror's first copy until it is complete.
 type copyWatch struct {
-	status func(context.Context) (mirror.Status, error)
+	status func(context.Context) (status.Status, error)
 	log    *slog.Logger
 	line   *liveLine // nil: structured lines, rarely
 }

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 )
 
-func copying(lag, bytes int64) mirror.Status {
-	return mirror.Status{Mirror: "standby", State: "RUNNING", Partitions: []mirror.PartitionStatus{
-		{Topic: "t", State: "MIRRORING", Bytes: bytes, LagRecords: lag, LagBytes: lag * 100, Loss: &mirror.Loss{Known: true}},
-		{Topic: "t", Partition: 1, State: "MIRRORING", Bytes: 10, Loss: &mirror.Loss{Known: true}},
+func copying(lag, bytes int64) status.Status {
+	return status.Status{Mirror: "standby", State: "RUNNING", Partitions: []status.PartitionStatus{
+		{Topic: "t", State: "MIRRORING", Bytes: bytes, LagRecords: lag, LagBytes: lag * 100, Loss: &status.Loss{Known: true}},
+		{Topic: "t", Partition: 1, State: "MIRRORING", Bytes: 10, Loss: &status.Loss{Known: true}},
 	}}
 }
 
@@ -32,7 +32,7 @@ func TestCopyStateText(t *testing.T) {
 			t.Errorf("%q lacks %q", got, want)
 		}
 	}
-	if got := copyStateOf(mirror.Status{State: "CONNECTING", Reason: "refused"}).text(r); got != "first copy: CONNECTING: refused" {
+	if got := copyStateOf(status.Status{State: "CONNECTING", Reason: "refused"}).text(r); got != "first copy: CONNECTING: refused" {
 		t.Error(got)
 	}
 }
@@ -42,7 +42,7 @@ func TestCopyWatchDrawsOneLine(t *testing.T) {
 	var out bytes.Buffer
 	live := &liveLine{w: &out}
 	looks := 0
-	w := &copyWatch{log: slog.New(slog.NewTextHandler(live, nil)), line: live, status: func(context.Context) (mirror.Status, error) {
+	w := &copyWatch{log: slog.New(slog.NewTextHandler(live, nil)), line: live, status: func(context.Context) (status.Status, error) {
 		if looks++; looks < 2 {
 			return copying(5, 100), nil
 		}

@@ -3,8 +3,8 @@ package cluster
 import (
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/sim/kernel"
 )
@@ -13,7 +13,7 @@ import (
 func newGroupMutations() []*kernel.Mutation {
 	of := func(name, rule string, finds []string, r consumer.Rules) *kernel.Mutation {
 		return &kernel.Mutation{Name: "kip848-" + name, Rule: "KIP-848: " + rule, Profile: "cluster-kip848", Finds: finds,
-			Change: &Mutation{Rules: broker.VirtualRules{Groups: coordinator.Rules{Members: r}}, adjust: consumersMove}}
+			Change: &Mutation{Rules: partition.Rules{Groups: coordinator.Rules{Members: r}}, adjust: consumersMove}}
 	}
 	return []*kernel.Mutation{
 		of("release-unasked", "what a member is to let go of is another's with its next heartbeat", []string{"OneOwner", "CommitFenced"}, consumer.Rules{ReleaseUnasked: true}),

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -32,7 +32,7 @@ func newScene(t *testing.T) *scene {
 	c := txns.w.Cluster
 	c.Options.Unclean, c.Options.Compacted = false, false
 	s := &scene{Judge: c.Check, t: t, txns: txns, run: run, l: c.Check.ledger(meta.PartitionID{Topic: c.Topic}), m: c.Machine(1)}
-	s.h = &Held{ID: s.l.id, Part: &broker.Partition{}, shadowLog: &shadowLog{Shadow: workload.Shadow{Known: true}}}
+	s.h = &Held{ID: s.l.id, Part: &partition.Partition{}, shadowLog: &shadowLog{Shadow: workload.Shadow{Known: true}}}
 	s.m.Process, s.m.Parts = &kernel.Process{}, []*Held{s.h}
 	c.Kernel.Now = time.Second
 	s.acked = &writtenBatch{Batch: workload.Batch{Next: 1, Raw: dataOf(t, run, 1)}}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/log"
@@ -17,7 +17,7 @@ import (
 
 // Mutation is what a mutation switches off in the system of brokers.
 type Mutation struct {
-	Rules    broker.VirtualRules
+	Rules    partition.Rules
 	keepsELR bool // R12: min ISR is lowered and the ELR stays
 	// lateAnswers has fetches get an answer again that they had before.
 	lateAnswers bool
@@ -71,46 +71,46 @@ func clusterMutations() []*kernel.Mutation {
 	harm := []string{"AckedIsKept", "LogMatching", "ISRHoldsHW", "ConsumerSeesStable", "VaultComplete", "CommitKept", "LogStartLegal", "DeletedIsGone"}
 	list := []*kernel.Mutation{
 		{Name: "epoch-unsynced", Rule: "R3: an election is not synced before the leader serves", Finds: []string{"EpochDurable"},
-			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{EpochUnsynced: true}}, adjust: more(map[string]float64{"crash": 4})}},
+			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{EpochUnsynced: true}}, adjust: more(map[string]float64{"crash": 4})}},
 		{Name: "no-election-entry", Rule: "R3: an election leaves no entry before its first record (KAFKA-7415)", Finds: append([]string{"EpochDurable", "Convergence", "EpochHistory", "PANIC"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{EpochAtFirstRecord: true}}, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{EpochAtFirstRecord: true}}, adjust: backToBack}},
 		{Name: "cut-to-hw", Rule: "R13: a follower cuts to its high watermark (KAFKA-1211)", Finds: harm,
-			Change: &Mutation{Rules: broker.VirtualRules{Follower: replica.Rules{CutToHighWatermark: true}}, adjust: func(o *Options) {
+			Change: &Mutation{Rules: partition.Rules{Follower: replica.Rules{CutToHighWatermark: true}}, adjust: func(o *Options) {
 				backToBack(o)
 				o.FetchBytes, o.Producers, o.SlowMessage, o.PowerLoss = 1, 4, 0.2, 0
 				o.Rates = map[string]float64{"write": 600, "crash-leader": 15, "elect-preferred": 6}
 			}}},
 		{Name: "kafka-7415", Rule: "R3, R13: an election leaves no entry, and a follower cuts to its high watermark (KAFKA-7415)", Finds: append([]string{"EpochDurable"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{EpochAtFirstRecord: true}, Follower: replica.Rules{CutToHighWatermark: true}}, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{EpochAtFirstRecord: true}, Follower: replica.Rules{CutToHighWatermark: true}}, adjust: backToBack}},
 		{Name: "no-divergence", Rule: "R13: a follower compares no epochs", Finds: append([]string{"PANIC", "EpochHistory", "Convergence"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{Follower: replica.Rules{IgnoreDivergence: true}}, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Follower: replica.Rules{IgnoreDivergence: true}}, adjust: backToBack}},
 		{Name: "count-unproved", Rule: "R14: a follower counts before it has fetched in the epoch", Finds: harm,
-			Change: &Mutation{Rules: broker.VirtualRules{Leader: replica.LeaderRules{CountUnproved: true}}, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{CountUnproved: true}}, adjust: backToBack}},
 		{Name: "take-late", Rule: "R13: a follower takes an answer that is late", Finds: append([]string{"PANIC", "EpochHistory", "Convergence"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{Follower: replica.Rules{TakeLate: true}}, lateAnswers: true, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Follower: replica.Rules{TakeLate: true}}, lateAnswers: true, adjust: backToBack}},
 		{Name: "join-any-epoch", Rule: "R15: a join counts in another registration than it was proved in", Finds: harm,
-			Change: &Mutation{Rules: broker.VirtualRules{Leader: replica.LeaderRules{JoinInAnyEpoch: true}}, adjust: quickRestarts}},
+			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinInAnyEpoch: true}}, adjust: quickRestarts}},
 		{Name: "no-lease-fence", Rule: "R10: a broker serves on after its lease", Finds: append([]string{"LeaseFence"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{NoLeaseFence: true}, adjust: more(map[string]float64{"cut-store": 8, "read": 60})}},
+			Change: &Mutation{Rules: partition.Rules{NoLeaseFence: true}, adjust: more(map[string]float64{"cut-store": 8, "read": 60})}},
 		{Name: "cut-keeps-history", Rule: "R1: the history is not cut with the log", Finds: []string{"EpochHistory", "PANIC"},
-			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{CutKeepsHistory: true}}, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{CutKeepsHistory: true}}, adjust: backToBack}},
 		{Name: "stale-isr", Rule: "R7: an election doesn't compare the record it was decided on", Finds: append([]string{"UncleanNotAllowed", "EpochRises", "OneLeader", "PANIC"}, harm...),
 			Change: &Mutation{Change: withoutRecordCompare, adjust: func(o *Options) {
 				o.SlowWatch, o.Compacted, o.MinISR, o.LagMax, o.Unclean = 0.6, false, 1, 2*time.Second, false
 				o.Rates = map[string]float64{"write": 300, "elect-preferred": 40, "cut-link": 20, "restart-cleanly": 6, "crash": 4}
 			}}},
 		{Name: "keeps-epoch", Rule: "R10: a restarted leader goes on in its epoch", Finds: append([]string{"OneLeader", "OneWriter"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{KeepsEpoch: true}, adjust: quickRestarts}},
+			Change: &Mutation{Rules: partition.Rules{KeepsEpoch: true}, adjust: quickRestarts}},
 		{Name: "kept-after-crash", Rule: "R11: membership of the ISR survives a restart that lost bytes", Finds: harm,
 			Change: &Mutation{Change: claimsAll, adjust: quickRestarts}},
 		{Name: "unknown-is-refused", Rule: "R8: a write of unknown outcome is taken for not in force", Finds: harm,
-			Change: &Mutation{Rules: broker.VirtualRules{UnknownIsRefused: true}, sureOfAll: true, adjust: func(o *Options) {
+			Change: &Mutation{Rules: partition.Rules{UnknownIsRefused: true}, sureOfAll: true, adjust: func(o *Options) {
 				o.TxnFault, o.SlowWatch, o.Unclean, o.Compacted, o.MinISR, o.LagMax = 0.5, 0.5, false, false, 1, 2*time.Second
 				o.SlowMessage, o.DropMessage = 0.1, 0.02
 				o.Rates = map[string]float64{"write": 600, "restart-cleanly": 10, "cut-link": 15, "read": 20}
 			}}},
 		{Name: "join-below-start", Rule: "R15: a join needs the high watermark and not the epoch's start", Finds: harm, FirstSeed: 155,
-			Change: &Mutation{Rules: broker.VirtualRules{Leader: replica.LeaderRules{JoinBelowEpochStart: true}}, adjust: func(o *Options) {
+			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinBelowEpochStart: true}}, adjust: func(o *Options) {
 				quickRestarts(o)
 				o.KeepBlock, o.KeepEntry, o.FlushEvery, o.SlowMessage, o.MinISR, o.Lease = 0.5, 0.5, 100*time.Millisecond, 0.3, 2, 3*time.Second
 				o.Rates = map[string]float64{"write": 120, "crash-pair": 15, "crash-leader": 5}
@@ -121,9 +121,9 @@ func clusterMutations() []*kernel.Mutation {
 				o.Rates = map[string]float64{"write": 120, "min-isr": 12, "cut-link": 12, "crash": 6, "restart-cleanly": 4}
 			}}},
 		{Name: "trailing-entry", Rule: "R3: a follower keeps its own election's entry without records", Finds: append([]string{"EpochHistory", "PANIC"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{KeepTrailingEntry: true}}, adjust: backToBack}},
+			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{KeepTrailingEntry: true}}, adjust: backToBack}},
 		{Name: "gap-at-batch", Rule: "R4: an epoch begins at its batch, behind a compaction gap", Finds: append([]string{"EpochHistory"}, harm...),
-			Change: &Mutation{Rules: broker.VirtualRules{Log: log.Rules{EpochAtBatch: true}}, adjust: func(o *Options) {
+			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{EpochAtBatch: true}}, adjust: func(o *Options) {
 				o.Compacted, o.SegmentBytes = true, 900
 				o.Rates = map[string]float64{"write": 300, "crash": 4, "restart-cleanly": 4, "cut-link": 6, "reassign": 4, "elect-preferred": 6}
 			}}},

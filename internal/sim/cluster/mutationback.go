@@ -3,8 +3,8 @@ package cluster
 import (
 	"time"
 
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/sim/kernel"
@@ -24,16 +24,16 @@ func returnsOften(o *Options) {
 func returnMutations() []*kernel.Mutation {
 	return []*kernel.Mutation{
 		{Name: "trust-epochs", Rule: "R26: a follower's last batch isn't compared with its leader's (ADR 29)", Finds: []string{"LogMatching", "ISRHoldsHW", "AckedIsKept", "VaultComplete", "Convergence"}, FirstSeed: 10,
-			Change: &Mutation{Rules: broker.VirtualRules{TrustEpochs: true}, adjust: returnsOften}},
+			Change: &Mutation{Rules: partition.Rules{TrustEpochs: true}, adjust: returnsOften}},
 		{Name: "recovers-any-log", Rule: "R11: after a crash of all replicas, any of their logs leads", Finds: []string{"RecoveryKeepsBest"},
 			Change: &Mutation{Change: equalReports, adjust: clusterWideCrashes}},
 		{Name: "cut-keeps-compacted", Rule: "R13: a follower that is cut below its own compaction keeps the rest (ADR 27)", Finds: []string{"AckedIsKept", "LogStartLegal"}, FirstSeed: 15,
-			Change: &Mutation{Rules: broker.VirtualRules{Mirrors: broker.MirrorRules{Mirror: mirror.Rules{Core: core.Rules{KeepsCompacted: true}}}}, adjust: func(o *Options) {
+			Change: &Mutation{Rules: partition.Rules{Mirrors: partition.MirrorRules{Mirror: host.Rules{Core: core.Rules{KeepsCompacted: true}}}}, adjust: func(o *Options) {
 				o.Compacted, o.Unclean, o.SegmentBytes, o.MinISR, o.LagMax, o.RestartMost = true, true, 900, 1, 2*time.Second, 4*time.Second
 				o.Rates = map[string]float64{"write": 400, "cut-link": 12, "crash-leader": 6, "crash": 4, "elect-unclean": 4}
 			}}},
 		{Name: "join-below-log-start", Rule: "R15: who joins may hold records that were deleted on all in-sync replicas (ADR 24)", Profile: "cluster-deletes", Finds: []string{"DeletedIsGone", "ISRHoldsHW"}, FirstSeed: 1796025808801276445,
-			Change: &Mutation{Rules: broker.VirtualRules{Leader: replica.LeaderRules{JoinBelowLogStart: true}}, adjust: func(o *Options) {
+			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinBelowLogStart: true}}, adjust: func(o *Options) {
 				o.Compacted, o.Unclean, o.LagMax, o.MinISR, o.SlowMessage = false, false, 2*time.Second, 1, 0.3
 				o.VaultBytes, o.RetentionBytes = 2500, 0
 				o.Rates = map[string]float64{"write": 200, "delete-records": 60, "elect-preferred": 30, "cut-link": 12, "crash-leader": 4}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -69,7 +70,7 @@ type Machine struct {
 // Held finds a partition that the process holds, nil if it doesn't.
 type Held struct {
 	ID   meta.PartitionID
-	Part *broker.Partition
+	Part *partition.Partition
 	*shadowLog
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -27,7 +27,7 @@ type Host interface {
 	// Configure adjusts a broker's configuration before each start.
 	Configure(cfg *config.Broker)
 	// Connect opens a mirror's connection from process p of machine m to its source.
-	Connect(m *Machine, p *kernel.Process, cfg *src.Config) mirror.Source
+	Connect(m *Machine, p *kernel.Process, cfg *src.Config) host.Source
 	// Checker returns the observer that replaces the single-cluster checkers.
 	Checker() Observer
 }
@@ -73,7 +73,7 @@ func (c *Cluster) mirrorsOf(m *Machine) *broker.VirtualMirrors {
 	}
 	return &broker.VirtualMirrors{
 		HistoryDir: historyDir,
-		Connect:    func(cfg *src.Config, _ string) mirror.Source { return c.Host.Connect(m, p, cfg) },
+		Connect:    func(cfg *src.Config, _ string) host.Source { return c.Host.Connect(m, p, cfg) },
 		Ask:        m.askPeer,
 		Addresses:  addresses,
 		Jitter:     func(n int64) int64 { return m.Kernel.Dice("jitter " + m.Name).Int64N(n) },

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
@@ -207,7 +207,7 @@ func (l *lateClusterKeeper) Keep(r log.Removal) (string, error) {
 }
 
 // rulesOf are the rules of a process of a machine.
-func (m *Mutation) rulesOf(of *Machine) broker.VirtualRules {
+func (m *Mutation) rulesOf(of *Machine) partition.Rules {
 	r := m.Rules
 	if k := m.keeper(of); k != nil {
 		r.Mirrors.Keeper = k

@@ -2,7 +2,6 @@ package kafkamodel
 
 import (
 	"slices"
-	"time"
 
 	"tidemark/internal/batch"
 	core "tidemark/internal/core/mirror"
@@ -19,8 +18,7 @@ type Answer struct {
 	Start, HighWatermark types.Offset
 	Records              []byte
 	// tail is the end of the leader's path at that moment, for the checkers.
-	tail    *Batch
-	Damaged bool
+	tail *Batch
 }
 
 // LookUp gives what a client's look at the source shows, and the broker that it
@@ -120,39 +118,6 @@ func (r *Replica) EpochEnd(asked types.LeaderEpoch) (types.LeaderEpoch, types.Of
 	return 0, 0, false
 }
 
-// Vouches answers AskVouch as two OffsetForLeaderEpoch requests would.
-func (p *Partition) Vouches(e types.LeaderEpoch, o types.Offset) bool {
-	r := p.Lead()
-	if r == nil {
-		return false
-	}
-	if got, end, ok := r.EpochEnd(e); ok && got == e && end > o {
-		return true
-	}
-	got, _, ok := r.EpochEnd(e + 1)
-	return ok && got == e
-}
-
-// Wait calls f at the next change of the partition, or after d.
-func (p *Partition) Wait(d time.Duration, f func()) {
-	done := false
-	once := func() {
-		if !done {
-			done = true
-			f()
-		}
-	}
-	p.Waiting = append(p.Waiting, once)
-	p.s.k.After(d, "long poll ends", once)
-}
-
-// BatchesAt gives the bytes from an offset on, for a probe; ok is false if the
-// source has nothing there any more.
-func (p *Partition) BatchesAt(broker int, epoch types.LeaderEpoch, o types.Offset, maxBytes int) (Answer, bool) {
-	a := p.Fetch(broker, p.s.Topic, replica.Request{Offset: o, LastEpoch: types.NoLeaderEpoch, LeaderEpoch: epoch}, maxBytes)
-	return a, a.Kind == replica.AnswerData
-}
-
 // Damage turns over one bit of the first batch that its checksum covers.
 func (a *Answer) Damage(d kernel.Dice) {
 	const covered = 21 // offset of the attributes in a batch
@@ -162,5 +127,4 @@ func (a *Answer) Damage(d kernel.Dice) {
 	}
 	a.Records = slices.Clone(a.Records)
 	a.Records[covered+d.IntN(h.Size()-covered)] ^= 1 << d.IntN(8)
-	a.Damaged = true
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -41,7 +41,7 @@ type arbiter struct {
 	// begun is when a start of a mirror was first seen, by its id.
 	begun map[string]time.Duration
 	// plans are the previews that operators saw, by the partition's plan id.
-	plans map[string]mirror.PartitionPlan
+	plans map[string]status.PartitionPlan
 	// committed is when a consumer of a group last committed.
 	committed  map[string]time.Duration
 	ownCommits map[string]*ownCommit
@@ -72,7 +72,7 @@ type attempt struct {
 func newArbiter(w *world) *arbiter {
 	return &arbiter{
 		w: w, orchard: newOrchard(w), writers: map[writerKey]siteServer{}, attempts: map[uint32][]attempt{}, issued: map[string]time.Duration{}, asking: map[string]int{}, accepted: map[string]time.Duration{}, derived: map[derivedEntry]timeline.List{},
-		begun: map[string]time.Duration{}, plans: map[string]mirror.PartitionPlan{}, committed: map[string]time.Duration{},
+		begun: map[string]time.Duration{}, plans: map[string]status.PartitionPlan{}, committed: map[string]time.Duration{},
 		ownCommits: map[string]*ownCommit{},
 	}
 }
@@ -97,7 +97,7 @@ func (a *arbiter) attempted(m *cluster.Machine, part meta.PartitionID, raw []byt
 }
 
 // previewed takes note of what an operator was shown.
-func (a *arbiter) previewed(c *site, p *mirror.Preview) {
+func (a *arbiter) previewed(c *site, p *status.Preview) {
 	for _, pp := range p.Partitions {
 		a.plans[c.ID+pp.PlanID] = pp
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
 	src "tidemark/internal/source"
@@ -49,7 +49,7 @@ func rangeMutation() *kernel.Mutation {
 	return &kernel.Mutation{
 		Name: "mirrors-ranges-unchecked", Rule: "R13: a parallel range is appended without checking its offset and epoch against the log's end",
 		Finds: []string{"LogMatching", "MirrorPrefix"}, Profile: "mirrors",
-		Change: &mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{RangesUnchecked: true}}, adjust: func(o *Options) {
+		Change: &mutation{rules: partition.MirrorRules{Mirror: host.Rules{RangesUnchecked: true}}, adjust: func(o *Options) {
 			losses(o)
 			distant(o)
 		}},

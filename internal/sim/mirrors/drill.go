@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -31,7 +32,7 @@ func (w *world) drill(d kernel.Dice) string {
 	drill := fmt.Sprintf("d%d", d.IntN(drillNames))
 	what := "drill " + name + " " + drill
 	if !w.verb(d, c, what, func(ctx context.Context, m *mirror.Mirrors) error {
-		_, err := m.Drill(ctx, name, mirror.DrillRequest{Drill: drill})
+		_, err := m.Drill(ctx, name, status.DrillRequest{Drill: drill})
 		return err
 	}) {
 		return ""

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
@@ -93,7 +93,7 @@ func TestExemptionsAreCountedAndEndWhereTheyShould(t *testing.T) {
 			x, run := aCrossing(t)
 			x.w.o.Compacted, x.w.o.ContinueOverGap = false, false
 			site := x.w.sites[0]
-			s := scene{site.judge, site.Machines[0], &cluster.Held{Part: &broker.Partition{}}, &grain{next: 1, raw: batchOf(t, run)}}
+			s := scene{site.judge, site.Machines[0], &cluster.Held{Part: &partition.Partition{}}, &grain{next: 1, raw: batchOf(t, run)}}
 			passed := c.passes(s, within) && x.w.k.Failure == nil
 			if counted := x.w.k.Probes[c.exemption.Probe()] > 0; passed != within || counted != within {
 				t.Errorf("%s, within %v: passed %v, counted %v", c.exemption, within, passed, counted)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
@@ -38,7 +38,7 @@ type farCluster interface {
 	verb(id types.BrokerID, verb string, body []byte, done func([]byte, error))
 }
 
-// link is a mirror's client of its source (mirror.Source), over the network between clusters.
+// link is a mirror's client of its source (host.Source), over the network between clusters.
 type link struct {
 	w      *world
 	m      *cluster.Machine // the mirror's
@@ -49,7 +49,7 @@ type link struct {
 	closed bool
 }
 
-var _ mirror.Source = (*link)(nil)
+var _ host.Source = (*link)(nil)
 
 // farAt finds a cluster by the address of one of its brokers.
 func (w *world) farAt(bootstrap []string) farCluster {
@@ -61,13 +61,13 @@ func (w *world) farAt(bootstrap []string) farCluster {
 	panic("sim: no cluster at " + bootstrap[0])
 }
 
-// Config implements mirror.Source.
+// Config implements host.Source.
 func (l *link) Config() *src.Config { return l.cfg }
 
-// Pin implements mirror.Source.
+// Pin implements host.Source.
 func (l *link) Pin(clusterID string) { l.pinned = clusterID }
 
-// Close implements mirror.Source.
+// Close implements host.Source.
 func (l *link) Close() { l.closed = true }
 
 const linkTimeout = 3 * time.Second
@@ -108,7 +108,7 @@ func (l *link) anywhere(ctx context.Context, what string, serve func(id types.Br
 	return err
 }
 
-// Metadata implements mirror.Source.
+// Metadata implements host.Source.
 func (l *link) Metadata(ctx context.Context, topics []string) (*src.Metadata, error) {
 	var out *src.Metadata
 	err := l.anywhere(ctx, "metadata", func(id types.BrokerID, reply func(func())) {
@@ -118,7 +118,7 @@ func (l *link) Metadata(ctx context.Context, topics []string) (*src.Metadata, er
 	return out, err
 }
 
-// TopicConfigs implements mirror.Source.
+// TopicConfigs implements host.Source.
 func (l *link) TopicConfigs(ctx context.Context, topics []string) (map[string]src.TopicConfigs, error) {
 	var out map[string]src.TopicConfigs
 	err := l.anywhere(ctx, "configs", func(id types.BrokerID, reply func(func())) {
@@ -128,7 +128,7 @@ func (l *link) TopicConfigs(ctx context.Context, topics []string) (map[string]sr
 	return out, err
 }
 
-// ListOffsets implements mirror.Source.
+// ListOffsets implements host.Source.
 func (l *link) ListOffsets(ctx context.Context, broker types.BrokerID, queries []src.OffsetQuery) (map[types.TopicPartition]src.OffsetAnswer, error) {
 	out := map[types.TopicPartition]src.OffsetAnswer{}
 	err := l.ask(ctx, broker, "list offsets", linkTimeout, func(reply func(func())) {
@@ -141,7 +141,7 @@ func (l *link) ListOffsets(ctx context.Context, broker types.BrokerID, queries [
 	return out, err
 }
 
-// EpochEnds implements mirror.Source.
+// EpochEnds implements host.Source.
 func (l *link) EpochEnds(ctx context.Context, broker types.BrokerID, queries []src.EpochQuery) (map[types.TopicPartition]src.EpochAnswer, error) {
 	out := map[types.TopicPartition]src.EpochAnswer{}
 	err := l.ask(ctx, broker, "epoch ends", linkTimeout, func(reply func(func())) {
@@ -154,7 +154,7 @@ func (l *link) EpochEnds(ctx context.Context, broker types.BrokerID, queries []s
 	return out, err
 }
 
-// Lineage implements mirror.Source.
+// Lineage implements host.Source.
 func (l *link) Lineage(ctx context.Context, broker types.BrokerID, queries []src.LineageQuery) (map[types.TopicPartition]src.Lineage, error) {
 	var out map[types.TopicPartition]src.Lineage
 	err := l.ask(ctx, broker, "lineage", linkTimeout, func(reply func(func())) {
@@ -164,17 +164,17 @@ func (l *link) Lineage(ctx context.Context, broker types.BrokerID, queries []src
 	return out, err
 }
 
-// Mirrored implements mirror.Source.
+// Mirrored implements host.Source.
 func (l *link) Mirrored(ctx context.Context, broker types.BrokerID, ours string, queries []src.MirroredQuery) (map[types.TopicPartition]src.Mirrored, error) {
 	return l.w.mirrored(ctx, l, broker, ours, queries)
 }
 
-// Producers implements mirror.Source: nobody says who writes.
+// Producers implements host.Source: nobody says who writes.
 func (l *link) Producers(context.Context, types.BrokerID, []types.TopicPartition) (map[types.TopicPartition][]src.Producer, error) {
 	return nil, nil
 }
 
-// FetchAt implements mirror.Source.
+// FetchAt implements host.Source.
 func (l *link) FetchAt(ctx context.Context, broker types.BrokerID, p src.FetchPartition) (*src.FetchedPartition, *src.FetchAnswer, error) {
 	a, err := l.fetch(ctx, broker, []src.FetchPartition{p}, 0)
 	if err != nil {
@@ -192,7 +192,7 @@ func (l *link) fetch(ctx context.Context, broker types.BrokerID, asked []src.Fet
 	return out, err
 }
 
-// Groups implements mirror.Source.
+// Groups implements host.Source.
 func (l *link) Groups(ctx context.Context) ([]src.GroupListing, error) {
 	var out []src.GroupListing
 	for _, id := range l.far.brokers() {
@@ -210,7 +210,7 @@ func (l *link) Groups(ctx context.Context) ([]src.GroupListing, error) {
 	return slices.CompactFunc(out, func(a, b src.GroupListing) bool { return a.ID == b.ID }), nil
 }
 
-// GroupOffsets implements mirror.Source: whoever coordinates a group answers for it.
+// GroupOffsets implements host.Source: whoever coordinates a group answers for it.
 func (l *link) GroupOffsets(ctx context.Context, groups []string, _ bool) map[string]src.GroupOffsets {
 	out := map[string]src.GroupOffsets{}
 	for _, g := range groups {
@@ -231,7 +231,7 @@ func (l *link) GroupOffsets(ctx context.Context, groups []string, _ bool) map[st
 	return out
 }
 
-// Verb implements mirror.Source.
+// Verb implements host.Source.
 func (l *link) Verb(ctx context.Context, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
 	var out []byte
 	var fault error
@@ -241,8 +241,8 @@ func (l *link) Verb(ctx context.Context, broker types.BrokerID, verb string, bod
 	return out, cmp.Or(err, fault)
 }
 
-// NewSession implements mirror.Source.
-func (l *link) NewSession(broker types.BrokerID, _ src.SessionOptions) mirror.Session {
+// NewSession implements host.Source.
+func (l *link) NewSession(broker types.BrokerID, _ src.SessionOptions) host.Session {
 	return &linkSession{l: l, broker: broker, wanted: map[types.TopicPartition]src.FetchPartition{}}
 }
 
@@ -253,13 +253,13 @@ type linkSession struct {
 	wanted map[types.TopicPartition]src.FetchPartition
 }
 
-// Set implements mirror.Session.
+// Set implements host.Session.
 func (s *linkSession) Set(p src.FetchPartition) { s.wanted[p.TopicPartition] = p }
 
-// Remove implements mirror.Session.
+// Remove implements host.Session.
 func (s *linkSession) Remove(tp types.TopicPartition) { delete(s.wanted, tp) }
 
-// Fetch implements mirror.Session.
+// Fetch implements host.Session.
 func (s *linkSession) Fetch(ctx context.Context, lim src.FetchLimits) (*src.FetchAnswer, error) {
 	asked := slices.SortedFunc(maps.Values(s.wanted), func(a, b src.FetchPartition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
@@ -19,7 +19,7 @@ import (
 
 // mutation is what a mutation switches off in the system of several clusters.
 type mutation struct {
-	rules broker.MirrorRules
+	rules partition.MirrorRules
 	log   log.Rules
 	txns  transactions.Rules
 	// gapsAtOnce is the node's rule GapsAtOnce.
@@ -58,9 +58,9 @@ func mirrorsMutations() []*kernel.Mutation {
 	of := func(name, rule string, finds []string, m *mutation) *kernel.Mutation {
 		return &kernel.Mutation{Name: "mirrors-" + name, Rule: rule, Finds: finds, Profile: "mirrors", Change: m}
 	}
-	coreRules := func(r core.Rules) broker.MirrorRules { return broker.MirrorRules{Mirror: mirror.Rules{Core: r}} }
-	cuts := func(r timeline.Rules) broker.MirrorRules {
-		return broker.MirrorRules{FirstCut: r, Mirror: mirror.Rules{Core: core.Rules{FirstCut: r}}}
+	coreRules := func(r core.Rules) partition.MirrorRules { return partition.MirrorRules{Mirror: host.Rules{Core: r}} }
+	cuts := func(r timeline.Rules) partition.MirrorRules {
+		return partition.MirrorRules{FirstCut: r, Mirror: host.Rules{Core: core.Rules{FirstCut: r}}}
 	}
 	startingAt := func(seed uint64, m *kernel.Mutation) *kernel.Mutation {
 		m.FirstSeed = seed
@@ -78,15 +78,15 @@ func mirrorsMutations() []*kernel.Mutation {
 		of("epochs-only", "R19: the first unshared offset is not looked at", harm,
 			&mutation{rules: cuts(timeline.Rules{EpochsOnly: true}), adjust: sleepers}),
 		startingAt(38, of("first-cut-in-sync", "R19: only in-sync replicas make the first cut", harm,
-			&mutation{rules: broker.MirrorRules{FirstCutInSync: true}, adjust: sleepers})),
+			&mutation{rules: partition.MirrorRules{FirstCutInSync: true}, adjust: sleepers})),
 		of("no-cut-before-leading", "R19: a leader serves without its first cut", harm,
-			&mutation{rules: broker.MirrorRules{NoCutBeforeLeading: true}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{NoCutBeforeLeading: true}, adjust: func(o *Options) {
 				forks(o)
 				o.Brokers, o.Replicas, o.MinISR, o.LagMax, o.Partitions, o.Messages, o.SlowWatch, o.TxnFault = 2, 2, 1, 30*time.Second, 1, kernel.Messages{}, 0, 0
 				o.Rates = map[string]float64{"write": 60, "mirror": 6, "failover": 4, "failback": 3, "oversleep": 15}
 			}}),
 		startingAt(7, of("checkpoint-before-cut", "R1: the timeline checkpoint is written before the cut", harm,
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{CheckpointBeforeCut: true}}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{CheckpointBeforeCut: true}}, adjust: func(o *Options) {
 				forks(o)
 				o.RestartMost, o.FlushEvery = 500*time.Millisecond, 100*time.Millisecond
 				o.Rates["crash-in-write"], o.Rates["failback"], o.Rates["failover"] = 40, 30, 20
@@ -100,26 +100,26 @@ func mirrorsMutations() []*kernel.Mutation {
 		of("promotes-in-two", "R23: a promotion is two transactions", append([]string{"PromotedOnce"}, harm...),
 			&mutation{change: promotesInTwo, adjust: forks}),
 		of("made-unasked", "R23: what is made for a mirror doesn't ask whether it runs (I-260)", []string{"PromotedOnce"},
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{MadeUnasked: true}}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{MadeUnasked: true}}, adjust: func(o *Options) {
 				forks(o)
 				o.Sites, o.SlowMessage, o.SlowWatch = 3, 0.4, 0.3
 				o.Rates["mirror"], o.Rates["failover"] = 20, 60
 			}}),
 		of("switches-nothing", "R23: a switchover goes on though everything was promoted (I-262)", append([]string{"PromotedOnce", "Convergence", "OrderedOrReturned"}, harm...),
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{SwitchesNothing: true}}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{SwitchesNothing: true}}, adjust: func(o *Options) {
 				forks(o)
 				o.LateVerbs = 0.7
 				o.Rates["failover"], o.Rates["failback"], o.Rates["switchover"] = 12, 30, 30
 			}}),
 		of("returns-undecided", "R8: a switchover is taken back while its order can still be committed (I-265)", append([]string{"OrderedOrReturned"}, harm...),
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{ReturnsUndecided: true}}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{ReturnsUndecided: true}}, adjust: func(o *Options) {
 				mirrorsProfiles["mirrors-switch"](o)
 				o.Brokers, o.Replicas, o.MinISR = 2, 1, 1
 			}}),
 		of("switches-open", "ADR 28: a switchover promotes copies in which transactions are open (I-271)", []string{"TxnWhole", "NoAbortedRead"},
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{SwitchesOpen: true}}, adjust: mirrorsProfiles["mirrors-switch-txn"]}),
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{SwitchesOpen: true}}, adjust: mirrorsProfiles["mirrors-switch-txn"]}),
 		startingAt(2, of("promotes-any-start", "R23: a late retry promotes a later start", []string{"PromotedOnce"},
-			&mutation{retriesAreOld: true, rules: broker.MirrorRules{Mirror: mirror.Rules{PromoteAnyStart: true}}, adjust: func(o *Options) {
+			&mutation{retriesAreOld: true, rules: partition.MirrorRules{Mirror: host.Rules{PromoteAnyStart: true}}, adjust: func(o *Options) {
 				forks(o)
 				o.LateVerbs = 0.7
 				o.Rates["failover"], o.Rates["failback"] = 12, 30
@@ -127,7 +127,7 @@ func mirrorsMutations() []*kernel.Mutation {
 		of("no-consent", "R24: no plan is asked for", []string{"Consent"},
 			&mutation{rules: coreRules(core.Rules{NoConsent: true}), adjust: forks}),
 		startingAt(193, of("no-start-fence", "R25: a start doesn't close the partition", append([]string{"Consent"}, harm...),
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{NoStartFence: true}}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{NoStartFence: true}}, adjust: func(o *Options) {
 				forks(o)
 				// So few writes that a plan often holds, and slow enough that one comes between look and adoption.
 				o.SlowMessage, o.Partitions, o.SlowWatch, o.TxnFault = 0.3, 1, 0, 0
@@ -158,7 +158,7 @@ func mirrorsMutations() []*kernel.Mutation {
 				o.Rates["kafka-retain"], o.Rates["cut-wan"], o.Rates["pause"] = 12, 8, 4
 			}})),
 		of("full-vault-drops", "R29: a full vault lets every cut go", []string{"VaultComplete"},
-			&mutation{rules: broker.MirrorRules{Keeper: func(v log.Keeper) log.Keeper { return fullKeeper{v} }}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{Keeper: func(v log.Keeper) log.Keeper { return fullKeeper{v} }}, adjust: func(o *Options) {
 				forks(o)
 				o.VaultBytes = 1500
 			}}),
@@ -184,15 +184,15 @@ func mirrorsMutations() []*kernel.Mutation {
 				o.KIP1279 = true
 			}}),
 		of("cuts-unawaited", "DESIGN §6.3: clients are answered before committed offsets have followed a cut", []string{"GroupNotAhead"},
-			&mutation{rules: broker.MirrorRules{CutsUnawaited: true}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{CutsUnawaited: true}, adjust: func(o *Options) {
 				losses(o) // and the leader that truncates often cannot reach the group's coordinator
 				o.Brokers, o.Replicas, o.MinISR, o.Partitions, o.Messages = 2, 1, 1, 2, kernel.Messages{}
 				o.Rates = map[string]float64{"mirror": 10, "kafka-write": 20, "kafka-elect-unclean": 12, "commit": 15, "cut-link": 25}
 			}}),
 		of("cuts-anywhere", "I-250: a cut counts as followed though a coordinator has not loaded its groups", []string{"GroupNotAhead"},
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{CutsAnywhere: true}}, adjust: coordinatorsMove}),
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{CutsAnywhere: true}}, adjust: coordinatorsMove}),
 		startingAt(18, of("groups-stay", "DESIGN §6.3: a cut lowers no group's offset", []string{"GroupNotAhead"},
-			&mutation{rules: broker.MirrorRules{GroupsStay: true}, adjust: func(o *Options) {
+			&mutation{rules: partition.MirrorRules{GroupsStay: true}, adjust: func(o *Options) {
 				forks(o)
 				o.Rates["commit"] = 40
 			}})),

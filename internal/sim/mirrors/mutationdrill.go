@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/log"
 	"tidemark/internal/metastore"
@@ -28,7 +28,7 @@ func drillMutations() []*kernel.Mutation {
 		of("cut-in-place", "I-310: a cut shortens a file that a fork holds too", []string{"DrillApart", "DrillPrefix", "LogReadable", "PANIC"},
 			&mutation{log: log.Rules{CutSharedInPlace: true}}),
 		of("uncommitted", "R14: a fork ends at its leader's log end, whatever is committed", []string{"DrillPrefix"},
-			&mutation{rules: broker.MirrorRules{Mirror: mirror.Rules{ForksToLogEnd: true}}}),
+			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{ForksToLogEnd: true}}}),
 		of("shown-early", "ADR 23: a drill is shown when its making begins", []string{"DrillWhole"},
 			&mutation{change: drillsAre(meta.DrillMaking, func(r *meta.DrillRecord, op *meta.Op) { r.State = meta.DrillReady; op.Value = r.Encode() })}),
 		of("record-first", "ADR 23: a drill's record is deleted before its topics", []string{"DrillWhole"},

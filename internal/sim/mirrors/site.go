@@ -1,8 +1,8 @@
 package mirrors
 
 import (
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -25,7 +25,7 @@ func (w *world) addSite(number int) {
 	name, m := siteNames[number:number+1], w.mutation
 	c := &site{w: w}
 	c.Cluster = cluster.New(w.k, w.net, w.o.clusterOptions(),
-		&cluster.Mutation{Rules: broker.VirtualRules{Mirrors: m.rules, Log: m.log, Txns: m.txns, GapsAtOnce: m.gapsAtOnce}, Change: m.change, NoVault: m.noVault, VaultLate: m.vaultLate},
+		&cluster.Mutation{Rules: partition.Rules{Mirrors: m.rules, Log: m.log, Txns: m.txns, GapsAtOnce: m.gapsAtOnce}, Change: m.change, NoVault: m.noVault, VaultLate: m.vaultLate},
 		cluster.Site{ID: "cluster-" + name, Prefix: name + " ", Number: number, Host: c})
 	c.judge = newSiteJudge(w.check, c)
 	w.sites = append(w.sites, c)
@@ -39,7 +39,7 @@ func (w *world) siteOf(c *cluster.Cluster) *site { return w.sites[c.Number] }
 func (c *site) Checker() cluster.Observer { return c.judge }
 
 // Connect implements cluster.Host.
-func (c *site) Connect(m *cluster.Machine, p *kernel.Process, cfg *src.Config) mirror.Source {
+func (c *site) Connect(m *cluster.Machine, p *kernel.Process, cfg *src.Config) host.Source {
 	l := &link{w: c.w, m: m, p: p, cfg: cfg, far: c.w.farAt(cfg.Bootstrap)}
 	if c.w.o.Distant {
 		return distantLink{l}

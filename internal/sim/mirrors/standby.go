@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -69,7 +69,7 @@ func oneStandby(o *Options, d kernel.Dice, profile func(*Options)) {
 }
 
 func standbyMutations() []*kernel.Mutation {
-	rules := func(r core.Rules) broker.MirrorRules { return broker.MirrorRules{Mirror: mirror.Rules{Core: r}} }
+	rules := func(r core.Rules) partition.MirrorRules { return partition.MirrorRules{Mirror: host.Rules{Core: r}} }
 	with := func(kind string, rate float64) func(*Options) {
 		return func(o *Options) { o.Rates[kind] = max(o.Rates[kind], rate) }
 	}

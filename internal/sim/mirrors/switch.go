@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
@@ -28,7 +29,7 @@ func (w *world) switchoverDies(d kernel.Dice) string {
 	what := fmt.Sprintf("switchover %s reverse false", name)
 	if !w.verb(d, c, what, func(ctx context.Context, at *mirror.Mirrors) error {
 		w.k.After(after, "a switchover's node is lost", func() { w.loses(c, at, crashes) })
-		_, err := at.Switchover(ctx, name, mirror.SwitchoverRequest{TimeoutMs: types.Millis(patience.Milliseconds()), SettleMs: 1000})
+		_, err := at.Switchover(ctx, name, status.SwitchoverRequest{TimeoutMs: types.Millis(patience.Milliseconds()), SettleMs: 1000})
 		return err
 	}) {
 		return ""

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/clock"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
@@ -19,12 +21,12 @@ import (
 func mirrorOf(far farCluster) string { return "from-" + far.clusterID() }
 
 // spec describes the mirror of a cluster.
-func (w *world) spec(far farCluster) mirror.Spec {
+func (w *world) spec(far farCluster) mirrorconfig.Spec {
 	var addresses []string
 	for _, id := range far.brokers() {
 		addresses = append(addresses, fmt.Sprintf("%s-%d:9092", far.clusterID(), id))
 	}
-	return mirror.Spec{Name: mirrorOf(far), Bootstrap: addresses, Topics: cluster.TopicName}
+	return mirrorconfig.Spec{Name: mirrorOf(far), Bootstrap: addresses, Topics: cluster.TopicName}
 }
 
 // anyFar picks a cluster that c may mirror.
@@ -195,7 +197,7 @@ func (w *world) failingBack(c *site, far farCluster, think time.Duration, quote,
 	name := mirrorOf(far)
 	return func(ctx context.Context, m *mirror.Mirrors) error {
 		_ = m.Create(ctx, w.spec(far))
-		r := mirror.FailbackRequest{PreviewRequest: mirror.PreviewRequest{Rollback: rollback}}
+		r := status.FailbackRequest{PreviewRequest: status.PreviewRequest{Rollback: rollback}}
 		if quote {
 			p, err := m.Preview(ctx, name, r.PreviewRequest)
 			if err != nil {
@@ -256,7 +258,7 @@ func (w *world) switchover(d kernel.Dice) string {
 	}
 	what := fmt.Sprintf("switchover %s reverse %v", name, reverse)
 	if !w.verb(d, c, what, func(ctx context.Context, m *mirror.Mirrors) error {
-		_, err := m.Switchover(ctx, name, mirror.SwitchoverRequest{TimeoutMs: 8000, SettleMs: 1000, Reverse: reverse})
+		_, err := m.Switchover(ctx, name, status.SwitchoverRequest{TimeoutMs: 8000, SettleMs: 1000, Reverse: reverse})
 		return err
 	}) {
 		return ""

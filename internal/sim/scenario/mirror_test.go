@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/api"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -59,7 +59,7 @@ func (n *node) lead() {
 // settleFailure commits a FAILED that needs no source.
 func (n *node) settleFailure() {
 	for range 8 {
-		if p, ok := n.asked.(mirror.Proposal); ok && p.Purpose == core.ForFailure {
+		if p, ok := n.asked.(copier.Proposal); ok && p.Purpose == core.ForFailure {
 			n.propose(p)
 			continue
 		}
@@ -229,7 +229,7 @@ func (n *node) answer(upto types.Offset, lookUps bool) bool {
 		n.feed(core.Vouched{Ticket: e.Ticket, Yes: src.leader() != nil && src.leader().vouches(e.Epoch, e.Offset)}, nil)
 	case core.Probe:
 		n.answerProbe(src, e)
-	case mirror.Proposal:
+	case copier.Proposal:
 		n.propose(e)
 	case core.Backoff:
 		n.feed(core.BackoffOver{Ticket: e.Ticket}, nil)
@@ -300,7 +300,7 @@ func (n *node) answerProbe(src *cluster, e core.Probe) {
 }
 
 // propose commits the copier's transaction (writer.carryOut).
-func (n *node) propose(p mirror.Proposal) {
+func (n *node) propose(p copier.Proposal) {
 	c := n.c
 	rec := p.Record
 	if p.Purpose == core.ForAdoption && c.w.mutation == "R18+R23" {

@@ -9,9 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/follow"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/copier"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
@@ -60,9 +61,9 @@ type node struct {
 	keeper      *keeper
 	checkpoints *log.DirCheckpoints
 	logger      *slog.Logger
-	in          *broker.Inline
+	in          *partition.Inline
 	seen        meta.Revision
-	step        *mirror.Stepper
+	step        *copier.Stepper
 	asked       core.Effect // what the copier waits for
 	data        []byte
 	want        *follow.Want
@@ -134,7 +135,7 @@ func (n *node) me() control.Me { return control.Me{ID: n.id, Epoch: n.epoch} }
 
 // newPartition makes the partition's object; see opens its log.
 func (n *node) newPartition() {
-	n.in = broker.NewInline(broker.InlineOptions{
+	n.in = partition.NewInline(partition.InlineOptions{
 		Node: n.id, FS: n.disk, LogDir: logDir, ID: n.c.topic, Name: types.TopicPartition{Topic: topicName}, Clean: n.clean,
 		Checkpoints: n.checkpoints, Keeper: n.keeper, Now: n.c.w.clock, Logger: n.logger, Metrics: metrics,
 		Rules: nodeRules(n.c.w.mutation), FirstCut: &n.firstCut, Fetching: fetching{n: n},
@@ -235,7 +236,7 @@ func (n *node) stop() {
 }
 
 // do runs f on the partition's shard.
-func (n *node) do(f func(o *broker.Owned) error) error { return n.in.Partition().Do(background, f) }
+func (n *node) do(f func(o *partition.Owned) error) error { return n.in.Partition().Do(background, f) }
 
 // changeISR is the node's commit of a proposal of its leader (R15).
 func (n *node) changeISR(from meta.Revision, isr []meta.ISRMember) error {
@@ -327,7 +328,7 @@ func (o *operatorLog) Handle(_ context.Context, r slog.Record) error {
 
 // mirrorNode is the node as its copier sees it.
 type mirrorNode struct {
-	mirror.Node
+	host.Node
 	n *node
 }
 
@@ -338,10 +339,10 @@ func (m mirrorNode) Me() control.Me         { return m.n.me() }
 func (m mirrorNode) Now() types.Millis      { return m.n.c.w.now }
 
 // stepper gives the node's copier.
-func (n *node) stepper() *mirror.Stepper {
+func (n *node) stepper() *copier.Stepper {
 	if n.step == nil {
 		settings := n.c.w.settings(n.c)
-		n.step = mirror.NewStepper(mirror.StepperOptions{
+		n.step = copier.NewStepper(copier.StepperOptions{
 			Node: mirrorNode{n: n}, Mirror: "m", ID: meta.PartitionID{Topic: n.c.topic}, Part: n.in.Mirrored(), Settings: settings,
 			Logger: n.logger, Metrics: metrics, Rules: n.c.mirrorRules(n),
 		})
@@ -353,7 +354,7 @@ func (n *node) stepper() *mirror.Stepper {
 // own is the log as the core sees it.
 func (n *node) own() core.Own {
 	settings := n.c.w.settings(n.c)
-	s := mirror.NewStepper(mirror.StepperOptions{Node: mirrorNode{n: n}, Mirror: "m", ID: meta.PartitionID{Topic: n.c.topic},
+	s := copier.NewStepper(copier.StepperOptions{Node: mirrorNode{n: n}, Mirror: "m", ID: meta.PartitionID{Topic: n.c.topic},
 		Part: n.in.Mirrored(), Settings: settings, Logger: n.logger, Metrics: metrics})
 	own, _, _, err := s.Own()
 	n.must(err)

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/follow"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
@@ -146,7 +146,7 @@ func (n *node) mutateHistory(before []epoch.Entry) {
 	if n.c.w.mutation != "R1.empty" || len(v.history) > 0 || len(before) == 0 || v.end == 0 || v.start != v.end {
 		return
 	}
-	n.must(n.do(func(o *broker.Owned) error {
+	n.must(n.do(func(o *partition.Owned) error {
 		if o.Leading() {
 			if rec, _ := o.Record(); rec.Writable {
 				return nil
@@ -282,7 +282,7 @@ func (c *cluster) joinTooEarly(leader *node, list []*node) {
 
 // flush syncs the log and the marks.
 func (n *node) flush() {
-	n.must(n.do(func(o *broker.Owned) error { return o.Log().Flush() }))
+	n.must(n.do(func(o *partition.Owned) error { return o.Log().Flush() }))
 	n.must(n.checkpoints.Write())
 }
 

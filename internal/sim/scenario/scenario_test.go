@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
@@ -244,20 +244,20 @@ func coreRules(mutation string) core.Rules {
 	return core.Rules{}
 }
 
-func nodeRules(mutation string) broker.VirtualRules {
+func nodeRules(mutation string) partition.Rules {
 	switch mutation {
 	case "R3":
-		return broker.VirtualRules{Log: log.Rules{KeepTrailingEntry: true}}
+		return partition.Rules{Log: log.Rules{KeepTrailingEntry: true}}
 	case "R4":
-		return broker.VirtualRules{Log: log.Rules{EpochAtBatch: true}}
+		return partition.Rules{Log: log.Rules{EpochAtBatch: true}}
 	case "R10":
-		return broker.VirtualRules{KeepsEpoch: true}
+		return partition.Rules{KeepsEpoch: true}
 	}
-	return broker.VirtualRules{}
+	return partition.Rules{}
 }
 
-func (c *cluster) mirrorRules(n *node) mirror.Rules {
-	r := mirror.Rules{Core: coreRules(c.w.mutation), CheckpointBeforeCut: c.w.mutation == "R1.order"}
+func (c *cluster) mirrorRules(n *node) host.Rules {
+	r := host.Rules{Core: coreRules(c.w.mutation), CheckpointBeforeCut: c.w.mutation == "R1.order"}
 	r.Core.FirstCut = c.firstCutRules(n)
 	return r
 }

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -92,7 +92,7 @@ func (c *cluster) firstStart(src *cluster, r core.StartRequest) {
 // pumpUntilAdopted stops before anything follows from the adoption.
 func (c *cluster) pumpUntilAdopted(n *node) {
 	for range 20 {
-		if p, ok := n.asked.(mirror.Proposal); ok && p.Purpose == core.ForAdoption {
+		if p, ok := n.asked.(copier.Proposal); ok && p.Purpose == core.ForAdoption {
 			rec := p.Record
 			if c.w.mutation == "R18+R23" {
 				rec.LeaderEpoch = c.record().LeaderEpoch + 1

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
@@ -160,7 +160,7 @@ func (n *node) openTransactions() []openTxn {
 		return nil
 	}
 	var list []openTxn
-	n.must(n.do(func(o *broker.Owned) error {
+	n.must(n.do(func(o *partition.Owned) error {
 		for _, t := range o.Log().OpenTransactions() {
 			list = append(list, openTxn{t.ProducerID, t.FirstOffset})
 		}
@@ -180,7 +180,7 @@ func (n *node) tellAborted(before []openTxn) {
 }
 
 func (n *node) assignEpoch(e types.LeaderEpoch) {
-	n.must(n.do(func(o *broker.Owned) error { return o.Log().AssignEpoch(e) }))
+	n.must(n.do(func(o *partition.Owned) error { return o.Log().AssignEpoch(e) }))
 }
 
 // trim moves the log start of all live replicas.
@@ -193,7 +193,7 @@ func (c *cluster) trim(to types.Offset) {
 			n.see()
 		}
 		before := n.history()
-		n.must(n.do(func(o *broker.Owned) error {
+		n.must(n.do(func(o *partition.Owned) error {
 			_, err := o.Log().RaiseLogStart(to, true, log.CutReason{Cause: log.CauseLogStart, Note: "retention", LeaderHighWatermark: types.NoOffset})
 			return err
 		}))
@@ -207,7 +207,7 @@ func (c *cluster) compact() {
 		if !n.up {
 			continue
 		}
-		n.must(n.do(func(o *broker.Owned) error {
+		n.must(n.do(func(o *partition.Owned) error {
 			if err := o.Log().Roll(); err != nil {
 				return err
 			}
