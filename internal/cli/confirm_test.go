@@ -58,6 +58,8 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 	f("no partition waits", "cluster", "recover")
 	f("junk", "cluster", "restore", junk, "--data-dir", dir)
 	f(dir, "cluster", "reset", "--data-dir", dir)
+	f("metadata.seeds", "cluster", "rejoin", "--data-dir", dir)
+	f("no node has used", "cluster", "rejoin", "--data-dir", dir, "--seeds", "127.0.0.1:1")
 	f("nope", "topic", "delete", "nope")
 	f("there is no group nope", "group", "delete", "nope")
 	f("nope", "group", "reset-offsets", "nope", "--to", "earliest")

@@ -22,7 +22,7 @@ func TestBuildRejectsWhatItCannotEnforce(t *testing.T) {
 		authtest.Check(t, err)
 		cfg, _, err := config.Resolve(settings)
 		authtest.Check(t, err)
-		if _, err := Build(t.Context(), cfg, nil, slog.New(slog.DiscardHandler)); !regexp.MustCompile(want).MatchString(fmt.Sprint(err)) {
+		if _, _, err := Build(t.Context(), cfg, nil, slog.New(slog.DiscardHandler)); !regexp.MustCompile(want).MatchString(fmt.Sprint(err)) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

@@ -4,9 +4,11 @@ import (
 	"fmt"
 
 	"tidemark/internal/broker"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/cli/nodecmd"
 	"tidemark/internal/metastore/embed"
+	"tidemark/internal/vfs"
 )
 
 // clusterRejoinCmd prepares a stopped node to join a cluster that another node has restored or reset.
@@ -25,6 +27,9 @@ func (c *clusterRejoinCmd) Run(s cmdenv.Streams) error {
 	}
 	if err := becomeOwner(s, cfg); err != nil {
 		return err
+	}
+	if !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0]) {
+		return fmt.Errorf("no node has used %s: check --config or --data-dir; a new node joins without this command", cfg.LogDirs[0])
 	}
 	warning := "This sets aside the metadata in " + broker.MetadataDir(cfg) + " and keeps the records. Use it only after a restore or reset on another node."
 	if err := cmdenv.Confirm(s, c.Yes, warning, fmt.Sprint(cfg.NodeID)); err != nil {
