@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 
 	"tidemark/internal/core/meta"
@@ -41,6 +42,9 @@ func (s *Store) purge(mirror, topic string, purge meta.Purge, now types.Millis) 
 		if int(r.id.Number) < len(purge.Points) {
 			point := purge.Points[r.id.Number]
 			r.info.Purged = meta.PurgePoint{Start: max(r.recorded.Start, point.Start), Cleaned: point.Cleaned}
+		}
+		if !s.o.Image().Known(r.id.Topic) {
+			r.info.Purged.Start = math.MaxInt64 // its log is about to be deleted
 		}
 		r.mu.Lock()
 		r.erased = r.info.Purged.Start

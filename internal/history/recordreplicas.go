@@ -101,7 +101,7 @@ func divergence(earlier []epoch.Entry, m mark, present *epoch.History, start typ
 
 func (s *Store) recordGone(r *Replica, now types.Millis) {
 	switch {
-	case r.info.Since == 0:
+	case r.info.Since == 0 || r.info.Purging:
 		s.forget(r)
 	case r.info.Gone == 0:
 		r.info.Gone = now
