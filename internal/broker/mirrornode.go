@@ -109,7 +109,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, handovers *handov
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), HistoryDir: filepath.Join(b.dirs.First().Path, "transactions"),
 		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
-		Past: b.history, ForkPast: b.partitions.ForkPast,
+		Past: b.history, ForkPast: b.partitions.ForkPast, OpenTransactionLogs: b.partitions.OpenTransactionLogs,
 	})
 	vaultStat := func() telemetry.VaultStat {
 		u := b.vault.Usage()

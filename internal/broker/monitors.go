@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/broker/monitor"
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -16,9 +17,14 @@ const (
 // startMonitors connects package monitor to the node's state and its event log.
 func (b *Broker) startMonitors() {
 	var outages monitor.Outages
+	var revision meta.Revision
+	var leaderless []control.Outage
 	b.chores.every(monitorEvery, func() {
+		if image := b.Image(); image.Revision() != revision {
+			revision, leaderless = image.Revision(), control.Outages(image)
+		}
 		b.recordEvents(b.elected.Poll())
-		b.recordEvents(outages.Poll(control.Outages(b.Image())))
+		b.recordEvents(outages.Poll(leaderless))
 	})
 	for _, d := range b.dirs.Opened() {
 		disk := monitor.Disk{Path: d.Path}

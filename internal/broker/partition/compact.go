@@ -162,4 +162,5 @@ func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
 func (p *Partition) setChoreFlags() {
 	p.flushMs.Store(int64(zeroIfNever(p.topic.FlushMs)))
 	p.compacts.Store(p.topic.Compact)
+	p.noteAttention()
 }

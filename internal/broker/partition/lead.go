@@ -260,7 +260,7 @@ const (
 // TickISRs looks at the partitions that the clock matters to.
 func (set *Set) TickISRs() {
 	set.isrTicks++
-	for p := range set.All() {
+	for p := range set.attended() {
 		if a := p.asks.Load(); a == pressing || a == watching && set.isrTicks%watchEvery == 0 {
 			set.tell(p, p.tickISR)
 		}

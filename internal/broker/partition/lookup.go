@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -21,19 +22,21 @@ func (set *Set) Lookup(id types.TopicID, number int32) (*Partition, bool) {
 }
 
 // All walks the partitions that this node holds, in no order.
-func (set *Set) All() iter.Seq[*Partition] {
+func (set *Set) All() iter.Seq[*Partition] { return set.walk(&set.partitions) }
+
+func (set *Set) walk(partitions *sync.Map) iter.Seq[*Partition] {
 	if set.turns != nil {
-		return set.partitionsInOrder()
+		return partitionsInOrder(partitions)
 	}
 	return func(yield func(*Partition) bool) {
-		set.partitions.Range(func(_, v any) bool { return yield(v.(*Partition)) })
+		partitions.Range(func(_, v any) bool { return yield(v.(*Partition)) })
 	}
 }
 
 // partitionsInOrder walks the partitions in the order of their names and ids.
-func (set *Set) partitionsInOrder() iter.Seq[*Partition] {
+func partitionsInOrder(partitions *sync.Map) iter.Seq[*Partition] {
 	var list []*Partition
-	set.partitions.Range(func(_, v any) bool {
+	partitions.Range(func(_, v any) bool {
 		list = append(list, v.(*Partition))
 		return true
 	})

@@ -113,6 +113,7 @@ func (p *Partition) reopen() {
 	u.show()
 	if p.log != nil {
 		p.down.Store(false)
+		p.noteAttention()
 		p.env.logger.Info("partition reopened", "partition", p.tp.String())
 	}
 }
@@ -120,7 +121,7 @@ func (p *Partition) reopen() {
 // mindOffline looks after the partitions that are offline here.
 func (set *Set) mindOffline(ctx context.Context) {
 	var unusable []control.Unusable
-	for p := range set.All() {
+	for p := range set.attended() {
 		if p.IsOffline() {
 			unusable = append(unusable, control.Unusable{Partition: meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, Lost: p.lost.Load() || p.dir.Failure() != nil})
 		}
@@ -129,7 +130,7 @@ func (set *Set) mindOffline(ctx context.Context) {
 		return
 	}
 	set.standAside(ctx, unusable)
-	for p := range set.All() {
+	for p := range set.attended() {
 		if p.IsOffline() {
 			set.tell(p, p.reopen)
 		}

@@ -28,6 +28,7 @@ func (p *Partition) show(rec *meta.PartitionRecord, rev meta.Revision, topic con
 	}
 	p.showAgain = func() { p.show(rec, rev, topic, leading) }
 	p.asks.Store(pressing)
+	p.noteAttention()
 	if first {
 		p.env.logger.Error("cannot open partition; retrying when disk space is available", "partition", p.tp.String(), "err", err)
 	}
@@ -141,6 +142,8 @@ func (p *Partition) delete() string {
 	p.endFlush()
 	p.unfollow()
 	p.deleted = true
+	p.countOpenTransaction(false)
+	p.noteAttention()
 	p.publish()
 	p.moved.fire()
 	if p.log == nil {

@@ -48,6 +48,9 @@ type environment struct {
 	ended  func(types.BrokerEpoch) bool
 	// sequenceGap reports an accepted gap, on the shard; it may be nil.
 	sequenceGap func(SequenceGap)
+	attended    sync.Map // *Partition → itself
+	// openTransactionLogs counts the partitions whose inTransaction is set.
+	openTransactionLogs atomic.Int64
 	// image returns the newest metadata.
 	image func() *meta.Image
 	// leaderThrottle and followerThrottle hold replicas back that are being moved (KIP-73).
@@ -139,8 +142,10 @@ type Partition struct {
 	holed       bool // opening found records missing inside the log: it is copied anew
 
 	leaderHighWatermark types.Offset // in the last accepted response
-	storingStart        bool         // a checkpoint of the log start is being written
-	checkFailure        string       // logged last; belongs to the repair queue
+	attended            bool
+	inTransaction       bool   // it is mirrored and has an open transaction
+	storingStart        bool   // a checkpoint of the log start is being written
+	checkFailure        string // logged last; belongs to the repair queue
 }
 
 // serving is what this node may do for a partition right now. It never changes.
@@ -329,6 +334,7 @@ func (p *Partition) goOffline(cause error) {
 	p.lost.Store(errors.Is(cause, errForkLost))
 	p.down.Store(true)
 	p.publish()
+	p.noteAttention()
 	p.unfollow()
 	var broken *assert.Error
 	if p.dir != nil && !errors.As(cause, &broken) && errors.Is(cause, log.ErrOffline) {

@@ -14,7 +14,7 @@ import (
 // made ready to answer, as on a disk that was full, and minds those that are offline.
 func (set *Set) PrepareAgain(ctx context.Context) {
 	set.mindOffline(ctx)
-	for p := range set.All() {
+	for p := range set.attended() {
 		if !p.IsUnprepared() {
 			continue
 		}
@@ -66,7 +66,7 @@ func (set *Set) EnforceRetention(ctx context.Context, limits func(types.TopicID,
 // FlushDue syncs partitions whose oldest unsynced record is older than flush.ms.
 func (set *Set) FlushDue(ctx context.Context) {
 	now := clock.Now(set.env.ctx)
-	for p := range set.All() {
+	for p := range set.attended() {
 		if p.flushMs.Load() <= 0 {
 			continue
 		}

@@ -185,11 +185,13 @@ func (p *Partition) refresh() {
 	if hw := p.highWatermark(v); hw > v.HighWatermark {
 		v = p.log.SetHighWatermark(hw)
 	}
+	p.countOpenTransaction(v.LastStable < v.HighWatermark && p.record != nil && p.record.IsMirror())
 	if p.history != nil {
 		p.history.Observe(v)
 	}
 	republished := p.publish()
 	p.asks.Store(p.attention())
+	p.noteAttention()
 	p.abandonLapsed()
 	p.settle(v.HighWatermark)
 	p.storeLogStart(v)
@@ -228,6 +230,7 @@ func (p *Partition) publish() bool {
 	*next = now
 	p.checkServing(next)
 	p.serving.Store(next)
+	p.noteAttention()
 	if next.err != nil {
 		p.abandon(next.err)
 	}

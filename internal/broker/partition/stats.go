@@ -70,3 +70,16 @@ func (set *Set) Stats() iter.Seq[telemetry.PartitionStat] {
 		}
 	}
 }
+
+// OpenTransactionLogs counts the mirrored replicas that have an open transaction.
+func (set *Set) OpenTransactionLogs() int64 { return set.env.openTransactionLogs.Load() }
+
+func (p *Partition) countOpenTransaction(open bool) {
+	switch {
+	case open && !p.inTransaction:
+		p.env.openTransactionLogs.Add(1)
+	case !open && p.inTransaction:
+		p.env.openTransactionLogs.Add(-1)
+	}
+	p.inTransaction = open
+}

@@ -105,6 +105,10 @@ func (p *Partition) accept(now types.Millis, own *Own, ev Fetched, v replica.Ver
 	p.accepted(own, ev, v)
 	p.contact = now
 	if v.Append == 0 && v.RaiseLogStart <= own.LogStart {
+		if ev.Unchanged && ev.SourceEnd == own.LogEnd && !p.seenDue(now) {
+			out.add(Fetch{Ticket: p.ask(fetching), Request: p.follower.Next(&own.Log), Idle: true})
+			return
+		}
 		p.next(now, own, out)
 		return
 	}
@@ -188,9 +192,13 @@ func (p *Partition) seenDue(now types.Millis) bool {
 	if p.policy.SeenEvery <= 0 || age < p.policy.SeenEvery {
 		return false
 	}
+	return p.hasUnsavedFacts() || p.policy.Compacted && p.policy.DeleteRetention > 0 && age >= p.policy.DeleteRetention/4
+}
+
+func (p *Partition) hasUnsavedFacts() bool {
 	changed := p.facts
 	changed.SeenAt = p.persisted.SeenAt
-	return changed != p.persisted || p.policy.Compacted && p.policy.DeleteRetention > 0 && age >= p.policy.DeleteRetention/4
+	return changed != p.persisted
 }
 
 // refreshed compares a look that was made for many partitions with the session.

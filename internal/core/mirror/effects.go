@@ -39,6 +39,9 @@ type Fetch struct {
 	Request replica.Request
 	// Peek: only the comparison matters; no long poll, as few bytes as the source gives.
 	Peek bool
+	// Idle: the same request has just been answered with nothing to do. It needs a response
+	// only once the source's partition changes.
+	Idle bool
 }
 
 // AskVouch asks whether the source's history reaches down to Epoch (R28).

@@ -94,6 +94,8 @@ type Fetched struct {
 	SourceEnd types.Offset
 	// Age is how long ago SourceEnd was received, for records that were fetched ahead.
 	Age types.Millis
+	// Unchanged: an incremental fetch response left the partition out.
+	Unchanged bool
 }
 
 // Throttled says that a quota withheld the response to a Fetch, which the driver

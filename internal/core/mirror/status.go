@@ -17,6 +17,8 @@ type Status struct {
 	// Facts are the source's as last seen.
 	Facts Facts
 	Lag   LagNow
+	// Quiet is set while neither a Tick nor an unchanged Refreshed would have any effect.
+	Quiet bool
 }
 
 // Status gives the present status.
@@ -26,6 +28,7 @@ func (p *Partition) Status(now types.Millis, own *Own) Status {
 		return s
 	}
 	s.State = p.rec.Mirror.State
+	s.Quiet = p.phase == fetching && s.Reason == "" && s.Lag.Records == 0 && !p.hasUnsavedFacts() && !p.policy.Compacted
 	if p.phase == proposing && p.proposed == ForRaise {
 		s.State = meta.MirrorEpochFencing // the moment of R21
 	}

@@ -41,6 +41,10 @@ type Copier struct {
 	// when it left one, in wall clock ms: until then the source was seen unchanged.
 	attached atomic.Pointer[fetcher]
 	sighted  atomic.Int64
+	// resting: the session is asked for nothing, and reports the partition when it changes.
+	resting atomic.Bool
+	// lastRefresh is the last Refresh that was passed on.
+	lastRefresh atomic.Pointer[refresh]
 	// sights are what answers said of the source's high watermark, over time; joined
 	// is since when the partition is in the session of attached, in wall clock ms.
 	sights sights
@@ -172,8 +176,33 @@ func (c *Copier) Halted() bool { return c.halted.Load() }
 // show has the machine look at the record again.
 func (c *Copier) show() { c.showing.Ask(c.link.Spawn, func() { c.step(nil, nil) }) }
 
-// Refresh passes on what a look at the source for many partitions showed.
+// refresh is what a poll of the source's metadata says of one partition.
+type refresh struct {
+	cluster string
+	topic   types.TopicID
+	epoch   types.LeaderEpoch
+}
+
+// quietFor is the longest time that an idle partition goes without a step.
+const quietFor = types.Millis(60_000)
+
+// isQuiet reports whether an idle partition can skip a periodic step.
+func (c *Copier) isQuiet(now types.Millis) bool {
+	s := c.status.Load()
+	return c.resting.Load() && s != nil && s.Quiet && now-s.at < quietFor && !c.isUnchecked()
+}
+
+// Refresh passes on what a poll of the source's metadata showed, unless an idle partition knows that already.
 func (c *Copier) Refresh(s core.Source) {
+	next := refresh{s.ClusterID, s.TopicID, s.LeaderEpoch}
+	if last := c.lastRefresh.Load(); last != nil && *last == next && c.isQuiet(c.now()) {
+		return
+	}
+	c.passRefresh(s, next)
+}
+
+func (c *Copier) passRefresh(s core.Source, next refresh) {
+	c.lastRefresh.Store(&next)
 	c.refreshed.Store(&s)
 	c.refreshing.Ask(c.link.Spawn, func() {
 		if s := c.refreshed.Swap(nil); s != nil {

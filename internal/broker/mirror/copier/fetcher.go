@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -50,9 +51,12 @@ type fetcher struct {
 
 	session host.Session
 	wants   map[types.TopicPartition]*want
-	fails   int // fetches in a row that came to nothing
-	sent    types.Millis
-	quota   sourceQuota
+	// answered and peeking spare each round a pass over all wants. They may list more than applies.
+	answered []types.TopicPartition
+	peeking  []*want
+	fails    int // fetches in a row that came to nothing
+	sent     types.Millis
+	quota    sourceQuota
 }
 
 // want is what one copier asks for; with remove set it asks for nothing any more.
@@ -194,14 +198,25 @@ func (f *fetcher) apply() {
 			if old != nil && old.c == c && old.bytesMax > 0 && w.fetch.Request.Generation == old.fetch.Request.Generation {
 				w.bytesMax, w.agreed = old.bytesMax, old.agreed
 			}
-			f.join(c.tp, w)
+			if old != nil && old.c == c && old.answered && w.fetch.Idle && w.fetch.Request == old.fetch.Request && w.leader == old.leader {
+				f.attach(c.tp, w) // the session has this request, and reports the partition when it changes
+				c.resting.Store(true)
+			} else {
+				f.join(c.tp, w)
+			}
 		}
 	}
-	for _, tp := range host.InOrder(f.wants, host.Itself) {
-		if f.wants[tp].answered {
+	slices.SortFunc(f.answered, host.ComparePartitions)
+	for _, tp := range f.answered {
+		if w := f.wants[tp]; w != nil && w.answered {
 			f.leave(tp)
 		}
 	}
+	f.answered = f.answered[:0]
+}
+
+func (f *fetcher) markAnswered(w *want) {
+	w.answered, f.answered = true, append(f.answered, w.c.tp)
 }
 
 func (f *fetcher) leave(tp types.TopicPartition) {
@@ -214,6 +229,8 @@ func (f *fetcher) leave(tp types.TopicPartition) {
 func (f *fetcher) detach(w *want) {
 	if w != nil && w.c.attached.Load() == f {
 		w.c.sighted.Store(int64(w.c.sightedAt()))
+		w.c.resting.Store(false)
+		w.c.lastRefresh.Store(nil) // a partition that is not fetching ignores refreshes
 		w.c.attached.CompareAndSwap(f, nil)
 	}
 }
@@ -229,13 +246,17 @@ func (f *fetcher) join(tp types.TopicPartition, w *want) {
 		OmitLastEpoch: w.leader != nil && w.leader.noEpochs.Load(),
 	}
 	if w.fetch.Peek {
-		p.MaxBytes = peekBytes
+		p.MaxBytes, f.peeking = peekBytes, append(f.peeking, w)
 	}
+	f.attach(tp, w)
+	f.session.Set(p)
+}
+
+func (f *fetcher) attach(tp types.TopicPartition, w *want) {
 	f.detach(f.wants[tp]) // keeps the time until which the previous request was confirmed
 	f.wants[tp] = w
 	w.c.joined.Store(int64(f.link.Node.Now()))
 	w.c.attached.Store(f)
-	f.session.Set(p)
 }
 
 // round is one fetch and the work on its answer.
@@ -277,11 +298,8 @@ func (f *fetcher) limits() source.FetchLimits {
 	if f.quota.maxBytes > 0 {
 		lim.MaxBytes = min(lim.MaxBytes, f.quota.maxBytes)
 	}
-	for _, w := range f.wants {
-		if w.fetch.Peek {
-			lim.MaxWait, lim.MinBytes = 0, 0
-			break
-		}
+	if f.peeking = slices.DeleteFunc(f.peeking, func(w *want) bool { return f.wants[w.c.tp] != w }); len(f.peeking) > 0 {
+		lim.MaxWait, lim.MinBytes = 0, 0
 	}
 	return lim
 }
@@ -331,7 +349,7 @@ func (f *fetcher) deliver(a *source.FetchAnswer) {
 		if f.tooLarge(w, p, room) {
 			continue
 		}
-		w.answered = true
+		f.markAnswered(w)
 		if p.Code == 0 && p.Err == nil && p.Diverging == nil {
 			w.c.sights.saw(f.sent, f.link.Node.Now(), p.HighWatermark)
 		}
@@ -411,7 +429,9 @@ func (f *fetcher) answer(w *want, p *source.FetchedPartition, version int16) {
 		return
 	}
 	ev, data := withRecords(w.fetch, reply, p.Records)
-	if _, ok := ev.(core.Fetched); ok {
+	if fetched, ok := ev.(core.Fetched); ok {
+		fetched.Unchanged = p.Unchanged
+		ev = fetched
 		c.saw(reply.LogStart, reply.HighWatermark)
 		if f.lanes.extra().backlog > 0 {
 			c.route.observe(reply.To, data)

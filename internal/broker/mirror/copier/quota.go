@@ -69,10 +69,10 @@ func (f *fetcher) pollRanges(partitions []types.TopicPartition) {
 		w := f.wants[tp]
 		switch code := host.FirstCode(starts[tp], ends[tp]); {
 		case err != nil:
-			w.answered = true
+			f.markAnswered(w)
 			w.c.Send(failure(w.fetch.Ticket, err))
 		case code != 0:
-			w.answered = true
+			f.markAnswered(w)
 			w.c.Send(w.c.rejected(w.fetch.Ticket, code))
 		case w.reporting.CompareAndSwap(false, true): // at most one report waits for a stalled shard
 			f.link.Spawn(func() {

@@ -99,6 +99,9 @@ func (c *Copier) Progress(state *meta.MirrorState) (copied bool, seenAt types.Mi
 
 // HasOpenTransactions reports whether a replica on this node holds an open transaction.
 func (set *Set) HasOpenTransactions() bool {
+	if count := set.link.OpenTransactionLogs; count != nil && count() == 0 {
+		return false
+	}
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, c := range set.copiers {

@@ -49,6 +49,8 @@ type Set struct {
 	// guards the following
 	closed   bool
 	copiers  map[meta.PartitionID]*Copier
+	sorted   []*Copier // caches All; changes counts its invalidations
+	changes  int
 	fetchers map[fetcherKey]*fetcher
 }
 
@@ -88,7 +90,7 @@ func (set *Set) Show(id meta.PartitionID) {
 	// The topic was deleted and made again; or what has halted it came to nothing, and
 	// whoever ordered that is gone.
 	if c != nil && (c.part != part || settled && c.halted.Load()) {
-		delete(set.copiers, id)
+		set.putLocked(id, nil)
 		c.halted.Store(true)
 		defer set.stopFetching(c, ^uint64(0))
 		c = nil
@@ -96,7 +98,7 @@ func (set *Set) Show(id meta.PartitionID) {
 	made := c == nil && !set.closed
 	if made {
 		c = newCopier(set, id, part)
-		set.copiers[id] = c
+		set.putLocked(id, c)
 	}
 	set.mu.Unlock()
 	switch {
@@ -115,7 +117,7 @@ func (set *Set) Show(id meta.PartitionID) {
 func (set *Set) Drop(id meta.PartitionID) {
 	set.mu.Lock()
 	c := set.copiers[id]
-	delete(set.copiers, id)
+	set.putLocked(id, nil)
 	set.mu.Unlock()
 	if c != nil {
 		c.halted.Store(true)
@@ -126,10 +128,31 @@ func (set *Set) Drop(id meta.PartitionID) {
 // All lists the copiers in order of topic and partition.
 func (set *Set) All() []*Copier {
 	set.mu.Lock()
-	list := slices.Collect(maps.Values(set.copiers))
+	list, changes := set.sorted, set.changes
+	if list != nil {
+		set.mu.Unlock()
+		return slices.Clone(list)
+	}
+	list = slices.Collect(maps.Values(set.copiers))
 	set.mu.Unlock()
 	slices.SortFunc(list, func(a, b *Copier) int { return host.ComparePartitions(a.tp, b.tp) })
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.changes == changes {
+		set.sorted = slices.Clone(list)
+	}
 	return list
+}
+
+// putLocked sets or, with nil, removes a partition's copier.
+func (set *Set) putLocked(id meta.PartitionID, c *Copier) {
+	if set.copiers[id] == c {
+		return
+	}
+	if set.copiers[id] = c; c == nil {
+		delete(set.copiers, id)
+	}
+	set.sorted, set.changes = nil, set.changes+1
 }
 
 // Copier returns a partition's copier, or nil.
@@ -141,8 +164,11 @@ func (set *Set) Copier(id meta.PartitionID) *Copier {
 
 // Tick passes time for the copiers.
 func (set *Set) Tick() {
+	now := set.link.Node.Now()
 	for _, c := range set.All() {
-		c.tick()
+		if !c.isQuiet(now) {
+			c.tick()
+		}
 	}
 	set.noteBlockedReads()
 }

@@ -119,6 +119,8 @@ type Options struct {
 	// Past is the node's history, and ForkPast creates a fork from it. The simulator has neither.
 	Past     *history.Store
 	ForkPast func(context.Context, *history.Past, ForkRequest) error
+	// OpenTransactionLogs counts the node's mirrored replicas that have an open transaction. It may be nil.
+	OpenTransactionLogs func() int64
 	// WriteAbortMarker appends to a partition that this node leads.
 	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
 	// Version is told to sources as the client's software version.
