@@ -177,6 +177,9 @@ bench-distance: $(BIN) mirrormaker ## mirroring at an 80 ms round trip: F=Relay,
 bench-release: $(BIN) $(RELEASE_BIN) jars ## catch-up speed, memory and CPU as ratios to the last release
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench AgainstRelease
 
+bench-idle: $(BIN) $(RELEASE_BIN) ## CPU of a standby with quiet partitions, as a ratio to the last release
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench IdleMirror
+
 bench-history: $(BIN) jars ## the history: F=CatchUp (against the history off), Restore (against a drill) or Disk; all without
 	$(BENCH) 60m -bench 'History$(F)'
 
