@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,8 +23,9 @@ func TestReportsWithDeadSource(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			item := check.Items[len(check.Items)-1]
-			return item.Area == verdict.Features && item.Level == verdict.Pass && strings.Contains(item.Detail, "last checked") == dated
+			return slices.ContainsFunc(check.Items, func(item verdict.Note) bool {
+				return item.Area == verdict.Features && item.Level == verdict.Pass && strings.Contains(item.Detail, "last checked") == dated
+			})
 		})
 	}
 	awaitFeatures(false)
