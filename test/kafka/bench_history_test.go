@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
@@ -21,6 +22,13 @@ func BenchmarkHistoryCatchUp(b *testing.B) {
 			n.Set("mirror.history.ms=0")
 		}
 	})
+}
+
+func historyOfStandby(b *testing.B, n *node) (h status.History) {
+	if err := json.Unmarshal([]byte(n.Run("mirror", "history", "standby", "-o", "json")), &h); err != nil {
+		b.Fatal(err)
+	}
+	return h
 }
 
 func produceEach(b *testing.B, cl *kgo.Client, n int, record func(i int) *kgo.Record) {
@@ -64,8 +72,7 @@ func BenchmarkHistoryRestore(b *testing.B) {
 	var restores, drills []float64
 	for b.Loop() {
 		for range rounds {
-			var h status.History
-			standby.decode(&h, "mirror", "history", "standby")
+			h := historyOfStandby(b, standby)
 			write(partitions)
 			restores = append(restores, timed("mirror", "restore", "standby", "--at", restore.TimeText(h.To), "--prefix", "old."))
 			standby.Run("mirror", "restore", "standby", "--prefix", "old.", "--discard", "--yes")
@@ -114,9 +121,7 @@ func BenchmarkHistoryDisk(b *testing.B) {
 			<-pace.C
 		}
 	}
-	var h status.History
-	standby.decode(&h, "mirror", "history", "standby")
-	for _, t := range h.Topics {
+	for _, t := range historyOfStandby(b, standby).Topics {
 		b.ReportMetric(float64(t.Bytes)/(window*perSecond*1024), t.Topic+"-ratio")
 	}
 }
