@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -69,6 +70,7 @@ func BenchmarkHistoryRestore(b *testing.B) {
 		return time.Since(began).Seconds()
 	}
 	write(int(benchMiB(b) << 6))
+	syscall.Sync()
 	var restores, drills []float64
 	for b.Loop() {
 		for range rounds {
@@ -96,17 +98,17 @@ func BenchmarkHistoryDisk(b *testing.B) {
 		keys    int
 		configs []string
 	}{
-		"retained":        {1 << 30, []string{"retention.ms=5000"}},
-		"compacted-100":   {100, []string{"cleanup.policy=compact"}},
-		"compacted-5000":  {5000, []string{"cleanup.policy=compact"}},
-		"compacted-eager": {5000, []string{"cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01"}},
+		"retained":        {1 << 30, []string{"retention.ms", "5000"}},
+		"compacted-100":   {100, []string{"cleanup.policy", "compact"}},
+		"compacted-5000":  {5000, []string{"cleanup.policy", "compact"}},
+		"compacted-eager": {5000, []string{"cleanup.policy", "compact", "min.cleanable.dirty.ratio", "0.01"}},
 	}
 	quick := []string{"log.retention.check.interval.ms=500", "log.cleaner.backoff.ms=500"}
 	source := newNode(b, "serve")
 	source.Set(quick...).StartReady()
 	cl, value := plainProducer(b, source), make([]byte, 1000)
 	for name, t := range topics {
-		createTopic(b.Context(), b, cl, name, 1, 1, append(t.configs, "segment.bytes=1048576")...)
+		createTopic(b.Context(), b, cl, name, 1, 1, append(t.configs, "segment.bytes", "1048576")...)
 	}
 	standby := newNode(b, "standby", "--source", source.kafka)
 	standby.Set(append(quick, fmt.Sprint("mirror.history.ms=", window*1000), "mirror.history.interval.ms=100")...).StartReady()
