@@ -55,7 +55,7 @@ type mirrorReturnCmd struct {
 	MoveClients        bool           `help:"Take running clients along: end group memberships and prepare consumers for Kafka's leader epochs. A route hook implies it."`
 	Timeout            time.Duration  `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
 	Wait               *time.Duration `help:"How long to wait for group members and open transactions that a crash left at Kafka (default: until they should have timed out)." placeholder:"DURATION"`
-	Plan               string         `help:"Plan id from --dry-run, which stands for its options except the credentials. Default: show a preview and use its plan."`
+	Plan               string         `help:"Plan id from --dry-run, which stands for its options except credentials, --copy-only and --timeout. Default: show a preview and use its plan."`
 	DryRun             bool           `help:"Show the plan without changing anything." xor:"action"`
 	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
 	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`

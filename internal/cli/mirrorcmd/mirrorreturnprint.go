@@ -83,6 +83,9 @@ func (c *mirrorReturnCmd) printPlanID(s cmdenv.Streams, p status.ReturnPlan) {
 	if c.CopyOnly {
 		command += " --copy-only"
 	}
+	if c.Timeout > 0 {
+		command += " --timeout " + c.Timeout.String()
+	}
 	fmt.Fprintln(s.Err, intro, cmdenv.Escape(command))
 }
 

@@ -5,7 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
@@ -18,9 +23,13 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	if c.ID != "" || c.Topic != "" || c.Partition >= 0 || c.Create || c.Again {
 		return fmt.Errorf("%w: --return chooses the entries and their destinations; leave out the id, --topic, --partition, --create and --again", cmdenv.ErrUsage)
 	}
-	tails, err := c.unrecovered(ctx)
+	st, err := c.unrecovered(ctx)
 	if err != nil {
 		return err
+	}
+	tails := st.Unrecovered
+	if review := situation.Review(&st); review != "" {
+		printLines(s, "", review)
 	}
 	entries, _, err := vaultEntries(ctx, c.Target, s)
 	if err != nil {
@@ -34,7 +43,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them, and on a compacted topic they replace newer values.",
 		verdict.Count(records, "record"), verdict.Names(topics), c.Bootstrap)
 	if len(tails) == 0 {
-		fmt.Fprintln(s.Err, "there is nothing to recover")
+		fmt.Fprintln(s.Err, "no tail was found to replay")
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
 		return err
 	}
@@ -56,26 +65,51 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 			fmt.Fprintf(s.Err, "%s-%d: %d records of unfinished transactions were skipped; --open-transactions replays them\n", t.Topic, t.Partition, out.Open)
 		}
 	}
-	return cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
+	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
+	if err == nil && st.Unsearched != "" {
+		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up", st.Unsearched)
+	}
+	return err
 }
 
-// unrecovered lists the selected tails.
-func (c *vaultReplayCmd) unrecovered(ctx context.Context) ([]status.SavedTail, error) {
+// unrecovered returns the return's status with only the selected tails.
+func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatus, err error) {
 	cl, err := c.Client()
 	if err != nil {
-		return nil, err
+		return st, err
 	}
-	st, err := cl.ReturnStatus(ctx, c.Return)
-	if err != nil {
-		return nil, err
+	if st, err = cl.ReturnStatus(ctx, c.Return); err != nil {
+		return st, err
 	}
 	if st.Phase != meta.ReturnDone {
-		return nil, fmt.Errorf("the last return of mirror %s is %s, not done; replay single entries by their ids", c.Return, st.Phase)
+		return st, fmt.Errorf("the last return of mirror %s is %s, not done; replay single entries by their ids", c.Return, st.Phase)
 	}
 	for _, topic := range c.Only {
 		if !slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic }) {
-			return nil, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
+			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
 		}
 	}
-	return slices.DeleteFunc(st.Unrecovered, func(t status.SavedTail) bool { return len(c.Only) > 0 && !slices.Contains(c.Only, t.Topic) }), nil
+	st.Unrecovered = slices.DeleteFunc(st.Unrecovered, func(t status.SavedTail) bool { return len(c.Only) > 0 && !slices.Contains(c.Only, t.Topic) })
+	return st, c.checkCluster(ctx, st)
+}
+
+// checkCluster fails unless --bootstrap leads to the Kafka cluster of the return.
+func (c *vaultReplayCmd) checkCluster(ctx context.Context, st status.ReturnStatus) error {
+	opts, err := c.ClientOptions()
+	if err != nil {
+		return err
+	}
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return fmt.Errorf("%w: --bootstrap: %w", cmdenv.ErrUsage, err)
+	}
+	defer client.Close()
+	md, err := kadm.NewClient(client).BrokerMetadata(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot connect to %s; for TLS or SASL, add --command-config: %w", c.Bootstrap, err)
+	}
+	if md.Cluster != st.ClusterID {
+		return fmt.Errorf("%s is not the cluster that the topics returned to; pass --bootstrap %s", c.Bootstrap, strings.Join(st.Bootstrap, ","))
+	}
+	return nil
 }

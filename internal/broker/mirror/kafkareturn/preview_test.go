@@ -15,7 +15,7 @@ import (
 
 func TestUnreplayedTails(t *testing.T) {
 	tail := func(entry string, partition int32, from, to types.Offset, replayed bool) savedTail {
-		return savedTail{status.SavedTail{Topic: "t", Partition: partition, From: from, To: to, Entry: entry}, replayed}
+		return savedTail{status.SavedTail{Topic: "t", Partition: partition, From: from, To: to, Entry: entry}, replayed, false}
 	}
 	var got []string
 	for _, left := range unreplayed([]savedTail{

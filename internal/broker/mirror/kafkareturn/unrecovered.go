@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/broker/mirror/peer"
@@ -18,7 +19,10 @@ const opTails = "return-tails"
 // savedTail is one node's copy of a tail that a return deleted at Kafka.
 type savedTail struct {
 	status.SavedTail
+	// Replayed is set after a replay into the original topic.
 	Replayed bool
+	// Older marks an entry with records from before the tail, which need a review.
+	Older bool
 }
 
 // serveTails lists this node's vault entries with the tails that the newest return deleted. An
@@ -35,11 +39,12 @@ func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcom
 	var tails []savedTail
 	for _, e := range entries {
 		t := rec.Return.Topic(e.Topic)
-		if e.Cause != vault.CauseSourceTail || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+		if e.Cause != vault.CauseSourceTail && e.Cause != vault.CauseSourceOnly || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
 			continue
 		}
 		if p := t.Partitions[e.Partition]; deletes(t.Mode, p) && e.To <= p.End && e.Records > 0 {
-			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID}, len(e.Replays) > 0})
+			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID},
+				slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic }), e.Cause == vault.CauseSourceOnly})
 		}
 	}
 	return encodeOutcome(tails)
@@ -55,17 +60,25 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	}
 	outcomes, err := svc.peers.Everywhere(ctx, opTails, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
 	if err != nil {
-		st.Message = append(st.Message, "Some vaults were not searched for records to recover: "+verdict.Brief(err.Error()))
+		st.Unsearched = verdict.Brief(err.Error())
 	}
-	var all []savedTail
+	image := svc.env.Node.Image()
+	for n := range image.Nodes() {
+		if _, running := image.Broker(n.ID); !running {
+			st.Unsearched = cmp.Or(st.Unsearched, fmt.Sprintf("broker %d is down", n.ID))
+		}
+	}
+	byAge := map[bool][]savedTail{}
 	for _, o := range outcomes {
 		var tails []savedTail
 		if err := json.Unmarshal(o.Return, &tails); err != nil {
 			return err
 		}
-		all = append(all, tails...)
+		for _, t := range tails {
+			byAge[t.Older] = append(byAge[t.Older], t)
+		}
 	}
-	st.Unrecovered = unreplayed(all)
+	st.Unrecovered, st.ToReview = unreplayed(byAge[false]), unreplayed(byAge[true])
 	return nil
 }
 

@@ -32,7 +32,7 @@ type ReturnRequest struct {
 	MoveClients bool `json:"moveClients,omitempty"`
 	// TimeoutMs bounds the time for which this cluster is fenced. 0: one minute.
 	TimeoutMs types.Millis `json:"timeoutMs,omitempty"`
-	// Plan is the preview's id, which a start or resume must quote. The preview's options need not be repeated, except for credentials.
+	// Plan is the preview's id, which a start or resume must quote. Only the preview's credentials, CopyOnly and TimeoutMs must be repeated.
 	Plan string `json:"plan,omitempty"`
 }
 
@@ -147,6 +147,10 @@ type ReturnStatus struct {
 	Message      []string           `json:"message,omitempty"`
 	// Unrecovered lists the tails that a finished return deleted at Kafka, and that are only in the vault.
 	Unrecovered []SavedTail `json:"unrecovered,omitempty"`
+	// ToReview lists the entries with other records that it deleted: expired ones, and the first parts of transactions
+	// that a tail commits. Unsearched says why either list may be incomplete.
+	ToReview   []SavedTail `json:"toReview,omitempty"`
+	Unsearched string      `json:"unsearched,omitempty"`
 }
 
 // ReturnProgress is one partition of a return, in Kafka's offsets.
