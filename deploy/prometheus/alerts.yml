@@ -49,16 +49,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Up to {{ $value }} records exist only at the old source. Run tidemark mirror status {{ $labels.mirror }}."
-      - alert: TidemarkReturnHalted
+      - alert: TidemarkHalted
         expr: max by (job, mirror) (tidemark_mirror_situation{state="halted"})
         labels: {severity: critical}
         annotations:
-          summary: "The return to Kafka has halted, and retention is suspended. Run tidemark mirror status {{ $labels.mirror }}."
+          summary: "A return to Kafka or a restore at the source has halted. Run tidemark mirror status {{ $labels.mirror }}."
       - alert: TidemarkReturnTakesLong
         expr: time() - max by (job, mirror) (tidemark_mirror_return_start_timestamp_seconds > 0) > 4 * 3600
         labels: {severity: warning}
         annotations:
           summary: "A return has suspended retention for {{ $value | humanizeDuration }}. Run tidemark mirror status {{ $labels.mirror }}."
+      - alert: TidemarkDestructiveChange
+        expr: time() - max by (job, mirror, kind) (tidemark_mirror_destructive_change_timestamp_seconds) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The source made a destructive change ({{ $labels.kind }}). If it was a mistake, run tidemark mirror history {{ $labels.mirror }}."
+      - alert: TidemarkHistoryShortened
+        expr: max by (job, mirror) (tidemark_mirror_history_limited) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A lack of space has shortened the history. Run tidemark mirror check {{ $labels.mirror }}."
       - alert: TidemarkCopyDiffers
         expr: max by (job, mirror) (tidemark_mirror_verify_different_partitions) > 0
         labels: {severity: critical}

@@ -117,11 +117,24 @@ tests:
     input_series:
       - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="m",state="halted"}', values: _x10 1x30}
     promql_expr_test:
-      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkReturnHalted"}'}
-      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkReturnHalted",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkHalted"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkHalted",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
       - {series: 'tidemark_mirror_return_start_timestamp_seconds{job="tidemark",instance="a",mirror="m"}', values: 0x9 600x260}
     promql_expr_test:
       - {eval_time: 249m, expr: 'ALERTS{alertname="TidemarkReturnTakesLong"}'}
       - {eval_time: 255m, expr: 'count(ALERTS{alertname="TidemarkReturnTakesLong",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_history_limited{job="tidemark",instance="a",mirror="m"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkHistoryShortened"}'}
+      - {eval_time: 28m, expr: 'count(ALERTS{alertname="TidemarkHistoryShortened",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_destructive_change_timestamp_seconds{job="tidemark",instance="a",mirror="m",kind="TOPIC_DELETED"}', values: _x10 600x80}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDestructiveChange"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkDestructiveChange",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+      - {eval_time: 75m, expr: 'ALERTS{alertname="TidemarkDestructiveChange"}'}

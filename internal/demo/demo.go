@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,6 +36,8 @@ const stepWait = 60 * time.Second
 type Options struct {
 	// Out takes the story; nil is silent.
 	Out io.Writer
+	// In has the visitor's Enter key while the demo stays; nil for none.
+	In io.Reader
 	// Dir is where both nodes keep their data; empty: a temporary folder that is removed.
 	Dir string
 	// Stay keeps the nodes running after the story until the context ends.
@@ -68,6 +71,7 @@ var ErrClaim = errors.New("a demo check failed")
 type story struct {
 	opts       Options
 	out        io.Writer
+	saying     sync.Mutex // guards out
 	logger     *slog.Logger
 	dir        string
 	report     Report
@@ -123,7 +127,11 @@ func (s *story) verdict() error {
 }
 
 // say prints a line of the story.
-func (s *story) say(format string, args ...any) { fmt.Fprintf(s.out, format+"\n", args...) }
+func (s *story) say(format string, args ...any) {
+	s.saying.Lock()
+	defer s.saying.Unlock()
+	fmt.Fprintf(s.out, format+"\n", args...)
+}
 
 // claim prints and records a sentence that fault, if not nil, refutes.
 func (s *story) claim(fault error, format string, args ...any) {
@@ -150,6 +158,9 @@ func (s *story) openNode(ctx context.Context, name, listen string) (*broker.Brok
 		config.Flag("demo", "offsets.topic.num.partitions", "4"),
 		config.Flag("demo", "mirror.metadata.refresh.ms", "500"),
 		config.Flag("demo", "mirror.group.sync.ms", "200"),
+		config.Flag("demo", "mirror.history.interval.ms", "200"),
+		config.Flag("demo", "mirror.watch.source.ms", "1000"),
+		config.Flag("demo", "mirror.retry.backoff.max.ms", "1000"),
 	}
 	cfg, _, err := config.Resolve(settings)
 	if err != nil {

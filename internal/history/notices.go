@@ -62,8 +62,11 @@ func (s *Store) loadNotices() {
 	}
 }
 
-// notice records one part of a change.
+// notice records one part of a change, unless a return or a restore is making it.
 func (s *Store) notice(n Notice, part string, size int64, now types.Millis) {
+	if e, ok := s.o.Image().Mirror(n.Mirror); ok && e.Record.Writing().Topic(n.Topic) != nil {
+		return
+	}
 	if n.Before == 0 {
 		n.Before = types.Millis(s.recorded.Load())
 	}

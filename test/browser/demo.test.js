@@ -1,12 +1,41 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import test from 'node:test';
-import { directory, openConsole, perform, run } from './harness.js';
+import { directory, kcat, openConsole, perform, run } from './harness.js';
 
 test('a newcomer clicks through the demo', async (t) => {
   const demo = run(t, 'demo', '--dir', join(directory, 'demo'));
-  const [, url] = await demo.printed(/standby +Kafka .*console (\S+)\n/);
+  const [, source, standby, url] = await demo.printed(/source +Kafka (\S+),.*\n +standby +Kafka (\S+), console (\S+)\n/);
   const page = await openConsole(t, url);
+
+  await t.test('a mistake is undone', async () => {
+    await page.see('A destructive change was copied');
+    await page.shot('situation-mistake');
+    await page.follow('Open the history');
+    await page.locator('.timeaxis .span').click();
+    await page.locator('.timeaxis .chosen').waitFor({ state: 'attached' });
+    await page.getByRole('link', { name: /UTC, orders-gzip: / }).click();
+    await page.waitForFunction(() => [...document.querySelectorAll('input')].some((input) => input.value === 'orders-gzip'));
+    await page.see('Reaches back');
+    await page.shot('restore-history');
+    const records = (kafka, topic) => kcat({ kafka }, ['-C', '-e', '-t', topic, '-f', '.']).length;
+    assert.equal(records(source, 'orders-gzip'), 0);
+    await perform(page, { preview: 'creates 1 topic here', result: /Restored 1 topic/, shot: 'restore-copy' });
+    assert.equal(records(standby, 'old.orders-gzip'), 3000);
+    await page.follow('Replace at the source');
+    await page.see('recreate them as they were');
+    await perform(page, { preview: 'deletes and recreates orders-gzip', result: /The source is restored/, shot: 'restore-replace' });
+    assert.equal(records(source, 'orders-gzip'), 3000);
+    await page.follow('Discard…');
+    await page.see('Delete a restored copy');
+    await perform(page, { word: 'old.', preview: 'deleted with it', result: /The copy is deleted/, shot: 'restore-discard' });
+    await page.getByRole('link', { name: 'Copy here' }).click();
+    await page.getByLabel('Time').fill('48h');
+    await page.push('Preview');
+    await page.getByRole('alert').waitFor();
+    await page.view('overview');
+    await page.see('Ready for a failover');
+  });
 
   await t.test('drill and verify', async () => {
     await page.follow('Run a drill');
@@ -82,14 +111,22 @@ test('a newcomer clicks through the demo', async (t) => {
     await page.unrouteAll({ behavior: 'wait' });
   });
 
-  await t.test('failover, failback and switchover', async () => {
-    await page.view('operations?op=failover');
+  await t.test('a running client continues after a failover, which is then undone', async () => {
+    demo.pressEnter();
+    await page.view('overview');
+    await page.see('The source has been unavailable');
+    await page.follow('Fail over…');
     await page.getByLabel('Consistent').check();
     await perform(page, { preview: 'makes 17 partitions writable', result: /17 of 17 partitions writable/, shot: 'consistent' });
-    await demo.printed(/Failed over: the producer/);
-    await page.view('operations?op=failback');
-    await page.getByLabel('Roll back').check();
-    await perform(page, { preview: /moves [1-9]\d* records to the vault/, result: /a mirror again/, shot: 'failback' });
+    await demo.printed(/Failed over: the same client writes and reads/);
+    await page.view('overview');
+    await page.see('1 producer, 1 consumer');
+    await page.locator('.card', { hasText: 'Written by clients' }).locator('.figure', { hasText: /^[1-9]/ }).waitFor();
+    await page.shot('situation-clients');
+    demo.pressEnter();
+    await demo.printed(/The application is stopped/);
+    await page.follow('Undo the failover…');
+    await perform(page, { preview: /moves [1-9][\d,]* records to the vault/, result: /a mirror again/, shot: 'failback' });
     await page.view('overview');
     await page.see('Ready for a failover');
     await page.view('operations?op=switchover');

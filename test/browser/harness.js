@@ -42,7 +42,7 @@ export function run(t, ...args) {
     while (!pattern.test(output)) await Promise.race([once(child, 'output'), exited.then(() => assert.fail(output))]);
     return pattern.exec(output);
   };
-  return { stop, printed, signal: (name) => child.kill(name) };
+  return { stop, printed, signal: (name) => child.kill(name), pressEnter: () => child.stdin.write('\n') };
 }
 
 export async function startNode(t, ...args) {

@@ -128,7 +128,9 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	prom.require("source-back", "TidemarkRecordsOnlyAtSource")
 	r.expect(0, "up to 14 records exist only at Kafka", "mirror", "status", "standby")
 
-	admin := r.properties("writer")
+	admin := r.properties("writer") // the mirror needs no authentication, and this user takes the other listener
+	login, err := os.ReadFile(admin)
+	r.must(err, os.WriteFile(admin, fmt.Appendf(login, "tidemark.address.map=%s=%s\n", r.kafka, r.secured), 0o600))
 	r.grant(kadm.NewACLs().Allow("User:eve").Topics("clicks").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	plan, preview := r.followPreviews(kafka, admin)
 	for _, want := range []string{"clicks append", "ledger rebuild", "acl kafka ALLOW User:eve READ", "topic kafka scratch"} {
@@ -148,7 +150,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	prom.await(fired, 0, "alertname", "TidemarkRecordsOnlyAtSource")
 
 	r.write(r.kafka, "clicks", 1, 1, "stray")
-	prom.require("halted", "TidemarkReturnHalted")
+	prom.require("halted", "TidemarkHalted")
 	r.goBack(0, "", "--abort")
 	prom.require("split-brain", "TidemarkRecordsOnlyAtSource", "TidemarkSplitBrain")
 	plan, _ = r.followPreviews(kafka, admin)
@@ -156,7 +158,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.mirror("wait")
 	prom.require("standby-again")
 	prom.await(takesLong, 5*time.Hour, "mirror")
-	prom.await(fired, 0, "alertname", "TidemarkRecordsOnlyAtSource", "TidemarkReturnHalted", "TidemarkSplitBrain")
+	prom.await(fired, 0, "alertname", "TidemarkRecordsOnlyAtSource", "TidemarkHalted", "TidemarkSplitBrain")
 
 	r.expect(0, "tidemark vault replay --return standby", "mirror", "status", "standby")
 	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")

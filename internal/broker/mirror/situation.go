@@ -6,8 +6,12 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 )
+
+// restoreEcho is how long the offsets or ACLs that a restore has changed may take to be mirrored.
+const restoreEcho = 60_000
 
 // situationOf gathers the facts beyond a complete status.
 func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status.Status, nodes []*peer.NodeEvidence) *status.Situation {
@@ -22,6 +26,24 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 				f.Return, f.ReturnedAt = &r, ret.OpenedAt
 			}
 		}
+		if ret := e.Record.SourceRestore; ret.Active() {
+			if r, err := m.returns.ToSource().Status(ctx, st.Mirror); err == nil {
+				f.SourceRestore = &r
+			}
+		} else if ret != nil && ret.Phase == meta.ReturnDone {
+			if f.RestoredAt = ret.StartedAt; len(ret.Topics) == 0 {
+				f.RestoredAt += restoreEcho
+			}
+		}
+	}
+	for e := range image.Drills() {
+		switch r := e.Record; {
+		case !r.IsRestore() || r.Mirror != st.Mirror:
+		case r.State == meta.DrillReady:
+			f.RestoredAt = max(f.RestoredAt, r.At)
+		case r.State == meta.DrillMaking && !control.IsAbandoned(image, r):
+			f.Copying = append(f.Copying, r.Prefix)
+		}
 	}
 	return situation.Describe(f)
 }
@@ -29,6 +51,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 // activity is this node's part of the facts.
 func (r *run) activity() (a status.Activity) {
 	a.Source, a.SourceError = r.watch.Source()
+	a.Change = r.m.restores.NewestChange(r.link.Name)
 	if env := r.link.Env; env.Clients != nil && r.link.Record().Want == meta.WantStopped {
 		a.Producers, a.Consumers = situation.ActiveClients(env.Clients.Connected(), r.link.Filter().Topic, env.Node.Now())
 	}

@@ -21,7 +21,7 @@ func (c *DemoCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if c.JSON {
 		story = s.Err
 	}
-	report, err := demo.Run(ctx, demo.Options{Out: story, Dir: c.Dir, Stay: !c.Once})
+	report, err := demo.Run(ctx, demo.Options{In: s.In, Out: story, Dir: c.Dir, Stay: !c.Once})
 	if c.JSON {
 		enc := json.NewEncoder(s.Out)
 		enc.SetIndent("", "  ")

@@ -85,6 +85,9 @@ func (f Facts) afterReturn(s *status.Situation) {
 			s.Causes[i].Level = verdict.Warn
 		}
 	}
+	if len(r.ToReview) > 0 {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault replay ID, or tidemark vault purge ID --force"})
+	}
 	if len(r.Unrecovered) == 0 {
 		return
 	}
@@ -100,7 +103,9 @@ func (f Facts) afterReturn(s *status.Situation) {
 // Recovery says what a finished return has left to recover, and gives the command for it.
 // Without anything, the command is empty.
 func Recovery(r *status.ReturnStatus) (left, command string) {
-	if len(r.Unrecovered) == 0 {
+	if len(r.Unrecovered) == 0 && r.Unsearched != "" {
+		return "Not every vault could be searched for tails to recover: " + r.Unsearched + ".", ""
+	} else if len(r.Unrecovered) == 0 {
 		return "No unmirrored tail is left to recover.", ""
 	}
 	var records int64
@@ -110,4 +115,13 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	}
 	return fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), verdict.Names(topics)),
 		fmt.Sprintf("tidemark vault replay --return %s --bootstrap %s", r.Mirror, source.ShellWord(strings.Join(r.Bootstrap, ",")))
+}
+
+// Review names the vault entries that the recovery's command leaves out, or returns "".
+func Review(r *status.ReturnStatus) string {
+	var ids []string
+	for _, t := range r.ToReview {
+		ids = append(ids, t.Entry)
+	}
+	return when(len(ids) > 0, "These vault entries have older records that the return deleted at Kafka, which may begin a tail's transactions; review and replay them one by one: %s.", verdict.Names(ids))
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror/status"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -24,6 +23,7 @@ const (
 	opReturn     = "return"
 	opResume     = "resume-return"
 	opAbort      = "abort-return"
+	opRestore    = "restore"
 	opFence      = "fence"
 )
 
@@ -34,6 +34,11 @@ type Facts struct {
 	// Return is the mirror's newest, or nil. ReturnedAt is when it made Kafka the primary.
 	Return     *status.ReturnStatus
 	ReturnedAt types.Millis
+	// SourceRestore is the mirror's newest restore at the source, or nil. Copying lists the prefixes that are
+	// being restored here, and RestoredAt is when the newest successful restore of either kind began.
+	SourceRestore *status.ReturnStatus
+	Copying       []string
+	RestoredAt    types.Millis
 	// Nodes has an element for each node that responded.
 	Nodes     []status.Activity
 	Addresses []status.Address
@@ -46,14 +51,14 @@ type Facts struct {
 func Describe(f Facts) *status.Situation {
 	var s status.Situation
 	switch st := f.Status; {
-	case f.Return != nil && f.Return.Phase != meta.ReturnDone && f.Return.Phase != meta.ReturnAborted:
+	case inProgress(f.Return):
 		s = f.returning()
 	case st.State == status.StateStopped, st.State == status.StateStopping, f.count(hasSplitBrain) > 0:
 		s = f.promoted()
 	default:
 		s = f.standby()
 	}
-	if s.Operations == nil {
+	if f.withRestores(&s); s.Operations == nil {
 		s.Operations = []string{}
 	}
 	slices.SortStableFunc(s.Causes, func(a, b status.Cause) int { return b.Level.Severity() - a.Level.Severity() })

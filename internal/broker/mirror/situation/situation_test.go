@@ -84,6 +84,16 @@ func behind(f *Facts) {
 	notes(verdict.Note{Area: verdict.Data, Level: verdict.Fail, Kind: verdict.Lagging, Detail: "behind"})(f)
 }
 
+func mistake(f *Facts) {
+	f.Nodes = append(f.Nodes, status.Activity{Change: &status.DestructiveChange{At: now - 90_000, Topic: "t", Detail: "deleted"}})
+}
+
+func restoring(halted string) change {
+	return func(f *Facts) {
+		f.SourceRestore = &status.ReturnStatus{Phase: meta.ReturnCopying, Copied: 1, Total: 4, Halted: halted}
+	}
+}
+
 func TestSituations(t *testing.T) {
 	tail, done := back(status.SourceKafka, status.OldSource{Unmirrored: 26}), status.ReturnStatus{Phase: meta.ReturnDone}
 	rebuilt := status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: []status.SavedTail{{Topic: "t", Records: 82}}}
@@ -115,6 +125,13 @@ func TestSituations(t *testing.T) {
 		{[]change{returning(done), behind}, "standby-again", "catching up", "wait dr", verdict.Warn, "drill verify failover switchover", 0},
 		{[]change{returning(done), func(f *Facts) { f.ReturnedAt -= returnShown }}, "healthy", "", "", verdict.Pass, "drill verify failover switchover", 0},
 		{[]change{returning(done), outage}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 1},
+		{[]change{mistake}, "destructive-change", "90 s ago", "history dr", verdict.Warn, "restore drill verify failover switchover", 0},
+		{[]change{mistake, func(f *Facts) { f.RestoredAt = now }}, "healthy", "", "", verdict.Pass, "drill verify failover switchover", 0},
+		{[]change{mistake, outage}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 2},
+		{[]change{mistake, func(f *Facts) { f.Copying = []string{"old."} }}, "restoring", "prefix old.", "history dr", verdict.Warn, "drill verify failover switchover", 0},
+		{[]change{mistake, restoring("")}, "restoring", "1 of 4 offsets", "restore dr --status", verdict.Warn, "restore", 0},
+		{[]change{restoring("denied")}, "halted", "restore at the source has halted", "restore dr --status", verdict.Fail, "restore", 1},
+		{[]change{restoring(""), outage}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 2},
 		{[]change{returning(rebuilt)}, "standby-again", "is its standby", "vault replay --return dr --bootstrap kafka:9092", verdict.Warn, "drill verify failover switchover", 0},
 	} {
 		s := describe(c.changes...)

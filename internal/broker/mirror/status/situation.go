@@ -7,22 +7,24 @@ import (
 
 // The states of a Situation.
 const (
-	SituationNotStarted    = "not-started"
-	SituationConnecting    = "connecting"
-	SituationPaused        = "paused"
-	SituationHealthy       = "healthy"
-	SituationLagging       = "lagging"
-	SituationNotReady      = "not-ready"
-	SituationSourceDown    = "source-down"
-	SituationSwitchingOver = "switching-over"
-	SituationFailingOver   = "failing-over"
-	SituationFailedOver    = "failed-over"
-	SituationSourceBack    = "source-back"
-	SituationSplitBrain    = "split-brain"
-	SituationFenced        = "fenced"
-	SituationReturning     = "returning"
-	SituationHalted        = "halted"
-	SituationStandbyAgain  = "standby-again"
+	SituationNotStarted        = "not-started"
+	SituationConnecting        = "connecting"
+	SituationPaused            = "paused"
+	SituationHealthy           = "healthy"
+	SituationLagging           = "lagging"
+	SituationNotReady          = "not-ready"
+	SituationSourceDown        = "source-down"
+	SituationSwitchingOver     = "switching-over"
+	SituationFailingOver       = "failing-over"
+	SituationFailedOver        = "failed-over"
+	SituationSourceBack        = "source-back"
+	SituationSplitBrain        = "split-brain"
+	SituationFenced            = "fenced"
+	SituationReturning         = "returning"
+	SituationHalted            = "halted"
+	SituationRestoring         = "restoring"
+	SituationDestructiveChange = "destructive-change"
+	SituationStandbyAgain      = "standby-again"
 )
 
 // Situation says what is happening to a mirror, what is at risk and what to do next.
@@ -86,7 +88,7 @@ type OldSource struct {
 	Mirror bool `json:"mirror,omitempty"`
 }
 
-// Activity is what one node sees of a mirror that has failed over.
+// Activity is what one node sees of a mirror beyond its partitions.
 type Activity struct {
 	// Source is "kafka" or "tidemark" if the last check of the old source succeeded. SourceError is why it failed.
 	Source      string `json:"source,omitempty"`
@@ -94,6 +96,8 @@ type Activity struct {
 	// Producers and Consumers identify the active clients.
 	Producers []string `json:"producers,omitempty"`
 	Consumers []string `json:"consumers,omitempty"`
+	// Change is the newest that the node has noticed, without its size and command.
+	Change *DestructiveChange `json:"change,omitempty"`
 }
 
 // The kinds of source.

@@ -14,6 +14,7 @@ import { Group, Groups } from './views/groups.js';
 import { History, Partitions } from './views/history.js';
 import { Operations } from './views/operations.js';
 import { Overview } from './views/overview.js';
+import { Restore } from './views/restore.js';
 import { Topic, Topics } from './views/topics.js';
 import { Vault } from './views/vault.js';
 /** @import { Session } from 'api' */
@@ -26,6 +27,7 @@ const sections = [
   { title: 'Overview', key: 'o', ofMirror: true, views: { overview: Overview } },
   { title: 'Partitions', key: 'p', ofMirror: true, views: { partitions: Partitions, history: History } },
   { title: 'Clients', key: 'a', ofMirror: true, views: { clients: Clients } },
+  { title: 'History', key: 'h', ofMirror: true, views: { restore: Restore } },
   { title: 'Operations', key: 'f', ofMirror: true, views: { operations: Operations } },
   { title: 'Brokers', key: 'b', views: { brokers: Brokers } },
   { title: 'Topics', key: 't', views: { topics: Topics, topic: Topic } },

@@ -9,28 +9,34 @@ import { badge, card, el, link, loaded, notice, paragraphs } from '../ui/widgets
 /** @import { Operation, Report } from './flow.js' */
 
 /** @param {string} text */
-const list = (text) => text.split(/[\s,]+/).filter(Boolean);
+export const list = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 /** The node reads the text as the CLI reads a file. @param {string} text @returns {Promise<import('api').ClientProperties>} */
-const properties = (text) => send('client-properties', { text });
+export const properties = (text) => send('client-properties', { text });
 
 /** @param {string} label @returns {import('./flow.js').Field} */
-const adminField = (label) => ({ name: 'admin', kind: 'textarea', label: `Client properties ${label}` });
+export const adminField = (label) => ({ name: 'admin', kind: 'textarea', label: `Client properties ${label}` });
 
 /** @param {ReturnStatus} st */
-const ended = (st) => st.phase === 'done' || st.phase === 'aborted';
+export const ended = (st) => st.phase === 'done' || st.phase === 'aborted';
 
 /** @param {ReturnStatus} st */
-const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number(st.total)} offsets copied, ${number(st.verified)} verified${st.waiting ? `; waiting: ${st.waiting}` : ''}`;
+export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number(st.total)} offsets copied, ${number(st.verified)} verified${st.waiting ? `; waiting: ${st.waiting}` : ''}`;
 
-/** @param {string} mirror @param {Report} report @param {(st: ReturnStatus) => boolean | undefined} reached @param {string} headline */
-async function follow(mirror, report, reached, headline) {
+/** @param {string[] | undefined} texts */
+export const notes = (texts) => el('ul.notes', texts?.map((text) => el('li', visible(text))));
+
+/**
+ * Reports the progress of a return, or of a restore at the source, until it reaches a goal or stops.
+ * @param {string} mirror @param {Report} report @param {(st: ReturnStatus) => boolean | undefined} reached @param {string} headline @param {'return' | 'restore'} [what]
+ */
+export async function follow(mirror, report, reached, headline, what = 'return') {
   for (;;) {
     /** @type {ReturnStatus} */
-    const st = await get(url`mirrors/${mirror}/return`);
-    if (st.halted) return { ok: false, headline: 'The return has halted. Fix the cause and start it again, or abort it.', details: paragraphs([st.halted]) };
-    if (reached(st)) return { ok: true, headline, details: link('See what to do next', 'overview') };
-    if (ended(st)) return { ok: false, headline: `The return is ${st.phase}.` };
+    const st = await get(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`);
+    if (st.halted) return { ok: false, headline: `The ${what} has halted. Fix the cause and start it again, or abort it.`, details: paragraphs([st.halted]) };
+    if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : paragraphs(st.message) };
+    if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
     await new Promise((resolve) => setTimeout(resolve, 500));
   }
@@ -64,7 +70,7 @@ function planDetails(plan) {
     plan.restarts && table('restarts', plan.restarts, '', [
       ['Needs a restart', (c) => c.clientId], ['Host', (c) => c.host], ['Software', (c) => c.software ?? ''], ['Reason', (c) => c.reason],
     ], previewRows),
-    el('ul.notes', plan.message?.map((text) => el('li', visible(text)))),
+    notes(plan.message),
   ];
 }
 

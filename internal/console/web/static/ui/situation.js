@@ -6,13 +6,13 @@ import { badge, el, facts, linkButton } from './widgets.js';
 /** The buttons of the operations that a situation offers. @type {Record<string, string>} */
 const labels = {
   drill: 'Run a drill', failover: 'Fail over…', switchover: 'Switch over…', failback: 'Fail back…', rollback: 'Undo the failover…',
-  return: 'Return to Kafka…', 'resume-return': 'Resume…', 'abort-return': 'Abort…', fence: 'Fence Kafka…',
+  return: 'Return to Kafka…', 'resume-return': 'Resume…', 'abort-return': 'Abort…', fence: 'Fence Kafka…', restore: 'Open the history',
 };
 
 /** @param {string} op @param {Situation} situation */
 function operationButton(op, { state, suggested }) {
   const label = op === 'resume-return' && state !== 'halted' ? 'Cut over…' : labels[op];
-  return label && el(op === suggested ? 'span.suggested' : 'span', linkButton(label, 'operations', { op }));
+  return label && el(op === suggested ? 'span.suggested' : 'span', op === 'restore' ? linkButton(label, 'restore') : linkButton(label, 'operations', { op }));
 }
 
 /** @param {Situation} situation @param {boolean} mayOperate */

@@ -36,7 +36,7 @@ export function Operations(props) {
   const situation = polled.data?.status.situation;
   const offered = situation?.operations ?? [];
   const [fixed] = useState({ op: query.get('op') }); // the page keeps its operation when the situation changes
-  fixed.op ??= situation?.suggested ?? offered[0] ?? null;
+  fixed.op ??= [situation?.suggested ?? '', ...offered].find((name) => operations.has(name)) ?? null;
   const { op } = fixed;
   const deleted = query.get('delete');
   const operation = deleted ? deleteDrill(deleted) : operations.get(op ?? '')?.(mirror);
