@@ -132,7 +132,7 @@ chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again w
 	$(if $(JAVA)$(KAFKA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_JAVA=$(JAVA) TIDEMARK_CHAOS_KAFKA=$(KAFKA) \
 	  $(CHAOS) -tags 'chaos$(if $(KAFKA), kafka)' ./test/chaosmirror/
 
-kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) jars ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium and an MIT KDC; jars are cached in .cache)
+kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) jars ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium, Prometheus and an MIT KDC; jars are cached in .cache)
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(KAFKA_TEST) 35m ./test/kafka/...
 
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions

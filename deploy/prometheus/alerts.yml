@@ -34,7 +34,8 @@ groups:
         annotations:
           summary: "The loss of {{ $value }} partitions is unknown. Run tidemark mirror status {{ $labels.mirror }}."
       - alert: TidemarkMirrorFailed
-        expr: max by (job, mirror) (tidemark_mirror_state{state="FAILED"}) > 0
+        # A topic that a restore replaces at the source is FAILED meanwhile.
+        expr: max by (job, mirror) (tidemark_mirror_state{state="FAILED"}) > 0 unless on (job, mirror) tidemark_mirror_situation{state="restoring"}
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -42,6 +42,8 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="m",topic="t",partition="0",state="FAILED"}', values: _x10 1x30}
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="r",topic="t",partition="0",state="FAILED"}', values: 1x40}
+      - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="r",state="restoring"}', values: 1x40}
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkMirrorFailed"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkMirrorFailed",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

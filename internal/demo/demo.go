@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/compare"
 	"tidemark/internal/config"
 	"tidemark/internal/telemetry"
@@ -189,7 +189,7 @@ func (s *story) startBoth(ctx context.Context) error {
 	if s.atStandby, err = connect(s.standby.KafkaAddr()); err != nil {
 		return err
 	}
-	spec := mirror.Spec{Name: mirrorName, Bootstrap: []string{s.source.KafkaAddr()}}
+	spec := mirrorconfig.Spec{Name: mirrorName, Bootstrap: []string{s.source.KafkaAddr()}}
 	if err := s.standby.Mirrors().Create(ctx, spec); err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   await write(standby, 'orders', records(20));
   await write(standby, 'clicks', records(5));
   await topic(standby, 'delete', 'scratch');
-  await shows('failed-over', /Failed over: 41 partitions are writable here/, ['Return to Kafka…']);
+  await shows('failed-over', /Failed over: 41 partitions are writable here/, ['Return to a new Kafka…']);
   await page.see('25 offsets');
   assert.equal(await page.locator('.badge.fail').count(), 0);
 
@@ -73,7 +73,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   await shows('returning', /the copy has caught up/, ['Cut over…', 'Abort…']);
 
   await write(kafka, 'orders', 'stray\n');
-  await shows('halted', /The return to Kafka has halted/, ['Resume…', 'Abort…']);
+  await shows('halted', /The return to Kafka has halted/, ['Abort…']);
   await page.see('RETURN_INTERFERENCE');
   await page.follow('Abort…');
   await perform(page, { preview: 'restores Kafka', result: /is aborted/, shot: 'night-abort' });

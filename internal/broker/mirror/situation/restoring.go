@@ -2,9 +2,11 @@ package situation
 
 import (
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -41,7 +43,12 @@ func (f Facts) withRestores(s *status.Situation) {
 
 func (f Facts) restoringAtSource(s *status.Situation) {
 	r := f.SourceRestore
-	*s = status.Situation{State: status.SituationRestoring, Level: verdict.Warn, Operations: []string{opRestore}, Causes: s.Causes,
+	// The mirror sees a replaced topic as deleted and recreated, which the restore resolves.
+	causes := slices.DeleteFunc(s.Causes, func(c status.Cause) bool {
+		code, _ := core.ReasonOf(c.Detail)
+		return code == core.TopicIDMismatch || code == core.SourceTopicGone || c.Subject == "mirror"
+	})
+	*s = status.Situation{State: status.SituationRestoring, Level: verdict.Warn, Operations: []string{opRestore}, Causes: causes,
 		Happening: fmt.Sprintf("Restoring at the source: %s", r.Phase) + when(r.Total > 0, ", %d of %d offsets copied", r.Copied, r.Total),
 		Risk:      "What is being restored is incomplete at the source until the restore ends.",
 		Next:      "Wait, and keep its clients stopped.", Command: f.command("restore", "--status")}

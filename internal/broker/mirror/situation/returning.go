@@ -49,6 +49,10 @@ func (f Facts) returning() status.Situation {
 			s.Command += " --copy-only"
 		}
 		s.Operations, s.Suggested = append([]string{opResume}, s.Operations...), opResume
+		if strings.Contains(r.Halted, "RETURN_INTERFERENCE") && slices.Contains(s.Operations, opAbort) { // resuming would halt again
+			s.Next, s.Command = "Stop the client that uses Kafka, abort this return, and preview a new one.", f.command("return", "--abort")
+			s.Operations, s.Suggested = []string{opAbort}, opAbort
+		}
 		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
 	case r.CaughtUp && r.CopyOnly:
 		s.Happening = "Returning to Kafka: the copy has caught up"

@@ -10,8 +10,10 @@ const labels = {
 };
 
 /** @param {string} op @param {Situation} situation */
-function operationButton(op, { state, suggested }) {
-  const label = op === 'resume-return' && state !== 'halted' ? 'Cut over…' : labels[op];
+function operationButton(op, { state, suggested, operations }) {
+  let label = labels[op];
+  if (op === 'resume-return' && state !== 'halted') label = 'Cut over…';
+  if (op === 'return' && operations.length === 1) label = 'Return to a new Kafka…'; // the source is down
   return label && el(op === suggested ? 'span.suggested' : 'span', op === 'restore' ? linkButton(label, 'restore') : linkButton(label, 'operations', { op }));
 }
 
