@@ -78,6 +78,9 @@ func checkRoom(ret *meta.Return, verified report) error {
 	var full []string
 	for _, r := range verified.Results {
 		t := ret.Topic(r.Topic)
+		if t == nil { // an interrupted task did not reach the partition
+			continue
+		}
 		if room := t.Partitions[r.Partition].Room; room > 0 && r.Added > room && !t.MayExpire {
 			full = append(full, r.Topic)
 		}
