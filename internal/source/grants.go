@@ -35,10 +35,15 @@ func (c *Config) Principal() string {
 	case c.SASL != nil && c.SASL.User() != "":
 		return "User:" + c.SASL.User()
 	case c.TLS != nil, c.SASL != nil:
-		return "User:MIRROR_PRINCIPAL"
+		return unknownPrincipal
 	}
 	return "User:ANONYMOUS"
 }
+
+const unknownPrincipal = "User:MIRROR_PRINCIPAL"
+
+// KnowsPrincipal reports whether Principal returns the real name.
+func (c *Config) KnowsPrincipal() bool { return c.Principal() != unknownPrincipal }
 
 // GrantCommand returns the command that allows the mirror an operation at the source.
 func (c *Config) GrantCommand(operation string, on Resource) string {

@@ -60,6 +60,9 @@ func TestRestoreAtATidemarkSource(t *testing.T) {
 	if op.json(&plan, restore("--to-source", "--replace", "orders", "--dry-run")...); len(plan.Topics) != 1 || plan.Topics[0].Offsets != 20 || plan.Topics[0].Newer != 1 {
 		t.Fatalf("%+v", plan)
 	}
+	if said := op.fails(restore("--to-source", "--replace", "orders", "--plan", plan.Plan, "--at", "0s")...); !strings.Contains(said, "out of date") {
+		t.Errorf("the plan holds for another time:\n%s", said)
+	}
 	if _, said := op.run(restore("--to-source", "--replace", "orders", "--plan", plan.Plan)...); !strings.Contains(said, "--delete-config") {
 		t.Errorf("it does not say how to put retention back:\n%s", said)
 	}

@@ -370,6 +370,10 @@ func (r *restoreCase) clients() {
 	r.restore(1, "Stop the producers of "+topic, append(replace, r.as("admin"))...)
 	r.restore(1, "lacks Alter on the cluster", append(replace, "--fence-acl", r.as("writer"))...)
 	r.restore(1, "is out of date", append(replace, "--fence-acl", r.as("admin"), "--plan", "0123")...)
+	r.abortFenced(topic)
+	if got := r.acls(); !slices.Equal(got, acls) {
+		r.t.Errorf("after an abort Kafka has the ACLs %v, want %v", got, acls)
+	}
 	r.restore(0, "Start the clients", append(replace, "--fence-acl", r.as("admin"))...)
 	eventually(r.t, time.Minute, "the producer continues", func() error {
 		if end, _ := r.ends(r.kafka, topic).Lookup(topic, 0); end.Offset <= int64(len(want)) {
@@ -396,6 +400,40 @@ func (r *restoreCase) clients() {
 	r.restore(0, "through Kafka's coordinators", "--topic", topic, "--to-source", "--prefix", "old.", r.as("writer"))
 	r.restore(0, "no new one would be started", "--topic", topic, "--to-source", "--prefix", "old.", r.as("writer"))
 	r.requireEqual(contents{topic: want}, contents{topic: r.read(r.kafka, "old."+topic)["old."+topic+"-0 committed"]})
+}
+
+// abortFenced ends a restore by force while its fence stands and a transaction holds it up.
+func (r *restoreCase) abortFenced(topic string) {
+	open := client(r.t, r.kafka, partitioned(), kgo.TransactionalID(r.name+"-holding"))
+	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("aborted")}).FirstErr())
+	r.begin(status.SourceRestoreRequest{Replace: []string{topic}, FenceACL: true})
+	r.watch(nil, func(st status.ReturnStatus) bool { return strings.Contains(st.Waiting, "let their transactions end") })
+	abort := []string{"mirror", "restore", "standby", "--to-source", "--abort", "--yes", r.as("admin")}
+	r.expect(0, "may still deny writes", append(abort, "--force")...)
+	r.expect(1, "unfinished restore", "mirror", "switchover", "standby", "--yes")
+	r.restore(1, "unfinished restore", "--to-source", "--acls", r.as("admin"))
+	r.expect(0, "No topic was changed", abort...)
+	r.must(open.EndTransaction(r.ctx, kgo.TryAbort))
+}
+
+// lateWrite writes to a topic after it has been saved. The record must be rejected or kept.
+func (r *restoreCase) lateWrite(topic string, q status.SourceRestoreRequest) {
+	producer, admin := client(r.t, r.kafka, partitioned(), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1)), r.admin(r.kafka)
+	defer producer.Close()
+	r.must(producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("before-the-save")}).FirstErr())
+	r.begin(q)
+	r.watch(nil, func(st status.ReturnStatus) bool {
+		described, _ := admin.DescribeTopicConfigs(r.ctx, topic)
+		frozen := len(described) == 1 && slices.ContainsFunc(described[0].Configs, func(c kadm.Config) bool { return c.Key == "max.message.bytes" && c.MaybeValue() == "78" })
+		return frozen || st.Copied > 0 || isDone(st)
+	})
+	kept := []string{"before-the-save"}
+	err := producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("after-the-save, and too large")}).FirstErr()
+	if r.t.Logf("the late write: %v", err); err == nil {
+		kept = append(kept, "after-the-save")
+	}
+	r.watch(nil, isDone)
+	r.requireKept(topic, kept...)
 }
 
 func (r *restoreCase) entryOf(topic string, partition int, cause string) string {
@@ -434,6 +472,8 @@ func (r *restoreCase) stray() {
 	r.restore(0, "starts the copy over", replace...)
 	r.requireEqual(want, r.read(r.kafka, topic))
 	r.requireKept(topic, "first-stray", "second-stray")
+	r.lateWrite(topic, status.SourceRestoreRequest{Replace: []string{topic}})
+	r.requireSettings(topic, "retention.ms=-1")
 	r.awaitStandby(r.kafka, topic)
 	r.mirror("verify")
 }

@@ -139,7 +139,8 @@ func (m *restoring) copyToKafka() {
 	prefix := m.name("old.")
 	m.restore(nil, "--topic", m.topic, "--prefix", prefix, "--to-source")
 	m.checkRestored(m.source, prefix)
-	m.deleteTopic(m.source, prefix+m.topic)
+	_, err := m.source.client.Admin().DeleteTopic(m.ctx, prefix+m.topic)
+	m.must(err)
 	m.cover("restore: new topic at Kafka")
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/broker/mirror/arrivals"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/status"
@@ -68,6 +69,11 @@ func (m *Mirrors) AbandonOf(ctx context.Context, name string, topics []string, s
 
 // Switchover fences and drains the source, then fails over without loss.
 func (m *Mirrors) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (status.Status, error) {
+	if e, ok := m.env.Node.Image().Mirror(name); ok {
+		if err := host.NotRestoring(e.Record); err != nil {
+			return status.Status{}, err
+		}
+	}
 	return m.switchovers.Switchover(ctx, name, r)
 }
 

@@ -197,9 +197,12 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 // aborted, groups get a prefix, and no setting is checked or removes a record from now on.
 func (t *Topic) Restored(groupPrefix string, now time.Time) *Topic {
 	l := Ledger{"": t}.Clone()
-	l.AbortOpen()
 	past := l[""]
 	past.Returned(now)
+	for _, p := range past.Partitions {
+		p.optionalMarkers = p.expiredTransactions()
+	}
+	l.AbortOpen()
 	past.Configure(map[string]string{}, now)
 	for _, p := range past.Partitions {
 		commits := map[string][]commit{}

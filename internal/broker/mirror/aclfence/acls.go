@@ -96,11 +96,11 @@ func plan(existing map[source.ACL]bool, topics []string) (denied, open []string)
 
 // Apply creates a recorded fence's ACLs and waits until all brokers enforce them. reader is the mirror's user.
 func Apply(ctx context.Context, admin, reader source.Writer, f *meta.SourceFence) error {
-	return apply(ctx, admin, reader, f, func() error { return nil })
+	return ApplyNoting(ctx, admin, reader, f, func() error { return nil })
 }
 
-// apply calls ungranted if the source needs no grants for the fence's Open topics.
-func apply(ctx context.Context, admin, reader source.Writer, f *meta.SourceFence, ungranted func() error) error {
+// ApplyNoting is Apply, and calls ungranted if the source needs no grants for the fence's Open topics.
+func ApplyNoting(ctx context.Context, admin, reader source.Writer, f *meta.SourceFence, ungranted func() error) error {
 	if len(f.Open) > 0 {
 		open, err := allowsEveryone(ctx, admin, reader, probeName(f))
 		if err == nil && open {

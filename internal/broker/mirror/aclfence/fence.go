@@ -83,7 +83,7 @@ func applyAs(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props m
 	}
 	defer reader.Close()
 	// The fence may stand for long. Lifting it must not delete a grant that the user has added since.
-	return apply(ctx, admin, reader, f, func() error {
+	return ApplyNoting(ctx, admin, reader, f, func() error {
 		return env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 			if now.SourceFence != nil && now.SourceFence.ID == f.ID {
 				next := *now.SourceFence

@@ -1,6 +1,7 @@
 package aclfence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,7 @@ import (
 // Impose fences promoted topics at an operator's request. Repeating it completes a fence whose
 // ACLs were not all created.
 func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics []string, r status.FenceRequest) ([]string, error) {
-	if err := host.NotReturning(rec); err != nil {
+	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec)); err != nil {
 		return nil, err
 	}
 	if len(topics) == 0 {

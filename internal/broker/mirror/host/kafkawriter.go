@@ -41,3 +41,11 @@ func NotReturning(rec *meta.MirrorRecord) error {
 	}
 	return fmt.Errorf("mirror %s is returning to Kafka: %w; let it finish, or run `tidemark mirror return %s --abort`", rec.Name, status.ErrState, rec.Name)
 }
+
+// NotRestoring rejects an operation that would conflict with a restore at the source, or with its ACL fence.
+func NotRestoring(rec *meta.MirrorRecord) error {
+	if !rec.SourceRestore.Active() && rec.RestoreFence() == nil {
+		return nil
+	}
+	return fmt.Errorf("mirror %s has an unfinished restore at its source: %w; let it finish, or run `tidemark mirror restore %s --to-source --abort`", rec.Name, status.ErrState, rec.Name)
+}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
@@ -97,7 +98,7 @@ func timeText(at types.Millis) string {
 // duration means another time whenever it is repeated, so any is accepted.
 func checkSameRestore(rec *meta.MirrorRecord, q status.SourceRestoreRequest) error {
 	ret := rec.SourceRestore
-	at, notAbsolute := time.Parse(time.RFC3339, q.At)
+	at, notAbsolute := time.Parse(time.RFC3339, strings.Replace(strings.ToUpper(strings.TrimSpace(q.At)), " ", "T", 1))
 	switch {
 	case ret.Phase == meta.ReturnAborting:
 		return fmt.Errorf("mirror %s: the previous restore is still being aborted: %w", rec.Name, status.ErrState)
@@ -176,7 +177,7 @@ func (r *Restorer) Start(ctx context.Context, name string, q status.SourceRestor
 }
 
 func staleRestore(name, plan string) error {
-	return fmt.Errorf("mirror %s: %s: plan %q is out of date; preview the restore again: %w", name, core.PlanStale, plan, status.ErrPlan)
+	return fmt.Errorf("mirror %s: %s: plan %q is out of date; preview the restore again, and pass the exact time that it prints: %w", name, core.PlanStale, plan, status.ErrPlan)
 }
 
 func (r *Restorer) begin(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) error {
@@ -205,6 +206,11 @@ func (r *Restorer) amend(ctx context.Context, rec *meta.MirrorRecord, props map[
 		return err
 	}
 	return r.svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
+		if now.Writing() == nil && now.RestoreFence() != nil { // a forced abort is completed
+			now.SourceRestore = cloneReturn(now.SourceRestore)
+			ret := now.SourceRestore
+			ret.Phase, ret.Force, ret.ClientConfig = meta.ReturnAborting, false, now.ClientConfig
+		}
 		if !now.SourceRestore.Active() {
 			return fmt.Errorf("mirror %s: no restore at the source is in progress: %w", rec.Name, status.ErrState)
 		}
@@ -295,9 +301,10 @@ func restoreAdvice(ret *meta.Return) []string {
 		lines := []string{"The restore was aborted."}
 		if to.Changed {
 			lines = append(lines, leftovers(ret)...)
+			lines = append(lines, "any of the topics that has max.message.bytes="+frozenBytes+": its earlier value")
 		}
 		if to.Fence != nil {
-			lines = append(lines, "Remove DENY Write for User:* from the topics at the source.")
+			lines = append(lines, "The ACL fence may still deny writes at the source. When the source is back, repeat --abort without --force to remove it.")
 		}
 		return lines
 	case ret.Phase == meta.ReturnAborted:

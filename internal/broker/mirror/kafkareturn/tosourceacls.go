@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/source"
 )
 
@@ -26,7 +27,7 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 		p.blockers.add(p.lacks(acl.Alter, "the cluster."))
 		return nil
 	}
-	present, err := sourceACLs(ctx, p.kafka)
+	present, err := sourceACLs(ctx, p.kafka, p.rec.SourceFence)
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
@@ -73,14 +74,18 @@ func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
 	}
 	if len(p.to.RemoveACLs) > 0 {
 		p.notes.add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
+		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
+			p.notes.add("The source derives the mirror's or this restore's principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
+		}
 	}
 	return nil
 }
 
-func sourceACLs(ctx context.Context, kafka source.Writer) (map[acl.Binding]bool, error) {
+// sourceACLs lists the ACLs that are not part of a fence.
+func sourceACLs(ctx context.Context, kafka source.Writer, fences ...*meta.SourceFence) (map[acl.Binding]bool, error) {
 	listed, err := kafka.ACLs(ctx)
 	present := map[acl.Binding]bool{}
-	for _, a := range listed {
+	for _, a := range aclfence.Without(listed, fences...) {
 		present[aclfence.BindingOf(a)] = true
 	}
 	return present, err

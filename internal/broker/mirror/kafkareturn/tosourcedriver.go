@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
@@ -76,11 +77,15 @@ func (d *driver) stage(ctx context.Context) error {
 			return permanentf("the history no longer has topic %s as the plan describes it", t.Past.Of)
 		}
 		place(t, staged.Topics[found])
-		if t.ID = local.ID; !slices.Equal(t.Past.Ends, planned.Past.Ends) || !slices.EqualFunc(t.Partitions, planned.Partitions, func(a, b meta.ReturnPartition) bool { return a.Trim == b.Trim }) {
-			moved.about("Another replica's history was used, so the offsets differ slightly from the preview for", t.Name)
-		}
-		for n := range t.Partitions {
-			parts = append(parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID})
+		t.ID = local.ID
+		for n, p := range t.Partitions {
+			tp, start, end := types.TopicPartition{Topic: t.Name, Partition: int32(n)}, planned.Partitions[n].Trim, planned.Past.Ends[n]
+			if p.Trim > start || p.Goal < end || t.Past.OfID != planned.Past.OfID {
+				return permanentf("the history has offsets %d to %d for %s, and the plan %d to %d; start any node that is down and repeat the command, or abort and preview again", p.Trim, p.Goal, tp, start, end)
+			} else if p.Trim < start || p.Goal > end {
+				moved.about("Another replica's history has more offsets of the chosen time than the preview showed, for", tp.String())
+			}
+			parts = append(parts, part{TopicPartition: tp, ID: t.ID})
 		}
 	}
 	backlog, err := d.measureStaged(ctx, topics, parts)
@@ -95,10 +100,6 @@ func (d *driver) stage(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		if r.Phase, r.Topics, r.Notes = meta.ReturnSaving, topics, append(r.Notes, moved.lines()...); !backlog.Transactional {
 			r.Settings = nil
-		}
-		for i, o := range r.ToSource.Offsets {
-			t := r.Topic(o.Topic)
-			r.ToSource.Offsets[i].Offset = max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition]))
 		}
 	})
 }
@@ -149,33 +150,17 @@ func (v *visit) measure() error {
 func (d *driver) recreate(ctx context.Context) error {
 	names := topicsOf(d.parts)
 	groups, err := affectedGroups(ctx, d.kafka, d.ret)
-	if err != nil {
+	if err = cmp.Or(d.checkTopics(), err); err != nil {
 		return err
 	}
 	if _, later := groups.withLaterGroups(d.ret); len(later) > 0 || groups.checkIdle(d.ret.ToSource.Offsets) != nil {
 		return d.saveAgain(ctx, "consumers have started")
 	}
-	for _, t := range d.ret.Topics {
-		view, err := viewKafka(ctx, d.kafka, []string{t.Name})
-		if err != nil {
-			return err
-		}
-		at := view.topics[t.Name]
-		if at != nil && at.ID == t.Past.Saved.ID {
-			if spans, err := view.spans(ctx, d.kafka, []string{t.Name}); err != nil {
-				return err
-			} else if !slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
-				return d.saveAgain(ctx, "producers write to "+t.Name)
-			}
-			if err, at = d.kafka.DeleteTopic(ctx, view.Controller, at.ID), nil; err != nil {
-				return err
-			}
-		}
-		if at == nil {
-			if err := d.createTopic(ctx, view, t, writeback.During); err != nil {
-				return err
-			}
-		}
+	written, err := d.replaceSaved(ctx)
+	if err != nil {
+		return errors.Join(err, d.thaw(ctx))
+	} else if written != "" {
+		return d.saveAgain(ctx, "producers write to "+written)
 	}
 	var spans map[string]meta.SavedTopic
 	var access map[string]source.TopicAccess
@@ -201,7 +186,69 @@ func (d *driver) recreate(ctx context.Context) error {
 	return d.prepare(ctx)
 }
 
+// frozenBytes, as max.message.bytes, makes the source reject any batch with more than about ten
+// bytes of data. It is the size of a transaction marker, whose coordinator would fail on less.
+const frozenBytes = "78"
+
+// replaceSaved stops writes to the saved topics, and replaces them unless one has grown, which it returns.
+func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
+	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
+	if err != nil {
+		return "", err
+	}
+	frozen := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		if at := view.topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID {
+			frozen[t.Name] = map[string]*string{writeback.MaxBytes: new(frozenBytes)}
+		}
+	}
+	if len(frozen) > 0 {
+		if err := d.configure(ctx, view, frozen); err != nil {
+			return "", err
+		}
+		host.Sleep(ctx, applyPause)
+	}
+	for _, t := range d.ret.Topics {
+		if frozen[t.Name] != nil {
+			if spans, err := view.spans(ctx, d.kafka, []string{t.Name}); err != nil || !slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
+				return t.Name, err
+			}
+			if err := d.checkTopics(); err != nil {
+				return "", err
+			}
+			if err := d.kafka.DeleteTopic(ctx, view.Controller, t.Past.Saved.ID); err != nil {
+				return "", err
+			}
+		}
+		if frozen[t.Name] != nil || view.topics[t.Name] == nil {
+			if err := d.createTopic(ctx, view, t, writeback.During); err != nil {
+				return "", err
+			}
+		}
+	}
+	return "", nil
+}
+
+// thaw gives the saved topics that are still frozen their earlier limit back.
+func (d *driver) thaw(ctx context.Context) error {
+	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	configs, err := d.kafka.TopicConfigs(ctx, view.existing(topicsOf(d.parts)))
+	values := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		if configs[t.Name].Set[writeback.MaxBytes] == frozenBytes {
+			values[t.Name] = map[string]*string{writeback.MaxBytes: writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]}
+		}
+	}
+	return cmp.Or(err, d.configure(ctx, view, values))
+}
+
 func (d *driver) saveAgain(ctx context.Context, why string) error {
+	if err := d.thaw(ctx); err != nil {
+		return err
+	}
 	return d.update(ctx, func(r *meta.Return) {
 		if r.Phase, r.ToSource.Repeats = meta.ReturnSaving, r.ToSource.Repeats+1; r.ToSource.Repeats > repeatsMax {
 			r.Halted = why + " at the source; stop the clients and repeat the command"
@@ -241,6 +288,9 @@ func (d *driver) openRestored(ctx context.Context) error {
 		}
 		if err := groups.checkIdle(to.Offsets); err != nil {
 			return permanentError{err} // waiting would rewind them whenever they next stop
+		}
+		if err := d.checkOffsetsFit(ctx); err != nil {
+			return err
 		}
 		if err := commitRestored(ctx, d.kafka, to.Offsets); err != nil {
 			return err
@@ -287,7 +337,7 @@ func (d *driver) closeRestored(ctx context.Context, restored bool) (notes []stri
 	if to.Changed {
 		written, ret := *d, *d.ret
 		written.ret, ret.Prepared = &ret, true // touches only the topics that this restore has created
-		if err := written.restoreSettings(ctx); err != nil {
+		if err := cmp.Or(d.thaw(ctx), written.restoreSettings(ctx)); err != nil {
 			return nil, err
 		}
 		if len(to.Offsets) > 0 && !to.OffsetsSet {

@@ -25,6 +25,8 @@ type sourceGroups struct {
 	active  map[string]bool
 	// denied are those whose offsets the user may not read.
 	denied []string
+	// share groups have positions that cannot be restored.
+	share []string
 }
 
 // readGroups reads the groups that selected accepts.
@@ -35,9 +37,11 @@ func readGroups(ctx context.Context, kafka source.Writer, selected func(group st
 		}
 		listed, err := kafka.Groups(ctx)
 		var names []string
-		g.active, g.denied = map[string]bool{}, nil
+		g = sourceGroups{active: map[string]bool{}}
 		for _, l := range listed {
-			if selected(l.ID) && !strings.EqualFold(l.Type, "share") {
+			if strings.EqualFold(l.Type, "share") {
+				g.share = append(g.share, l.ID)
+			} else if selected(l.ID) {
 				names, g.active[l.ID] = append(names, l.ID), isActive(l)
 			}
 		}
@@ -139,6 +143,7 @@ func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status
 	p.to.Offsets, later = present.withLaterGroups(p.ret)
 	p.notes.about(noteLaterGroups, later...)
 	if p.to.Replace {
+		p.notes.about("Share groups get no position. If these read the topics, stop them and reset their offsets afterwards, or they may skip the restored records", present.share...)
 		p.notes.about(p.lacks(acl.Describe, "these groups. If they read the topics, they lose their offsets, and auto.offset.reset applies"), present.denied...)
 		if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
 			return err
@@ -247,6 +252,35 @@ func (p *restorePlanner) fitOffsets(ctx context.Context) (err error) {
 		}
 	}
 	p.blockers.about(otherLog, slices.Compact(slices.Sorted(slices.Values(others)))...)
+	return nil
+}
+
+// checkOffsetsFit fails if a restore of offsets alone has been overtaken since its plan.
+func (d *driver) checkOffsetsFit(ctx context.Context) error {
+	if len(d.ret.Topics) > 0 {
+		return nil
+	}
+	var topics []string
+	for _, o := range d.ret.ToSource.Offsets {
+		topics = append(topics, o.Topic)
+	}
+	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	view, err := viewKafka(ctx, d.kafka, topics)
+	if err != nil {
+		return err
+	}
+	spans, err := view.spans(ctx, d.kafka, topics)
+	if err != nil {
+		return err
+	}
+	image := d.env.Node.Image()
+	for _, o := range d.ret.ToSource.Offsets {
+		span := spans[o.Topic]
+		local, here := image.TopicByName(o.Topic)
+		if int(o.Partition) >= len(span.Ends) || o.Offset < span.Starts[o.Partition] || o.Offset > span.Ends[o.Partition] || here && !isSameTopic(image, local.ID, span.ID) {
+			return permanentf("the source no longer has offset %d of %s, which the plan has for group %q; abort the restore and preview it again", o.Offset, partitionOf(o), o.Group)
+		}
+	}
 	return nil
 }
 

@@ -81,7 +81,7 @@ func (r *Restorer) newPlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequ
 	if err := checkFollows(image, rec.Name, nil, false); err != nil {
 		return nil, fmt.Errorf("%w: %w; restore a copy here, without --to-source", err, status.ErrState)
 	}
-	if err := cmp.Or(host.NotReturning(rec), env.CheckProperties(q.AdminConfig)); err != nil {
+	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig)); err != nil {
 		return nil, err
 	}
 	to := &meta.ToSource{Request: fingerprint(q), Replace: len(q.Replace) > 0}
@@ -97,19 +97,19 @@ func (r *Restorer) newPlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequ
 	return p, err
 }
 
-// planID identifies what a restore does to the source. It leaves out the time, which a duration
-// moves, and covers the previous restore, so that the same change can be made twice.
+// planID identifies what a restore does to the source. It covers the previous restore, so that
+// the same change can be made twice.
 func (p *restorePlanner) planID() string {
 	h := sha256.New()
 	if last := p.rec.SourceRestore; last != nil {
 		fmt.Fprintln(h, last.ID)
 	}
-	fmt.Fprintf(h, "%q %q %t %t %#v %q %q\n", p.ret.ClusterID, p.to.Request, p.ret.Markers, p.ret.Direct, p.ret.Settings, p.to.AddACLs, p.to.RemoveACLs)
+	fmt.Fprintf(h, "%d %q %q %t %t %#v %q %q\n", p.to.At, p.ret.ClusterID, p.to.Request, p.ret.Markers, p.ret.Direct, p.ret.Settings, p.to.AddACLs, p.to.RemoveACLs)
 	for _, t := range p.ret.Topics {
 		if at := p.view.topics[t.Name]; at != nil {
 			fmt.Fprintln(h, at.ID)
 		}
-		fmt.Fprintf(h, "%q %d %d %#v\n", t.Name, t.Replicas, t.Past.Ends, t.Settings)
+		fmt.Fprintf(h, "%q %s %d %v %#v\n", t.Name, t.Past.OfID, t.Replicas, t.Partitions, t.Settings)
 	}
 	for _, o := range p.to.Offsets {
 		fmt.Fprintf(h, "%q %q %d %d\n", o.Group, o.Topic, o.Partition, o.Offset)
@@ -250,6 +250,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 		return nil
 	}
 	p.notes.about("The restore DELETES and recreates these topics at the source. Newer records are saved in the vault first. An abort does not bring the old topics back", p.topics...)
+	p.notes.add("For about a second before the deletion, max.message.bytes is " + frozenBytes + ", so that a late write fails instead of being lost.")
 	p.notes.add("Stop every consumer of the topics, also those without a group, and start them afterwards: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
 	spans, err := p.view.spans(ctx, p.kafka, p.topics)
 	if err != nil {
@@ -276,7 +277,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 		p.blockers.add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(err.(busyError))))
 		return nil
 	}
-	p.notes.add("Producers must stay stopped until the restore ends. A stray record halts it.")
+	p.notes.add("Producers must stay stopped until the restore ends. A stray record halts it, and one of ten bytes or less that arrives just before the deletion can be lost.")
 	return err
 }
 

@@ -151,7 +151,11 @@ func (d *driver) fenceWriters(ctx context.Context) error {
 		return err
 	}
 	defer reader.Close()
-	return aclfence.Apply(ctx, d.kafka, reader, f)
+	return aclfence.ApplyNoting(ctx, d.kafka, reader, f, func() error { // lifting must not delete a grant that the user adds
+		ungranted := *f
+		ungranted.Open = nil
+		return cmp.Or(d.update(ctx, func(r *meta.Return) { r.ToSource.Fence = &ungranted }), errors.New("the fence has been amended"))
+	})
 }
 
 // newerAtSource lists what each replica of the staged topics must save of the source's.

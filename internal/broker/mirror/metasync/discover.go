@@ -166,8 +166,8 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 			continue
 		}
 		_, here := image.TopicByName(t.Name)
-		if e, ok := image.Mirror(syncer.link.Name); !here && ok && e.Record.IsRestoring(t.Name) {
-			continue // its log start and settings are not final yet
+		if e, ok := image.Mirror(syncer.link.Name); ok && e.Record.IsRestoring(t.Name) && (!here || e.Record.SourceRestore.ToSource.Changed) {
+			continue // its log start and settings are temporary
 		}
 		if !here && f.LeavesOut(m, t.Name) {
 			left = append(left, t.Name)
