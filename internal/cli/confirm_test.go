@@ -69,6 +69,9 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 		f("nope", "mirror", verb, "nope")
 	}
 	f("nope", "mirror", "failback", "nope", "--plan", "p")
+	f("nope", "mirror", "history", "nope", "--purge", "orders")
+	f("nope", "mirror", "restore", "nope", "--prefix", "old.", "--discard")
+	f("nope", "mirror", "restore", "nope", "--at", "1m", "--acls", "--to-source")
 	f("nope", "mirror", "alter", "nope", "--topics", "x")
 	f("nope", "mirror", "drill", "delete", "nope")
 	f("no partition is fenced", "mirror", "reopen", "--topic", "nope")

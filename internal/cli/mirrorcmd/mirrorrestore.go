@@ -31,7 +31,7 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	case c.Discard && (c.At != "" || len(c.Topic) > 0):
 		return fmt.Errorf("%w: --discard takes only --prefix; use `tidemark topic delete` for a single topic", cmdenv.ErrUsage)
 	case c.Prefix == "":
-		return fmt.Errorf("%w: --prefix is required, such as --prefix old.", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: --prefix is required, as in `--prefix old.`", cmdenv.ErrUsage)
 	case c.At == "" && !c.Discard:
 		return fmt.Errorf("%w: --at is required; `tidemark mirror history %s` shows the available times", cmdenv.ErrUsage, c.Name)
 	}

@@ -98,7 +98,7 @@ func choose(offers []offer) (p plannedPartition, fault string) {
 
 func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreRequest) (*plan, error) {
 	if r.Prefix == "" {
-		return nil, fmt.Errorf("%w: a restore on the standby needs a prefix for its topics and groups, such as --prefix old.", mirrorconfig.ErrSpec)
+		return nil, fmt.Errorf("%w: a restore on the standby needs a prefix for its topics and groups, as in `--prefix old.`", mirrorconfig.ErrSpec)
 	}
 	all, at, state, err := s.stateAt(ctx, mirror, r.At, r.Topics, history.Groups)
 	if err != nil {
