@@ -93,7 +93,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.requireSuperUserWarning()
 	r.write(r.kafka, "clicks", 0, 100, "shared")
 	r.transact(r.kafka, "ledger", 4)
-	r.mirror("create", "--source", r.kafka, "-c", "mirror.watch.source.ms=500")
+	r.mirror("create", "--source", r.kafka, "-c", "mirror.watch.source.ms=500", "-c", "mirror.acl.sync.ms=-1") // these nodes enforce no ACLs
 	r.mirror("wait")
 	prom := startPrometheus(r.roundTrip)
 	prom.require("healthy")
