@@ -154,7 +154,7 @@ func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
 	s.mirror("create", "--source", s.source, "--exclude", "connect-offsets")
 	await.Within(t, waitLimit, "the check warns of the offsets topic", func() bool { return strings.Contains(s.mirror("check"), "Kafka Connect would lose") })
 	s.mirror("alter", "--exclude", "", "--yes")
-	await.Within(t, waitLimit, "the offsets topic is mirrored", func() bool { return strings.Contains(s.mirror("status"), "connect-offsets") })
+	await.Within(t, waitLimit, "the offsets topic is mirrored", func() bool { return strings.Contains(s.mirror("status", "-o", "wide"), "connect-offsets") })
 	s.mirror("wait")
 
 	t.Log("Kafka crashes with changes that PostgreSQL has released and the standby lacks")

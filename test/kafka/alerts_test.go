@@ -158,7 +158,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.mirror("wait")
 	prom.require("standby-again")
 	prom.await(takesLong, 5*time.Hour, "mirror")
-	prom.await(fired, 0, "alertname", "TidemarkRecordsOnlyAtSource", "TidemarkHalted", "TidemarkSplitBrain")
+	prom.await(fired, 0, "alertname", "TidemarkHalted", "TidemarkRecordsOnlyAtSource", "TidemarkSplitBrain")
 
 	r.expect(0, "tidemark vault replay --return standby", "mirror", "status", "standby")
 	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
