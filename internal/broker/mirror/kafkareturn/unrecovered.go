@@ -26,7 +26,7 @@ type savedTail struct {
 }
 
 // serveTails lists this node's vault entries with the tails that the newest return deleted. An
-// aborted return before it may have saved them.
+// aborted return before it may have saved them, or also have rebuilt their topic.
 func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
 	rec, err := svc.mirror(r.Mirror)
 	if err != nil {
@@ -42,7 +42,9 @@ func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcom
 		if e.Cause != vault.CauseSourceTail && e.Cause != vault.CauseSourceOnly || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
 			continue
 		}
-		if p := t.Partitions[e.Partition]; deletes(t.Mode, p) && e.To <= p.End && e.Records > 0 {
+		p := t.Partitions[e.Partition]
+		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
+		if (deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
 			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID},
 				slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic }), e.Cause == vault.CauseSourceOnly})
 		}
@@ -54,7 +56,7 @@ func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcom
 func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil || !slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
-		return slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return deletes(t.Mode, p) })
+		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return deletes(t.Mode, p) })
 	}) {
 		return err
 	}
