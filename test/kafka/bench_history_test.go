@@ -5,6 +5,7 @@ package kafka_test
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"syscall"
 	"testing"
@@ -49,38 +50,39 @@ func plainProducer(b *testing.B, n *node) *kgo.Client {
 	return client(b, n.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 }
 
-// BenchmarkHistoryRestore alternates restores and drills of 1,000 partitions. Each restore ends
-// inside a segment that is still being written.
+// BenchmarkHistoryRestore alternates restores and drills of 1,000 partitions, each on a new
+// standby. All data is in the active segments, inside which the restore ends.
 func BenchmarkHistoryRestore(b *testing.B) {
 	const partitions, rounds = 1000, 3
 	source := startNode(b, "serve")
 	source.waitReady()
 	cl, value := plainProducer(b, source), make([]byte, 16<<10)
 	createTopic(b.Context(), b, cl, "fill", partitions, 1)
-	standby := startNode(b, "standby", "--source", source.kafka)
 	write := func(records int) {
 		produceEach(b, cl, records, func(i int) *kgo.Record {
 			return &kgo.Record{Topic: "fill", Partition: int32(i % partitions), Value: value}
 		})
-		standby.waitCaughtUp(20*time.Minute, ends(b.Context(), b, cl, "fill"))
-	}
-	timed := func(args ...string) float64 {
-		began := time.Now()
-		standby.Run(args...)
-		return time.Since(began).Seconds()
 	}
 	write(int(benchMiB(b) << 6))
-	syscall.Sync()
 	var restores, drills []float64
 	for b.Loop() {
-		for range rounds {
-			h := historyOfStandby(b, standby)
+		for run := range 2 * rounds {
+			standby := startNode(b, "standby", "--source", source.kafka)
+			standby.waitCaughtUp(20*time.Minute, ends(b.Context(), b, cl, "fill"))
+			times, args := &restores, []string{"mirror", "restore", "standby", "--at", restore.TimeText(historyOfStandby(b, standby).To), "--prefix", "old."}
+			if run%2 == 1 {
+				times, args = &drills, []string{"mirror", "drill", "standby", "d"}
+			}
+			syscall.Sync()
 			write(partitions)
-			restores = append(restores, timed("mirror", "restore", "standby", "--at", restore.TimeText(h.To), "--prefix", "old."))
-			standby.Run("mirror", "restore", "standby", "--prefix", "old.", "--discard", "--yes")
-			write(partitions)
-			drills = append(drills, timed("mirror", "drill", "standby", "d"))
-			standby.Run("mirror", "drill", "delete", "d", "--yes")
+			standby.waitCaughtUp(time.Minute, ends(b.Context(), b, cl, "fill"))
+			began := time.Now()
+			standby.Run(args...)
+			*times = append(*times, time.Since(began).Seconds())
+			standby.kill()
+			if err := os.RemoveAll(standby.dir); err != nil {
+				b.Fatal(err)
+			}
 		}
 	}
 	b.Logf("restores %.2f s, drills %.2f s", restores, drills)
