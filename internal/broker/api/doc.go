@@ -10,8 +10,8 @@
 // Where there is an authorizer, a rule for each API (rules_*.go) takes out of a
 // request what the client may not ask for, before its handler sees it.
 //
-// Each file opens with the behaviour and the versions; docs/api-differences.md lists what
-// is left out, per key. The table of handlers (table.go, and table_groups.go
+// Each file opens with the behaviour and the versions; docs/compatibility.md lists what
+// is left out, per API. The table of handlers (table.go, and table_groups.go
 // for the group APIs) is explicit: an API that isn't in it isn't advertised,
 // and a request for it closes the connection, as in Kafka.
 //

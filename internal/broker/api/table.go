@@ -3,7 +3,7 @@ package api
 import "tidemark/internal/wire"
 
 // coreAPIs is the table of all APIs but the group APIs (table_groups.go): one
-// row per file. What isn't here isn't advertised; docs/api-differences.md says why.
+// row per file. What isn't here isn't advertised; docs/compatibility.md says why.
 func coreAPIs() []entry {
 	return []entry{
 		on(wire.KeyProduce, (*Call).produce),
