@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -134,9 +135,17 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// address gives HOST:PORT, with a free port in place of 0. The port is kept in
-// the folder from then on: other members remember it.
+// A member keeps its ports, so it picks them below the ephemeral range. An outgoing connection
+// could otherwise take one while the member is not listening.
+const firstFreePort, freePorts, freePortTries = 12000, 7000, 20
+
+// address returns HOST:PORT, with a free port in place of 0.
 func address(host string, port int) (string, error) {
+	for try := 0; port == 0 && try < freePortTries; try++ {
+		if at, err := address(host, firstFreePort+rand.IntN(freePorts)); err == nil {
+			return at, nil
+		}
+	}
 	l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 	if err != nil {
 		return "", fmt.Errorf("metadata member: %w; choose another address (metadata.host, metadata.peer.port, metadata.client.port)", err)
