@@ -101,7 +101,8 @@ race: ## all Go-only tests under the race detector, with the simulator's searche
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
 
 RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
-race-ci: ## the broker packages and some end-to-end tests under the race detector, within ten minutes
+race-ci: ## the broker packages and some end-to-end tests under the race detector, within ten minutes of their build
+	CGO_ENABLED=1 $(GO) build -race ./...
 	CGO_ENABLED=1 timeout 600 sh -c '$(GO) test -race -short ./internal/broker/... && $(GO) test -race -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
 
 fuzz: ## every fuzz target for T (default 60s) each
