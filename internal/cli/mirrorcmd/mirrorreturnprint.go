@@ -35,7 +35,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (
 	} else {
 		err = returnTopicsTable(p).Write(s.Err, wide)
 	}
-	restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}, Limit: previewRows}
+	restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}} // every one is a task for the operator
 	for _, r := range p.Restarts {
 		restarts.Rows = append(restarts.Rows, []string{r.ClientID, r.Host, cmdenv.OrDash(r.Software), r.Reason})
 	}
