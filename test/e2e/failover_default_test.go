@@ -114,7 +114,9 @@ func TestConsistentFailoverWaitsForAnElection(t *testing.T) {
 	source.Produce(t, "t", 0, "x")
 	c := harness.StartCluster(t, 3, append(slices.Clone(quick), harness.WithSetting("mirror.replication.factor", "1"))...)
 	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
-	harness.Eventually(t, "the topic has a leader", func() bool { rec := c.Record("t", 0); return rec != nil && rec.Leader > 0 })
+	for _, b := range c.Nodes {
+		harness.Eventually(t, "the topic has a leader", func() bool { rec := b.RecordOf("t", 0); return rec != nil && rec.Leader > 0 })
+	}
 	leader := c.Record("t", 0).Leader
 	awaitEnd(t, c.Nodes[leader], "t", 0, 1)
 	other := c.Nodes[leader%3+1]
