@@ -144,7 +144,6 @@ func TestAStandbyThatMissedTombstonesAndMarkersRepairsEveryReplica(t *testing.T)
 	}
 	run("mirror wait m", 0)
 	requireKeys(t, standby.Nodes[1].Addr, end, "fill", "later", "stays")
-	run("mirror verify m", 0)
 	for id, node := range standby.Nodes {
 		await.NoError(t, harness.Patience, "the replica is repaired", func() error {
 			headers, err := stateBatches(node, 1, nil)
@@ -154,6 +153,7 @@ func TestAStandbyThatMissedTombstonesAndMarkersRepairsEveryReplica(t *testing.T)
 			return err
 		})
 	}
+	run("mirror verify m", 0) // only now: it also compares followers, which are repaired after their leader
 }
 
 func TestAnUncheckedCopyIsNotCalledComplete(t *testing.T) {
