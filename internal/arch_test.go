@@ -82,7 +82,7 @@ var edges = map[string][]string{
 	"internal/testkit/asserttest":  {"internal/assert"},
 	"internal/clock":               {},
 	"internal/properties":          {},
-	"internal/rollout":             {"internal/core/..."},
+	"internal/rollout":             {"internal/core/...", "internal/metastore/member"},
 	"internal/declared":            {"internal/broker/mirror/...", "internal/config", "internal/core/meta", "internal/vfs"},
 	"internal/seeds":               {},
 	"internal/rebalance":           {"internal/core/balance"},

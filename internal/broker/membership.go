@@ -178,6 +178,14 @@ func (b *Broker) Members(ctx context.Context) ([]member.Info, error) {
 	return b.quorum.Members(ctx)
 }
 
+// Votes counts the voters and learners of the embedded metadata quorum.
+func (b *Broker) Votes() member.Votes {
+	if b.quorum == nil {
+		return member.Votes{}
+	}
+	return b.quorum.Votes()
+}
+
 // RemoveMember takes a member out of the metadata quorum.
 func (b *Broker) RemoveMember(ctx context.Context, id string) error {
 	if b.quorum == nil {

@@ -49,6 +49,7 @@ func (n *fakeNode) Partitions() iter.Seq[*partition.Partition] {
 	return slices.Values([]*partition.Partition{})
 }
 func (n *fakeNode) Groups() *coordinator.Coordinator       { return coordinator.New(coordinator.Options{}) }
+func (n *fakeNode) Votes() member.Votes                    { return member.Votes{} }
 func (n *fakeNode) Serving() error                         { return n.ready }
 func (n *fakeNode) BrokerEpoch() (types.BrokerEpoch, bool) { return 1, true }
 func (n *fakeNode) Ready() error                           { return n.ready }

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/metastore/member"
 )
 
 // Node is the broker that is probed.
@@ -22,6 +23,7 @@ type Node interface {
 	NodeID() types.BrokerID
 	BrokerEpoch() (types.BrokerEpoch, bool)
 	Image() *meta.Image
+	Votes() member.Votes
 }
 
 // Probe holds what a node's probes remember. The zero value is ready to use.
@@ -33,7 +35,8 @@ type Probe struct {
 }
 
 // Rejoined returns nil once a serving node has been in the ISR of all its partitions since it
-// registered. Later lag does not count: it could take every node out of a Service at once.
+// registered, and is not a learner in the metadata quorum. Later lag does not count: it could
+// take every node out of a Service at once.
 func (p *Probe) Rejoined(n Node) error {
 	if err := n.Serving(); err != nil {
 		return err
@@ -44,6 +47,9 @@ func (p *Probe) Rejoined(n Node) error {
 	}
 	if p.rejoinedIn.Load() == int64(epoch) {
 		return nil
+	}
+	if n.Votes().Learning {
+		return errors.New("the node is not a voter in the metadata quorum yet")
 	}
 	image, me := n.Image(), meta.ISRMember{ID: n.NodeID(), BrokerEpoch: epoch}
 	behind, leaderless := 0, 0
@@ -92,6 +98,9 @@ func CanStop(n Node) error {
 	}
 	if down > 0 && down >= (min(nodes, votersMax)-1)/2 {
 		return fmt.Errorf("the metadata quorum may need this node: %d of %d nodes are down", down, nodes)
+	}
+	if v := n.Votes(); v.Learners > 0 && !v.Learning && v.Voters > 1 && down >= (v.Voters-1)/2 {
+		return errors.New("the metadata quorum may need this node until another node has become a voter")
 	}
 	return nil
 }

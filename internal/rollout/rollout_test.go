@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/metastore/member"
 	"tidemark/internal/testkit/mirrortest"
 )
 
@@ -19,6 +20,7 @@ type fakeNode struct {
 	base    *meta.Image
 	record  meta.PartitionRecord
 	up      []types.BrokerID
+	votes   member.Votes
 }
 
 func newNode(t *testing.T) *fakeNode {
@@ -39,6 +41,7 @@ func isr(ids ...types.BrokerID) (members []meta.ISRMember) {
 }
 
 func (n *fakeNode) Serving() error                         { return n.serving }
+func (n *fakeNode) Votes() member.Votes                    { return n.votes }
 func (n *fakeNode) NodeID() types.BrokerID                 { return 1 }
 func (n *fakeNode) BrokerEpoch() (types.BrokerEpoch, bool) { return n.epoch, true }
 
@@ -89,4 +92,17 @@ func TestCanStop(t *testing.T) {
 	expect(t, "another node is down", CanStop(n), "quorum")
 	n.serving = errors.New("the registration has expired")
 	expect(t, "not serving", CanStop(n), "")
+}
+
+// Three registered nodes can be two voters and a learner, and then neither voter may stop.
+func TestALearnerIsNotPartOfTheQuorum(t *testing.T) {
+	n, p := newNode(t), new(Probe)
+	n.votes = member.Votes{Voters: 2, Learners: 1, Learning: true}
+	expect(t, "the learner's probe", p.Rejoined(n), "not a voter")
+	expect(t, "the learner stops", CanStop(n), "")
+	n.votes.Learning = false
+	expect(t, "a voter's probe", p.Rejoined(n), "")
+	expect(t, "one of two voters stops", CanStop(n), "become a voter")
+	n.votes.Voters = 3
+	expect(t, "one of three voters stops", CanStop(n), "")
 }

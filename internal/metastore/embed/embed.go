@@ -28,6 +28,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -104,6 +105,8 @@ type Server struct {
 	stop   context.CancelFunc
 	work   sync.WaitGroup
 	once   sync.Once
+	// launched is the etcd that was started last, for readers that must not wait for mu.
+	launched atomic.Pointer[embed.Etcd]
 
 	mu    sync.Mutex  // guards the following; held while the member opens its ports or takes another in
 	etcd  *embed.Etcd // nil on a client, and for the moment of a restart
@@ -192,6 +195,7 @@ func (s *Server) launch(cfg *embed.Config) error {
 		return openFault(s.o.Dir, freeBytes(s.o.Dir), err)
 	}
 	s.etcd = e
+	s.launched.Store(e)
 	return nil
 }
 

@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
 )
 
@@ -497,8 +498,12 @@ func TestTakenInAndNotStarted(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(g.dirs["b"], "member.json"), place, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	g.start("b", "")
+	if got := a.Votes(); got != (member.Votes{Voters: 1, Learners: 1}) {
+		t.Errorf("before b starts, a counts %+v", got)
+	}
+	b := g.start("b", "")
 	g.voters("a", 2)
+	await.True(t, "b knows that it is a voter", func() bool { return b.Votes() == member.Votes{Voters: 2} })
 }
 
 // TestKilledAsItJoins: a member that is killed a moment after its start has its log, and a database

@@ -339,6 +339,7 @@ func (s *Server) standIn() bool {
 		s.o.Logger.Warn("metadata: this node could not fill a vacancy in the quorum; retrying", "err", err)
 		s.closeEtcd()
 		s.etcd = nil
+		s.launched.Store(nil)
 		*s.place = before
 		if err := s.place.write(s.o.Dir); err != nil {
 			s.o.Logger.Warn("metadata: cannot save this node's membership", "err", err)

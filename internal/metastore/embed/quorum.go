@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/metastore/etcd"
+	"tidemark/internal/metastore/member"
 )
 
 // Quorum is how far the members have got.
@@ -23,6 +24,24 @@ type QuorumMember struct {
 	// Index is its last index; Answers: it said so now.
 	Index   uint64
 	Answers bool
+}
+
+// Votes counts the members that this node's own member knows, without a request.
+func (s *Server) Votes() (v member.Votes) {
+	e := s.launched.Load()
+	if e == nil {
+		return v
+	}
+	v.Learning = true // a new member is not in its own list at first
+	for _, m := range e.Server.Cluster().Members() {
+		if m.IsLearner {
+			v.Learners++
+			continue
+		}
+		v.Voters++
+		v.Learning = v.Learning && m.ID != e.Server.MemberID()
+	}
+	return v
 }
 
 // Quorum asks every member for its state.

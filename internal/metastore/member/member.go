@@ -55,6 +55,13 @@ type Info struct {
 	Healthy bool `json:"healthy"`
 }
 
+// Votes is the metadata quorum as one node knows it. It is zero on a node that is not a member.
+type Votes struct {
+	Voters, Learners int
+	// Learning is true while this node is a learner.
+	Learning bool
+}
+
 // Replaced says what a node was whose id a new machine takes.
 type Replaced struct {
 	// Replicas counts the partitions that the new node rebuilds a copy of; Only,
