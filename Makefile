@@ -73,7 +73,7 @@ fmt-check:
 
 vet:
 	$(GO) vet ./...
-	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy ./test/...
+	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy,soak ./test/...
 	$(GO) vet -tags chaos ./test/chaosmirror/
 	$(GO) vet -tags faults ./internal/cli/...
 
@@ -160,6 +160,10 @@ kafka-return: $(BIN) jars-3.9 ## three round trips between three-node Kafka 3.9 
 kafka-restore: $(BIN) jars-3.9 ## restores at Kafka 3.9 and 4.4, also from three nodes that are killed in each phase
 	TIDEMARK_RESTORE_KILLS=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" $(KAFKA_TEST) 40m -v -run '^TestRestore$$' ./test/kafka/
 
+soak: $(BIN) jars ## a standby of Apache Kafka under mixed traffic and operations for T (default 1h); fails if memory or stored data keeps growing. LOGS=DIR keeps profiles
+	TIDEMARK_SOAK_TIME=$(if $(filter file,$(origin T)),1h,$(T)) $(JARS) \
+	  $(TEST) -tags kafka,soak -timeout 0 -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) ./test/soak/
+
 V ?= 2.1 2.8 3.9
 kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name (long)
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
@@ -180,6 +184,9 @@ bench-release: $(BIN) $(RELEASE_BIN) jars ## catch-up speed, memory and CPU as r
 
 bench-idle: $(BIN) $(RELEASE_BIN) ## CPU of a standby with quiet partitions, as a ratio to the last release
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench IdleMirror
+
+bench-source: $(BIN) $(RELEASE_BIN) jars ## CPU that a standby adds to Apache Kafka with quiet partitions, as a ratio to the last release
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -v -bench SourceLoad
 
 bench-history: $(BIN) jars ## the history: F=CatchUp (against the history off), Restore (against a drill) or Disk; all without
 	$(BENCH) 60m -bench 'History$(F)'
