@@ -125,6 +125,9 @@ upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a
 limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
 	$(TEST) -tags limits -v ./test/limits/ $(ARGS)
 
+large-failover: $(BIN) ## a consistent failover of 150,000 transactional offsets on three nodes that are killed midway; ARGS='-topics 2000' for 100,000 partitions
+	$(TEST) -tags limits -v -timeout 2h ./test/large/ $(ARGS)
+
 CHAOS = TIDEMARK_BIN=$(abspath $(FAULTS)) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) $(GO) test -count=1 -v -timeout 3h
 chaos: $(FAULTS) $(if $(JAVA),jars) ## a cluster killed, cut off and robbed of its disks under load for T (default 60s; 10m, 1h), SEED repeats the schedule, JAVA=1 adds Java's producer (needs JDK 17 and Maven)
 	$(if $(JAVA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_NODES=$(NODES) $(CHAOS) -tags chaos ./test/chaos/

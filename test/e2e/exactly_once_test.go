@@ -176,9 +176,9 @@ func TestExactlyOnceResumesFromTheRecord(t *testing.T) {
 	rec.Cut = &meta.ConsistentCut{ID: "0123456789ab", StartID: rec.StartID, Offsets: map[string][]types.Offset{in.ID.String(): {100}, out.ID.String(): {5}}}
 	rec.Cut.Groups.Set("copier", types.TopicPartition{Topic: "in"}, meta.CutOffset{Offset: types.NoOffset})
 	epoch, _ := image.BrokerEpoch(standby.NodeID())
-	plan, err := control.UpdateMirror(image, rec, control.Me{ID: standby.NodeID(), Epoch: epoch})
+	plans, err := control.UpdateMirror(image, rec, control.Me{ID: standby.NodeID(), Epoch: epoch})
 	if err == nil {
-		_, err = standby.Commit(harness.Context(t), plan)
+		_, err = standby.Commit(harness.Context(t), plans[0])
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -22,6 +22,8 @@ type encoded struct {
 	marker *group.Marker
 	guard  api.TxnGuard
 	time   types.Millis
+	// divisible is as in group.Append.
+	divisible bool
 }
 
 // completion is the outcome of one append.
@@ -33,6 +35,7 @@ type completion struct {
 // encode gives an append's records, all with time now.
 func encode(a group.Append, now types.Millis) encoded {
 	e := encoded{token: a.Token, time: now, records: make([]statelog.Record, 0, len(a.Records)), writer: a.Writer, marker: a.Marker, guard: api.TxnGuard(a.Guard)}
+	e.divisible = a.Divisible
 	for _, r := range a.Records {
 		key, value := encodeRecord(r)
 		e.records = append(e.records, statelog.Record{Time: now, Key: key, Value: value})
@@ -83,11 +86,29 @@ func writeOne(ctx context.Context, log api.Partition, epoch types.LeaderEpoch, o
 		// Offsets of a transaction have no sequence: nobody sends them twice but its producer.
 		w.Producer, w.Guard = &batch.Producer{ID: first.writer.ProducerID, Epoch: first.writer.Epoch, BaseSequence: -1}, first.guard
 	}
+	if first.divisible && first.size > statelog.MergedBytes {
+		return writeDivided(ctx, log, first.records, w)
+	}
 	var records []statelog.Record
 	for i := range appends {
 		records = append(records, appends[i].records...)
 	}
 	return statelog.Write(ctx, log, records, w)
+}
+
+// writeDivided writes records in batches of about statelog.MergedBytes, until one fails.
+func writeDivided(ctx context.Context, log api.Partition, records []statelog.Record, w statelog.WriteOptions) error {
+	from, size := 0, 0
+	for i, r := range records {
+		if size += len(r.Key) + len(r.Value) + recordOverhead; size < statelog.MergedBytes && i < len(records)-1 {
+			continue
+		}
+		if err := statelog.Write(ctx, log, records[from:i+1], w); err != nil {
+			return err
+		}
+		from, size = i+1, 0
+	}
+	return nil
 }
 
 // codeOfAppend turns the log's refusal into what group members are told, as

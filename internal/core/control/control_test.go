@@ -401,12 +401,12 @@ func TestMirrorRecords(t *testing.T) {
 	wantError(t, err, control.ErrInvalidRequest, "source address")
 
 	record.Want, record.SourceClusterID, record.StartID = meta.WantRunning, "src", "s1"
-	plan, err = control.UpdateMirror(c.image, record, me)
-	if err != nil {
-		t.Fatal(err)
+	plans, err := control.UpdateMirror(c.image, record, me)
+	if err != nil || len(plans) != 1 {
+		t.Fatal(plans, err)
 	}
-	c.commit(plan)
-	c.refused(plan)
+	c.commit(plans[0])
+	c.refused(plans[0])
 	record.SourceClusterID = "other"
 	_, err = control.UpdateMirror(c.image, record, me)
 	wantError(t, err, control.ErrInvalidRequest, "follows cluster src")

@@ -2,6 +2,8 @@ package control
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/meta"
@@ -39,31 +41,64 @@ func validMirrorName(name string) error {
 	return nil
 }
 
-// UpdateMirror overwrites a mirror's record, comparing the one in the image:
-// what the operator wants of it (start, pause, resume, stop), its settings,
-// the source cluster's id.
-func UpdateMirror(image *meta.Image, record meta.MirrorRecord, me Me) (meta.Plan, error) {
+// partsDeletedMax keeps an update within any store's limit. The next one deletes the rest.
+const partsDeletedMax = defaultOps - 1
+
+// UpdateMirror replaces the mirror's record in the image. The plans must be committed in order.
+// The last one writes the record; those before it store the new parts of a large record, and
+// change nothing that readers see.
+//
+// All plans compare the record's revision, and parts are only deleted together with a write of
+// the record. So no part that the new record needs can disappear before it is written.
+func UpdateMirror(image *meta.Image, record meta.MirrorRecord, me Me) ([]meta.Plan, error) {
 	if err := me.registered(image); err != nil {
-		return meta.Plan{}, err
+		return nil, err
 	}
 	old, ok := image.Mirror(record.Name)
 	if !ok {
-		return meta.Plan{}, fmt.Errorf("mirror %s: %w", record.Name, ErrUnknownMirror)
+		return nil, fmt.Errorf("mirror %s: %w", record.Name, ErrUnknownMirror)
 	}
 	ret := old.Record.Return
 	returned := ret.Active() && ret.Committed() && ret.ClusterID == record.SourceClusterID
 	if old.Record.SourceClusterID != "" && record.SourceClusterID != old.Record.SourceClusterID && !returned {
-		return meta.Plan{}, fmt.Errorf("mirror %s follows cluster %s, not %q: %w", record.Name, old.Record.SourceClusterID, record.SourceClusterID, ErrInvalidRequest)
+		return nil, fmt.Errorf("mirror %s follows cluster %s, not %q: %w", record.Name, old.Record.SourceClusterID, record.SourceClusterID, ErrInvalidRequest)
 	}
-	key := image.Keys().Mirror(record.Name)
-	return checked(meta.Plan{
+	var value []byte
+	var parts map[string]meta.MirrorPartRecord
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
+		value, parts = record.EncodeInParts()
+	} else {
+		value = record.Encode()
+	}
+	key, prefix := image.Keys().Mirror(record.Name), image.Keys().MirrorParts(record.Name)
+	last := meta.Plan{
 		Why:  fmt.Sprintf("mirror %s: %s", record.Name, record.Want),
 		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, old.ModRevision)},
-		Then: []meta.Op{meta.Put(key, record.Encode())},
-	}), nil
+		Then: []meta.Op{meta.Put(key, value)},
+	}
+	damaged := map[string]meta.Revision{}
+	for digest, stored := range image.MirrorParts(record.Name) {
+		switch _, needed := parts[digest]; {
+		case needed && stored.Fault == nil:
+			delete(parts, digest)
+		case needed:
+			damaged[digest] = stored.ModRevision
+		case len(last.Then) <= partsDeletedMax:
+			last.Then = append(last.Then, meta.Delete(prefix+digest))
+		}
+	}
+	var plans []meta.Plan
+	for _, digest := range slices.Sorted(maps.Keys(parts)) {
+		plans = append(plans, checked(meta.Plan{
+			Why:  "store a part of mirror " + record.Name,
+			If:   append(slices.Clone(last.If), meta.ModRevisionIs(prefix+digest, damaged[digest])),
+			Then: []meta.Op{meta.Put(prefix+digest, parts[digest].Encode())},
+		}))
+	}
+	return append(plans, checked(last)), nil
 }
 
-// DeleteMirror deletes a mirror's record. It is refused with ErrMirrorInUse
+// DeleteMirror deletes a mirror's record and its parts. It is refused with ErrMirrorInUse
 // while a partition still follows the mirror: only a promotion makes one writable.
 func DeleteMirror(image *meta.Image, name string, me Me) (meta.Plan, error) {
 	if err := me.registered(image); err != nil {
@@ -92,6 +127,6 @@ func DeleteMirror(image *meta.Image, name string, me Me) (meta.Plan, error) {
 	return checked(meta.Plan{
 		Why:  "delete mirror " + name,
 		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, old.ModRevision)},
-		Then: []meta.Op{meta.Delete(key)},
+		Then: []meta.Op{meta.Delete(key), meta.DeletePrefix(image.Keys().MirrorParts(name))},
 	}), nil
 }

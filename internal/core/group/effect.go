@@ -58,6 +58,8 @@ type Append struct {
 	Writer *Writer
 	Marker *Marker
 	Guard  uint64 // TxnCommit's
+	// Divisible allows several batches, because the records need not take effect together.
+	Divisible bool
 }
 
 // Reply answers a waiting request.

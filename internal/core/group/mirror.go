@@ -54,7 +54,7 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 	}
 	g = t.open(ev.Group)
 	g.noteReplaced(writes, now)
-	t.writeOffsets(g, writes, out, func(_ types.Millis, code errcode.Code, out *Effects) {
+	t.writeMirrored(g, writes, out, func(_ types.Millis, code errcode.Code, out *Effects) {
 		if code != errcode.None {
 			out.reply(ev.Request, MirrorOffsetsResponse{Code: offsetWriteFailed(code)})
 			return
@@ -226,7 +226,7 @@ func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicParti
 		return
 	}
 	answer.awaited++
-	t.writeOffsets(g, writes, out, func(_ types.Millis, code errcode.Code, out *Effects) {
+	t.writeMirrored(g, writes, out, func(_ types.Millis, code errcode.Code, out *Effects) {
 		answer.awaited--
 		if code == errcode.None {
 			answer.lowered = append(answer.lowered, lowered...)
@@ -248,4 +248,11 @@ func (g *group) forgetReplaced(told []Lowered) {
 			o.before = replaced{}
 		}
 	}
+}
+
+// writeMirrored is writeOffsets for offsets that a mirror copies or lowers. Unlike a client's
+// commit they may exceed one batch, because they can be all the offsets that a group has.
+func (t *Table) writeMirrored(g *group, writes []offsetWrite, out *Effects, done func(types.Millis, errcode.Code, *Effects)) {
+	t.writeOffsets(g, writes, out, done)
+	out.Appends[len(out.Appends)-1].Divisible = true
 }

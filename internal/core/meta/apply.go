@@ -64,6 +64,8 @@ func (i *Image) Apply(events Events) (*Image, Delta) {
 type imageEdit struct {
 	next    *Image
 	touched touched
+	// mirrorValues are decoded last, because a snapshot may list their parts after them.
+	mirrorValues map[string]KV
 
 	topics        *edit[types.TopicID, *Topic]
 	names         *edit[string, *Name]
@@ -71,6 +73,7 @@ type imageEdit struct {
 	partitions    *edit[PartitionID, *Partition]
 	brokers       *edit[types.BrokerID, *Broker]
 	mirrors       *edit[string, *Mirror]
+	mirrorParts   *edit[string, *MirrorPart]
 	brokerConfigs *edit[types.BrokerID, *BrokerConfig]
 	reports       *edit[types.BrokerID, *Report]
 	nodes         *edit[types.BrokerID, *Node]
@@ -90,6 +93,7 @@ func newImageEdit(i *Image) *imageEdit {
 		partitions:    i.partitions.edit(),
 		brokers:       i.brokers.edit(),
 		mirrors:       i.mirrors.edit(),
+		mirrorParts:   i.mirrorParts.edit(),
 		brokerConfigs: i.brokerConfigs.edit(),
 		reports:       i.reports.edit(),
 		nodes:         i.nodes.edit(),
@@ -101,6 +105,9 @@ func newImageEdit(i *Image) *imageEdit {
 }
 
 func (e *imageEdit) done(revision Revision) *Image {
+	for name, kv := range e.mirrorValues {
+		e.fault(kv.Key, e.putMirror(kv, name))
+	}
 	n := e.next
 	n.revision = revision
 	n.topics = e.topics.done()
@@ -109,6 +116,7 @@ func (e *imageEdit) done(revision Revision) *Image {
 	n.partitions = e.partitions.done()
 	n.brokers = e.brokers.done()
 	n.mirrors = e.mirrors.done()
+	n.mirrorParts = e.mirrorParts.done()
 	n.brokerConfigs = e.brokerConfigs.done()
 	n.reports = e.reports.done()
 	n.nodes = e.nodes.done()
@@ -138,7 +146,12 @@ func (e *imageEdit) put(kv KV) {
 		e.fault(kv.Key, putEntry(e.brokers, key.Broker, kv, DecodeBroker))
 	case KeyMirror:
 		e.touched.mirrors = append(e.touched.mirrors, key.Name)
-		e.fault(kv.Key, putEntry(e.mirrors, key.Name, kv, DecodeMirror))
+		if e.mirrorValues == nil {
+			e.mirrorValues = map[string]KV{}
+		}
+		e.mirrorValues[key.Name] = kv
+	case KeyMirrorPart:
+		e.fault(kv.Key, putEntry(e.mirrorParts, key.Name, kv, decodeMirrorPart))
 	case KeyBrokerConfig:
 		e.touched.brokerConfigs = append(e.touched.brokerConfigs, key.Broker)
 		e.fault(kv.Key, putEntry(e.brokerConfigs, key.Broker, kv, DecodeBrokerConfig))
@@ -254,6 +267,9 @@ func (e *imageEdit) delete(name string) {
 	case KeyMirror:
 		e.touched.mirrors = append(e.touched.mirrors, key.Name)
 		e.mirrors.remove(key.Name)
+		delete(e.mirrorValues, key.Name)
+	case KeyMirrorPart:
+		e.mirrorParts.remove(key.Name)
 	case KeyBrokerConfig:
 		e.touched.brokerConfigs = append(e.touched.brokerConfigs, key.Broker)
 		e.brokerConfigs.remove(key.Broker)

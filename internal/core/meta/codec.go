@@ -172,7 +172,7 @@ func DecodeController(key string, data []byte) (*ControllerRecord, error) {
 	return decode[ControllerRecord](key, data, ControllerVersion)
 }
 
-// DecodeMirror reads the value of a mirror key.
+// DecodeMirror reads the value of a mirror key, without the fields that are stored in parts.
 func DecodeMirror(key string, data []byte) (*MirrorRecord, error) {
 	return decode[MirrorRecord](key, data, MirrorVersion)
 }

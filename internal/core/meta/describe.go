@@ -51,6 +51,9 @@ func Describe(i *Image, prefix string) Description {
 	for name, e := range i.mirrors.all() {
 		add(d, i.keys.Mirror(name), e, summarizeMirror)
 	}
+	for id, e := range i.mirrorParts.all() {
+		add(d, i.keys.mirrorPart(id), e, func(r *MirrorPartRecord) string { return fmt.Sprintf("%d bytes", len(r.Data)) })
+	}
 	for name, e := range i.drills.all() {
 		add(d, i.keys.Drill(name), e, summarizeDrill)
 	}
@@ -139,6 +142,8 @@ func withoutSecrets(record any) any {
 		c.ClientConfig, c.Settings = hideSecrets(r.ClientConfig), hideSecrets(r.Settings)
 		c.hideWriteCredentials()
 		return &c
+	case *MirrorPartRecord:
+		return &MirrorPartRecord{V: r.V} // the mirror's entry shows the content
 	case *ScramRecord:
 		return r.withoutKeys()
 	case *BrokerConfigRecord:

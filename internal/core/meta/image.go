@@ -67,6 +67,7 @@ type Image struct {
 	partitions    tree[PartitionID, *Partition]
 	brokers       tree[types.BrokerID, *Broker]
 	mirrors       tree[string, *Mirror]
+	mirrorParts   tree[string, *MirrorPart]
 	brokerConfigs tree[types.BrokerID, *BrokerConfig]
 	reports       tree[types.BrokerID, *Report]
 	producerIDs   *ProducerIDs
@@ -91,6 +92,7 @@ func Empty(clusterID string) *Image {
 		partitions:    newTree[PartitionID, *Partition](comparePartitionID),
 		brokers:       newTree[types.BrokerID, *Broker](cmp.Compare[types.BrokerID]),
 		mirrors:       newTree[string, *Mirror](strings.Compare),
+		mirrorParts:   newTree[string, *MirrorPart](strings.Compare),
 		brokerConfigs: newTree[types.BrokerID, *BrokerConfig](cmp.Compare[types.BrokerID]),
 		reports:       newTree[types.BrokerID, *Report](cmp.Compare[types.BrokerID]),
 		nodes:         newTree[types.BrokerID, *Node](cmp.Compare[types.BrokerID]),

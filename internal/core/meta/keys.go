@@ -97,6 +97,7 @@ const (
 	KeyScram
 	KeyDrill
 	KeyEntityConfig
+	KeyMirrorPart
 )
 
 // Key is a key taken apart. Only the fields of its kind are set.
@@ -105,7 +106,7 @@ type Key struct {
 	Broker    types.BrokerID // KeyBroker, KeyNode, KeyReport; KeyBrokerConfig, where NoBroker means the default for all
 	TopicID   types.TopicID  // KeyTopic, KeyPartition
 	Partition int32          // KeyPartition
-	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding
+	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding; KeyMirrorPart: the part's id
 	Scram     ScramID        // KeyScram
 	Entity    Entity         // KeyEntityConfig
 }
@@ -140,6 +141,8 @@ func (k Keys) Parse(key string) (Key, error) {
 		return parseName(key, KeyName, arg)
 	case "mirrors":
 		return parseName(key, KeyMirror, arg)
+	case "mirror-parts":
+		return parseMirrorPartKey(key, arg)
 	case "drills":
 		return parseName(key, KeyDrill, arg)
 	case "partitions":

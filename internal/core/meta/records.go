@@ -266,6 +266,8 @@ type MirrorRecord struct {
 	Route *Route `json:"route,omitempty" level:"6"`
 	// Purges has the newest purge of each topic's history.
 	Purges map[string]Purge `json:"purges,omitempty" level:"6"`
+	// Parts has the digests of the parts of each field that is stored separately. It is nil in an image.
+	Parts map[string][]string `json:"parts,omitempty" level:"6"`
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no

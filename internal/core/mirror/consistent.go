@@ -215,12 +215,11 @@ func (c *cutter) giveUp(p part) { c.work = append(c.work, p) }
 // horizon cuts each partition before the first marker after which not every
 // other partition was seen complete.
 func (c *cutter) horizon() *Refusal {
+	earliest, earliestAt := c.earliestComplete(-1)
 	for i := range c.parts {
-		by, holder := Never, 0
-		for j := range c.parts {
-			if j != i && c.parts[j].CompleteAt < by {
-				by, holder = c.parts[j].CompleteAt, j
-			}
+		by, holder := earliest, earliestAt
+		if i == earliestAt {
+			by, holder = c.earliestComplete(i)
 		}
 		p := &c.parts[i]
 		at := slices.IndexFunc(p.Ends, func(e TxnEnd) bool { return e.Commit && !c.before(e.KnownBy, by) })
@@ -236,6 +235,17 @@ func (c *cutter) horizon() *Refusal {
 		}
 	}
 	return nil
+}
+
+// earliestComplete returns the earliest CompleteAt of all partitions but one, and whose it is.
+func (c *cutter) earliestComplete(except int) (at types.Millis, holder int) {
+	at = Never
+	for j := range c.parts {
+		if j != except && c.parts[j].CompleteAt < at {
+			at, holder = c.parts[j].CompleteAt, j
+		}
+	}
+	return at, holder
 }
 
 // before reports whether what was known by the one time had happened at the

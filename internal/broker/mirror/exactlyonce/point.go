@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/verdict"
 )
 
-// maxRestoreBytes keeps the mirror's record, which holds the offsets, within one metadata transaction.
+// maxRestoreBytes bounds the offsets below meta.LevelRepair, where the mirror's record is one value.
 const maxRestoreBytes = control.DefaultBytes * 3 / 4
 
 // Decide finds the consistent point in this node's history: an end offset for each of facts,
@@ -67,9 +67,12 @@ func (h *History) decide(facts []core.TxnFacts) (ends []types.Offset, groups met
 	}
 	groups = h.groupsAt(facts, point)
 	groups.Warnings = append(groups.Warnings, h.unrestored(facts, groups)...)
+	if h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair {
+		return point.Ends, groups, nil
+	}
 	raw, err := json.Marshal(groups)
 	if len(raw) > maxRestoreBytes {
-		return nil, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: fail over each application's topics separately with --topic", len(point.Offsets))
+		return nil, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: run `tidemark cluster upgrade`, or fail over each application's topics separately with --topic", len(point.Offsets))
 	}
 	return point.Ends, groups, err
 }
@@ -81,7 +84,8 @@ func (h *History) unrestored(facts []core.TxnFacts, groups meta.CutGroups) []str
 	for i := range facts {
 		topics = append(topics, facts[i].Topic)
 	}
-	names := slices.DeleteFunc(status.GroupsOn(h.TransactionalGroups(), slices.Compact(topics)), func(name string) bool { return len(groups.Offsets[name]) > 0 })
+	without := slices.DeleteFunc(slices.Clone(h.TransactionalGroups()), func(g status.TransactionalGroup) bool { return len(groups.Offsets[g.Group]) > 0 })
+	names := status.GroupsOn(without, slices.Compact(topics))
 	if len(topics) == 0 || len(names) == 0 {
 		return nil
 	}

@@ -30,7 +30,8 @@ const sinceMost = types.Millis(600_000)
 // sinceMargin is added because transactions that cannot be ordered move the cut further back.
 const sinceMargin = types.Millis(60_000)
 
-// cutsMax bounds the partitions of one consistent failover: the cut is one metadata record.
+// cutsMax bounds the partitions of one consistent failover below meta.LevelRepair, where the
+// mirror's record is one value.
 const cutsMax = 50_000
 
 // consistent is a cut that was found.
@@ -195,8 +196,9 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 		return nil, err
 	}
 	c := &consistent{facts: shifted(looks, ahead)}
-	if len(c.facts) > cutsMax {
-		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: select fewer with --topic: %w", name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
+	if len(c.facts) > cutsMax && svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
+		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: run `tidemark cluster upgrade`, or select fewer with --topic: %w",
+			name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
 	}
 	r := host.AwaitRun(ctx, svc.promoterOf, name)
 	if r == nil {
@@ -291,8 +293,10 @@ func (svc *Service) writeCut(ctx context.Context, name string, topics []string, 
 	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
 		cut.Groups = c.groups
 	}
+	included := make(map[types.TopicPartition]bool, len(c.facts))
 	for i := range c.facts {
 		tp := c.facts[i].TopicPartition
+		included[tp] = true
 		t, ok := image.TopicByName(tp.Topic)
 		if !ok {
 			return fmt.Errorf("topic %s was deleted meanwhile: %w", tp.Topic, status.ErrState)
@@ -316,7 +320,7 @@ func (svc *Service) writeCut(ctx context.Context, name string, topics []string, 
 			return err // the cut was found in that start
 		}
 		for _, tp := range svc.env.UnpromotedOf(name, topics) {
-			if !slices.ContainsFunc(c.facts, func(f core.TxnFacts) bool { return f.TopicPartition == tp }) {
+			if !included[tp] {
 				return fmt.Errorf("mirror %s added %s after the consistent point was chosen: try again: %w", name, tp, status.ErrState)
 			}
 		}

@@ -25,6 +25,12 @@ const partGroupsRestore = "groups-restore"
 // groupRestored is the reason of a GroupSync whose offset a consistent failover has set.
 const groupRestored = "RESTORED"
 
+// restoresAtOnce is how many groups a node restores concurrently, so that they share replication round trips.
+const restoresAtOnce = 64
+
+// errRestoreEnded skips a group, because applications may be committing by now.
+var errRestoreEnded = errors.New("the restore has ended")
+
 // RestoreGroups has the coordinators write the point's offsets, unless that is done.
 // No partition may be promoted before it succeeds.
 func (g *Syncer) RestoreGroups(ctx context.Context) error {
@@ -32,7 +38,7 @@ func (g *Syncer) RestoreGroups(ctx context.Context) error {
 	if cut == nil || cut.Groups.Restored || len(cut.Groups.Offsets) == 0 {
 		return nil
 	}
-	list, err := g.peers.Everywhere(ctx, partGroupsRestore, peer.Request{Mirror: g.link.Name, CutID: cut.ID}, peer.QueryTimeout)
+	list, err := g.peers.Everywhere(ctx, partGroupsRestore, peer.Request{Mirror: g.link.Name, CutID: cut.ID}, peer.OperationTimeout)
 	missing := maps.Clone(cut.Groups.Offsets)
 	var inUse []string
 	for _, o := range list {
@@ -82,25 +88,37 @@ func (h *handlers) restoreHere(ctx context.Context, p peer.Request) ([]peer.Outc
 	if cut == nil {
 		return nil, nil
 	}
-	var done []peer.Outcome
-	for _, group := range slices.Sorted(maps.Keys(cut.Groups.Offsets)) {
+	groups := slices.Sorted(maps.Keys(cut.Groups.Offsets))
+	errs := make([]error, len(groups))
+	err := clock.Each(ctx, len(groups), restoresAtOnce, func(i int) {
 		if now := h.env.PresentCut(p.Mirror); now == nil || now.ID != p.CutID || now.Groups.Restored {
-			break // applications may be committing by now
+			errs[i] = errRestoreEnded
+			return
 		}
-		var list []coordinator.OffsetAndMeta
-		for topic, partitions := range cut.Groups.Offsets[group] {
-			for n, o := range partitions {
-				list = append(list, coordinator.OffsetAndMeta{TopicPartition: types.TopicPartition{Topic: topic, Partition: n}, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
-			}
-		}
-		switch err := h.env.Groups.RestoreOffsets(ctx, group, list); {
+		errs[i] = h.env.Groups.RestoreOffsets(ctx, groups[i], offsetsToRestore(cut.Groups.Offsets[groups[i]]))
+	})
+	if err != nil {
+		return nil, err
+	}
+	var done []peer.Outcome
+	for i, err := range errs {
+		switch {
 		case err == nil, errors.Is(err, errcode.NonEmptyGroup):
-			done = append(done, peer.Outcome{Restored: &peer.RestoredGroup{Group: group, InUse: err != nil}})
-		case !errors.Is(err, errcode.NotCoordinator):
-			return done, fmt.Errorf("group %q: %w", group, err)
+			done = append(done, peer.Outcome{Restored: &peer.RestoredGroup{Group: groups[i], InUse: err != nil}})
+		case !errors.Is(err, errcode.NotCoordinator) && !errors.Is(err, errRestoreEnded):
+			return done, fmt.Errorf("group %q: %w", groups[i], err)
 		}
 	}
 	return done, nil
+}
+
+func offsetsToRestore(byTopic map[string]map[int32]meta.CutOffset) (list []coordinator.OffsetAndMeta) {
+	for topic, partitions := range byTopic {
+		for n, o := range partitions {
+			list = append(list, coordinator.OffsetAndMeta{TopicPartition: types.TopicPartition{Topic: topic, Partition: n}, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
+		}
+	}
+	return list
 }
 
 // lockWrites orders the writes of polled offsets among themselves and with a restore.

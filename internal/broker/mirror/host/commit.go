@@ -43,8 +43,7 @@ func (env *Env) Update(ctx context.Context, name string, change func(*meta.Mirro
 		if err := change(&rec); err != nil {
 			return nil, err
 		}
-		plan, err := control.UpdateMirror(image, rec, env.Node.Me())
-		return []meta.Plan{plan}, err
+		return control.UpdateMirror(image, rec, env.Node.Me())
 	})
 }
 

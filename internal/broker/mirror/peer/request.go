@@ -70,6 +70,9 @@ type Request struct {
 	// Restore is the body of an operation of package restore.
 	Restore json.RawMessage `json:"restore,omitempty"`
 
+	// Page replaces everything but Broker and Epoch in a request that travels in pages.
+	Page *Page `json:"page,omitempty"`
+
 	Heard bool `json:"-"` // this node has heard of the start StartID: where its image shows another, that is a later one
 }
 

@@ -26,10 +26,13 @@ type Handler func(ctx context.Context, p Request) ([]Outcome, error)
 type Router struct {
 	env      *host.Env
 	handlers map[string]Handler
+	held     heldBodies
 }
 
 // NewRouter returns a router without handlers.
-func NewRouter(env *host.Env) *Router { return &Router{env: env, handlers: map[string]Handler{}} }
+func NewRouter(env *host.Env) *Router {
+	return &Router{env: env, handlers: map[string]Handler{}, held: heldBodies{bodies: map[string]*heldBody{}}}
+}
 
 // Handle registers an operation's handler. All calls must precede the router's first use.
 func (router *Router) Handle(operation string, h Handler) { router.handlers[operation] = h }
@@ -79,7 +82,7 @@ func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what st
 }
 
 func (router *Router) askPart(ctx context.Context, id types.BrokerID, what string, body []byte, patience time.Duration) ([]Outcome, error) {
-	raw, err := router.env.Node.AskPeer(ctx, id, what, body, patience)
+	raw, err := router.exchange(ctx, id, what, body, patience)
 	if err != nil {
 		return nil, err
 	}
@@ -96,11 +99,11 @@ func (router *Router) Serve(ctx context.Context, what string, body []byte) ([]by
 	if e, ok := router.env.Node.Image().BrokerEpoch(p.Broker); !ok || e != p.Epoch {
 		return nil, wire.Errorf(wire.ErrClusterAuthorizationFailed, "only registered brokers of this cluster may request %s", what)
 	}
-	list, err := router.doPart(ctx, what, p)
+	response, err := router.servePaged(ctx, what, p)
 	if err != nil {
 		return nil, wire.Errorf(wire.ErrInvalidRequest, "%v", err)
 	}
-	return json.Marshal(list)
+	return response, nil
 }
 
 func (router *Router) doPart(ctx context.Context, what string, p Request) ([]Outcome, error) {
