@@ -160,6 +160,9 @@ exactly-once: $(BIN) jars-3.9 ## Kafka Streams and a franz-go copier through KIL
 kafka-return: $(BIN) jars-3.9 ## three round trips between three-node Kafka 3.9 and 4.4 and Tidemark, with kills and elections (long)
 	TIDEMARK_RETURN_MATRIX=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" $(KAFKA_TEST) 90m -v -run '^TestReturn' ./test/kafka/
 
+large-return: $(BIN) jars ## a return of 12,000 partitions in 2,400 topics to one Kafka broker; TOPICS changes the size
+	TIDEMARK_RETURN_TOPICS=$(or $(TOPICS),2400) $(KAFKA_TEST) 60m -v -run '^TestLargeReturn$$' ./test/kafka/
+
 kafka-restore: $(BIN) jars-3.9 ## restores at Kafka 3.9 and 4.4, also from three nodes that are killed in each phase
 	TIDEMARK_RESTORE_KILLS=1 TIDEMARK_KAFKA_VERSIONS="3.9 4.4" $(KAFKA_TEST) 40m -v -run '^TestRestore$$' ./test/kafka/
 

@@ -211,7 +211,32 @@ type GroupPosition struct {
 
 // CommitOffsets sets the offsets of a group without members. It sends no leader epoch: a Java
 // consumer reads nothing after a commit with an epoch that Kafka has not reached.
-func (w Writer) CommitOffsets(ctx context.Context, group string, offsets []GroupPosition) (err error) {
+func (w Writer) CommitOffsets(ctx context.Context, group string, offsets []GroupPosition) error {
+	for _, list := range splitCommit(group, offsets) {
+		if err := w.commitOffsets(ctx, group, list); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commitBytes bounds one commit, which Kafka writes as one batch of at most 1 MiB by default.
+const commitBytes = 512 << 10
+
+// splitCommit divides a group's offsets into commits. There is at least one.
+func splitCommit(group string, offsets []GroupPosition) (commits [][]GroupPosition) {
+	const overhead = 80 // of a record, apart from its strings
+	from, size := 0, 0
+	for i, o := range offsets {
+		if size >= commitBytes {
+			commits, from, size = append(commits, offsets[from:i]), i, 0
+		}
+		size += len(group) + len(o.Topic) + len(o.Metadata) + overhead
+	}
+	return append(commits, offsets[from:])
+}
+
+func (w Writer) commitOffsets(ctx context.Context, group string, offsets []GroupPosition) error {
 	coordinator, err := w.coordinator(ctx, group)
 	if err != nil {
 		return err

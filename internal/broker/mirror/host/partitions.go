@@ -88,5 +88,6 @@ func LedBy(image *meta.Image, p *status.PartitionStatus) types.BrokerID {
 
 // Selects reports whether a request for topics includes a topic. An empty list includes all.
 func Selects(topics []string, topic string) bool {
-	return len(topics) == 0 || slices.Contains(topics, topic)
+	_, found := slices.BinarySearch(topics, topic) // long lists, such as those of a return, are sorted
+	return found || len(topics) == 0 || slices.Contains(topics, topic)
 }

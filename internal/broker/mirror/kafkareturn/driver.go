@@ -36,6 +36,9 @@ type driver struct {
 	shown    *progress
 	aborted  []string // transactional ids
 
+	compared *meta.Return // the last stored return that was equal to ret
+	checked  *meta.Image  // the last image that had the topics of the plan
+
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
 	removed    removals
@@ -45,9 +48,7 @@ type driver struct {
 func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	d := &driver{Service: svc, rec: e.Record, revision: e.ModRevision, ret: e.Record.Writing(), shown: svc.progressOf(e.ID, e.Record.Writing())}
 	for _, t := range d.ret.Topics {
-		for n := range t.Partitions {
-			d.parts = append(d.parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID})
-		}
+		d.parts = append(d.parts, partsOf(t)...)
 	}
 	d.shown.wait(nil, false)
 	running := d.ret.Halted == "" && d.ret.Phase != meta.ReturnAborting
@@ -75,6 +76,22 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 			svc.env.Logger.Warn("retrying a step of the "+d.operation(), "mirror", e.ID, "phase", d.ret.Phase, "err", err)
 		}
 	}
+}
+
+func partsOf(t meta.ReturnTopic) []part {
+	parts := make([]part, len(t.Partitions))
+	for n := range parts {
+		parts[n] = part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID}
+	}
+	return parts
+}
+
+// isCurrent reports whether a stored return is the driver's. It compares each version only once.
+func (d *driver) isCurrent(stored *meta.Return) bool {
+	if stored != nil && stored != d.compared && sameReturn(stored, d.ret) {
+		d.compared = stored
+	}
+	return stored != nil && stored == d.compared
 }
 
 func (d *driver) operation() string {
@@ -198,6 +215,9 @@ func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 // checkTopics fails if the local topics are no longer those of the plan.
 func (d *driver) checkTopics() error {
 	image := d.env.Node.Image()
+	if d.checked != nil && image.SameTopics(d.checked) {
+		return nil
+	}
 	for _, t := range d.ret.Topics {
 		if now, ok := image.Topic(t.ID); !ok || int(now.Record.Partitions) != len(t.Partitions) {
 			if t.Past != nil {
@@ -206,6 +226,7 @@ func (d *driver) checkTopics() error {
 			return permanentf("topic %s has been deleted or given more partitions here; abort the return and start a new one, which keeps what was copied", t.Name)
 		}
 	}
+	d.checked = image
 	return nil
 }
 

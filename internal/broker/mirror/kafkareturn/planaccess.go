@@ -39,11 +39,15 @@ func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
 	if p.access, err = p.kafka.TopicAccess(ctx, p.topics); err != nil {
 		return false, err
 	}
+	var fenced []string
+	if f := p.rec.SourceFence; f != nil && p.rec.SourceClusterID == p.ret.ClusterID {
+		fenced = sorted(f.Denied)
+	}
 	readable = true
 	for _, name := range p.topics {
 		read, describe := p.require(name, acl.Read), p.require(name, acl.DescribeConfigs)
 		readable = readable && read && describe
-		if f := p.rec.SourceFence; f == nil || p.rec.SourceClusterID != p.ret.ClusterID || !slices.Contains(f.Denied, name) {
+		if !lists(fenced, name) {
 			p.require(name, acl.Write)
 			continue
 		}

@@ -20,7 +20,8 @@ import (
 const (
 	allTopics      = "*"
 	defaultTimeout = types.Millis(60_000)
-	// planBytesMax leaves room in the metadata store's largest value for what a return adds later.
+	// planBytesMax applies below feature level 6, where the mirror's record is one value. It
+	// leaves room for what a return adds later.
 	planBytesMax = 900 << 10
 )
 
@@ -29,8 +30,8 @@ type planner struct {
 	*Service
 	image   *meta.Image
 	rec     *meta.MirrorRecord
-	request status.ReturnRequest
-	topics  []string // sorted
+	request status.ReturnRequest // its lists of topics are sorted
+	topics  []string             // sorted
 	kafka   source.Writer
 	view    kafkaView
 
@@ -38,7 +39,8 @@ type planner struct {
 	cluster   source.Operations
 	drafts    map[string]*draft // by topic; absent if Kafka denies or rejects its settings
 	surveys   map[string][]writeback.Survey
-	undecided []string // topics with open transactions at Kafka
+	undecided []string                            // topics with open transactions at Kafka; sorted
+	written   map[types.TopicID]*meta.ReturnTopic // ret.Earlier by Kafka's id
 	backlog   writeback.Backlog
 	vaultNeed map[types.BrokerID]int64
 
@@ -79,6 +81,7 @@ func hasMirror(image *meta.Image, name string) bool {
 
 // newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
 func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*planner, error) {
+	r.Topics, r.Append, r.Rebuild, r.AllowExpiry = sorted(r.Topics), sorted(r.Append), sorted(r.Rebuild), sorted(r.AllowExpiry)
 	p := &planner{Service: svc, image: svc.env.Node.Image(), rec: rec, request: r, vaultNeed: map[types.BrokerID]int64{}}
 	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
 		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelSourceState, status.ErrState)
@@ -137,13 +140,13 @@ func (p *planner) selectTopics() error {
 		return err
 	}
 	r := p.request
-	p.topics = slices.DeleteFunc(topics, func(t string) bool { return !host.Selects(r.Topics, t) })
+	p.topics = slices.DeleteFunc(topics, func(t string) bool { return len(r.Topics) > 0 && !lists(r.Topics, t) })
 	appended := named(r.Append)
 	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, named(r.AllowExpiry)) {
-		if !slices.Contains(p.topics, name) {
+		if !lists(p.topics, name) {
 			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s", mirrorconfig.ErrSpec, name, p.rec.Name)
 		}
-		if slices.Contains(appended, name) && slices.Contains(r.Rebuild, name) {
+		if lists(appended, name) && lists(r.Rebuild, name) {
 			return fmt.Errorf("%w: topic %s cannot be both appended to and rebuilt", mirrorconfig.ErrSpec, name)
 		}
 	}
@@ -161,9 +164,17 @@ func named(topics []string) []string {
 	return slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return t == allTopics })
 }
 
-// covers reports whether a list names a topic or has the wildcard.
+func sorted(topics []string) []string { return slices.Sorted(slices.Values(topics)) }
+
+// lists reports whether a sorted list names a topic.
+func lists(topics []string, name string) bool {
+	_, found := slices.BinarySearch(topics, name)
+	return found
+}
+
+// covers reports whether a sorted list names a topic or has the wildcard.
 func covers(topics []string, name string) bool {
-	return slices.Contains(topics, name) || slices.Contains(topics, allTopics)
+	return lists(topics, name) || lists(topics, allTopics)
 }
 
 // storesSafeguards reports whether the fields of feature level 6 may be written.
@@ -180,9 +191,8 @@ func (p *planner) promotions(id types.TopicID) int {
 
 // earlier returns what an aborted return wrote to Kafka's present topic, or nil.
 func (p *planner) earlier(name string) *meta.ReturnTopic {
-	at := p.view.topics[name]
-	if i := slices.IndexFunc(p.ret.Earlier, func(t meta.ReturnTopic) bool { return at != nil && t.KafkaID == at.ID }); i >= 0 {
-		return &p.ret.Earlier[i]
+	if at := p.view.topics[name]; at != nil {
+		return p.written[at.ID]
 	}
 	return nil
 }
@@ -193,12 +203,16 @@ func (p *planner) survey(ctx context.Context, kind string) (found report, err er
 		_, exists := p.image.Topic(t.ID)
 		return !exists || t.Promotions != p.promotions(t.ID)
 	})
+	p.written = map[types.TopicID]*meta.ReturnTopic{}
+	for i, t := range slices.Backward(p.ret.Earlier) {
+		p.written[t.KafkaID] = &p.ret.Earlier[i]
+	}
 	t := task{Kind: kind, Kafka: p.connection()}
 	for _, name := range p.topics {
 		local, _ := p.image.TopicByName(name)
 		earlier := p.earlier(name)
 		for n := range local.Record.Partitions {
-			next := part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID, Rebuild: slices.Contains(p.request.Rebuild, name)}
+			next := part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID, Rebuild: lists(p.request.Rebuild, name)}
 			if d := p.drafts[name]; d != nil {
 				next.Final = new(d.configs.Retention())
 			}
@@ -234,9 +248,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: cannot plan the return: %w: %w", rec.Name, err, status.ErrState)
 	}
-	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
-		p.blockers.add("The plan is too large to store. Return fewer topics at a time with --topic.")
-	}
+	p.checkSize()
 	p.showGrants()
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
 	if len(p.shown.Blockers) == 0 {
@@ -244,6 +256,16 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 		p.shown.Plan = p.ret.Plan
 	}
 	return p, nil
+}
+
+// checkSize blocks a plan that the cluster's feature level cannot store.
+func (p *planner) checkSize() {
+	if storesSafeguards(p.image) {
+		return
+	}
+	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
+		p.blockers.add("The plan is too large to store. Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic.")
+	}
 }
 
 func planInProgress(rec *meta.MirrorRecord) status.ReturnPlan {

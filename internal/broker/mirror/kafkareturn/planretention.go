@@ -94,7 +94,7 @@ func checkRoom(ret *meta.Return, verified report) error {
 
 // allowExpiry returns the topics of a return in progress, with the loss accepted where checkRoom applies.
 func allowExpiry(topics []meta.ReturnTopic, allowed []string) []meta.ReturnTopic {
-	topics = slices.Clone(topics)
+	topics, allowed = slices.Clone(topics), sorted(allowed)
 	for i, t := range topics {
 		if covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Room > 0 }) {
 			topics[i].MayExpire = true

@@ -35,8 +35,20 @@ func (p *planner) blockIfRejected(err error) error {
 	return nil
 }
 
+// topicConfigs describes topics in requests whose responses stay small.
+func topicConfigs(ctx context.Context, kafka source.Writer, topics []string) (map[string]source.TopicConfigs, error) {
+	all := map[string]source.TopicConfigs{}
+	for names := range slices.Chunk(topics, topicsPerRequest) {
+		configs, err := kafka.TopicConfigs(ctx, names)
+		if maps.Copy(all, configs); err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
 func (p *planner) draftSettings(ctx context.Context) error {
-	configs, err := p.kafka.TopicConfigs(ctx, p.topics)
+	configs, err := topicConfigs(ctx, p.kafka, p.topics)
 	if err != nil {
 		return err
 	}
@@ -66,7 +78,7 @@ func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicCo
 			return nil, err
 		}
 		d.replicas, at = defaults.Replicas, source.TopicConfigs{Inherited: defaults.Configs}
-	case slices.Contains(p.request.Rebuild, name):
+	case lists(p.request.Rebuild, name):
 		// Kafka checks the permission first, which may be one on the cluster that it does not report.
 		_, err := p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: name, Partitions: -1, Replicas: -1}, true)
 		if err != nil && source.CodeOf(err) != errcode.TopicAlreadyExists {

@@ -72,13 +72,13 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 
 func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) string {
 	name, chosen := local.Record.Name, ""
-	if slices.Contains(p.request.Rebuild, name) {
+	if lists(p.request.Rebuild, name) {
 		chosen = meta.ModeRebuild
-	} else if slices.Contains(p.request.Append, name) {
+	} else if lists(p.request.Append, name) {
 		chosen = meta.ModeAppend
 	}
 	mode, err := writeback.Mode(p.view.topics[name] != nil, chosen, surveys, p.tombstonesExpire(local))
-	if err != nil && slices.Contains(p.request.Append, allTopics) {
+	if err != nil && lists(p.request.Append, allTopics) {
 		return meta.ModeAppend
 	} else if err != nil {
 		p.blockers.about(fmt.Sprintf("Choose --append or --rebuild for each topic that %v", err), name)

@@ -49,7 +49,7 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 			p.notes.add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
 		}
 		for _, t := range open {
-			if slices.ContainsFunc(t.Topics, func(topic string) bool { return slices.Contains(p.undecided, topic) }) {
+			if slices.ContainsFunc(t.Topics, func(topic string) bool { return lists(p.undecided, topic) }) {
 				names, left = append(names, t.Name), max(left, min(t.TimeoutMs, t.StartedAt+t.TimeoutMs-now))
 			}
 		}

@@ -87,8 +87,7 @@ func (d *driver) prepareTopic(ctx context.Context, view kafkaView, t meta.Return
 
 // deleteSaved deletes a Kafka topic if it still ends where it did when it was compared and saved.
 func (d *driver) deleteSaved(ctx context.Context, view kafkaView, t meta.ReturnTopic) error {
-	parts := slices.DeleteFunc(slices.Clone(d.parts), func(p part) bool { return p.Topic != t.Name })
-	for tp, b := range view.bounds(ctx, d.kafka, parts) {
+	for tp, b := range view.bounds(ctx, d.kafka, partsOf(t)) {
 		if planned := t.Partitions[tp.Partition].End; b.Err != nil || b.End != planned {
 			return fmt.Errorf("%s: %w", tp, cmp.Or(b.Err, movedSincePlan(planned, b.End)))
 		}

@@ -3,6 +3,7 @@ package kafkareturn
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -49,7 +50,7 @@ func (svc *Service) preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 	svc.previews.remember(rec.Name, chosen.shown.Plan, r)
 	for i := range chosen.shown.Topics {
 		t := &chosen.shown.Topics[i]
-		if at := slices.IndexFunc(open, func(o status.ReturnTopicPlan) bool { return o.Topic == t.Topic }); at >= 0 {
+		if at, found := slices.BinarySearchFunc(open, t.Topic, func(o status.ReturnTopicPlan, name string) int { return strings.Compare(o.Topic, name) }); found {
 			t.Recommended, t.Why = open[at].Recommended, open[at].Why
 		}
 	}

@@ -34,7 +34,7 @@ func (d *driver) becomeStandby(ctx context.Context) error {
 	for _, name := range topicsOf(replaced) {
 		err := d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 			e, ok := image.Mirror(d.rec.Name)
-			if !ok || !sameReturn(e.Record.Return, d.ret) {
+			if !ok || !d.isCurrent(e.Record.Return) {
 				return nil, fmt.Errorf("the return changed before topic %s was replaced", name)
 			}
 			plan, err := control.DeleteTopic(image, d.ret.Topic(name).ID, d.env.Node.Me())

@@ -60,6 +60,9 @@ func (svc *Service) supervise() {
 			if !reflect.DeepEqual(r.version, due[key].version) {
 				r.stop()
 				delete(running, key)
+			} else {
+				r.version = due[key].version // equal pointers are compared at no cost
+				running[key] = r
 			}
 		}
 		for key, r := range due {

@@ -196,12 +196,17 @@ func (svc *Service) dispatch(ctx context.Context, mirror string, t task, observe
 	return all, failed
 }
 
-const progressInterval = 250 * time.Millisecond
+const (
+	progressInterval = 250 * time.Millisecond
+	// progressPerPart lengthens that interval for large tasks, because a report lists every partition.
+	progressPerPart = 200 * time.Microsecond
+)
 
 func (svc *Service) runAt(ctx context.Context, broker types.BrokerID, mirror string, t *task, observe func([]result)) (report, error) {
 	q, began := poll{ID: svc.env.IDs.Fresh(), Start: t}, time.Now()
+	interval := max(progressInterval, time.Duration(len(t.Parts))*progressPerPart)
 	for observed := began; ; q.Start = nil {
-		if q.Progress = observe != nil && time.Since(observed) >= progressInterval; q.Progress {
+		if q.Progress = observe != nil && time.Since(observed) >= interval; q.Progress {
 			observed = time.Now()
 		}
 		var r report

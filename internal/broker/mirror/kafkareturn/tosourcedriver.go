@@ -69,14 +69,18 @@ func (d *driver) stage(ctx context.Context) error {
 	}
 	var parts []part
 	var moved findings
+	byName := map[string]status.RestoredTopic{}
+	for _, s := range staged.Topics {
+		byName[s.Of] = s
+	}
 	for i := range topics {
 		t, planned := &topics[i], d.ret.Topics[i]
-		found := slices.IndexFunc(staged.Topics, func(s status.RestoredTopic) bool { return s.Of == t.Past.Of })
+		past, found := byName[t.Past.Of]
 		local, ok := d.env.Node.Image().TopicByName(to.Staging + t.Past.Of)
-		if found < 0 || !ok || int(local.Record.Partitions) != len(t.Partitions) {
+		if !found || !ok || int(local.Record.Partitions) != len(t.Partitions) {
 			return permanentf("the history no longer has topic %s as the plan describes it", t.Past.Of)
 		}
-		place(t, staged.Topics[found])
+		place(t, past)
 		t.ID = local.ID
 		for n, p := range t.Partitions {
 			tp, start, end := types.TopicPartition{Topic: t.Name, Partition: int32(n)}, planned.Partitions[n].Trim, planned.Past.Ends[n]
@@ -235,7 +239,7 @@ func (d *driver) thaw(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	configs, err := d.kafka.TopicConfigs(ctx, view.existing(topicsOf(d.parts)))
+	configs, err := topicConfigs(ctx, d.kafka, view.existing(topicsOf(d.parts)))
 	values := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
 		if configs[t.Name].Set[writeback.MaxBytes] == frozenBytes {

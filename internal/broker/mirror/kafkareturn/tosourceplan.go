@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -57,9 +56,6 @@ func (r *Restorer) plan(ctx context.Context, rec *meta.MirrorRecord, q status.So
 		if other := e.Record.Writing(); other != nil && other.ClusterID == p.ret.ClusterID {
 			p.blockers.about("Wait for the return or restore of mirror", e.ID)
 		}
-	}
-	if encoded, _ := json.Marshal([]*meta.Return{p.ret, rec.Return}); len(encoded) > planBytesMax {
-		p.blockers.add("The plan is too large to store. Restore fewer topics or groups at a time.")
 	}
 	if len(p.blockers.order) == 0 {
 		p.ret.Plan = p.planID()

@@ -283,6 +283,11 @@ func isOrphaned(image *meta.Image, id types.TopicID) bool {
 	return sourceloss.IsOrphan(rec)
 }
 
+// notesMax bounds the notes about single topics, each of which restarts the driver.
+const notesMax = 3 * linesShown
+
+const noteMoreNewer = "Newer records of more topics are only in the vault. `tidemark vault list` shows their entries."
+
 // mirrorRestored replaces the standby's old copies with the restored topics.
 func (d *driver) mirrorRestored(ctx context.Context) error {
 	for _, t := range d.ret.Topics {
@@ -290,7 +295,10 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 		if local, _ := image.TopicByName(t.Name); isReadOnlyCopy(image, d.rec.Name, t.Name) && !isSameTopic(image, local.ID, t.KafkaID) {
 			if notes, err := d.dropOldCopy(ctx, t, local); err != nil {
 				return err
-			} else if len(notes) > 0 {
+			} else if len(notes) > 0 && !slices.Contains(d.ret.Notes, noteMoreNewer) {
+				if len(d.ret.Notes) >= notesMax {
+					notes = []string{noteMoreNewer}
+				}
 				return d.update(ctx, func(r *meta.Return) { r.Notes = append(r.Notes, notes...) })
 			}
 		}
@@ -343,7 +351,7 @@ func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *met
 	}
 	err = d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		e, ok := image.Mirror(d.rec.Name)
-		if !ok || !sameReturn(e.Record.SourceRestore, d.ret) || checkFollows(image, d.rec.Name, []meta.ReturnTopic{t}, true) != nil {
+		if !ok || !d.isCurrent(e.Record.SourceRestore) || checkFollows(image, d.rec.Name, []meta.ReturnTopic{t}, true) != nil {
 			return nil, fmt.Errorf("the mirror changed before topic %s was replaced here", t.Name)
 		}
 		plan, err := control.DeleteTopic(image, local.ID, d.env.Node.Me())
