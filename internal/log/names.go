@@ -76,6 +76,13 @@ func (z *lazyFile) get(s *segment, suffix string) (vfs.File, error) {
 // set gives an already open file.
 func (z *lazyFile) set(f vfs.File) { z.p.Store(&f) }
 
+// replace is set for a file that may be open already, and that no reader uses yet.
+func (z *lazyFile) replace(f vfs.File) {
+	if old := z.p.Swap(&f); old != nil {
+		_ = (*old).Close() // nothing was written through it
+	}
+}
+
 // drop closes the file if it is open; a later get opens it anew.
 func (z *lazyFile) drop() error {
 	f := z.p.Swap(nil)

@@ -63,7 +63,7 @@ func (p *opening) check(i int) error {
 	if err != nil {
 		return err
 	}
-	s.data.set(f)
+	s.data.replace(f)
 	size, err := f.Size()
 	if err != nil {
 		return err
@@ -452,7 +452,7 @@ func (p *opening) loadActive(s *segment) (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	s.data.set(f)
+	s.data.replace(f)
 	size, err := f.Size()
 	if err != nil {
 		return false, err
