@@ -17,9 +17,22 @@ func (b *Broker) imageComing(_, image *meta.Image, d meta.Delta) {
 		b.applyBrokerConfigs(image)
 	}
 	b.partitions.Apply(image, d)
+	b.forgetMetrics(image, d)
+}
+
+// forgetMetrics drops the series of deleted topics and mirrors.
+func (b *Broker) forgetMetrics(image *meta.Image, d meta.Delta) {
 	for _, c := range d.Topics {
 		if c.New == nil {
 			b.counts.forget(c.Old.Record.Name)
+			for m := range image.Mirrors() {
+				b.counts.m.Mirror.ForgetTopic(m.ID, c.Old.Record.Name)
+			}
+		}
+	}
+	for _, c := range d.Mirrors {
+		if c.New == nil {
+			b.counts.m.Mirror.Forget(c.Old.ID)
 		}
 	}
 }

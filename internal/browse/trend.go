@@ -32,7 +32,8 @@ type Sample struct {
 	// Mirroring is the number of partitions that the sample covers.
 	Mirroring int `json:"mirroring"`
 
-	// The counters behind the rates. promoted counts the topics in the last two.
+	// The bytes behind the rates: copied since the last sample, written and read in total. promoted
+	// counts the topics in the last two.
 	copied, written, read float64
 	promoted              int
 }
@@ -52,6 +53,7 @@ func (t *Trends) Of(mirror string) []Sample {
 
 // Run samples the mirrors that list returns until ctx ends.
 func (t *Trends) Run(ctx context.Context, node Node, list func(context.Context) ([]status.Status, error)) {
+	var copied copiedBytes
 	for {
 		next := time.Now().Truncate(sampleEvery).Add(sampleEvery)
 		select {
@@ -62,7 +64,7 @@ func (t *Trends) Run(ctx context.Context, node Node, list func(context.Context) 
 		if len(slices.Collect(node.Image().Mirrors())) == 0 {
 			t.add(nil)
 		} else if mirrors, err := list(ctx); err == nil { // a failure shows as a gap
-			t.add(measure(node, mirrors, types.Millis(next.UnixMilli())))
+			t.add(measure(node, mirrors, copied.advance(node.Metrics().Mirror.Bytes), types.Millis(next.UnixMilli())))
 		}
 	}
 }
@@ -77,7 +79,7 @@ func (t *Trends) add(samples map[string]Sample) {
 		if n := len(list); n > 0 {
 			last := list[n-1]
 			rate := func(now, before float64) int64 { return int64(max(now-before, 0) * 1000 / float64(s.At-last.At)) }
-			if s.BytesPerSecond = rate(s.copied, last.copied); s.promoted == last.promoted {
+			if s.BytesPerSecond = rate(s.copied, 0); s.promoted == last.promoted {
 				s.WrittenPerSecond, s.ReadPerSecond = rate(s.written, last.written), rate(s.read, last.read)
 			}
 		}
@@ -86,10 +88,10 @@ func (t *Trends) add(samples map[string]Sample) {
 	t.samples = kept
 }
 
-func measure(node Node, mirrors []status.Status, at types.Millis) map[string]Sample {
-	image, copied, out := node.Image(), sumBy("mirror", node.Metrics().Mirror.Bytes), map[string]Sample{}
-	traffic := sync.OnceValues(func() (written, read map[string]float64) {
-		return sumBy("topic", node.Metrics().Topics.BytesIn), sumBy("topic", node.Metrics().Topics.BytesOut)
+func measure(node Node, mirrors []status.Status, copied map[string]float64, at types.Millis) map[string]Sample {
+	image, out := node.Image(), map[string]Sample{}
+	traffic := sync.OnceValues(func() (written, read map[series]float64) {
+		return values(node.Metrics().Topics.BytesIn), values(node.Metrics().Topics.BytesOut)
 	})
 	for _, st := range mirrors {
 		s := Sample{At: at, copied: copied[st.Mirror]}
@@ -97,7 +99,7 @@ func measure(node Node, mirrors []status.Status, at types.Millis) map[string]Sam
 			p := &st.Partitions[i]
 			if p.Promotion != nil && p.Partition == 0 {
 				written, read := traffic()
-				s.written, s.read, s.promoted = s.written+written[p.Topic], s.read+read[p.Topic], s.promoted+1
+				s.written, s.read, s.promoted = s.written+written[series{topic: p.Topic}], s.read+read[series{topic: p.Topic}], s.promoted+1
 			}
 			leader, err := Leader(image, types.TopicPartition{Topic: p.Topic, Partition: p.Partition})
 			if p.Promotion != nil || err == nil && leader != node.NodeID() || p.Loss != nil && p.Loss.SourceDeleted {
@@ -116,8 +118,28 @@ func measure(node Node, mirrors []status.Status, at types.Millis) map[string]Sam
 	return out
 }
 
-func sumBy(labelName string, counters *prometheus.CounterVec) map[string]float64 {
-	metrics, sums := make(chan prometheus.Metric, 64), map[string]float64{}
+// series names a counter by its labels.
+type series struct{ mirror, topic string }
+
+// copiedBytes holds the mirrors' byte counters as of the last sample.
+type copiedBytes map[series]float64
+
+// advance returns the bytes that each mirror has copied since the last call. It compares topic
+// by topic, because a counter ends with its topic.
+func (c *copiedBytes) advance(counters *prometheus.CounterVec) map[string]float64 {
+	now, added := values(counters), map[string]float64{}
+	for s, bytes := range now {
+		if before := (*c)[s]; before <= bytes {
+			bytes -= before
+		}
+		added[s.mirror] += bytes
+	}
+	*c = now
+	return added
+}
+
+func values(counters *prometheus.CounterVec) map[series]float64 {
+	metrics, found := make(chan prometheus.Metric, 64), map[series]float64{}
 	go func() { // ends when the loop below has drained it
 		defer close(metrics)
 		counters.Collect(metrics)
@@ -125,11 +147,16 @@ func sumBy(labelName string, counters *prometheus.CounterVec) map[string]float64
 	for metric := range metrics {
 		var m dto.Metric
 		_ = metric.Write(&m) // never fails for a counter
+		var s series
 		for _, label := range m.Label {
-			if label.GetName() == labelName {
-				sums[label.GetValue()] += m.Counter.GetValue()
+			switch label.GetName() {
+			case "mirror":
+				s.mirror = label.GetValue()
+			case "topic":
+				s.topic = label.GetValue()
 			}
 		}
+		found[s] = m.Counter.GetValue()
 	}
-	return sums
+	return found
 }

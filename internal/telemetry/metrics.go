@@ -191,6 +191,23 @@ type Mirror struct {
 	SplitBrain *prometheus.GaugeVec // mirror
 }
 
+// ForgetTopic drops a mirror's counters of a topic that is gone.
+func (m *Mirror) ForgetTopic(mirror, topic string) {
+	m.Bytes.DeleteLabelValues(mirror, topic)
+	m.Batches.DeleteLabelValues(mirror, topic)
+}
+
+// Forget drops the series of a mirror that is gone.
+func (m *Mirror) Forget(mirror string) {
+	labels := prometheus.Labels{"mirror": mirror}
+	for _, v := range []*prometheus.CounterVec{m.Bytes, m.Batches, m.Cuts, m.Failures, m.Promotions, m.SourceThrottle, m.EpochRaises, m.VerifyBytes} {
+		v.DeletePartialMatch(labels)
+	}
+	for _, v := range []*prometheus.GaugeVec{m.VerifyEnd, m.VerifyDifferent, m.VerifyUnproved, m.SplitBrain} {
+		v.DeletePartialMatch(labels)
+	}
+}
+
 func newMirror(r prometheus.Registerer) *Mirror {
 	const p = "tidemark_mirror_"
 	return &Mirror{
