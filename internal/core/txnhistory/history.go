@@ -94,6 +94,7 @@ func (h *History) Trim(ends map[types.TopicPartition]types.Offset) {
 		l.fold(func(o types.Offset) bool { return w.KnownBy(o) < at-Margin })
 	}
 	h.Samples.trim(at - Margin)
+	h.Samples.dropColumns(ends)
 }
 
 // Bound discards the oldest commits if the history exceeds its memory limit.
