@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/ports"
@@ -105,10 +107,16 @@ func BenchmarkSourceLoad(b *testing.B) {
 	for t := range topics {
 		createTopic(b.Context(), b, cl, fmt.Sprint("quiet-", t), perTopic, 1)
 	}
+	eventually(b, 10*time.Minute, "the broker leads all partitions", func() error { // it opens them in order
+		ends, err := kadm.NewClient(cl).ListEndOffsets(b.Context(), fmt.Sprint("quiet-", topics-1))
+		return errors.Join(err, ends.Error())
+	})
 	produceEach(b, cl, topics*perTopic, func(i int) *kgo.Record {
 		return &kgo.Record{Topic: fmt.Sprint("quiet-", i/perTopic), Partition: int32(i % perTopic), Value: []byte("v")}
 	})
-	cl.Close()
+	if cl.Close(); b.Failed() {
+		return
+	}
 	var standbys [2]*node
 	attached := func(side int, work func()) {
 		standbys[side].start()
@@ -120,6 +128,11 @@ func BenchmarkSourceLoad(b *testing.B) {
 	for side, name := range []string{"the release", "this build"} {
 		standbys[side] = newNode(b, "standby", "--source", kafka.Bootstrap())
 		standbys[side].Bin = binaries[side]
+		// 8d165e7 can overlook a topic in its first copy, until it restarts.
+		standbys[side].start()
+		standbys[side].waitReady()
+		standbys[side].tidemark("mirror", "wait", "standby", "--timeout", "1m")
+		standbys[side].stop()
 		attached(side, func() { b.Logf("%s: %s", name, kafka.requestsDuring(b, func() { time.Sleep(window) })) })
 	}
 	var added, ratios []float64
