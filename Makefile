@@ -126,7 +126,10 @@ limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-seg
 	$(TEST) -tags limits -v ./test/limits/ $(ARGS)
 
 large-failover: $(BIN) ## a consistent failover of 150,000 transactional offsets on three nodes that are killed midway; ARGS='-topics 2000' for 100,000 partitions
-	$(TEST) -tags limits -v -timeout 2h ./test/large/ $(ARGS)
+	$(TEST) -tags limits -v -timeout 2h -run TestConsistentFailover ./test/large/ $(ARGS)
+
+busy-metadata: $(BIN) ## count the metadata writes of 300 busy mirrored partitions on three nodes, then fail over without one of them
+	$(TEST) -tags limits -v -timeout 1h -run TestBusyPartitions ./test/large/ $(ARGS)
 
 CHAOS = TIDEMARK_BIN=$(abspath $(FAULTS)) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) $(GO) test -count=1 -v -timeout 3h
 chaos: $(FAULTS) $(if $(JAVA),jars) ## a cluster killed, cut off and robbed of its disks under load for T (default 60s; 10m, 1h), SEED repeats the schedule, JAVA=1 adds Java's producer (needs JDK 17 and Maven)

@@ -1,6 +1,6 @@
 //go:build limits
 
-// Package large runs the binary above sizes that one metadata value or one request can hold.
+// Package large has long runs of the binary on what limits a large cluster.
 package large
 
 import (
@@ -34,17 +34,7 @@ var (
 func TestConsistentFailover(t *testing.T) {
 	source := startNode(t, 1)
 	commits := fillSource(t, source)
-	nodes := []*process.Node{startNode(t, 1)}
-	for id := 2; id <= 3; id++ {
-		nodes = append(nodes, startNode(t, id, "--join", nodes[0].HTTP))
-	}
-	poll(t, "three voters", func() error {
-		out, err := nodes[0].Try("cluster", "status")
-		if err == nil && strings.Contains(out, "learner") {
-			return errors.New(out)
-		}
-		return err
-	})
+	nodes := startCluster(t)
 	nodes[0].Run("mirror", "create", "m", "--source", source.Addr)
 	poll(t, "a point after the transaction", func() error {
 		out, err := nodes[0].Try("mirror", "preview", "m", "--failover", "-o", "json")
@@ -67,6 +57,7 @@ func TestConsistentFailover(t *testing.T) {
 	}()
 	began := time.Now()
 	await.NoError(t, timeout, "the point is stored", func() error {
+		time.Sleep(200 * time.Millisecond) // each poll starts a process
 		if out := nodes[1].Run("meta", "mirrors/"); !strings.Contains(out, "stopped") {
 			return errors.New(out)
 		}
@@ -81,7 +72,22 @@ func TestConsistentFailover(t *testing.T) {
 	}
 	poll(t, "the failover finishes by itself", func() error { return checkWritable(nodes[2]) })
 	checkOffsets(t, nodes[2], commits)
-	t.Log(nodes[1].Run("meta", "mirror-parts/"))
+	t.Logf("the point is stored in %d parts", strings.Count(nodes[1].Run("meta", "mirror-parts/"), " bytes"))
+}
+
+func startCluster(t *testing.T) []*process.Node {
+	nodes := []*process.Node{startNode(t, 1)}
+	for id := 2; id <= 3; id++ {
+		nodes = append(nodes, startNode(t, id, "--join", nodes[0].HTTP))
+	}
+	poll(t, "three voters", func() error {
+		out, err := nodes[0].Try("cluster", "status")
+		if err == nil && strings.Contains(out, "learner") {
+			return errors.New(out)
+		}
+		return err
+	})
+	return nodes
 }
 
 func startNode(t *testing.T, id int, args ...string) *process.Node {
@@ -114,13 +120,17 @@ func poll(t *testing.T, what string, check func() error) {
 
 func topicName(i int) string { return fmt.Sprintf("topic-%05d", i) }
 
-func fillSource(t *testing.T, source *process.Node) (commits []copier.Commit) {
+func createTopics(t *testing.T, source *process.Node, count int) {
 	client := admin(t, source)
-	for i := range *topics {
+	for i := range count {
 		if _, err := client.CreateTopic(t.Context(), partitionsPerTopic, 1, nil, topicName(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+func fillSource(t *testing.T, source *process.Node) (commits []copier.Commit) {
+	createTopics(t, source, *topics)
 	for i := range *groups {
 		commits = append(commits, copier.Commit{Group: fmt.Sprint("group-", i), Topic: topicName(i % *topics), Partitions: partitionsPerTopic, Metadata: fmt.Sprint("committed at the source by ", i)})
 	}

@@ -68,14 +68,14 @@ func (c *Call) mirroredTopic(t *meta.Topic, m *meta.MirrorRecord, asked map[type
 			continue
 		}
 		*room--
-		out.Partitions = append(out.Partitions, mirroredPartition(p, m.SourceClusterID))
+		out.Partitions = append(out.Partitions, mirroredPartition(c.Image, p, m.SourceClusterID))
 	}
 	return out
 }
 
-func mirroredPartition(p *meta.Partition, source string) wire.DescribedMirrorPartition {
+func mirroredPartition(image *meta.Image, p *meta.Partition, source string) wire.DescribedMirrorPartition {
 	state := p.Record.Mirror
-	out := wire.DescribedMirrorPartition{Partition: p.ID.Number, State: state.State, SourceOffset: state.SourceEnd, DestinationOffset: types.NoOffset,
+	out := wire.DescribedMirrorPartition{Partition: p.ID.Number, State: state.State, SourceOffset: image.SourceOffsets(p.ID, state).End, DestinationOffset: types.NoOffset,
 		LastMirrorEpoch: types.NoLeaderEpoch, LastMirrorOffset: types.NoOffset}
 	if state.Reason != "" {
 		out.ErrorMessage = &state.Reason

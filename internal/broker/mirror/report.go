@@ -66,9 +66,10 @@ func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror) []status.S
 func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.PartitionStatus {
 	rec := e.Record
 	mi := rec.Mirror
+	seen := m.env.Node.Image().SourceOffsets(e.ID, mi)
 	p := status.PartitionStatus{
 		Topic: topic, Partition: e.ID.Number, StartID: core.TopicStart(mi), State: mi.State, Reason: mi.Reason, SrcEpoch: mi.SourceEpochMax, Epoch: rec.LeaderEpoch,
-		SrcStart: mi.SourceStart, SrcEnd: mi.SourceEnd, Start: types.NoOffset, End: types.NoOffset, Bytes: -1, LagRecords: -1, LagBytes: -1, LagMs: -1,
+		SrcStart: seen.Start, SrcEnd: seen.End, Start: types.NoOffset, End: types.NoOffset, Bytes: -1, LagRecords: -1, LagBytes: -1, LagMs: -1,
 		VerifiedTo: m.verifier.ProvedTo(e.ID, mi.StartID), ChosenStart: mi.ChosenStart,
 	}
 	if part, held := m.env.Node.Partition(e.ID.Topic, e.ID.Number); held {
@@ -102,7 +103,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		return p
 	}
 	var cov meta.Coverage
-	copied, seenAt := mi.Copied, mi.SourceSeenAt
+	copied, seenAt := mi.Copied, seen.SeenAt
 	if r := m.run(mi.Name); r != nil {
 		if c := r.copiers.Copier(e.ID); c != nil {
 			c.Describe(&p)

@@ -74,6 +74,7 @@ type imageEdit struct {
 	brokers       *edit[types.BrokerID, *Broker]
 	mirrors       *edit[string, *Mirror]
 	mirrorParts   *edit[string, *MirrorPart]
+	sourceOffsets *edit[SourceOffsetsID, *sourceOffsetsEntry]
 	brokerConfigs *edit[types.BrokerID, *BrokerConfig]
 	reports       *edit[types.BrokerID, *Report]
 	nodes         *edit[types.BrokerID, *Node]
@@ -94,6 +95,7 @@ func newImageEdit(i *Image) *imageEdit {
 		brokers:       i.brokers.edit(),
 		mirrors:       i.mirrors.edit(),
 		mirrorParts:   i.mirrorParts.edit(),
+		sourceOffsets: i.sourceOffsets.edit(),
 		brokerConfigs: i.brokerConfigs.edit(),
 		reports:       i.reports.edit(),
 		nodes:         i.nodes.edit(),
@@ -117,6 +119,7 @@ func (e *imageEdit) done(revision Revision) *Image {
 	n.brokers = e.brokers.done()
 	n.mirrors = e.mirrors.done()
 	n.mirrorParts = e.mirrorParts.done()
+	n.sourceOffsets = e.sourceOffsets.done()
 	n.brokerConfigs = e.brokerConfigs.done()
 	n.reports = e.reports.done()
 	n.nodes = e.nodes.done()
@@ -152,6 +155,8 @@ func (e *imageEdit) put(kv KV) {
 		e.mirrorValues[key.Name] = kv
 	case KeyMirrorPart:
 		e.fault(kv.Key, putEntry(e.mirrorParts, key.Name, kv, decodeMirrorPart))
+	case KeySourceOffsets:
+		e.fault(kv.Key, putEntry(e.sourceOffsets, SourceOffsetsID{key.Bucket, key.Broker}, kv, decodeSourceOffsets))
 	case KeyBrokerConfig:
 		e.touched.brokerConfigs = append(e.touched.brokerConfigs, key.Broker)
 		e.fault(kv.Key, putEntry(e.brokerConfigs, key.Broker, kv, DecodeBrokerConfig))
@@ -270,6 +275,8 @@ func (e *imageEdit) delete(name string) {
 		delete(e.mirrorValues, key.Name)
 	case KeyMirrorPart:
 		e.mirrorParts.remove(key.Name)
+	case KeySourceOffsets:
+		e.sourceOffsets.remove(SourceOffsetsID{key.Bucket, key.Broker})
 	case KeyBrokerConfig:
 		e.touched.brokerConfigs = append(e.touched.brokerConfigs, key.Broker)
 		e.brokerConfigs.remove(key.Broker)

@@ -54,6 +54,9 @@ func Describe(i *Image, prefix string) Description {
 	for id, e := range i.mirrorParts.all() {
 		add(d, i.keys.mirrorPart(id), e, func(r *MirrorPartRecord) string { return fmt.Sprintf("%d bytes", len(r.Data)) })
 	}
+	for id, e := range i.sourceOffsets.all() {
+		add(d, i.keys.SourceOffsets(id), e, func(l *sourceOffsetsList) string { return fmt.Sprintf("%d partitions", len(l.saved)) })
+	}
 	for name, e := range i.drills.all() {
 		add(d, i.keys.Drill(name), e, summarizeDrill)
 	}

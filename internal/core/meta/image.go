@@ -68,6 +68,7 @@ type Image struct {
 	brokers       tree[types.BrokerID, *Broker]
 	mirrors       tree[string, *Mirror]
 	mirrorParts   tree[string, *MirrorPart]
+	sourceOffsets tree[SourceOffsetsID, *sourceOffsetsEntry]
 	brokerConfigs tree[types.BrokerID, *BrokerConfig]
 	reports       tree[types.BrokerID, *Report]
 	producerIDs   *ProducerIDs
@@ -93,6 +94,7 @@ func Empty(clusterID string) *Image {
 		brokers:       newTree[types.BrokerID, *Broker](cmp.Compare[types.BrokerID]),
 		mirrors:       newTree[string, *Mirror](strings.Compare),
 		mirrorParts:   newTree[string, *MirrorPart](strings.Compare),
+		sourceOffsets: newTree[SourceOffsetsID, *sourceOffsetsEntry](SourceOffsetsID.Compare),
 		brokerConfigs: newTree[types.BrokerID, *BrokerConfig](cmp.Compare[types.BrokerID]),
 		reports:       newTree[types.BrokerID, *Report](cmp.Compare[types.BrokerID]),
 		nodes:         newTree[types.BrokerID, *Node](cmp.Compare[types.BrokerID]),

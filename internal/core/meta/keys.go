@@ -98,15 +98,17 @@ const (
 	KeyDrill
 	KeyEntityConfig
 	KeyMirrorPart
+	KeySourceOffsets
 )
 
 // Key is a key taken apart. Only the fields of its kind are set.
 type Key struct {
 	Kind      KeyKind
-	Broker    types.BrokerID // KeyBroker, KeyNode, KeyReport; KeyBrokerConfig, where NoBroker means the default for all
+	Broker    types.BrokerID // KeyBroker, KeyNode, KeyReport, KeySourceOffsets; KeyBrokerConfig, where NoBroker means the default for all
 	TopicID   types.TopicID  // KeyTopic, KeyPartition
 	Partition int32          // KeyPartition
 	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding; KeyMirrorPart: the part's id
+	Bucket    int32          // KeySourceOffsets
 	Scram     ScramID        // KeyScram
 	Entity    Entity         // KeyEntityConfig
 }
@@ -143,6 +145,8 @@ func (k Keys) Parse(key string) (Key, error) {
 		return parseName(key, KeyMirror, arg)
 	case "mirror-parts":
 		return parseMirrorPartKey(key, arg)
+	case "source-offsets":
+		return parseSourceOffsetsKey(key, arg)
 	case "drills":
 		return parseName(key, KeyDrill, arg)
 	case "partitions":

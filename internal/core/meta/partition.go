@@ -162,6 +162,7 @@ type MirrorState struct {
 	SourceEpochMax types.LeaderEpoch `json:"sourceEpochMax"`
 	// SourceStart and SourceEnd are the source's log start and end as last
 	// seen, at SourceSeenAt; NoOffset and NoTimestamp before the first look.
+	// Image.SourceOffsets may have newer ones.
 	SourceStart  types.Offset `json:"sourceStart"`
 	SourceEnd    types.Offset `json:"sourceEnd"`
 	SourceSeenAt types.Millis `json:"sourceSeenAt"`

@@ -163,6 +163,9 @@ func (p *Partition) next(now types.Millis, own *Own, out *Effects) {
 
 // see keeps what was seen of the source; arguments below 0 say nothing.
 func (p *Partition) see(now types.Millis, own *Own, epoch types.LeaderEpoch, start, end types.Offset) {
+	if !p.hasUnsavedFacts() {
+		p.unsavedSince = now
+	}
 	p.facts.LeaderEpoch = max(p.facts.LeaderEpoch, epoch)
 	if start >= 0 {
 		p.facts.Start = start
@@ -182,23 +185,6 @@ func (p *Partition) tick(now types.Millis, out *Effects) {
 	if p.phase == fetching && p.seenDue(now) {
 		p.propose(ForSeen, withFacts(p.rec, p.facts), out)
 	}
-}
-
-// seenDue reports whether the record's facts of the source are old enough to be
-// written again. A compacted topic's are also if nothing changed: by their
-// time an absence is told (R28).
-func (p *Partition) seenDue(now types.Millis) bool {
-	age := now - p.persisted.SeenAt
-	if p.policy.SeenEvery <= 0 || age < p.policy.SeenEvery {
-		return false
-	}
-	return p.hasUnsavedFacts() || p.policy.Compacted && p.policy.DeleteRetention > 0 && age >= p.policy.DeleteRetention/4
-}
-
-func (p *Partition) hasUnsavedFacts() bool {
-	changed := p.facts
-	changed.SeenAt = p.persisted.SeenAt
-	return changed != p.persisted
 }
 
 // refreshed compares a look that was made for many partitions with the session.

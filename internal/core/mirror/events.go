@@ -39,6 +39,8 @@ type RecordShown struct {
 	// AllFetched: every ISR member has fetched in the record's leader epoch; true
 	// if the ISR is this broker alone. A change of it is shown again.
 	AllFetched bool
+	// Saved are newer source offsets than the record has, or nil. Only a leader needs them.
+	Saved *meta.SavedOffsets
 }
 
 // SourceShown answers LookUp: what the source says of itself and the partition,
@@ -161,6 +163,9 @@ type BackoffOver struct{ Ticket Ticket }
 // lag). The driver sends it every few seconds, and to as many partitions as it likes at once.
 type Tick struct{}
 
+// FactsSaved reports that a result of UnsavedOffsets is in the metadata.
+type FactsSaved struct{ Offsets meta.SavedOffsets }
+
 // Refreshed is a look at the source that the driver made for many partitions at
 // once (metadata refresh, every few seconds): it never answers a LookUp.
 type Refreshed struct{ Source Source }
@@ -182,6 +187,7 @@ func (Proposed) isEvent()      {}
 func (LogDone) isEvent()       {}
 func (LogFailed) isEvent()     {}
 func (BackoffOver) isEvent()   {}
+func (FactsSaved) isEvent()    {}
 func (Tick) isEvent()          {}
 func (Refreshed) isEvent()     {}
 func (RetryNow) isEvent()      {}

@@ -75,6 +75,7 @@ type Partition struct {
 	lag       lagBook
 
 	throttledUntil types.Millis
+	unsavedSince   types.Millis // no later than when facts began to differ from persisted
 
 	attempt int
 	trouble trouble
@@ -162,6 +163,8 @@ func (p *Partition) Step(now types.Millis, own *Own, ev Event, out *Effects) {
 		}
 	case Tick:
 		p.tick(now, out)
+	case FactsSaved:
+		p.factsSaved(ev.Offsets)
 	case Refreshed:
 		p.refreshed(now, own, ev.Source, out)
 	case PolicyChanged:
@@ -208,10 +211,12 @@ func isAdopted(rec *meta.PartitionRecord) bool {
 }
 
 func (p *Partition) recordShown(now types.Millis, own *Own, ev RecordShown, out *Effects) {
-	before := p.rec
+	before, elected := p.rec, ev.Leading && !p.leading
 	p.rec, p.leading, p.allFetched = ev.Record, ev.Leading, ev.AllFetched
 	if before == nil || before.Mirror == nil || ev.Record == nil || ev.Record.Mirror == nil || before.Mirror.StartID != ev.Record.Mirror.StartID || !isAdopted(before) && isAdopted(ev.Record) {
-		p.loadFacts() // an adoption may be a start's, made beside this machine
+		p.loadFacts(ev.Saved) // an adoption may be a start's, made beside this machine
+	} else if elected {
+		p.takeOverFacts(ev.Saved)
 	}
 	if !p.isActive() {
 		p.stop(out)
@@ -236,13 +241,13 @@ func sameSession(a, b *meta.PartitionRecord) bool {
 		a.Timelines.Equal(b.Timelines) && isAdopted(a) == isAdopted(b)
 }
 
-// loadFacts takes over what the record knows of the source.
-func (p *Partition) loadFacts() {
+// loadFacts replaces what is known of the source with what the metadata has. saved may be nil.
+func (p *Partition) loadFacts(saved *meta.SavedOffsets) {
 	p.facts = Facts{LeaderEpoch: types.NoLeaderEpoch, Start: types.NoOffset, End: types.NoOffset, SeenAt: types.NoTimestamp}
 	p.lag, p.copied, p.givenUp, p.realignedAt, p.rounds = lagBook{}, false, givenUp{}, types.NoLeaderEpoch, rounds{}
 	if p.rec != nil && p.rec.Mirror != nil {
 		m := p.rec.Mirror
-		p.facts = Facts{LeaderEpoch: m.SourceEpochMax, Start: m.SourceStart, End: m.SourceEnd, SeenAt: m.SourceSeenAt, Copied: m.Copied}
+		p.facts = storedFacts(m, saved)
 		p.copied = m.Copied
 		if m.GivenUpFrom != nil {
 			p.givenUp = givenUp{from: *m.GivenUpFrom, ok: true}

@@ -26,6 +26,8 @@ type Policy struct {
 	// SeenEvery is how often changed source facts are written to the record, at
 	// least; 0 never.
 	SeenEvery types.Millis
+	// SharesFacts is set if the machine's owner saves UnsavedOffsets more often than that.
+	SharesFacts bool
 	// Consented is the start id for which an operator's plan covers what the
 	// adoption takes (R24); empty for none.
 	Consented string

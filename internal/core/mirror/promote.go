@@ -28,8 +28,9 @@ type PromoteRequest struct {
 	// Compacted: the operator was told that At lies below what compaction has reached.
 	Compacted bool
 	// Facts are what the leader's machine last saw of the source; nil if there is no
-	// machine, then the record's facts count.
+	// machine. The metadata's count instead if they are newer: the record's, or Saved if not nil.
 	Facts *Facts
+	Saved *meta.SavedOffsets
 	// TellsMadeAgain: the cluster's records may say so (meta.LevelAttempts).
 	TellsMadeAgain bool
 	// MissingMs is the age of the oldest source record that the log lacks, 0 if that is not known.
@@ -85,11 +86,11 @@ func Promote(rec *meta.PartitionRecord, r PromoteRequest) (Promotion, error) {
 	if err := promotable(rec, r); err != nil {
 		return Promotion{}, err
 	}
-	f := r.Facts
-	if f == nil {
-		f = recordFacts(rec.Mirror)
+	f := storedFacts(rec.Mirror, r.Saved)
+	if r.Facts != nil {
+		f = r.Facts.newest(f)
 	}
-	made, err := promotionRecord(rec, r, *f)
+	made, err := promotionRecord(rec, r, f)
 	if err != nil {
 		return Promotion{}, err
 	}
@@ -201,10 +202,6 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 		SourceMadeAgain: r.TellsMadeAgain && MadeAgain(rec.Mirror),
 		NeverFetched:    !f.Copied, MissingMs: max(r.MissingMs, 0), At: r.Now, PromotedEpoch: epoch,
 	}, nil
-}
-
-func recordFacts(m *meta.MirrorState) *Facts {
-	return &Facts{LeaderEpoch: m.SourceEpochMax, Start: m.SourceStart, End: m.SourceEnd, SeenAt: m.SourceSeenAt, Copied: m.Copied}
 }
 
 // LastMirroredOffset is what clusters that speak KIP-1279 are served (R23).

@@ -67,7 +67,7 @@ func TestPromoteEpochRisesAboveEverything(t *testing.T) {
 	f := func(change func(*meta.PartitionRecord, *Own, *Facts), want types.LeaderEpoch) {
 		t.Helper()
 		rec, own := mirrored(t)
-		facts := *recordFacts(rec.Mirror)
+		facts := storedFacts(rec.Mirror, nil)
 		change(&rec, own, &facts)
 		p, err := Promote(&rec, PromoteRequest{TimelineID: "P", Step: 10, Own: own, Facts: &facts})
 		if err != nil || p.Made.PromotedEpoch != want {

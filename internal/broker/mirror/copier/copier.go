@@ -67,6 +67,7 @@ type Copier struct {
 	revision   meta.Revision // of the record last shown to the machine
 	leading    bool
 	allFetched bool
+	awaitsSave bool   // it is pending at the set's offsetSaver
 	seq        uint64 // counts the steps
 	effects    core.Effects
 	deferred   []core.Effect // for outside the shard, in order
@@ -306,7 +307,11 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.setPolicy(o.Topic())
 	if all := o.AllFetched(); c.revision != rev || c.leading != o.Leading() || c.allFetched != all {
 		c.revision, c.leading, c.allFetched = rev, o.Leading(), all
-		c.feed(o, core.RecordShown{Record: rec, Leading: c.leading, AllFetched: all || len(rec.ISR) == 1}, nil)
+		shown := core.RecordShown{Record: rec, Leading: c.leading, AllFetched: all || len(rec.ISR) == 1}
+		if c.leading && c.policy.SharesFacts {
+			shown.Saved = c.link.Node.Image().NewerSourceOffsets(c.id, rec.Mirror)
+		}
+		c.feed(o, shown, nil)
 	}
 	if c.leading && !c.allFetched && len(rec.ISR) > 1 && c.link.Ctx != nil && c.looking.CompareAndSwap(false, true) {
 		c.link.After(fetchedLook, func() { c.looking.Store(false); c.step(nil, nil) })
@@ -320,6 +325,7 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	}
 	c.release(o)
 	c.queueCheck(o)
+	c.set.saver.notice(c)
 	own := c.own(o)
 	c.status.Store(&shown{Status: c.machine.Status(c.now(), &own), at: c.now()})
 	return c.deferred
@@ -338,6 +344,7 @@ func (c *Copier) setPolicy(topic config.Topic) {
 		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: s.GapPolicy == "continue" || txnhistory.IsRepartition(c.tp.Topic),
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
 		KeepHistory: topic.Delete && c.link.ConfigPolicy().KeepsHistory(), Rules: c.rules.Core,
+		SharesFacts: c.policy.SharesFacts || c.set.saver != nil && c.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair,
 	}
 	switch {
 	case c.machine == nil:

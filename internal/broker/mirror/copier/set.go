@@ -42,6 +42,7 @@ type Set struct {
 	hooks      Hooks
 	looks      *lookups
 	repairs    *repair.Queue
+	saver      *offsetSaver  // nil in a Stepper
 	promoting  chan struct{} // one token; see LockPromotion
 	lanes      sync.Map      // *lanes by source broker
 
@@ -59,6 +60,7 @@ func NewSet(link *host.Link, promotions *Promotions, hooks Hooks) *Set {
 	set := &Set{
 		link: link, promotions: promotions, hooks: hooks, promoting: make(chan struct{}, 1),
 		repairs: repair.NewQueue(link.Ctx, func(f func()) { link.Spawn(f) }),
+		saver:   &offsetSaver{link: link},
 		looks:   newLookups(link), copiers: map[meta.PartitionID]*Copier{}, fetchers: map[fetcherKey]*fetcher{},
 	}
 	set.promoting <- struct{}{}

@@ -155,7 +155,8 @@ func (svc *Service) rehearseOne(ctx context.Context, part host.Partition, a peer
 		if !copying {
 			c = &copier.Copier{}
 		}
-		done, err := c.Rehearse(o, core.PromoteRequest{TimelineID: svc.env.IDs.Fresh(), Step: r.PromotionStep(), Now: svc.env.Node.Now()})
+		done, err := c.Rehearse(o, core.PromoteRequest{TimelineID: svc.env.IDs.Fresh(), Step: r.PromotionStep(), Now: svc.env.Node.Now(),
+			Saved: svc.env.Node.Image().NewerSourceOffsets(a.ID(), rec.Mirror)})
 		answer.Made, answer.LeaderEpoch = done.Made, rec.LeaderEpoch
 		if answer.Coverage.Unchecked = o.Log().Unchecked(); err == nil && copying {
 			answer.Coverage = c.Coverage(rec.Mirror, o.Log().View().LogStart)

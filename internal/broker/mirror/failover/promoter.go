@@ -245,6 +245,9 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting) (*host.A
 			TimelineID: pr.link.IDs.Fresh(), Step: pr.link.Settings().PromotionStep, Now: pr.link.Node.Now(),
 			TellsMadeAgain: pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts,
 		}
+		if rec != nil {
+			req.Saved = pr.link.Node.Image().NewerSourceOffsets(p.id, rec.Mirror)
+		}
 		if err := pr.atCut(&req, rec, p.id); err != nil {
 			return err
 		}

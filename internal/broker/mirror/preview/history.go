@@ -93,13 +93,14 @@ func (planner *Planner) History(ctx context.Context, name string, tp types.Topic
 	if !open {
 		return History{}, fmt.Errorf("the log of %s is not open: %w", tp, status.ErrState)
 	}
-	_, rec := host.PartitionByName(image, tp)
+	id, rec := host.PartitionByName(image, tp)
 	h := History{Local: newLogHistory(view.LogStart, view.LogEnd, rec.Timelines), Source: newLogHistory(types.NoOffset, types.NoOffset, nil)}
 	for _, e := range slices.Backward(view.History.Entries()) {
 		h.Local.prepend(e.Epoch, e.Start)
 	}
 	if rec.Mirror != nil && rec.Mirror.Name == name {
-		h.Source.Start, h.Source.End = rec.Mirror.SourceStart, rec.Mirror.SourceEnd
+		seen := image.SourceOffsets(id, rec.Mirror)
+		h.Source.Start, h.Source.End = seen.Start, seen.End
 	}
 	ctx, cancel := clock.WithTimeout(ctx, historyTimeout)
 	defer cancel()

@@ -1,0 +1,85 @@
+package mirror
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// What a leader has seen of the source must reach the metadata within Policy.SeenEvery, so that
+// another leader can still say what a failover loses. With Policy.SharesFacts, the owner of the
+// machine may save offsets together with those of other partitions and report that with
+// FactsSaved. Whatever it does not save in time is written to the partition's record.
+
+// UnsavedOffsets returns the source's offsets if they have changed and may be saved outside the
+// partition's record. The caller fills in the partition's id.
+func (p *Partition) UnsavedOffsets() (s meta.SavedOffsets, ok bool) {
+	if !p.hasUnsavedFacts() || !p.mayShareFacts() {
+		return s, false
+	}
+	return meta.SavedOffsets{LeaderEpoch: p.rec.LeaderEpoch, After: p.rec.Mirror.SourceSeenAt,
+		SourceOffsets: meta.SourceOffsets{Start: p.facts.Start, End: p.facts.End, SeenAt: p.facts.SeenAt}}, true
+}
+
+// mayShareFacts is false if a fact has changed that rules read from the record: the source's
+// leader epoch, the first accepted fetch, or the log start that identifies a topic without an id.
+func (p *Partition) mayShareFacts() bool {
+	if !p.policy.SharesFacts || !p.isActive() || !isAdopted(p.rec) {
+		return false
+	}
+	m := p.rec.Mirror
+	return m.Copied && p.facts.Copied && p.facts.LeaderEpoch <= m.SourceEpochMax && (!lacksSourceID(p.rec) || p.facts.Start == m.SourceStart)
+}
+
+func (p *Partition) factsSaved(s meta.SavedOffsets) {
+	if p.rec == nil || p.rec.Mirror == nil || s.After != p.rec.Mirror.SourceSeenAt {
+		return // the record has been written since
+	}
+	m := p.rec.Mirror
+	p.persisted = Facts{LeaderEpoch: min(p.facts.LeaderEpoch, m.SourceEpochMax), Start: s.Start, End: s.End, SeenAt: s.SeenAt, Copied: m.Copied}
+	p.unsavedSince = s.SeenAt
+}
+
+// seenDue reports whether the source's facts must now be written to the record. Those of a
+// compacted topic are also written if nothing changed, because their time reveals an absence (R28).
+func (p *Partition) seenDue(now types.Millis) bool {
+	age := now - p.persisted.SeenAt
+	switch {
+	case p.policy.SeenEvery <= 0 || age < p.policy.SeenEvery:
+		return false
+	case p.policy.Compacted && p.policy.DeleteRetention > 0 && age >= p.policy.DeleteRetention/4:
+		return true
+	}
+	// The first change after a quiet time can wait for the next shared save, unless it shows
+	// records that the log does not have yet.
+	canWait := now-p.unsavedSince < p.policy.SeenEvery && len(p.lag.sightings) == 0 && p.mayShareFacts()
+	return p.hasUnsavedFacts() && !canWait
+}
+
+func (p *Partition) hasUnsavedFacts() bool {
+	changed := p.facts
+	changed.SeenAt = p.persisted.SeenAt
+	return changed != p.persisted
+}
+
+// storedFacts returns what the metadata has of the source. saved may be nil.
+func storedFacts(m *meta.MirrorState, saved *meta.SavedOffsets) Facts {
+	o := m.SourceOffsets(saved)
+	return Facts{LeaderEpoch: m.SourceEpochMax, Start: o.Start, End: o.End, SeenAt: o.SeenAt, Copied: m.Copied}
+}
+
+// newest returns f, or stored if another leader has seen the source since.
+func (f Facts) newest(stored Facts) Facts {
+	if stored.SeenAt <= f.SeenAt {
+		return f
+	}
+	stored.LeaderEpoch = max(stored.LeaderEpoch, f.LeaderEpoch)
+	return stored
+}
+
+// takeOverFacts gives a new leader what its predecessors have stored while it was a follower.
+func (p *Partition) takeOverFacts(saved *meta.SavedOffsets) {
+	if facts := p.facts.newest(storedFacts(p.rec.Mirror, saved)); facts != p.facts {
+		p.loadFacts(saved)
+		p.facts = facts
+	}
+}
