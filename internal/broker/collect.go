@@ -10,7 +10,7 @@ import (
 
 // newPartitionCollector makes the gauges of this node's partitions.
 func newPartitionCollector(b *Broker) prometheus.Collector {
-	return telemetry.NewPartitionCollector(b.partitions.Stats, func() int { return len(control.Outages(b.Image())) })
+	return telemetry.NewPartitionCollector(b.partitions.Stats, func() int { return len(control.Outages(b.Image())) }, int(b.cfg.MetricsPartitionsMax))
 }
 
 // newGroupCollector makes the gauges of the groups that this node coordinates.

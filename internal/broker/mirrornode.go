@@ -115,7 +115,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, handovers *handov
 		u := b.vault.Usage()
 		return telemetry.VaultStat{Entries: u.Entries, Bytes: u.Bytes, MaxBytes: u.MaxBytes, DroppedRecords: u.DroppedRecords}
 	}
-	if err := errors.Join(b.metrics.Register(telemetry.NewMirrorCollector(m.Stats)),
+	if err := errors.Join(b.metrics.Register(telemetry.NewMirrorCollector(m.Stats, int(b.cfg.MetricsPartitionsMax))),
 		b.metrics.Register(telemetry.NewReadinessCollector(mirror.Readiness(m))), b.metrics.Register(telemetry.NewVaultCollector(vaultStat))); err != nil {
 		m.Close()
 		return nil, err

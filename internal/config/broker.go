@@ -43,7 +43,9 @@ type Broker struct {
 	HTTPAllowedHosts      []string
 	HTTPTokenFile         string // the secret that it asks for; empty: none
 	HTTPProfiling         bool
-	HTTPReadTokenFile     string // a second one, for reading alone; empty: none
+	// MetricsPartitionsMax limits the series per partition; -1 for no limit.
+	MetricsPartitionsMax int64
+	HTTPReadTokenFile    string // a second one, for reading alone; empty: none
 
 	HTTPSSLKeystoreLocation, HTTPSSLKeyLocation, HTTPSSLTruststoreLocation string // PEM files of the admin API
 

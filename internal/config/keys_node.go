@@ -79,6 +79,8 @@ func keysNet() []key {
 			doc: "Additional host names of an HTTP API without a token, such as a proxy's. IP addresses, localhost and the node's own names are always allowed."},
 		{name: "http.pprof.enable", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.HTTPProfiling }, own: true,
 			doc: "Serve Go runtime profiles under /api/v1/pprof/. They need the admin token, so http.token.file must be set."},
+		{name: "metrics.partitions.max", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.MetricsPartitionsMax }, own: true,
+			doc: "Limit on the partitions that have series of their own in /metrics; -1 for none. Above it, each mirror exports that many of the partitions led here, worst first, and the log series of partitions are left out."},
 		{name: "http.token.file", def: "", rule: text(), bind: func(b *Broker) any { return &b.HTTPTokenFile }, own: true,
 			doc: "File with the bearer token for the HTTP API (except the probes) and for joining a cluster: one line of at least 16 characters, not world-readable, the same on all nodes. If unset, the API is unauthenticated."},
 		{name: "http.read.token.file", def: "", rule: text(), bind: func(b *Broker) any { return &b.HTTPReadTokenFile }, own: true,

@@ -1,11 +1,14 @@
 package telemetry
 
 import (
+	"cmp"
 	"iter"
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -36,26 +39,31 @@ type MirrorStat struct {
 	SourceEpoch, Epoch types.LeaderEpoch
 	// LossMs is how long before now the oldest write was made that a failover may lack; -1 if not known.
 	LossMs int64
+	// LedElsewhere is set if another broker leads the partition, and so knows more about it.
+	LedElsewhere bool
 }
 
 // partitionCollector turns PartitionStats into gauges at scrape time.
 type partitionCollector struct {
 	walk            func() iter.Seq[PartitionStat]
 	countLeaderless func() int // over the whole cluster
+	limit           int
 
 	size, segments, start, end, hw, epoch *prometheus.Desc
 	partitions, leaders, under, minISR    *prometheus.Desc
 	leaderless, offline, atMinISR, lag    *prometheus.Desc
 }
 
-// NewPartitionCollector makes the collector of the partitions that walk yields.
-func NewPartitionCollector(walk func() iter.Seq[PartitionStat], countLeaderless func() int) prometheus.Collector {
+// NewPartitionCollector makes the collector of the partitions that walk yields. Above limit
+// partitions, unless that is negative, it exports only the totals.
+func NewPartitionCollector(walk func() iter.Seq[PartitionStat], countLeaderless func() int, limit int) prometheus.Collector {
 	by := []string{"topic", "partition"}
 	d := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(name, help, labels, nil)
 	}
 	return &partitionCollector{
 		countLeaderless: countLeaderless,
+		limit:           limit,
 
 		walk:       walk,
 		size:       d("kafka_log_log_size", "Bytes of a partition's segments.", by...),
@@ -88,14 +96,17 @@ func (c *partitionCollector) Collect(ch chan<- prometheus.Metric) {
 	one := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	for s := range c.walk() {
-		n := strconv.Itoa(int(s.Partition))
-		one(c.size, float64(s.SizeBytes), s.Topic, n)
-		one(c.segments, float64(s.Segments), s.Topic, n)
-		one(c.start, float64(s.LogStart), s.Topic, n)
-		one(c.end, float64(s.LogEnd), s.Topic, n)
-		one(c.hw, float64(s.HighWatermark), s.Topic, n)
-		one(c.epoch, float64(s.LeaderEpoch), s.Topic, n)
+	all := slices.Collect(c.walk())
+	for _, s := range all {
+		if c.limit < 0 || len(all) <= c.limit {
+			n := strconv.Itoa(int(s.Partition))
+			one(c.size, float64(s.SizeBytes), s.Topic, n)
+			one(c.segments, float64(s.Segments), s.Topic, n)
+			one(c.start, float64(s.LogStart), s.Topic, n)
+			one(c.end, float64(s.LogEnd), s.Topic, n)
+			one(c.hw, float64(s.HighWatermark), s.Topic, n)
+			one(c.epoch, float64(s.LeaderEpoch), s.Topic, n)
+		}
 		partitions++
 		leaders += asFloat(s.Leader)
 		under += asFloat(s.UnderReplicated)
@@ -123,19 +134,24 @@ func asFloat(b bool) float64 {
 
 // mirrorCollector turns MirrorStats into gauges at scrape time.
 type mirrorCollector struct {
-	walk func() iter.Seq[MirrorStat]
+	walk  func() iter.Seq[MirrorStat]
+	limit int
 
+	partitions                                                    *prometheus.Desc
 	records, bytes, age, state, sourceEnd, end, sourceEpoch, loss *prometheus.Desc
 }
 
 // NewMirrorCollector makes the collector of the mirrored partitions that walk yields.
-func NewMirrorCollector(walk func() iter.Seq[MirrorStat]) prometheus.Collector {
+// Of a mirror with more than limit partitions, unless that is negative, it exports the worst.
+func NewMirrorCollector(walk func() iter.Seq[MirrorStat], limit int) prometheus.Collector {
 	by := []string{"mirror", "topic", "partition"}
 	d := func(name, help string, more ...string) *prometheus.Desc {
 		return prometheus.NewDesc("tidemark_mirror_"+name, help, append(by[:len(by):len(by)], more...), nil)
 	}
 	return &mirrorCollector{
 		walk:        walk,
+		limit:       limit,
+		partitions:  prometheus.NewDesc("tidemark_mirror_partitions", "A mirror's partitions by state: those led here, and those without a leader.", []string{"mirror", "state"}, nil),
 		records:     d("lag_records", "Mirror lag in offsets, against the source's last known end."),
 		bytes:       d("lag_bytes", "Estimated mirror lag in bytes."),
 		age:         d("lag_seconds", "Time since the mirror learned of the oldest record that it has not yet copied."),
@@ -149,14 +165,49 @@ func NewMirrorCollector(walk func() iter.Seq[MirrorStat]) prometheus.Collector {
 
 // Describe implements prometheus.Collector.
 func (c *mirrorCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.records, c.bytes, c.age, c.state, c.sourceEnd, c.end, c.sourceEpoch, c.loss} {
+	for _, d := range []*prometheus.Desc{c.partitions, c.records, c.bytes, c.age, c.state, c.sourceEnd, c.end, c.sourceEpoch, c.loss} {
 		ch <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (c *mirrorCollector) Collect(ch chan<- prometheus.Metric) {
+	byMirror, counts := map[string][]MirrorStat{}, map[[2]string]float64{}
 	for s := range c.walk() {
+		if byMirror[s.Mirror] = append(byMirror[s.Mirror], s); !s.LedElsewhere {
+			counts[[2]string{s.Mirror, s.State}]++
+		}
+	}
+	for labels, n := range counts {
+		ch <- prometheus.MustNewConstMetric(c.partitions, prometheus.GaugeValue, n, labels[:]...)
+	}
+	for _, all := range byMirror {
+		if c.limit >= 0 && len(all) > c.limit {
+			all = worst(all, c.limit)
+		}
+		c.collectPartitions(ch, all)
+	}
+}
+
+// worst returns at most n partitions: failed ones, then those with an unknown recovery point, then
+// those with the oldest, and last those that have failed over. It leaves out what is led elsewhere,
+// whose leader might not export the better value that corrects this node's.
+func worst(all []MirrorStat, n int) []MirrorStat {
+	rank := func(s *MirrorStat) float64 {
+		return 4*asFloat(s.State == meta.MirrorFailed) + 2*asFloat(s.State != meta.MirrorStopped) + asFloat(s.LossMs < 0)
+	}
+	all = slices.DeleteFunc(all, func(s MirrorStat) bool { return s.LedElsewhere })
+	// Coarse steps and the stable sort keep the series of a healthy mirror the same between scrapes.
+	slices.SortStableFunc(all, func(a, b MirrorStat) int {
+		return cmp.Or(cmp.Compare(rank(&b), rank(&a)), cmp.Compare(b.LossMs/lossStepMs, a.LossMs/lossStepMs))
+	})
+	return all[:min(n, len(all))]
+}
+
+const lossStepMs = 5000
+
+func (c *mirrorCollector) collectPartitions(ch chan<- prometheus.Metric, list []MirrorStat) {
+	for _, s := range list {
 		labels := []string{s.Mirror, s.Topic, strconv.Itoa(int(s.Partition))}
 		one := func(d *prometheus.Desc, v float64, more ...string) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, append(labels[:3:3], more...)...)

@@ -30,8 +30,8 @@ func full(t *testing.T) *Metrics {
 	part := PartitionStat{TopicPartition: types.TopicPartition{Topic: "a", Partition: 3}, SizeBytes: 10, Segments: 2, LogStart: 1, LogEnd: 9, HighWatermark: 8, LeaderEpoch: 4, Leader: true}
 	mirrored := MirrorStat{Mirror: "m", TopicPartition: part.TopicPartition, State: "MIRRORING", SourceEnd: 20, LogEnd: 9, LagRecords: 11, LagBytes: 1100, LagMs: 250}
 	for _, c := range []error{
-		m.Register(NewPartitionCollector(func() iter.Seq[PartitionStat] { return slices.Values([]PartitionStat{part}) }, func() int { return 2 })),
-		m.Register(NewMirrorCollector(func() iter.Seq[MirrorStat] { return slices.Values([]MirrorStat{mirrored}) })),
+		m.Register(NewPartitionCollector(func() iter.Seq[PartitionStat] { return slices.Values([]PartitionStat{part}) }, func() int { return 2 }, -1)),
+		m.Register(NewMirrorCollector(func() iter.Seq[MirrorStat] { return slices.Values([]MirrorStat{mirrored}) }, -1)),
 		m.Register(NewReadinessCollector(func() []ReadinessStat {
 			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0}}}
 		})),

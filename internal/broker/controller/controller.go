@@ -116,11 +116,12 @@ func New(o Options) *Controller {
 // ImageChanged is told of every image, in order, once it can be seen. It never blocks.
 func (c *Controller) ImageChanged(d meta.Delta) {
 	image := c.o.Node.Image()
+	leaderless := slices.ContainsFunc(d.Topics, func(t meta.Change[meta.Topic]) bool { return t.New != nil && hasLeaderless(image, t.New.ID) })
 	c.mu.Lock()
 	if len(d.Brokers) > 0 || d.Controller || len(d.Reports) > 0 || len(d.BrokerConfigs) > 0 {
 		c.all = true
 	}
-	c.logsAsked = c.logsAsked || len(d.Brokers) > 0 || len(d.Topics) > 0 || len(d.BrokerConfigs) > 0
+	c.logsAsked = c.logsAsked || len(d.Brokers) > 0 || leaderless || len(d.BrokerConfigs) > 0
 	for _, p := range d.Partitions {
 		if !p.Deleted() {
 			c.dirty[p.New.ID] = struct{}{}
@@ -129,6 +130,17 @@ func (c *Controller) ImageChanged(d meta.Delta) {
 	}
 	c.mu.Unlock()
 	c.Poke()
+}
+
+// hasLeaderless reports whether a partition of a topic needs a leader. Only then can a change of
+// the topic's settings allow an unclean election.
+func hasLeaderless(image *meta.Image, topic types.TopicID) bool {
+	for p := range image.PartitionsOf(topic) {
+		if p.Record != nil && control.NeedsLeader(image, p.Record) {
+			return true
+		}
+	}
+	return false
 }
 
 // outdatesReports reports a change of a partition whose unclean election may wait: reports
@@ -299,7 +311,7 @@ func partitionsOf(image *meta.Image, ids map[meta.PartitionID]struct{}, all bool
 		return image.Partitions()
 	}
 	order := slices.SortedFunc(maps.Keys(ids), func(a, b meta.PartitionID) int {
-		return cmp.Or(cmp.Compare(a.Topic.String(), b.Topic.String()), cmp.Compare(a.Number, b.Number))
+		return cmp.Or(compareTopicIDs(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
 	})
 	return func(yield func(*meta.Partition) bool) {
 		for _, id := range order {
@@ -308,6 +320,13 @@ func partitionsOf(image *meta.Image, ids map[meta.PartitionID]struct{}, all bool
 			}
 		}
 	}
+}
+
+func compareTopicIDs(a, b types.TopicID) int {
+	if a == b {
+		return 0
+	}
+	return cmp.Compare(a.String(), b.String())
 }
 
 // impatient says that an unclean election has waited for reports for long enough.

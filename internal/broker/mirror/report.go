@@ -23,22 +23,32 @@ func (m *Mirrors) Status(_ context.Context, name string) (status.Status, error) 
 	if !ok {
 		return status.Status{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
 	}
-	return m.statuses(image, []*meta.Mirror{e})[0], nil
+	return m.statuses(image, []*meta.Mirror{e}, m.localStatus)[0], nil
 }
 
 // List gives all mirrors.
 func (m *Mirrors) List(context.Context) ([]status.Status, error) {
 	image := m.env.Node.Image()
-	return m.statuses(image, slices.Collect(image.Mirrors())), nil
+	return m.statuses(image, slices.Collect(image.Mirrors()), m.localStatus), nil
 }
 
-// statuses walks the partitions once for all mirrors asked for.
-func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror) []status.Status {
+// localStatus is this node's own view of a partition.
+func (m *Mirrors) localStatus(image *meta.Image, topic string, p *meta.Partition) status.PartitionStatus {
+	st := m.partitionStatus(topic, p)
+	status.DescribeLeaderless(image, p, m.env.Node.Me(), &st)
+	return st
+}
+
+// statuses lists the mirrors' partitions as describe sees them, in one pass.
+func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror, describe func(*meta.Image, string, *meta.Partition) status.PartitionStatus) []status.Status {
 	out := make([]status.Status, len(mirrors))
 	place := make(map[string]int, len(mirrors))
 	for i, e := range mirrors {
 		out[i] = status.Status{Mirror: e.ID, SourceClusterID: e.Record.SourceClusterID, StartID: e.Record.StartID, Partitions: []status.PartitionStatus{}}
 		place[e.ID] = i
+	}
+	if len(mirrors) == 1 {
+		out[0].Partitions = make([]status.PartitionStatus, 0, image.PartitionCount())
 	}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
@@ -46,9 +56,7 @@ func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror) []status.S
 				continue
 			}
 			if i, ok := place[p.Record.Mirror.Name]; ok {
-				st := m.partitionStatus(t.Record.Name, p)
-				status.DescribeLeaderless(image, p, m.env.Node.Me(), &st)
-				out[i].Partitions = append(out[i].Partitions, st)
+				out[i].Partitions = append(out[i].Partitions, describe(image, t.Record.Name, p))
 			}
 		}
 	}
@@ -111,7 +119,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 			copied, seenAt = c.Progress(mi)
 		}
 	}
-	p.Kept = sourceloss.IsOrphan(rec) && sourceloss.IsKept(m.sourceLoss(mi.Name), topic, rec)
+	p.Kept = m.isKept(topic, rec)
 	if cov.SourceDeleted = p.Kept; p.Kept {
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 	}
@@ -120,6 +128,11 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		p.Loss = p.Loss.OfRecreatedTopic()
 	}
 	return p
+}
+
+// isKept reports whether a mirrored partition is the copy of a topic that the source has deleted.
+func (m *Mirrors) isKept(topic string, rec *meta.PartitionRecord) bool {
+	return !rec.IsOwn() && sourceloss.IsOrphan(rec) && sourceloss.IsKept(m.sourceLoss(rec.Mirror.Name), topic, rec)
 }
 
 func promotionOf(rec *meta.PartitionRecord) *status.Promotion {
@@ -224,6 +237,7 @@ func (m *Mirrors) Stats() iter.Seq[telemetry.MirrorStat] {
 		if err != nil {
 			return
 		}
+		image := m.env.Node.Image()
 		for _, s := range list {
 			for _, p := range s.Partitions {
 				lossMs := int64(-1)
@@ -232,10 +246,11 @@ func (m *Mirrors) Stats() iter.Seq[telemetry.MirrorStat] {
 				} else if p.Loss != nil && p.Loss.Known {
 					lossMs = p.Loss.Ms
 				}
+				leader := host.LedBy(image, &p)
 				ok := yield(telemetry.MirrorStat{
 					Mirror: s.Mirror, TopicPartition: types.TopicPartition{Topic: p.Topic, Partition: p.Partition}, State: p.ShownState(),
 					SourceEnd: p.SrcEnd, LogEnd: p.End, LagRecords: p.LagRecords, LagBytes: p.LagBytes, LagMs: p.LagMs,
-					SourceEpoch: p.SrcEpoch, Epoch: p.Epoch, LossMs: lossMs,
+					SourceEpoch: p.SrcEpoch, Epoch: p.Epoch, LossMs: lossMs, LedElsewhere: leader >= 0 && leader != m.env.Node.NodeID(),
 				})
 				if !ok {
 					return

@@ -23,47 +23,41 @@ func (m *Mirrors) StatusEverywhere(ctx context.Context, name string) (status.Sta
 
 // statusOf is StatusEverywhere for some topics, or for all if none are named.
 func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (status.Status, error) {
-	st, err := m.Status(ctx, name)
-	if err != nil {
-		return st, err
-	}
 	image := m.env.Node.Image()
+	e, ok := image.Mirror(name)
+	if !ok {
+		return status.Status{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
 	list, unasked := m.peers.Everywhere(ctx, peer.OpStatus, peer.Request{Mirror: name}, peer.StatusTimeout)
 	told := make(map[types.TopicPartition]*status.PartitionStatus, len(list))
+	for i := range list {
+		if o := &list[i]; o.Status != nil {
+			told[o.TopicPartition] = o.Status
+		}
+	}
+	st := m.statuses(image, []*meta.Mirror{e}, func(image *meta.Image, topic string, p *meta.Partition) status.PartitionStatus {
+		t := told[types.TopicPartition{Topic: topic, Partition: p.ID.Number}]
+		if t == nil {
+			return m.unreportedStatus(image, topic, p, unasked != nil)
+		}
+		t.VerifiedTo = max(t.VerifiedTo, m.verifier.ProvedTo(p.ID, p.Record.Mirror.StartID)) // known where the comparison was made
+		t.Kept = t.Kept || t.Promotion == nil && m.isKept(topic, p.Record)                   // an older leader does not report it
+		return *t
+	})[0]
 	var nodes []*peer.NodeEvidence
-	for _, o := range list {
+	for i := range list {
+		o := &list[i]
 		if o.Evidence != nil {
 			nodes = append(nodes, o.Evidence)
 		}
 		if o.Switchover != nil && st.Switchover != nil && o.Switchover.Attempt == st.Switchover.Attempt && o.Switchover.Broker == st.Switchover.Broker {
 			st.Switchover = o.Switchover
-		} else if o.Status != nil {
-			told[o.TopicPartition] = o.Status
 		}
 	}
-	for i := range st.Partitions {
-		p := &st.Partitions[i]
-		if t := told[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; t != nil {
-			t.VerifiedTo = max(t.VerifiedTo, p.VerifiedTo)  // known where the comparison was made
-			t.Kept = t.Kept || p.Kept && t.Promotion == nil // an older leader does not report it
-			*p = *t
-			continue
-		}
-		if leader := host.LedBy(image, p); unasked != nil && leader >= 0 && leader != m.env.Node.Me().ID && p.Reason == "" {
-			p.Reason = fmt.Sprintf("its leader, broker %d, did not respond", leader)
-		}
-		// This node's own view of the source is too old to count.
-		if p.MarkUnreported(); p.Promotion == nil {
-			p.Loss = &status.Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp, SourceDeleted: p.Kept}
-		} else {
-			p.NotWritable = cmp.Or(p.Reason, "no leader reported on it")
-		}
+	if len(topics) > 0 {
+		st.Partitions = slices.DeleteFunc(st.Partitions, func(p status.PartitionStatus) bool { return !host.Selects(topics, p.Topic) })
+		st.Loss = status.SumLoss(st.Partitions)
 	}
-	if e, ok := image.Mirror(name); ok {
-		m.summarize(&st, e.Record)
-	}
-	st.Partitions = slices.DeleteFunc(st.Partitions, func(p status.PartitionStatus) bool { return !host.Selects(topics, p.Topic) })
-	st.Loss = status.SumLoss(st.Partitions)
 	var evidence *readiness.Collector
 	if r := m.run(name); r != nil {
 		evidence = r.evidence
@@ -75,14 +69,31 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 	return st, nil
 }
 
+// unreportedStatus describes a partition whose leader did not report on it. silent says that
+// a broker did not respond.
+func (m *Mirrors) unreportedStatus(image *meta.Image, topic string, e *meta.Partition, silent bool) status.PartitionStatus {
+	p := m.localStatus(image, topic, e)
+	if leader := e.Record.Leader; silent && leader >= 0 && leader != m.env.Node.Me().ID && p.Reason == "" {
+		p.Reason = fmt.Sprintf("its leader, broker %d, did not respond", leader)
+	}
+	// This node's own view of the source is too old to count.
+	if p.MarkUnreported(); p.Promotion == nil {
+		p.Loss = &status.Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp, SourceDeleted: p.Kept}
+	} else {
+		p.NotWritable = cmp.Or(p.Reason, "no leader reported on it")
+	}
+	return p
+}
+
 // statusHere tells of the mirror's partitions that are led here, and why the way back of a
 // switchover that this node is at work at doesn't end.
 func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 	image := m.env.Node.Image()
-	list, backlog := []peer.Outcome{}, int64(0)
-	for _, l := range m.env.LedHere(image, func(_ *meta.Topic, e *meta.Partition) bool {
+	led := m.env.LedHere(image, func(_ *meta.Topic, e *meta.Partition) bool {
 		return e.Record.Mirror != nil && e.Record.Mirror.Name == p.Mirror
-	}) {
+	})
+	list, backlog := make([]peer.Outcome, 0, len(led)+2), int64(0)
+	for _, l := range led {
 		if e, ok := image.PartitionEntry(l.ID.Topic, l.ID.Number); ok && e.Record != nil {
 			st := m.partitionStatus(l.Name.Topic, e)
 			list = append(list, peer.Outcome{TopicPartition: l.Name, Status: &st})

@@ -361,3 +361,6 @@ func (p *Partition) Dir() *logdir.Dir { return p.dir }
 
 // IsOffline reports whether a failure has taken this replica offline.
 func (p *Partition) IsOffline() bool { return p.down.Load() }
+
+// Shard implements host.Partition.
+func (p mirrorPartition) Shard() int { return p.shard.index }

@@ -85,8 +85,9 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
 		env.keeper = wrap(vault)
 	}
-	for range set.cfg.NumShards {
+	for i := range int(set.cfg.NumShards) {
 		set.shards = append(set.shards, set.newShard())
+		set.shards[i].index = i
 	}
 	image := session.Image()
 	set.dirs.EnableJournals(image)

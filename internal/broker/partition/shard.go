@@ -40,6 +40,7 @@ type event struct {
 // acks=all answers wait for the disk (log.flush.acks): one sync pays for all
 // appends of the round.
 type shard struct {
+	index int
 	queue chan event
 	stop  chan struct{} // closed: take no new events
 	done  chan struct{} // closed: the goroutine has ended

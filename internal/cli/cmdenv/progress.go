@@ -68,19 +68,22 @@ func progressText(what string, done, total int64, took time.Duration) string {
 	return line
 }
 
-// Watch calls f at once and then every interval until it is done, fails, or ctx ends.
+// Watch calls f at once and then every interval until it is done, fails, or ctx ends. After a slow
+// call it pauses for as long as the call took, up to slowPollPauseMax, so that it cannot keep a node busy.
 func Watch(ctx context.Context, interval time.Duration, f func() (done bool, err error)) error {
-	tick := time.NewTicker(max(interval, 50*time.Millisecond))
-	defer tick.Stop()
 	for {
+		began := time.Now()
 		done, err := f()
 		if done || err != nil {
 			return err
 		}
+		took := time.Since(began)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(max(max(interval, 50*time.Millisecond)-took, min(took, slowPollPauseMax))):
 		}
 	}
 }
+
+const slowPollPauseMax = 5 * time.Second

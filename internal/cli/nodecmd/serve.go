@@ -172,6 +172,7 @@ func (n *node) run(ctx context.Context) error {
 	applying, stopApplying := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	work.Go(func() { n.applyDeclared(applying) })
+	work.Go(func() { tuneGC(applying) })
 	var failed error
 	select {
 	case <-ctx.Done():

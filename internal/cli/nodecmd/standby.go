@@ -16,6 +16,8 @@ import (
 const (
 	copyEveryTerminal = 500 * time.Millisecond
 	copyEveryLine     = 30 * time.Second
+	// copyPollShare limits the progress report to this fraction of the time, since it reads every partition.
+	copyPollShare = 30
 )
 
 // liveLine is standard error with one line at its end that is drawn again and
@@ -145,12 +147,17 @@ func (w *copyWatch) run(ctx context.Context) {
 		defer w.line.draw("")
 	}
 	began, r, told := time.Now(), &rate{}, false
-	next := began.Add(every)
+	next, idleUntil := began.Add(every), began
 	_ = cmdenv.Watch(ctx, min(every, copyEveryTerminal), func() (bool, error) { // the error is f's own, which has none
+		if time.Now().Before(idleUntil) {
+			return false, nil
+		}
+		asked := time.Now()
 		st, err := w.status(ctx)
 		if err != nil {
 			return true, nil
 		}
+		idleUntil = asked.Add(min(copyPollShare*time.Since(asked), copyEveryLine))
 		c := copyStateOf(st)
 		r.seen(time.Now(), c.bytes)
 		switch {

@@ -195,6 +195,9 @@ func (i *Image) SameTopics(o *Image) bool {
 // TopicCount is the number of topic names in use.
 func (i *Image) TopicCount() int { return i.names.len() }
 
+// PartitionCount is the number of partition records, including those of topics that are being created.
+func (i *Image) PartitionCount() int { return i.partitions.len() }
+
 // readable walks the entries that have a record.
 func readable[ID comparable, R any](t tree[ID, *Entry[ID, R]]) iter.Seq[*Entry[ID, R]] {
 	return func(yield func(*Entry[ID, R]) bool) {

@@ -175,7 +175,7 @@ func (c *Copier) Name() types.TopicPartition { return c.tp }
 func (c *Copier) Halted() bool { return c.halted.Load() }
 
 // show has the machine look at the record again.
-func (c *Copier) show() { c.showing.Ask(c.link.Spawn, func() { c.step(nil, nil) }) }
+func (c *Copier) show() { c.showing.Ask(c.spawn, func() { c.step(nil, nil) }) }
 
 // refresh is what a poll of the source's metadata says of one partition.
 type refresh struct {
@@ -205,7 +205,7 @@ func (c *Copier) Refresh(s core.Source) {
 func (c *Copier) passRefresh(s core.Source, next refresh) {
 	c.lastRefresh.Store(&next)
 	c.refreshed.Store(&s)
-	c.refreshing.Ask(c.link.Spawn, func() {
+	c.refreshing.Ask(c.spawn, func() {
 		if s := c.refreshed.Swap(nil); s != nil {
 			c.step(core.Refreshed{Source: *s}, nil)
 		}
@@ -213,10 +213,10 @@ func (c *Copier) passRefresh(s core.Source, next refresh) {
 }
 
 // tick passes time.
-func (c *Copier) tick() { c.ticking.Ask(c.link.Spawn, func() { c.step(core.Tick{}, nil) }) }
+func (c *Copier) tick() { c.ticking.Ask(c.spawn, func() { c.step(core.Tick{}, nil) }) }
 
 // Send hands an event over from a goroutine that must not wait.
-func (c *Copier) Send(ev core.Event) { c.link.Spawn(func() { c.step(ev, nil) }) }
+func (c *Copier) Send(ev core.Event) { c.spawn(func() { c.step(ev, nil) }) }
 
 // step applies an event on the shard and carries the outcome out. data are the
 // records that belong to a Fetched; they aren't touched once step has returned.

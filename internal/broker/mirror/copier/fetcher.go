@@ -35,6 +35,8 @@ type fetcher struct {
 	link  *host.Link
 	key   fetcherKey
 	lanes *lanes
+	// workers are not the set's, because handling a response may take another request to this broker.
+	workers workers
 
 	mu sync.Mutex
 	// guards the following
@@ -355,7 +357,7 @@ func (f *fetcher) deliver(a *source.FetchAnswer) {
 		}
 		a.Retain()
 		left.Add(1)
-		f.link.Go(func() {
+		f.workers.run(w.c.part.Shard(), f.link.Go, func() {
 			defer worked()
 			defer a.Release()
 			f.answer(w, p, a.Version)

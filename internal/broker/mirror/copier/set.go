@@ -45,6 +45,7 @@ type Set struct {
 	saver      *offsetSaver  // nil in a Stepper
 	promoting  chan struct{} // one token; see LockPromotion
 	lanes      sync.Map      // *lanes by source broker
+	workers    workers
 
 	mu sync.Mutex
 	// guards the following

@@ -81,7 +81,7 @@ const failoverPatience = 30 * time.Second
 // says why for those that aren't writable afterwards. A broker that can't be asked ends
 // nothing before the time is over: what it leads may be another's by then.
 func (svc *Service) promoteEverywhere(ctx context.Context, p peer.Request) (map[types.TopicPartition]string, error) {
-	until := clock.Now(ctx).Add(failoverPatience)
+	until := clock.Now(ctx).Add(host.ForSize(svc.env.Node.Image(), failoverPatience))
 	for n := 1; ; n++ {
 		list, err := svc.peers.Everywhere(ctx, peer.OpPromote, p, peer.OperationTimeout)
 		faults := map[types.TopicPartition]string{}

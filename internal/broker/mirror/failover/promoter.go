@@ -154,14 +154,23 @@ func (pr *Promoter) unpromoted(topics []string) []promoting {
 	return list
 }
 
+// preparedAtOnce bounds the goroutines that prepare promotions.
+const preparedAtOnce = 512
+
 // promoteOnce makes and commits the promotions of all partitions, and gives those to be tried again.
 func (pr *Promoter) promoteOnce(ctx context.Context, todo []promoting, faults map[types.TopicPartition]string) ([]promoting, error) {
 	changes := make([]*host.Awaited, len(todo))
 	errs := make([]error, len(todo))
 	var work sync.WaitGroup
-	for i := range todo {
-		pr.promotions.Begin(todo[i].id)
-		clock.Go(ctx, &work, func() { changes[i], errs[i] = pr.preparePromotion(ctx, &todo[i]) })
+	for first := range min(len(todo), preparedAtOnce) {
+		for i := first; i < len(todo); i += preparedAtOnce {
+			pr.promotions.Begin(todo[i].id)
+		}
+		clock.Go(ctx, &work, func() {
+			for i := first; i < len(todo); i += preparedAtOnce {
+				changes[i], errs[i] = pr.preparePromotion(ctx, &todo[i])
+			}
+		})
 	}
 	clock.Join(ctx, &work)
 	for i, c := range changes {
@@ -289,7 +298,7 @@ func (pr *Promoter) mayEnd(start string) error {
 // afterPromotion waits until the promoted partitions answer clients, and brings
 // the groups' offsets in line with their logs. The caller holds the promotion lock.
 func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began types.Millis, faults map[types.TopicPartition]string) error {
-	ctx, cancel := clock.WithTimeout(ctx, host.ServingTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, host.ForSize(pr.link.Node.Image(), host.ServingTimeout))
 	defer cancel()
 	var ends []coordinator.Cut
 	image := pr.link.Node.Image()

@@ -51,6 +51,8 @@ type Node interface {
 // Partition is one partition of the node.
 type Partition interface {
 	Name() types.TopicPartition
+	// Shard identifies the event loop that runs Do.
+	Shard() int
 	// Do runs f on the partition's shard and waits for it. f must not block on
 	// anything but the partition's own disk.
 	Do(ctx context.Context, f func(o Owned) error) error

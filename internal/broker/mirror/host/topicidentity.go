@@ -15,7 +15,7 @@ func IsSourceTopic(image *meta.Image, id meta.PartitionID, sourceID types.TopicI
 // IsSourceOfAll is IsSourceTopic for every partition of a topic.
 func IsSourceOfAll(image *meta.Image, topic, sourceID types.TopicID) bool {
 	for p := range image.PartitionsOf(topic) {
-		if !IsSourceTopic(image, p.ID, sourceID) {
+		if p.Record == nil || !core.SameTopic(p.Record.Mirror, topic, sourceID) {
 			return false
 		}
 	}

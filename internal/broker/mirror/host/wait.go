@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -44,4 +45,12 @@ func AwaitServing(ctx context.Context, part Partition, epoch types.LeaderEpoch) 
 			return err
 		}
 	}
+}
+
+// partitionsPerTimeout is the number of partitions that a plain timeout allows for.
+const partitionsPerTimeout = 20_000
+
+// ForSize extends the timeout of work that covers all partitions of a large cluster.
+func ForSize(image *meta.Image, timeout time.Duration) time.Duration {
+	return timeout * time.Duration(1+image.PartitionCount()/partitionsPerTimeout)
 }

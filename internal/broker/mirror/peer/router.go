@@ -66,7 +66,7 @@ func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what st
 			if id == me.ID {
 				list, err = router.doPart(ctx, what, p)
 			} else {
-				list, err = router.askPart(ctx, id, what, body, patience)
+				list, err = router.askPart(ctx, id, what, body, host.ForSize(router.env.Node.Image(), patience))
 			}
 			mu.Lock()
 			defer mu.Unlock()

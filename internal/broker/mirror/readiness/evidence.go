@@ -97,7 +97,7 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 // Assess sets a status's verdict. nodes holds the evidence of the brokers that responded,
 // and r is nil for a mirror that was never started. scoped means that st lists selected topics only.
 func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nodes []*peer.NodeEvidence, now types.Millis) {
-	e := verdict.Evidence{Mirror: st.Mirror, At: now}
+	e := verdict.Evidence{Mirror: st.Mirror, At: now, Partitions: make([]verdict.Partition, 0, len(st.Partitions))}
 	var deleted []string
 	promotedAt, onlyAtSource := types.NoTimestamp, int64(0)
 	for i := range st.Partitions {
