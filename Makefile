@@ -131,6 +131,9 @@ large-failover: $(BIN) ## a consistent failover of 150,000 transactional offsets
 busy-metadata: $(BIN) ## count the metadata writes of 300 busy mirrored partitions on three nodes, then fail over without one of them
 	$(TEST) -tags limits -v -timeout 1h -run TestBusyPartitions ./test/large/ $(ARGS)
 
+large-cluster: $(BIN) ## 100,000 partitions and 5,000 groups on three nodes: mirroring, the loss of a node, a consistent failover (long)
+	$(TEST) -tags limits -v -timeout 2h -run NodeLoss ./test/large/ $(or $(ARGS),-topics 2000 -groups 5000 -replicas 2)
+
 CHAOS = TIDEMARK_BIN=$(abspath $(FAULTS)) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) $(GO) test -count=1 -v -timeout 3h
 chaos: $(FAULTS) $(if $(JAVA),jars) ## a cluster killed, cut off and robbed of its disks under load for T (default 60s; 10m, 1h), SEED repeats the schedule, JAVA=1 adds Java's producer (needs JDK 17 and Maven)
 	$(if $(JAVA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_NODES=$(NODES) $(CHAOS) -tags chaos ./test/chaos/
@@ -191,8 +194,8 @@ bench-distance: $(BIN) mirrormaker ## mirroring at an 80 ms round trip: F=Relay,
 bench-release: $(BIN) $(RELEASE_BIN) jars ## catch-up speed, memory and CPU as ratios to the last release
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench AgainstRelease
 
-bench-idle: $(BIN) $(RELEASE_BIN) ## CPU of a standby with quiet partitions, as a ratio to the last release
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench IdleMirror
+bench-large: $(BIN) $(RELEASE_BIN) ## first copy, idle cost, check and failover of 5,000 and 50,000 quiet partitions, as ratios to the last release (long)
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -bench LargeMirror
 
 bench-source: $(BIN) $(RELEASE_BIN) jars ## CPU that a standby adds to Apache Kafka with quiet partitions, as a ratio to the last release
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -v -bench SourceLoad

@@ -83,6 +83,7 @@ type Broker struct {
 	// controller is this node's part in the cluster's office.
 	controller *controller.Controller
 	elected    monitor.Elections
+	leaderless monitor.Leaderless
 
 	// fetchers fetch for partitions that follow other brokers, over the listener interBroker.
 	fetchers    *follow.Fetchers

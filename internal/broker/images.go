@@ -50,6 +50,7 @@ func (b *Broker) applyBrokerConfigs(image *meta.Image) {
 func (b *Broker) imageChanged(_, image *meta.Image, d meta.Delta) {
 	b.metrics.Meta.Revision.Set(float64(image.Revision()))
 	b.controller.ImageChanged(d)
+	b.leaderless.ImageChanged(image, d)
 	if len(d.Drills) > 0 {
 		b.dirs.DropEndedForks(image)
 	}

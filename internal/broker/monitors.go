@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"tidemark/internal/broker/monitor"
-	"tidemark/internal/core/control"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -17,14 +15,9 @@ const (
 // startMonitors connects package monitor to the node's state and its event log.
 func (b *Broker) startMonitors() {
 	var outages monitor.Outages
-	var revision meta.Revision
-	var leaderless []control.Outage
 	b.chores.every(monitorEvery, func() {
-		if image := b.Image(); image.Revision() != revision {
-			revision, leaderless = image.Revision(), control.Outages(image)
-		}
 		b.recordEvents(b.elected.Poll())
-		b.recordEvents(outages.Poll(leaderless))
+		b.recordEvents(outages.Poll(b.leaderless.List(b.Image)))
 	})
 	for _, d := range b.dirs.Opened() {
 		disk := monitor.Disk{Path: d.Path}

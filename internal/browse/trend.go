@@ -10,6 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -18,10 +19,22 @@ const (
 	maxSamples  = int(time.Hour / sampleEvery)
 )
 
+// intervalMs is the time between samples. Each reads all partitions, so it grows with the cluster.
+func intervalMs(image *meta.Image) int64 {
+	switch n := image.PartitionCount(); {
+	case n <= 5_000:
+		return sampleEvery.Milliseconds()
+	case n <= 15_000:
+		return 15_000
+	}
+	return 60_000
+}
+
 // Sample describes the partitions of one mirror that one node leads. All nodes sample at the
-// same multiples of five seconds, so samples with equal At can be combined.
+// same multiples of EveryMs, so samples with equal At can be combined.
 type Sample struct {
-	At types.Millis `json:"at"`
+	At      types.Millis `json:"at"`
+	EveryMs int64        `json:"everyMs"`
 	// LossMs is the recovery point, or -1 if it is unknown for any partition.
 	LossMs         int64 `json:"lossMs"`
 	LagRecords     int64 `json:"lagRecords"`
@@ -60,6 +73,9 @@ func (t *Trends) Run(ctx context.Context, node Node, list func(context.Context) 
 		case <-ctx.Done():
 			return
 		case <-time.After(time.Until(next)):
+			if next.UnixMilli()%intervalMs(node.Image()) != 0 {
+				continue
+			}
 		}
 		if len(slices.Collect(node.Image().Mirrors())) == 0 {
 			t.add(nil)
@@ -94,7 +110,7 @@ func measure(node Node, mirrors []status.Status, copied map[string]float64, at t
 		return values(node.Metrics().Topics.BytesIn), values(node.Metrics().Topics.BytesOut)
 	})
 	for _, st := range mirrors {
-		s := Sample{At: at, copied: copied[st.Mirror]}
+		s := Sample{At: at, EveryMs: intervalMs(image), copied: copied[st.Mirror]}
 		for i := range st.Partitions {
 			p := &st.Partitions[i]
 			if p.Promotion != nil && p.Partition == 0 {

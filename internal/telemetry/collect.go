@@ -8,7 +8,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -194,7 +193,7 @@ func (c *mirrorCollector) Collect(ch chan<- prometheus.Metric) {
 // whose leader might not export the better value that corrects this node's.
 func worst(all []MirrorStat, n int) []MirrorStat {
 	rank := func(s *MirrorStat) float64 {
-		return 4*asFloat(s.State == meta.MirrorFailed) + 2*asFloat(s.State != meta.MirrorStopped) + asFloat(s.LossMs < 0)
+		return 4*asFloat(s.State == "FAILED") + 2*asFloat(s.State != "STOPPED") + asFloat(s.LossMs < 0)
 	}
 	all = slices.DeleteFunc(all, func(s MirrorStat) bool { return s.LedElsewhere })
 	// Coarse steps and the stable sort keep the series of a healthy mirror the same between scrapes.

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"tidemark/internal/core/meta"
 )
 
 // series returns the label values of a metric's series, each joined in the order of the label names.
@@ -35,12 +33,12 @@ func series(t *testing.T, c prometheus.Collector, name string) (out []string) {
 
 func TestALimitKeepsThePartitionsThatAlertsNeed(t *testing.T) {
 	stats := []MirrorStat{
-		{State: meta.MirrorStopped, LossMs: -1},
-		{State: meta.MirrorMirroring, LossMs: 100},
-		{State: meta.MirrorMirroring, LossMs: 900_000, LedElsewhere: true},
-		{State: meta.MirrorMirroring, LossMs: 40_000},
-		{State: meta.MirrorMirroring, LossMs: -1},
-		{State: meta.MirrorFailed},
+		{State: "STOPPED", LossMs: -1},
+		{State: "MIRRORING", LossMs: 100},
+		{State: "MIRRORING", LossMs: 900_000, LedElsewhere: true},
+		{State: "MIRRORING", LossMs: 40_000},
+		{State: "MIRRORING", LossMs: -1},
+		{State: "FAILED"},
 	}
 	for i := range stats {
 		stats[i].Mirror, stats[i].Topic, stats[i].Partition = "m", "t", int32(i)

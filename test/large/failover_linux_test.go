@@ -36,17 +36,7 @@ func TestConsistentFailover(t *testing.T) {
 	commits := fillSource(t, source)
 	nodes := startCluster(t)
 	nodes[0].Run("mirror", "create", "m", "--source", source.Addr)
-	poll(t, "a point after the transaction", func() error {
-		out, err := nodes[0].Try("mirror", "preview", "m", "--failover", "-o", "json")
-		var p status.Preview
-		if err == nil {
-			err = json.Unmarshal([]byte(out), &p)
-		}
-		if err == nil && (len(p.Partitions) < *topics*partitionsPerTopic || p.Partitions[0].CutAt != 2 || !strings.Contains(out, "transactional group")) {
-			return fmt.Errorf("%d partitions: %v", len(p.Partitions), p.Message)
-		}
-		return err
-	})
+	awaitPoint(t, nodes[0])
 	source.Kill()
 	deleteGroups(t, nodes[0], commits)
 
@@ -88,6 +78,42 @@ func startCluster(t *testing.T) []*process.Node {
 		return err
 	})
 	return nodes
+}
+
+func startCluster(t *testing.T) []*process.Node {
+	nodes := []*process.Node{startNode(t, 1)}
+	for id := 2; id <= 3; id++ {
+		nodes = append(nodes, startNode(t, id, "--join", nodes[0].HTTP))
+	}
+	poll(t, "three voters", func() error {
+		out, err := nodes[0].Try("cluster", "status")
+		if err == nil && strings.Contains(out, "learner") {
+			return errors.New(out)
+		}
+		return err
+	})
+	return nodes
+}
+
+// preview returns the plan of a consistent failover of all partitions, and its JSON.
+func preview(n *process.Node) (p status.Preview, out string, err error) {
+	if out, err = n.Try("mirror", "preview", "m", "--failover", "-o", "json"); err == nil {
+		err = json.Unmarshal([]byte(out), &p)
+	}
+	if err == nil && len(p.Partitions) < *topics*partitionsPerTopic {
+		err = fmt.Errorf("%d partitions: %v", len(p.Partitions), p.Message)
+	}
+	return p, out, err
+}
+
+func awaitPoint(t *testing.T, n *process.Node) {
+	poll(t, "a point after the transaction", func() error {
+		p, out, err := preview(n)
+		if err == nil && (p.Partitions[0].CutAt != 2 || !strings.Contains(out, "transactional group")) {
+			return fmt.Errorf("an earlier point: %v", p.Message)
+		}
+		return err
+	})
 }
 
 func startNode(t *testing.T, id int, args ...string) *process.Node {

@@ -116,7 +116,8 @@ func New(o Options) *Controller {
 // ImageChanged is told of every image, in order, once it can be seen. It never blocks.
 func (c *Controller) ImageChanged(d meta.Delta) {
 	image := c.o.Node.Image()
-	leaderless := slices.ContainsFunc(d.Topics, func(t meta.Change[meta.Topic]) bool { return t.New != nil && hasLeaderless(image, t.New.ID) })
+	// A change of a topic can only allow an unclean election where a leader is missing.
+	leaderless := slices.ContainsFunc(d.Topics, func(t meta.Change[meta.Topic]) bool { return t.New != nil && control.HasLeaderless(image, t.New.ID) })
 	c.mu.Lock()
 	if len(d.Brokers) > 0 || d.Controller || len(d.Reports) > 0 || len(d.BrokerConfigs) > 0 {
 		c.all = true
@@ -130,17 +131,6 @@ func (c *Controller) ImageChanged(d meta.Delta) {
 	}
 	c.mu.Unlock()
 	c.Poke()
-}
-
-// hasLeaderless reports whether a partition of a topic needs a leader. Only then can a change of
-// the topic's settings allow an unclean election.
-func hasLeaderless(image *meta.Image, topic types.TopicID) bool {
-	for p := range image.PartitionsOf(topic) {
-		if p.Record != nil && control.NeedsLeader(image, p.Record) {
-			return true
-		}
-	}
-	return false
 }
 
 // outdatesReports reports a change of a partition whose unclean election may wait: reports

@@ -17,6 +17,8 @@ type heldOnPaper struct {
 	name types.TopicPartition
 }
 
+func (heldOnPaper) Shard() int { return 0 }
+
 func (h heldOnPaper) Name() types.TopicPartition { return h.name }
 
 func (h holder) Partition(_ types.TopicID, n int32) (host.Partition, bool) {

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"tidemark/internal/clock"
 )
 
 // limitHeap makes the garbage collector aware of a cap on the process's memory. Otherwise it lets
@@ -41,7 +39,12 @@ func gcPercent(live uint64) int { return int(min(100, max(50, 100*largeHeap/max(
 // makes little garbage, so doubling it would waste memory. GOGC turns this off.
 func tuneGC(ctx context.Context) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for set := 100; os.Getenv("GOGC") == "" && clock.Sleep(ctx, 2*time.Second) == nil; {
+	for set := 100; os.Getenv("GOGC") == ""; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(2 * time.Second):
+		}
 		metrics.Read(live)
 		if percent := gcPercent(live[0].Value.Uint64()); percent != set {
 			debug.SetGCPercent(percent)

@@ -92,3 +92,13 @@ func remedy(waitingFor []types.BrokerID, canForce bool, command string) string {
 	}
 	return fmt.Sprintf("waiting for brokers %v; start or repair them, or run `%s`, which loses the records that only they have", waitingFor, command)
 }
+
+// HasLeaderless reports whether a partition of a topic is leaderless.
+func HasLeaderless(image *meta.Image, topic types.TopicID) bool {
+	for p := range image.PartitionsOf(topic) {
+		if IsLeaderless(image, p) {
+			return true
+		}
+	}
+	return false
+}

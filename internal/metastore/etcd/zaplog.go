@@ -86,6 +86,8 @@ var harmless = []string{
 	"failed to get version",
 	"failed to find remote peer in cluster",
 	"failed to publish local member to cluster through raft",
+	// A log file is purged only after the next snapshot, which large transactions put off.
+	"failed to lock file",
 	// A database says the same once more, in words.
 	"writeat failed, offset",
 }

@@ -82,3 +82,9 @@ func (n *FarNode) AskPeer(_ context.Context, _ types.BrokerID, _ string, body []
 	n.Body = string(body)
 	return []byte("[]"), n.Answer(n.Asked)
 }
+
+// Shard implements host.Partition.
+func (Unready) Shard() int { return 0 }
+
+// Shard implements host.Partition.
+func (StartedPart) Shard() int { return 0 }

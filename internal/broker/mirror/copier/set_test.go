@@ -46,6 +46,8 @@ type hungPart struct {
 	until chan struct{}
 }
 
+func (hungPart) Shard() int { return 0 }
+
 func (hungPart) Name() types.TopicPartition { return types.TopicPartition{Topic: "t"} }
 
 func (p hungPart) Do(context.Context, func(host.Owned) error) error {

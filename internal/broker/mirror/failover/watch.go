@@ -48,6 +48,7 @@ func NewWatcher(link *host.Link) *Watcher {
 
 // Loop looks at the old source every mirror.watch.source.ms, as long as there is something promoted.
 func (w *Watcher) Loop() {
+	nothingAt := meta.Revision(-1) // the revision at which nothing was promoted
 	for {
 		every := w.link.Settings().WatchSourceMs
 		if every < 0 {
@@ -56,7 +57,14 @@ func (w *Watcher) Loop() {
 		if !host.Sleep(w.link.Ctx, mirrorconfig.Duration(max(every, 50))) {
 			return
 		}
+		revision := w.link.Node.Image().Revision()
+		if revision == nothingAt {
+			continue
+		}
 		list := w.promoted()
+		if len(list) == 0 {
+			nothingAt = revision
+		}
 		w.count()
 		if len(list) == 0 || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
 			w.setSource("", nil)

@@ -154,6 +154,14 @@ func (syncer *Syncer) refreshed(m *source.Metadata) {
 // createsAtOnce bounds the topics that are made at one time.
 const createsAtOnce = 16
 
+// topicState is all that decides whether a mirrored topic needs a change, so that its partitions
+// are read again only if it differs.
+type topicState struct {
+	revision   meta.Revision // of the local metadata
+	sourceID   types.TopicID
+	partitions int // at the source
+}
+
 // takeTopics makes what is missing here and gives the names of the mirrored topics.
 func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []string {
 	f := syncer.link.Filter()
@@ -180,13 +188,15 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 	}
 	configs, loops := syncer.sourceConfigs(ctx, missing), syncer.copiers.Loops(ctx, fresh)
 	starts := syncer.chosenStarts(ctx, fresh)
+	before, unchanged := syncer.unchanged.Load(), make(map[string]topicState, len(found))
 	var mu sync.Mutex
 	var names []string                                           // guarded by mu
 	var faults []topicFault                                      // guarded by mu
 	_ = clock.Each(ctx, len(found), createsAtOnce, func(i int) { // what was not begun is looked at again
 		t := found[i]
 		mine, err := false, loops[t.Name]
-		if err == nil {
+		state := topicState{syncer.link.Node.Image().Revision(), t.ID, len(t.Partitions)}
+		if mine = err == nil && before != nil && (*before)[t.Name] == state; err == nil && !mine {
 			mine, err = syncer.takeTopic(ctx, t, configs[t.Name], starts[t.Name])
 		}
 		mu.Lock()
@@ -197,7 +207,11 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		if mine {
 			names = append(names, t.Name)
 		}
+		if mine && err == nil {
+			unchanged[t.Name] = state
+		}
 	})
+	syncer.unchanged.Store(&unchanged)
 	syncer.narrowPendingStart(ctx, missing)
 	slices.Sort(names)
 	slices.SortFunc(faults, func(a, b topicFault) int { return strings.Compare(a.topic, b.topic) })

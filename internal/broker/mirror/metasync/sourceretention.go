@@ -2,6 +2,7 @@ package metasync
 
 import (
 	"context"
+	"maps"
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -12,7 +13,7 @@ import (
 func (syncer *Syncer) rememberRetention(ctx context.Context, topic string, values map[string]string) error {
 	return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		t, ok := image.TopicByName(topic)
-		if !ok || !syncer.writesSecurity(image) {
+		if !ok || !syncer.writesSecurity(image) || maps.Equal(t.Record.SourceRetention, values) {
 			return nil, nil
 		}
 		if follows, promoted := syncer.follows(image, t.ID); !follows || promoted {

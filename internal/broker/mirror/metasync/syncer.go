@@ -23,7 +23,9 @@ type Syncer struct {
 	configsDue        atomic.Bool
 
 	topics topicWatch
-	guards guards
+	// unchanged holds a topicState by name for the topics that needed nothing in the last discovery.
+	unchanged atomic.Pointer[map[string]topicState]
+	guards    guards
 	// accepting counts the AcceptRemovals calls that are writing.
 	accepting atomic.Int32
 	// settings is the outcome of the last config sync; nil before the first.

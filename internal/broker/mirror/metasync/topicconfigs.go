@@ -119,11 +119,11 @@ func (syncer *Syncer) setConfigs(ctx context.Context, topic string, at source.To
 			return nil, nil
 		}
 		result = syncer.link.ConfigPolicy().Resolve(at, t.Record.Configs)
-		if follows, promoted := syncer.follows(image, t.ID); !follows || promoted {
-			return nil, nil
-		}
 		next := result.Configs
 		if maps.Equal(next, t.Record.Configs) || !syncer.writesSecurity(image) && topicconfig.Agree(next, t.Record.Configs, at) {
+			return nil, nil
+		}
+		if follows, promoted := syncer.follows(image, t.ID); !follows || promoted {
 			return nil, nil
 		}
 		syncer.link.Logger.Info("topic configs copied from the source", "mirror", syncer.link.Name, "topic", topic, "configs", next)

@@ -5,6 +5,9 @@ import { useEffect, useState } from './lib/hooks.js';
 /** How long past its interval data still counts as current while a request hangs. */
 const graceMs = 7000;
 
+/** A slow request is followed by a longer pause, up to this, so that a page cannot keep a node busy. */
+const slowPauseMs = 4000;
+
 /**
  * Loads data now, when `key` changes, and `everyMs` after each result. After a failure the last data stays, marked stale.
  * @template T @param {() => Promise<T>} load @param {number} everyMs Infinity loads once @param {unknown} [key] @returns {Polled<T>}
@@ -17,13 +20,14 @@ export function usePoll(load, everyMs, key) {
     let active = true;
     let timer = 0;
     const round = async () => {
+      const began = Date.now();
       try {
         const data = await latest.load();
         if (active) setState({ data, at: Date.now(), stale: false });
       } catch (error) {
         if (active) setState((s) => ({ ...s, error, stale: true }));
       }
-      if (active && everyMs < Infinity) timer = setTimeout(round, everyMs);
+      if (active && everyMs < Infinity) timer = setTimeout(round, Math.max(everyMs, Math.min(2 * (Date.now() - began), slowPauseMs)));
     };
     const watchdog = setInterval(() => setState((s) => (!s.stale && s.at > 0 && Date.now() - s.at > everyMs + graceMs ? { ...s, stale: true } : s)), 1000);
     round();

@@ -21,8 +21,10 @@ function combine(samples, nodes) {
   const byTime = new Map();
   for (const s of samples) byTime.set(s.at, [...byTime.get(s.at) ?? [], s]);
   const newest = Math.max(...byTime.keys());
+  const oldest = Math.max(Math.min(...byTime.keys()), newest - windowMs);
+  const step = byTime.get(newest)?.[0].everyMs ?? sampleMs;
   const points = [];
-  for (let at = Math.max(Math.min(...byTime.keys()), newest - windowMs); at <= newest; at += sampleMs) {
+  for (let at = Math.ceil(oldest / step) * step; at <= newest; at += step) {
     const all = byTime.get(at) ?? [];
     const whole = all.length >= nodes;
     const known = whole && all.some((s) => s.mirroring > 0) && all.every((s) => s.lossMs >= 0);
