@@ -193,6 +193,7 @@ type Mirror struct {
 	PartitionFetchBytes int32
 	FetchMinBytes       int32
 	FetchMaxWaitMs      types.Millis
+	FetchIdleWaitMs     types.Millis
 	FetchersPerSource   int32
 	RequestTimeoutMs    types.Millis
 	RetryBackoffMs      types.Millis

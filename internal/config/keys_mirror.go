@@ -26,6 +26,8 @@ func keysMirror() []key {
 		{name: "mirror.partition.fetch.bytes", def: "4194304", rule: int32s(1024), bind: func(b *Broker) any { return &b.Mirror.PartitionFetchBytes }, doc: "Maximum bytes per partition in a fetch from the source."},
 		{name: "mirror.fetch.min.bytes", def: "1", rule: int32s(0), bind: func(b *Broker) any { return &b.Mirror.FetchMinBytes }, doc: "Minimum bytes that a fetch waits for at the source."},
 		{name: "mirror.fetch.max.wait.ms", def: "500", rule: longs(0), bind: func(b *Broker) any { return &b.Mirror.FetchMaxWaitMs }, doc: "Maximum time that a fetch waits at the source."},
+		{name: "mirror.fetch.idle.wait.ms", def: "3000", rule: rule{kind: KindLong, max: 5000}, bind: func(b *Broker) any { return &b.Mirror.FetchIdleWaitMs }, own: true,
+			doc: "Limit on the wait of a fetch whose partitions are all idle, which grows by mirror.fetch.max.wait.ms per 1,000 partitions to spare the source. A write ends the wait at once, but the reported recovery point includes it. 0 turns this off."},
 		{name: "mirror.fetchers.per.source.broker", def: "1", rule: ints(1, 64), bind: func(b *Broker) any { return &b.Mirror.FetchersPerSource }, doc: "Fetch sessions with each broker of the source. A distant broker gets more as needed."},
 		{name: "mirror.max.connections.per.source.broker", def: "32", rule: ints(1, 256), bind: func(b *Broker) any { return &b.Mirror.MaxConnections }, doc: "Limit up to which a mirror adds fetch connections to a distant source broker, on each node; 1 adds none."},
 		{name: "mirror.inflight.max.bytes", def: "67108864", rule: longs(1024), bind: func(b *Broker) any { return &b.Mirror.MaxInflightBytes }, doc: "Maximum bytes fetched but not yet appended, per source broker."},

@@ -80,21 +80,6 @@ func startCluster(t *testing.T) []*process.Node {
 	return nodes
 }
 
-func startCluster(t *testing.T) []*process.Node {
-	nodes := []*process.Node{startNode(t, 1)}
-	for id := 2; id <= 3; id++ {
-		nodes = append(nodes, startNode(t, id, "--join", nodes[0].HTTP))
-	}
-	poll(t, "three voters", func() error {
-		out, err := nodes[0].Try("cluster", "status")
-		if err == nil && strings.Contains(out, "learner") {
-			return errors.New(out)
-		}
-		return err
-	})
-	return nodes
-}
-
 // preview returns the plan of a consistent failover of all partitions, and its JSON.
 func preview(n *process.Node) (p status.Preview, out string, err error) {
 	if out, err = n.Try("mirror", "preview", "m", "--failover", "-o", "json"); err == nil {

@@ -59,6 +59,8 @@ type fetcher struct {
 	fails    int // fetches in a row that came to nothing
 	sent     types.Millis
 	quota    sourceQuota
+	// idle: the last response was empty, and no request has changed since.
+	idle bool
 }
 
 // want is what one copier asks for; with remove set it asks for nothing any more.
@@ -186,6 +188,7 @@ func (f *fetcher) apply() {
 	pending := f.pending
 	f.pending = map[*Copier]*want{}
 	f.mu.Unlock()
+	f.idle = f.idle && len(pending) == 0
 	for _, c := range host.InOrder(pending, func(c *Copier) types.TopicPartition { return c.tp }) {
 		w := pending[c]
 		old := f.wants[c.tp]
@@ -268,7 +271,7 @@ func (f *fetcher) round() {
 	}
 	f.sent = f.link.Node.Now()
 	a, err := f.session.Fetch(f.link.Ctx, f.limits())
-	if err != nil {
+	if f.idle = err == nil && !a.Withheld && len(a.Partitions) == 0; err != nil {
 		f.failed(err)
 		return
 	}
@@ -293,6 +296,9 @@ func (f *fetcher) round() {
 func (f *fetcher) limits() source.FetchLimits {
 	cfg := f.link.Client.Config()
 	lim := source.FetchLimits{MaxWait: cfg.FetchMaxWait, MinBytes: cfg.FetchMinBytes, MaxBytes: cfg.FetchMaxBytes}
+	if f.idle && lim.MinBytes <= 1 {
+		lim.MaxWait = idleWait(lim.MaxWait, len(f.wants), time.Duration(f.link.Settings().FetchIdleWaitMs)*time.Millisecond)
+	}
 	if rate := f.link.Throttle.Rate(); rate > 0 {
 		lim.MaxBytes = int32(min(int64(lim.MaxBytes), max(rate/4, throttledBytesMin)))
 	}
@@ -304,6 +310,12 @@ func (f *fetcher) limits() source.FetchLimits {
 		lim.MaxWait, lim.MinBytes = 0, 0
 	}
 	return lim
+}
+
+// idleWait lengthens the wait of a large idle session, up to limit. Kafka reads every partition
+// of a session for each fetch, however few of them the request names.
+func idleWait(wait time.Duration, partitions int, limit time.Duration) time.Duration {
+	return max(wait, min(wait*time.Duration(1+partitions/1000), limit))
 }
 
 func (f *fetcher) healthName() string { return "fetch from broker " + strconv.Itoa(int(f.key.broker)) }

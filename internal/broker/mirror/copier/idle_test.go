@@ -2,6 +2,7 @@ package copier
 
 import (
 	"testing"
+	"time"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -44,5 +45,23 @@ func TestAnIdlePartitionIsNotRequestedAgain(t *testing.T) {
 		if w := f.wants[copier.tp]; w == nil || w.seq != 2 || (session.sets == 1) != c.rests || copier.resting.Load() != c.rests {
 			t.Errorf("%s: %d requests, resting: %v", name, session.sets, copier.resting.Load())
 		}
+	}
+}
+
+func TestOnlyALargeIdleSessionWaitsLonger(t *testing.T) {
+	const wait, limit = 500 * time.Millisecond, 3 * time.Second
+	for partitions, want := range map[int]time.Duration{999: wait, 1000: 2 * wait, 5000: limit, 50_000: limit} {
+		if got := idleWait(wait, partitions, limit); got != want || idleWait(wait, partitions, 0) != wait {
+			t.Errorf("%d partitions wait %s", partitions, got)
+		}
+	}
+	set := newTestSet(t, mirrortest.NewNode(t, 0), sessionSource{})
+	f := &fetcher{set: set, link: set.link, session: &countingSession{}, idle: true, pending: map[*Copier]*want{}, wake: make(chan struct{}, 1), wants: map[types.TopicPartition]*want{}}
+	if f.apply(); !f.idle {
+		t.Error("a round without requests ended the idle state")
+	}
+	f.put(&want{c: newCopier(set, meta.PartitionID{}, mirrortest.Unready{}), seq: 1})
+	if f.apply(); f.idle {
+		t.Error("a new partition would wait as long as idle ones")
 	}
 }

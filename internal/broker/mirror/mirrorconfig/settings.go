@@ -33,6 +33,7 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	"mirror.fetch.max.bytes":            func(to, from *config.Mirror) { to.FetchMaxBytes = from.FetchMaxBytes },
 	"mirror.partition.fetch.bytes":      func(to, from *config.Mirror) { to.PartitionFetchBytes = from.PartitionFetchBytes },
 	"mirror.fetch.min.bytes":            func(to, from *config.Mirror) { to.FetchMinBytes = from.FetchMinBytes },
+	"mirror.fetch.idle.wait.ms":         func(to, from *config.Mirror) { to.FetchIdleWaitMs = from.FetchIdleWaitMs },
 	"mirror.fetch.max.wait.ms":          func(to, from *config.Mirror) { to.FetchMaxWaitMs = from.FetchMaxWaitMs },
 	"mirror.fetchers.per.source.broker": func(to, from *config.Mirror) { to.FetchersPerSource = from.FetchersPerSource },
 	"mirror.inflight.max.bytes":         func(to, from *config.Mirror) { to.MaxInflightBytes = from.MaxInflightBytes },
