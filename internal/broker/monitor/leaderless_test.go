@@ -10,7 +10,9 @@ import (
 )
 
 func TestLeaderlessFollowsChanges(t *testing.T) {
-	base := mirrortest.NewNode(t, 1).Image()
+	node := mirrortest.NewNode(t, 1)
+	node.Put(t, node.Image().Keys().Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+	base := node.Image()
 	stored := slices.Collect(base.Partitions())[0]
 	broker := &meta.Broker{ID: 1, CreateRevision: 11, Record: &meta.BrokerRecord{ID: 1}}
 	led := &meta.Partition{ID: stored.ID, Record: &meta.PartitionRecord{Replicas: []types.BrokerID{1}, Leader: 1, LeaderBrokerEpoch: 11}}
