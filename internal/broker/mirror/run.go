@@ -40,6 +40,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 		Truncated:     m.verifier.Unprove,
 		LowerOffsets:  r.groups.Owe,
 		LimitLogStart: r.limitLogStart,
+		Transactional: func() bool { return r.history.Transactional() },
 	})
 	r.metadata = metasync.New(link, r.copiers)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)

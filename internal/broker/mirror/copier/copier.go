@@ -3,7 +3,6 @@ package copier
 import (
 	"bytes"
 	"sync/atomic"
-	"time"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
@@ -313,8 +312,8 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 		}
 		c.feed(o, shown, nil)
 	}
-	if c.leading && !c.allFetched && len(rec.ISR) > 1 && c.link.Ctx != nil && c.looking.CompareAndSwap(false, true) {
-		c.link.After(fetchedLook, func() { c.looking.Store(false); c.step(nil, nil) })
+	if c.leading && !c.allFetched && len(rec.ISR) > 1 && c.link.Ctx != nil {
+		c.lookAtFollowersLater()
 	}
 	if ev != nil {
 		if p, ok := ev.(core.Proposed); ok && p.Ticket == c.realignTicket { // not an earlier one's, come late
@@ -330,10 +329,6 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.status.Store(&shown{Status: c.machine.Status(c.now(), &own), at: c.now()})
 	return c.deferred
 }
-
-// fetchedLook is how often a leader whose in-sync replicas have not all fetched
-// looks for it: LOG_ALIGNMENT waits for them (DESIGN §6.2).
-const fetchedLook = 100 * time.Millisecond
 
 // setPolicy tells the machine what has changed in the mirror's settings or the topic's configs.
 func (c *Copier) setPolicy(topic config.Topic) {

@@ -25,7 +25,7 @@ func (c *Copier) dispatch(e core.Effect, seq uint64) {
 	case proposal:
 		c.submit(e)
 	case core.Backoff:
-		r.link.After(r.link.Backoff(e.Attempt), func() { c.step(core.BackoffOver{Ticket: e.Ticket}, nil) })
+		r.link.After(r.backoff(e.Attempt), func() { c.step(core.BackoffOver{Ticket: e.Ticket}, nil) })
 	case core.Tell:
 		c.tell(e)
 	}

@@ -296,7 +296,7 @@ func (f *fetcher) round() {
 func (f *fetcher) limits() source.FetchLimits {
 	cfg := f.link.Client.Config()
 	lim := source.FetchLimits{MaxWait: cfg.FetchMaxWait, MinBytes: cfg.FetchMinBytes, MaxBytes: cfg.FetchMaxBytes}
-	if f.idle && lim.MinBytes <= 1 {
+	if f.idle && lim.MinBytes <= 1 && !f.set.hooks.Transactional() {
 		lim.MaxWait = idleWait(lim.MaxWait, len(f.wants), time.Duration(f.link.Settings().FetchIdleWaitMs)*time.Millisecond)
 	}
 	if rate := f.link.Throttle.Rate(); rate > 0 {
@@ -310,12 +310,6 @@ func (f *fetcher) limits() source.FetchLimits {
 		lim.MaxWait, lim.MinBytes = 0, 0
 	}
 	return lim
-}
-
-// idleWait lengthens the wait of a large idle session, up to limit. Kafka reads every partition
-// of a session for each fetch, however few of them the request names.
-func idleWait(wait time.Duration, partitions int, limit time.Duration) time.Duration {
-	return max(wait, min(wait*time.Duration(1+partitions/1000), limit))
 }
 
 func (f *fetcher) healthName() string { return "fetch from broker " + strconv.Itoa(int(f.key.broker)) }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/repair"
@@ -23,6 +24,9 @@ type Hooks struct {
 	LowerOffsets func(c *Copier, cut OwedCut)
 	// LimitLogStart returns how far the log start may follow the source's.
 	LimitLogStart func(tp types.TopicPartition, start types.Offset) types.Offset
+	// Transactional reports whether the source may have transactions. Idle partitions must then
+	// be confirmed often, because a consistent failover point is no newer than the oldest of them.
+	Transactional func() bool
 }
 
 // NoHooks returns hooks that do nothing and limit nothing.
@@ -32,6 +36,7 @@ func NoHooks() Hooks {
 		Truncated:     func(meta.PartitionID, types.Offset) {},
 		LowerOffsets:  func(*Copier, OwedCut) {},
 		LimitLogStart: func(_ types.TopicPartition, start types.Offset) types.Offset { return start },
+		Transactional: func() bool { return false },
 	}
 }
 
@@ -46,6 +51,7 @@ type Set struct {
 	promoting  chan struct{} // one token; see LockPromotion
 	lanes      sync.Map      // *lanes by source broker
 	workers    workers
+	looking    atomic.Int32 // copiers that wait for their followers
 
 	mu sync.Mutex
 	// guards the following

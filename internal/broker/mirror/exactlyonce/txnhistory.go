@@ -126,6 +126,12 @@ func (h *History) LogStart(tp types.TopicPartition, start types.Offset) types.Of
 	return 0
 }
 
+// Transactional reports whether the source has shown transactions, or this node cannot tell.
+func (h *History) Transactional() bool {
+	reader := h.reader.Load()
+	return reader == nil || reader.Transactional()
+}
+
 // Now implements offsetlog.Mirror.
 func (h *History) Now() types.Millis { return h.link.Node.Now() }
 

@@ -96,8 +96,14 @@ func (h *History) TransactionalGroups() []status.TransactionalGroup {
 	}
 	var groups []status.TransactionalGroup
 	f, image := h.link.Filter(), h.link.Node.Image()
+	listed := map[[2]string]bool{}
 	for _, key := range reader.Keys() {
+		pair := [2]string{key.Group, key.Topic}
+		if listed[pair] {
+			continue
+		}
 		if _, rec := host.PartitionByName(image, key.TopicPartition); f.Group(key.Group) && rec != nil && rec.Mirror != nil && rec.Mirror.Name == h.link.Name {
+			listed[pair] = true
 			groups = append(groups, status.TransactionalGroup{Group: key.Group, Topics: []string{key.Topic}})
 		}
 	}

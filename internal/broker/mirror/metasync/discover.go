@@ -187,13 +187,13 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		}
 	}
 	configs, loops := syncer.sourceConfigs(ctx, missing), syncer.copiers.Loops(ctx, fresh)
-	starts := syncer.chosenStarts(ctx, fresh)
+	starts, first := syncer.chosenStarts(ctx, fresh), syncer.firstToCreate(image, len(found), len(missing))
 	before, unchanged := syncer.unchanged.Load(), make(map[string]topicState, len(found))
 	var mu sync.Mutex
 	var names []string                                           // guarded by mu
 	var faults []topicFault                                      // guarded by mu
 	_ = clock.Each(ctx, len(found), createsAtOnce, func(i int) { // what was not begun is looked at again
-		t := found[i]
+		t := found[(first+i)%len(found)]
 		mine, err := false, loops[t.Name]
 		state := topicState{syncer.link.Node.Image().Revision(), t.ID, len(t.Partitions)}
 		if mine = err == nil && before != nil && (*before)[t.Name] == state; err == nil && !mine {
@@ -224,6 +224,21 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 	syncer.link.Health.Note(host.SyncTopics, scopeNotes(syncer.link.Name, m, f))
 	syncer.link.Health.Say(host.SyncTopics, leftOut(left))
 	return names
+}
+
+// firstToCreate returns where in the list of topics this node begins. All nodes create missing
+// topics, so with many of them each begins elsewhere, and they do not all attempt the same ones.
+func (syncer *Syncer) firstToCreate(image *meta.Image, topics, missing int) int {
+	before, nodes := 0, 0
+	for b := range image.Brokers() {
+		if nodes++; b.ID < syncer.link.Node.NodeID() {
+			before++
+		}
+	}
+	if missing < 4*createsAtOnce || nodes == 0 {
+		return 0
+	}
+	return topics * before / nodes
 }
 
 // leftOutShown bounds how many topics are named that a mirror leaves out.

@@ -178,6 +178,15 @@ func (r *Reader) state() State {
 	return s
 }
 
+// Transactional reports whether transactions have been seen. It returns true rather than wait.
+func (r *Reader) Transactional() bool {
+	if !r.mu.TryLock() {
+		return true
+	}
+	defer r.mu.Unlock()
+	return r.transactional
+}
+
 // Keys lists the offsets that are known to be committed in transactions. Some may be listed twice.
 func (r *Reader) Keys() []txnhistory.Key {
 	r.mu.Lock()

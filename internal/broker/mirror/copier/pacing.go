@@ -1,0 +1,54 @@
+package copier
+
+import (
+	"time"
+
+	"tidemark/internal/broker/mirror/host"
+)
+
+// Timers of single partitions add up. These delays grow with the number of partitions, so that
+// their total rate stays bounded while a large cluster is least able to bear it.
+
+// fetchedLook is how often a leader checks whether all in-sync replicas have fetched, which
+// LOG_ALIGNMENT waits for. It grows by itself for every waitingPerLook leaders that wait.
+const (
+	fetchedLook    = 100 * time.Millisecond
+	waitingPerLook = 200
+)
+
+// lookAtFollowersLater steps the copier again, unless that is scheduled already.
+func (c *Copier) lookAtFollowersLater() {
+	if !c.looking.CompareAndSwap(false, true) {
+		return
+	}
+	c.link.After(fetchedLook*time.Duration(1+c.set.looking.Add(1)/waitingPerLook), func() {
+		c.set.looking.Add(-1)
+		c.looking.Store(false)
+		c.step(nil, nil)
+	})
+}
+
+// pacedFrom is the number of partitions from which an outage of the source slows their retries.
+const pacedFrom = 1000
+
+// backoff is the pause before a partition's next attempt. While the whole source is down, a large
+// mirror makes about 1,000 attempts a second. Discovery ends all backoffs when the source returns.
+func (set *Set) backoff(attempt int) time.Duration {
+	pause := set.link.Backoff(attempt)
+	set.mu.Lock()
+	partitions := len(set.copiers)
+	set.mu.Unlock()
+	if partitions < pacedFrom {
+		return pause
+	}
+	if down, _ := set.link.Health.Last(host.SyncMetadata); down == "" {
+		return pause
+	}
+	return max(pause, time.Duration(partitions)*time.Millisecond)
+}
+
+// idleWait lengthens the wait of a large idle session, up to limit. Kafka reads every partition
+// of a session for each fetch, however few of them the request names.
+func idleWait(wait time.Duration, partitions int, limit time.Duration) time.Duration {
+	return max(wait, min(wait*time.Duration(1+partitions/1000), limit))
+}
