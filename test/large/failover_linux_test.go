@@ -124,7 +124,7 @@ func poll(t *testing.T, what string, check func() error) {
 		if t.Logf("waiting for %s: %.300v", what, err); time.Since(began) > timeout {
 			t.FailNow()
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(max(5*time.Second, time.Since(began)/8))
 	}
 	t.Logf("%s: %s", what, time.Since(began).Round(time.Second))
 }

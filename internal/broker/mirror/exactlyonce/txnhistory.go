@@ -31,6 +31,7 @@ type History struct {
 	// isWiped asks whether the source has lost its state.
 	isWiped func(context.Context) (bool, error)
 	reader  atomic.Pointer[offsetlog.Reader]
+	named   atomic.Pointer[namedGroups]
 
 	mu sync.Mutex
 	// guards the following

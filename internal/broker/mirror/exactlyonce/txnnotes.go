@@ -69,10 +69,28 @@ func (h *History) coverage(s offsetlog.State, now types.Millis) verdict.Note {
 	default:
 		n.Level, n.Detail = verdict.Pass, "a consistent failover covers consumer offsets"
 	}
-	if groups := status.GroupsOn(h.TransactionalGroups(), nil); len(groups) > 0 {
-		n.Detail += "; these groups commit in transactions and need --consistent: " + verdict.Names(groups)
+	if groups := h.groupNames(now); groups != "" {
+		n.Detail += "; these groups commit in transactions and need --consistent: " + groups
 	}
 	return n
+}
+
+// namedGroups is a result of groupNames, and when it expires.
+type namedGroups struct {
+	text  string
+	until types.Millis
+}
+
+// groupNames names a few transactional groups and counts the rest. Listing them reads every
+// offset, so a long list is reused for 2 ms per group.
+func (h *History) groupNames(now types.Millis) string {
+	if last := h.named.Load(); last != nil && now < last.until {
+		return last.text
+	}
+	groups := status.GroupsOn(h.TransactionalGroups(), nil)
+	next := namedGroups{verdict.Names(groups), now + types.Millis(2*len(groups))}
+	h.named.Store(&next)
+	return next.text
 }
 
 func (h *History) fixFor(why error) string {
