@@ -56,6 +56,7 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 	}
 	p.backlog.Add(backlog)
 	p.place(&t, surveys)
+	p.checkNewPartitions(&t)
 	if d := p.drafts[name]; d != nil {
 		forecast := p.checkRetention(&t, local, d.configs, surveys)
 		if err := p.blockIfRejected(p.planSettings(ctx, &t, local, d, forecast)); err != nil {
@@ -135,6 +136,30 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 			p.notes.about(noteOlderAtKafka, t.Name)
 		}
 	}
+}
+
+// newPartitionsMax is how many partitions one request can create. Kafka's controller accepts 10,000
+// metadata records for it, which include the topic's own and one for each config.
+const newPartitionsMax = 9900
+
+// checkNewPartitions blocks a topic that Kafka would not create or grow. Kafka cannot validate
+// that while the old topic exists, and a rebuild would have deleted it by then.
+func (p *planner) checkNewPartitions(t *meta.ReturnTopic) {
+	added, at := len(t.Partitions), p.view.topics[t.Name]
+	if at != nil && !recreates(t.Mode) {
+		added -= len(at.Partitions)
+	}
+	if added <= newPartitionsMax || p.view.Tidemark {
+		return
+	}
+	remedy := "Create or grow these topics there in steps first"
+	switch {
+	case t.Past != nil:
+		remedy = "Restore a copy here, without --to-source, of"
+	case t.Mode == meta.ModeRebuild:
+		remedy = "Choose --append for"
+	}
+	p.blockers.about(fmt.Sprintf("Kafka cannot create more than %d partitions of a topic at once. %s", newPartitionsMax, remedy), t.Name)
 }
 
 // wasMirrored reports whether Kafka's topic is the one that the local topic was copied from.

@@ -22,6 +22,8 @@ const (
 	// applyPause covers the moment between a broker reporting a config and its logs obeying it.
 	applyPause       = 500 * time.Millisecond
 	topicsPerRequest = 500
+	// configsPerRequest stays below the 10,000 metadata records that Kafka's controller accepts.
+	configsPerRequest = 9000
 )
 
 // prepare gives Kafka the topics, partitions and settings that the copy needs.
@@ -106,7 +108,11 @@ func (d *driver) createTopic(ctx context.Context, view kafkaView, t meta.ReturnT
 // configure sets configs and waits until every live broker reports them.
 func (d *driver) configure(ctx context.Context, view kafkaView, values source.ConfigValues) error {
 	maps.DeleteFunc(values, func(_ string, configs map[string]*string) bool { return len(configs) == 0 })
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(values)), topicsPerRequest) {
+	perRequest := topicsPerRequest
+	for _, configs := range values {
+		perRequest = min(perRequest, configsPerRequest/len(configs))
+	}
+	for names := range slices.Chunk(slices.Sorted(maps.Keys(values)), perRequest) {
 		chunk := source.ConfigValues{}
 		for _, name := range names {
 			chunk[name] = values[name]

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/source"
 )
 
 func TestALargePlanNeedsLevel6(t *testing.T) {
@@ -25,5 +26,28 @@ func TestADriverNoticesAChangedReturn(t *testing.T) {
 		if got, want := d.isCurrent(stored), stored == same || stored == d.ret; got != want {
 			t.Errorf("step %d: %v, want %v", i, got, want)
 		}
+	}
+}
+
+func TestATopicThatKafkaCannotCreateBlocks(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode          string
+		here, atKafka int
+		past          *meta.PastTopic
+		want          string
+	}{
+		"the largest rebuild": {meta.ModeRebuild, newPartitionsMax, newPartitionsMax, nil, ""},
+		"a larger rebuild":    {meta.ModeRebuild, 10_000, 10_000, nil, "Choose --append for: t."},
+		"a restore":           {meta.ModeCreate, 10_000, 10_000, &meta.PastTopic{}, "without --to-source"},
+		"a new topic":         {meta.ModeCreate, 10_000, 0, nil, "in steps"},
+		"a large growth":      {meta.ModeContinue, 20_000, 1, nil, "in steps"},
+		"a small growth":      {meta.ModeContinue, 20_000, 19_000, nil, ""},
+	} {
+		p := &planner{view: kafkaView{&source.Metadata{}, map[string]*source.Topic{}}}
+		if c.atKafka > 0 {
+			p.view.topics["t"] = &source.Topic{Partitions: make([]source.Partition, c.atKafka)}
+		}
+		p.checkNewPartitions(&meta.ReturnTopic{Name: "t", Mode: c.mode, Past: c.past, Partitions: make([]meta.ReturnPartition, c.here)})
+		expectBlocker(t, name, p, c.want)
 	}
 }

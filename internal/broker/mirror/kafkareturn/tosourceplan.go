@@ -194,6 +194,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		return nil
 	}
 	for i, t := range past.Topics {
+		p.checkNewPartitions(&p.ret.Topics[i])
 		if err := p.blockIfRejected(p.planRestoredSettings(ctx, &p.ret.Topics[i], t)); err != nil {
 			return err
 		}
