@@ -28,7 +28,7 @@ type PromoteRequest struct {
 	// Compacted: the operator was told that At lies below what compaction has reached.
 	Compacted bool
 	// Facts are what the leader's machine last saw of the source; nil if there is no
-	// machine. The metadata's count instead if they are newer: the record's, or Saved if not nil.
+	// machine. The metadata's count then: the record's, or Saved if not nil.
 	Facts *Facts
 	Saved *meta.SavedOffsets
 	// TellsMadeAgain: the cluster's records may say so (meta.LevelAttempts).
@@ -88,7 +88,7 @@ func Promote(rec *meta.PartitionRecord, r PromoteRequest) (Promotion, error) {
 	}
 	f := storedFacts(rec.Mirror, r.Saved)
 	if r.Facts != nil {
-		f = r.Facts.newest(f)
+		f = *r.Facts
 	}
 	made, err := promotionRecord(rec, r, f)
 	if err != nil {

@@ -67,19 +67,31 @@ func storedFacts(m *meta.MirrorState, saved *meta.SavedOffsets) Facts {
 	return Facts{LeaderEpoch: m.SourceEpochMax, Start: o.Start, End: o.End, SeenAt: o.SeenAt, Copied: m.Copied}
 }
 
-// newest returns f, or stored if another leader has seen the source since.
-func (f Facts) newest(stored Facts) Facts {
-	if stored.SeenAt <= f.SeenAt {
-		return f
-	}
-	stored.LeaderEpoch = max(stored.LeaderEpoch, f.LeaderEpoch)
-	return stored
+// storedByOthers returns the metadata's facts, and whether another leader has stored them since
+// this machine last loaded or saved any. It compares no times, because leaders' clocks differ.
+func (p *Partition) storedByOthers(m *meta.MirrorState, saved *meta.SavedOffsets) (stored Facts, others bool) {
+	stored, known := storedFacts(m, saved), p.persisted
+	known.LeaderEpoch = stored.LeaderEpoch
+	others = stored != known
+	stored.LeaderEpoch = max(stored.LeaderEpoch, p.facts.LeaderEpoch)
+	return stored, others
 }
 
 // takeOverFacts gives a new leader what its predecessors have stored while it was a follower.
 func (p *Partition) takeOverFacts(saved *meta.SavedOffsets) {
-	if facts := p.facts.newest(storedFacts(p.rec.Mirror, saved)); facts != p.facts {
+	if stored, others := p.storedByOthers(p.rec.Mirror, saved); others {
 		p.loadFacts(saved)
-		p.facts = facts
+		p.facts = stored
 	}
+}
+
+// FactsAsLeader returns the facts for a promotion. They are the machine's own, unless it has not
+// been shown its election yet and a predecessor has stored others. m and saved may be nil.
+func (p *Partition) FactsAsLeader(m *meta.MirrorState, saved *meta.SavedOffsets) (f Facts, own bool) {
+	if !p.leading && m != nil {
+		if stored, others := p.storedByOthers(m, saved); others {
+			return stored, false
+		}
+	}
+	return p.facts, true
 }

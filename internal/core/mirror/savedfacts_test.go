@@ -103,16 +103,49 @@ func TestANewLeaderKnowsWhatItsPredecessorSaw(t *testing.T) {
 	want := w.machine.Facts()
 	follower, restarted := New(w.policy), New(w.policy)
 	follower.Step(w.now, w.view(), RecordShown{Record: &adopted}, &Effects{})
-	stale := follower.Facts()
+	unelected, _ := follower.FactsAsLeader(w.rec.Mirror, w.saved)
 	for name, m := range map[string]*Partition{"follower": follower, "restarted": restarted} {
 		if m.Step(w.now, w.view(), RecordShown{Record: &w.rec, Leading: true, Saved: w.saved}, &Effects{}); m.Facts() != want {
 			t.Errorf("%s: %+v, want %+v", name, m.Facts(), want)
 		}
 	}
-	for _, facts := range []*Facts{nil, &stale} { // promoted before its machine has learned of the election
+	for _, facts := range []*Facts{nil, &unelected} { // promoted before its machine has learned of the election
 		done, err := Promote(&w.rec, PromoteRequest{TimelineID: "new", Own: w.view(), Facts: facts, Saved: w.saved})
 		if made := done.Made; err != nil || made.SourceEnd != want.End || made.SourceSeenAt != want.SeenAt || made.NeverFetched {
 			t.Errorf("promoted with %+v: %+v, %v", facts, made, err)
 		}
+	}
+}
+
+func TestClocksDoNotDecideWhichFactsAreNewer(t *testing.T) {
+	w := newSharingWorld()
+	w.produceAfter(3_600_000, 1) // by a clock that is an hour ahead
+	w.save()
+	first := w.machine
+	first.Step(w.now, w.view(), RecordShown{Record: &w.rec}, &Effects{})
+
+	w.machine, w.pending, w.now = New(w.policy), nil, 10_000
+	w.step(RecordShown{Record: &w.rec, Leading: true, AllFetched: true, Saved: w.saved})
+	w.produceAfter(1000, 2)
+	live, _ := w.machine.FactsAsLeader(w.rec.Mirror, w.saved)
+	done, err := Promote(&w.rec, PromoteRequest{TimelineID: "new", Own: w.view(), Facts: &live, Saved: w.saved})
+	if err != nil || done.Made.SourceEnd != w.source.End {
+		t.Errorf("the second leader is promoted with the end %d instead of %d: %v", done.Made.SourceEnd, w.source.End, err)
+	}
+
+	w.save()
+	if first.Step(w.now, w.view(), RecordShown{Record: &w.rec, Leading: true, Saved: w.saved}, &Effects{}); first.Facts().End != w.source.End {
+		t.Errorf("the first leader returns with the end %d instead of %d", first.Facts().End, w.source.End)
+	}
+}
+
+func TestAReelectedLeaderKeepsItsUnsavedFacts(t *testing.T) {
+	w := newSharingWorld()
+	w.produceAfter(1000, 1)
+	w.save()
+	w.produceAfter(1000, 1)
+	w.step(RecordShown{Record: &w.rec})
+	if w.step(RecordShown{Record: &w.rec, Leading: true, Saved: w.saved}); w.machine.Facts().End != w.source.End {
+		t.Errorf("the end is %d instead of %d", w.machine.Facts().End, w.source.End)
 	}
 }

@@ -103,7 +103,7 @@ func (c *Copier) Promote(o host.Owned, req core.PromoteRequest) (core.Promotion,
 	}
 	c.holding = false
 	own := c.own(o)
-	c.addFacts(&req, own.LogEnd)
+	c.addFacts(&req, rec, own.LogEnd)
 	if req.At != nil && *req.At < own.LogEnd {
 		req.MissingMs = max(req.MissingMs, c.ageOf(o, *req.At))
 	}
@@ -117,17 +117,19 @@ func (c *Copier) Promote(o host.Owned, req core.PromoteRequest) (core.Promotion,
 func (c *Copier) Rehearse(o host.Owned, req core.PromoteRequest) (core.Promotion, error) {
 	rec, _ := o.Record()
 	own := c.own(o)
-	c.addFacts(&req, own.LogEnd)
+	c.addFacts(&req, rec, own.LogEnd)
 	req.Own = &own
 	return core.Promote(rec, req)
 }
 
 // addFacts adds what was last seen of the source; end is the log's.
-func (c *Copier) addFacts(req *core.PromoteRequest, end types.Offset) {
-	if c.machine != nil {
-		facts := c.machine.Facts()
-		facts.SeenAt = max(facts.SeenAt, c.sightedAt())
-		req.Facts, req.MissingMs = &facts, c.missingMs(end)
+func (c *Copier) addFacts(req *core.PromoteRequest, rec *meta.PartitionRecord, end types.Offset) {
+	if c.machine == nil {
+		return
+	}
+	facts, own := c.machine.FactsAsLeader(rec.Mirror, req.Saved)
+	if req.Facts = &facts; own {
+		facts.SeenAt, req.MissingMs = max(facts.SeenAt, c.sightedAt()), c.missingMs(end)
 	}
 }
 

@@ -33,7 +33,7 @@ func (svc *Service) findCut(ctx context.Context, name string, topics []string) (
 			others = append(others, b.ID)
 		}
 	}
-	list, _ := svc.peers.Ask(ctx, others, partPoint, peer.Request{Mirror: name, Topics: topics}, peer.OperationTimeout) // a node that fails has no better point
+	list, _ := svc.peers.Ask(ctx, others, partPoint, peer.Request{Mirror: name, Topics: topics}, peer.QueryTimeout) // a node that fails has no better point
 	for _, o := range list {
 		if o.Point == nil || len(o.Point.Ends) != len(o.Point.Facts) {
 			continue
