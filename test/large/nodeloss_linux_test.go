@@ -22,7 +22,9 @@ func TestNodeLoss(t *testing.T) {
 	source := startNode(t, 1)
 	commits := fillSource(t, source)
 	nodes := startCluster(t)
-	nodes[0].Run("mirror", "create", "m", "--source", source.Addr, "-c", fmt.Sprint("mirror.replication.factor=", *replicas))
+	// Four nodes share this machine, so they poll the source less often than by default.
+	nodes[0].Run("mirror", "create", "m", "--source", source.Addr, "-c", fmt.Sprint("mirror.replication.factor=", *replicas),
+		"-c", "mirror.group.sync.ms=60000", "-c", "mirror.metadata.refresh.ms=30000")
 	poll(t, "every partition is copied", func() error { return checkCaughtUp(nodes[0]) })
 	awaitPoint(t, nodes[0])
 	for i, n := range nodes {

@@ -36,6 +36,8 @@ type Copier struct {
 	halted atomic.Bool
 	// looking: a look for what the followers have fetched is due.
 	looking atomic.Bool
+	// starting: it is counted in the set's starting.
+	starting atomic.Bool
 	// attached is the fetcher in whose session the copier's partition is; sighted
 	// when it left one, in wall clock ms: until then the source was seen unchanged.
 	attached atomic.Pointer[fetcher]
@@ -229,6 +231,7 @@ func (c *Copier) step(ev core.Event, data []byte) {
 	st, err := c.stepOnShard(ev, data)
 	if err != nil {
 		c.status.Store(&shown{at: c.now(), offline: err.Error()})
+		c.started()
 		return
 	}
 	if st.lower {
@@ -326,7 +329,10 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.queueCheck(o)
 	c.set.saver.notice(c)
 	own := c.own(o)
-	c.status.Store(&shown{Status: c.machine.Status(c.now(), &own), at: c.now()})
+	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now()}
+	if c.status.Store(now); !c.leading || now.Reason != "" || now.State == meta.MirrorPaused || c.seen.Load() != nil {
+		c.started()
+	}
 	return c.deferred
 }
 

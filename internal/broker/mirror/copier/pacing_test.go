@@ -3,6 +3,7 @@ package copier
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
@@ -24,4 +25,23 @@ func TestRetriesSlowDownOnlyWhileTheWholeSourceIsDown(t *testing.T) {
 	if small := set.backoff(1); small > time.Second {
 		t.Errorf("a small mirror backs off for %s", small)
 	}
+}
+
+func TestCreationWaitsForStartingPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set := newTestSet(t, mirrortest.NewNode(t, 0), sessionSource{})
+		for n := range int32(startingMax + 1) {
+			id := meta.PartitionID{Number: n}
+			set.putLocked(id, newCopier(set, id, mirrortest.Unready{}))
+		}
+		began := time.Now()
+		time.AfterFunc(time.Second, func() { set.Drop(meta.PartitionID{}) })
+		if set.AwaitRoom(t.Context()); time.Since(began).Round(time.Second) != time.Second {
+			t.Errorf("waited %s for a partition that took a second", time.Since(began))
+		}
+		set.putLocked(meta.PartitionID{}, newCopier(set, meta.PartitionID{}, mirrortest.Unready{}))
+		if set.AwaitRoom(t.Context()); time.Since(began).Round(time.Second) != time.Second+startingStall {
+			t.Errorf("gave up on stalled partitions after %s", time.Since(began))
+		}
+	})
 }

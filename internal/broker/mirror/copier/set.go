@@ -5,9 +5,11 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/repair"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -52,6 +54,10 @@ type Set struct {
 	lanes      sync.Map      // *lanes by source broker
 	workers    workers
 	looking    atomic.Int32 // copiers that wait for their followers
+	// starting counts the copiers that have not started yet, and lastStarted is when one last
+	// did, or the first of them appeared.
+	starting    atomic.Int32
+	lastStarted atomic.Pointer[time.Time]
 
 	mu sync.Mutex
 	// guards the following
@@ -158,8 +164,13 @@ func (set *Set) putLocked(id meta.PartitionID, c *Copier) {
 	if set.copiers[id] == c {
 		return
 	}
+	if old := set.copiers[id]; old != nil {
+		old.started()
+	}
 	if set.copiers[id] = c; c == nil {
 		delete(set.copiers, id)
+	} else if c.starting.Store(true); set.starting.Add(1) == 1 {
+		set.lastStarted.Store(new(clock.Now(set.link.Ctx)))
 	}
 	set.sorted, set.changes = nil, set.changes+1
 }

@@ -73,16 +73,27 @@ func (g *Syncer) isHere(tp types.TopicPartition) bool {
 func (g *Syncer) endsTold(ctx context.Context, list []coordinator.OffsetAndMeta) map[types.TopicPartition]types.Offset {
 	g.mu.Lock()
 	known := g.told.asked || !slices.ContainsFunc(list, func(o coordinator.OffsetAndMeta) bool { return g.told.ends[o.TopicPartition] < o.Offset })
-	ends := maps.Clone(g.told.ends)
+	ends := g.told.ends // replaced, never changed
 	g.mu.Unlock()
 	if known {
-		return ends
+		return endsOf(list, ends)
 	}
 	ends = g.AskEnds(ctx)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.told.asked, g.told.ends = true, ends
-	return maps.Clone(ends)
+	return endsOf(list, ends)
+}
+
+// endsOf selects the known ends of the listed partitions.
+func endsOf(list []coordinator.OffsetAndMeta, all map[types.TopicPartition]types.Offset) map[types.TopicPartition]types.Offset {
+	ends := make(map[types.TopicPartition]types.Offset, len(list))
+	for _, o := range list {
+		if end, ok := all[o.TopicPartition]; ok {
+			ends[o.TopicPartition] = end
+		}
+	}
+	return ends
 }
 
 // AskEnds asks every broker for the high watermarks of the mirror's partitions that it leads.

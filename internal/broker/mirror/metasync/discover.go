@@ -194,6 +194,9 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 	var faults []topicFault                                      // guarded by mu
 	_ = clock.Each(ctx, len(found), createsAtOnce, func(i int) { // what was not begun is looked at again
 		t := found[(first+i)%len(found)]
+		if _, isNew := configs[t.Name]; isNew {
+			syncer.copiers.AwaitRoom(ctx)
+		}
 		mine, err := false, loops[t.Name]
 		state := topicState{syncer.link.Node.Image().Revision(), t.ID, len(t.Partitions)}
 		if mine = err == nil && before != nil && (*before)[t.Name] == state; err == nil && !mine {

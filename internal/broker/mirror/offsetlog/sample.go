@@ -109,8 +109,13 @@ func (s *sampler) tick(ctx context.Context) types.Millis {
 	return s.o.Mirror.Now()
 }
 
+// timeoutFor allows more time for a request that names many partitions.
+func timeoutFor(partitions int) time.Duration {
+	return max(requestTimeout, time.Duration(partitions)*perPartition)
+}
+
 func (s *sampler) findLeaders(ctx context.Context, mirrored []types.TopicPartition) {
-	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, timeoutFor(len(mirrored)))
 	defer cancel()
 	s.lookedUp = clock.Now(ctx)
 	names := make([]string, len(mirrored))
@@ -184,7 +189,11 @@ func (s *sampler) queries(mirrored []types.TopicPartition, offsets source.Topic)
 
 // round asks all leaders at once. A partition that fails is missing from the result.
 func (s *sampler) round(ctx context.Context, queries map[types.BrokerID][]source.OffsetQuery) txnhistory.Round {
-	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	most := 0
+	for _, list := range queries {
+		most = max(most, len(list))
+	}
+	ctx, cancel := clock.WithTimeout(ctx, timeoutFor(most))
 	defer cancel()
 	brokers := slices.Sorted(maps.Keys(queries))
 	responses := make([]map[types.TopicPartition]source.OffsetAnswer, len(brokers))
