@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,6 +30,8 @@ const (
 	cpuRounds     = 3
 	cpuPartitions = 6
 	cpuFetchWait  = 50 * time.Millisecond
+	// cpuPasses is how often a round reads the topic. One pass takes a broker only about 30 ms.
+	cpuPasses = 3
 )
 
 // productionJVM are the options of Kafka's start script.
@@ -49,31 +52,62 @@ func (s cpuBroker) kcat(b *testing.B, secure bool, args ...string) int64 {
 		connect = []string{"-b", s.tls, "-X", "socket.nagle.disable=true", "-X", "security.protocol=ssl", "-X", "ssl.ca.location=" + s.ca}
 	}
 	// Reading a pipe would count as the bare broker's CPU time.
-	file, err := os.Create(s.input + ".out")
+	file, err := os.CreateTemp(filepath.Dir(s.input), "kcat")
 	if err != nil {
-		b.Fatal(err)
+		b.Error(err)
+		return 0
 	}
+	defer os.Remove(file.Name())
 	defer file.Close()
-	ctx, cancel := context.WithTimeout(b.Context(), time.Minute) // kcat retries forever
+	ctx, cancel := context.WithTimeout(b.Context(), 3*time.Minute) // kcat retries forever
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "kcat", append(connect, args...)...)
 	cmd.Stdout, cmd.Stderr = file, file
 	if err := cmd.Run(); err != nil {
 		out, _ := os.ReadFile(file.Name())
-		b.Fatalf("kcat %v: %v\n%.2000s", args, err, out)
+		b.Errorf("kcat %v: %v\n%.2000s", args, err, out)
 	}
 	printed, _ := file.Seek(0, io.SeekCurrent)
 	return printed
 }
 
-func (s cpuBroker) produce(b *testing.B, secure bool, topic, codec string) {
-	s.kcat(b, secure, "-P", "-t", topic, "-X", "compression.codec="+codec, "-X", "enable.idempotence=true", "-X", "batch.size=16384", "-l", s.input)
+func (s cpuBroker) produce(b *testing.B, secure bool, topic string, settings ...string) {
+	s.kcat(b, secure, append([]string{"-P", "-t", topic, "-X", "enable.idempotence=true", "-X", "batch.size=16384", "-l", s.input}, kcatSettings(settings)...)...)
 }
 
-func (s cpuBroker) consume(b *testing.B, secure bool) {
-	if n := s.kcat(b, secure, "-C", "-t", "read", "-e", "-q", "-f", ".", "-X", fmt.Sprint("fetch.wait.max.ms=", cpuFetchWait.Milliseconds()), "-X", "queued.min.messages=2000000", "-X", "queued.max.messages.kbytes=1000000"); n != cpuRecords {
-		b.Fatalf("consumed %d records", n)
+// consume reads a topic from its start. kcat's queue holds all of it: with a full queue kcat pauses
+// for a second, and the brokers' idle time would count.
+func (s cpuBroker) consume(b *testing.B, secure bool, topic string, settings ...string) {
+	settings = append(settings, fmt.Sprint("fetch.wait.max.ms=", cpuFetchWait.Milliseconds()), "queued.min.messages=5000000", "queued.max.messages.kbytes=1000000")
+	if n := s.kcat(b, secure, append([]string{"-C", "-t", topic, "-c", fmt.Sprint(cpuRecords), "-q", "-f", "."}, kcatSettings(settings)...)...); n != cpuRecords {
+		b.Errorf("consumed %d records", n)
 	}
+}
+
+func kcatSettings(settings []string) (args []string) {
+	for _, s := range settings {
+		args = append(args, "-X", s)
+	}
+	return args
+}
+
+// warmUpFetch sends tens of thousands of small fetches. Reading the topic takes about 30 large
+// ones, far too few for the JVM to compile the code that serves them.
+func (s cpuBroker) warmUpFetch(b *testing.B, secure bool) {
+	for range 3 {
+		s.consume(b, secure, "read", "max.partition.fetch.bytes=16384", "fetch.max.bytes=16384", "message.max.bytes=16384")
+	}
+}
+
+// tail produces to a new topic while a consumer keeps up with it.
+func (s cpuBroker) tail(b *testing.B, topic string) {
+	cl := client(b, s.plain)
+	defer cl.Close()
+	createTopic(b.Context(), b, cl, topic, cpuPartitions, 1)
+	var consumer sync.WaitGroup
+	defer consumer.Wait()
+	consumer.Go(func() { s.consume(b, false, topic) })
+	s.produce(b, false, topic, "compression.codec=lz4")
 }
 
 // mirror has a new standby copy the topic over TLS, and returns the standby's CPU seconds.
@@ -113,7 +147,9 @@ func startCPUBrokers(b *testing.B) [2]cpuBroker {
 		JVM:           productionJVM,
 		MoreListeners: []string{"SSL://" + sides[0].tls},
 		Props: map[string]string{"listener.security.protocol.map": "CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL",
-			"ssl.keystore.type": "PEM", "ssl.keystore.location": certificate, "log.segment.delete.delay.ms": "0"},
+			"ssl.keystore.type": "PEM", "ssl.keystore.location": certificate, "log.segment.delete.delay.ms": "0",
+			// Kafka's defaults, which the test cluster shortens.
+			"log.retention.check.interval.ms": "300000", "log.cleaner.backoff.ms": "15000", "broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000"},
 	})
 	n := newNode(b, "serve")
 	n.Args = []string{"serve", "--data-dir", n.dir, "--http", n.http, "--set", "listeners=PLAINTEXT://" + n.kafka + ",SSL://" + sides[1].tls, "--set", "ssl.keystore.location=" + certificate}
@@ -129,11 +165,11 @@ func BenchmarkBrokerCPU(b *testing.B) {
 	sides := startCPUBrokers(b)
 	for _, s := range sides {
 		createTopic(b.Context(), b, client(b, s.plain), "read", cpuPartitions, 1)
-		s.produce(b, false, "read", "none")
+		s.produce(b, false, "read")
 	}
 	bare := cpuBroker{pid: os.Getpid(), plain: startBareBroker(b), input: sides[0].input}
-	bare.produce(b, false, "read", "none")
-	produce := func(name, codec string, secure bool) {
+	bare.produce(b, false, "read")
+	produce := func(name string, secure bool, settings ...string) {
 		b.Run(name, func(b *testing.B) {
 			for _, s := range sides {
 				cl := client(b, s.plain)
@@ -144,16 +180,31 @@ func BenchmarkBrokerCPU(b *testing.B) {
 			if !secure {
 				compared = append(compared, bare)
 			}
-			compareCPU(b, compared, func(s cpuBroker) { s.produce(b, secure, name, codec) })
+			compareCPU(b, compared, func(s cpuBroker) { s.produce(b, secure, name, settings...) })
 		})
 	}
 	for _, codec := range []string{"lz4", "snappy", "zstd", "gzip", "none"} {
-		produce("produce-"+codec, codec, false)
+		produce("produce-"+codec, false, "compression.codec="+codec)
 	}
-	produce("produce-tls-lz4", "lz4", true)
-	produce("produce-tls-none", "none", true) // kcat sends these in very small TLS records
-	b.Run("consume-plain", func(b *testing.B) { compareCPU(b, append(sides[:], bare), func(s cpuBroker) { s.consume(b, false) }) })
-	b.Run("consume-tls", func(b *testing.B) { compareCPU(b, sides[:], func(s cpuBroker) { s.consume(b, true) }) })
+	produce("produce-tls-lz4", true, "compression.codec=lz4")
+	produce("produce-tls-none", true) // kcat sends these in very small TLS records
+	produce("produce-tls-nagle", true, "socket.nagle.disable=false")
+	consume := func(name string, secure bool, compared []cpuBroker) {
+		b.Run(name, func(b *testing.B) {
+			sides[0].warmUpFetch(b, secure)
+			compareCPU(b, compared, func(s cpuBroker) {
+				for range cpuPasses {
+					s.consume(b, secure, "read")
+				}
+			})
+		})
+	}
+	consume("consume-plain", false, append(sides[:], bare))
+	consume("consume-tls", true, sides[:])
+	b.Run("tail-lz4", func(b *testing.B) {
+		topics := 0
+		compareCPU(b, sides[:], func(s cpuBroker) { topics++; s.tail(b, fmt.Sprint("tail-", topics)) })
+	})
 	b.Run("mirror-tls", func(b *testing.B) {
 		var standby []float64
 		compareCPU(b, sides[:], func(s cpuBroker) { standby = append(standby, s.mirror(b)) })
@@ -163,24 +214,27 @@ func BenchmarkBrokerCPU(b *testing.B) {
 
 // compareCPU takes Kafka, Tidemark and optionally the bare broker, which needs no warm-up.
 func compareCPU(b *testing.B, sides []cpuBroker, work func(cpuBroker)) {
-	var seconds, ratios [3][]float64
+	var seconds, elapsed, ratios [3][]float64
 	for round := range cpuWarmUps + cpuRounds {
 		for i, s := range sides {
 			if i == 2 && round < cpuWarmUps {
 				continue
 			}
-			before := process.CPUSeconds(b, s.pid)
-			work(s)
+			before, began := process.CPUSeconds(b, s.pid), time.Now()
+			if work(s); b.Failed() {
+				return
+			}
+			elapsed[i] = append(elapsed[i], time.Since(began).Seconds())
 			used := process.CPUSeconds(b, s.pid) - before
 			if seconds[i] = append(seconds[i], used); round >= cpuWarmUps {
 				ratios[i] = append(ratios[i], used/seconds[0][round])
 			}
 		}
 	}
-	b.Logf("Kafka: CPU seconds %.3f", seconds[0])
+	b.Logf("Kafka: CPU seconds %.3f, elapsed %.1f", seconds[0], elapsed[0])
 	for i, unit := range []string{"cpu-ratio", "floor-ratio"}[:len(sides)-1] {
 		slices.Sort(ratios[i+1])
 		b.ReportMetric(ratios[i+1][cpuRounds/2], unit)
-		b.Logf("%s %.2f, CPU seconds %.3f", unit, ratios[i+1], seconds[i+1])
+		b.Logf("%s %.2f, CPU seconds %.3f, elapsed %.1f", unit, ratios[i+1], seconds[i+1], elapsed[i+1])
 	}
 }

@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,60 +62,92 @@ func (r regions) catchUp(b *testing.B, topic string, mib int64) float64 {
 	return copyRate(b, client(b, n.kafka, r.dial), topic, 1, mib*recordsPerMiB)
 }
 
-// liveLag reports the time from producing a record to consuming it on the standby, without and with a backfill.
+// liveLag reports the time from producing a record to consuming it on the standby, without and with
+// a backfill. It also consumes at the source, to show which delays arise before the mirror.
 func (r regions) liveLag(b *testing.B, backlog string, mib int64) {
-	producer := client(b, r.source, r.dial, kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	createTopic(b.Context(), b, producer, "live", 4, 1)
-	produceSized(b, producer, "live", 4, func(int64) int { return 1 })
-	n := r.standby(b, "live")
-	standby := client(b, n.kafka, r.dial)
-	awaitOffset(b, standby, "live", 1)
-	consumer := client(b, n.kafka, r.dial, kgo.ConsumeTopics("live"))
-	wait := func() { time.Sleep(3 * time.Second) } // the length of a sample
-	lagDuring(b, producer, consumer, wait)         // warm-up
-	b.ReportMetric(lagDuring(b, producer, consumer, wait), "quiet-p99-ms")
-	b.ReportMetric(lagDuring(b, producer, consumer, func() {
-		alter := exec.Command(n.Bin, "mirror", "alter", "standby", "--yes", "--topics", "live|"+backlog)
-		alter.Env, alter.Stderr = append(os.Environ(), "TIDEMARK_API=http://"+n.http), os.Stderr
-		if err := errors.Join(n.Launch(alter), alter.Wait()); err != nil {
-			b.Fatal(err)
+	figures := map[string][]float64{}
+	for run := range option(b, "RUNS", 5) {
+		topic := fmt.Sprint("live-", run)
+		producer := client(b, r.source, r.dial, kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+		createTopic(b.Context(), b, producer, topic, 4, 1)
+		produceSized(b, producer, topic, 4, func(int64) int { return 1 })
+		n := r.standby(b, topic)
+		standby := client(b, n.kafka, r.dial)
+		awaitOffset(b, standby, topic, 1)
+		consumers := []*kgo.Client{client(b, n.kafka, r.dial, kgo.ConsumeTopics(topic)), client(b, r.source, r.dial, kgo.ConsumeTopics(topic))}
+		wait := func() { time.Sleep(3 * time.Second) } // the length of a sample
+		lagDuring(b, producer, consumers, wait)        // warm-up
+		quiet, rate := lagDuring(b, producer, consumers, wait), 0.0
+		busy := lagDuring(b, producer, consumers, func() {
+			alter := exec.Command(n.Bin, "mirror", "alter", "standby", "--yes", "--topics", topic+"|"+backlog)
+			alter.Env, alter.Stderr = append(os.Environ(), "TIDEMARK_API=http://"+n.http), os.Stderr
+			if err := errors.Join(n.Launch(alter), alter.Wait()); err != nil {
+				b.Fatal(err)
+			}
+			rate = copyRate(b, standby, backlog, 1, mib*recordsPerMiB)
+		})
+		b.Logf("backfill at %.0f MiB/s; standby: %s; source: %s", rate, busy[0], busy[1])
+		for unit, value := range map[string]float64{"quiet-p99-ms": quiet[0].p99(), "backfill-p99-ms": busy[0].p99(), "source-p99-ms": busy[1].p99(),
+			"backfill-MiB/s": rate, "RSS-MiB": process.ResidentMiB(b, n.PID())} {
+			figures[unit] = append(figures[unit], value)
 		}
-		b.ReportMetric(copyRate(b, standby, backlog, 1, mib*recordsPerMiB), "backfill-MiB/s")
-	}), "backfill-p99-ms")
-	b.ReportMetric(process.ResidentMiB(b, n.PID()), "RSS-MiB")
+		for _, cl := range append(consumers, producer, standby) {
+			cl.Close()
+		}
+		n.kill()
+		_ = os.RemoveAll(n.dir)
+	}
+	for unit, values := range figures {
+		b.ReportMetric(median(values), unit)
+	}
 }
 
-// lagDuring produces 200 records per second while work runs, waits for all of them, and returns their p99 delay in ms.
-func lagDuring(b *testing.B, producer, consumer *kgo.Client, work func()) float64 {
+// recordDelay is how long a record took to reach a consumer. sent counts from the start of the sample.
+type recordDelay struct{ sent, took time.Duration }
+
+// delays are sorted, the longest last.
+type delays []recordDelay
+
+func (d delays) p99() float64 { return d[len(d)*99/100].took.Seconds() * 1000 }
+
+func (d delays) String() string {
+	worst := d[len(d)-1]
+	return fmt.Sprintf("p99 %.0f ms, at worst %d ms after %.2f s", d.p99(), worst.took.Milliseconds(), worst.sent.Seconds())
+}
+
+// lagDuring produces 200 records per second while work runs, and waits until each consumer has all of them.
+func lagDuring(b *testing.B, producer *kgo.Client, consumers []*kgo.Client, work func()) []delays {
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	defer cancel()
 	var outstanding, loops sync.WaitGroup
-	var delays []float64
-	loops.Go(func() {
-		for ctx.Err() == nil {
-			consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-				if sent, err := strconv.ParseInt(string(r.Key), 10, 64); err == nil {
-					delays = append(delays, float64(time.Now().UnixNano()-sent)/1e6)
-					outstanding.Done()
-				}
-			})
-		}
-	})
+	seen, began := make([]delays, len(consumers)), time.Now()
+	for i, consumer := range consumers {
+		loops.Go(func() {
+			for ctx.Err() == nil {
+				consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+					if sent, err := time.ParseDuration(string(r.Key)); err == nil {
+						seen[i] = append(seen[i], recordDelay{sent, time.Since(began) - sent})
+						outstanding.Done()
+					}
+				})
+			}
+			slices.SortFunc(seen[i], func(x, y recordDelay) int { return cmp.Compare(x.took, y.took) })
+		})
+	}
 	producing, stop := context.WithCancel(ctx)
 	outstanding.Go(func() {
 		for tick := time.Tick(5 * time.Millisecond); producing.Err() == nil; <-tick {
-			outstanding.Add(1)
-			producer.Produce(ctx, &kgo.Record{Topic: "live", Key: strconv.AppendInt(nil, time.Now().UnixNano(), 10), Value: make([]byte, 100)}, nil)
+			outstanding.Add(len(consumers))
+			producer.Produce(ctx, &kgo.Record{Key: []byte(time.Since(began).String()), Value: make([]byte, 100)}, nil)
 		}
 	})
 	work()
 	stop()
 	go func() { outstanding.Wait(); cancel() }()
 	if loops.Wait(); errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		b.Fatal("some live records never reached the standby")
+		b.Fatal("some live records never reached a consumer")
 	}
-	slices.Sort(delays)
-	return delays[len(delays)*99/100]
+	return seen
 }
 
 func BenchmarkDistanceRelay(b *testing.B) {
