@@ -318,20 +318,29 @@ func (c *conn) readBy(wait time.Duration) error {
 	return nil
 }
 
-// fill reads a frame whose size field is still in front of it into b. Each
-// read must bring something within the stall time.
+// fill skips a frame's size field and reads the frame into b. It fails if nothing arrives
+// within the stall timeout.
 func (c *conn) fill(b []byte) error {
 	if _, err := c.in.Discard(4); err != nil {
 		return err
 	}
-	if secure, ok := c.nc.(batchingTLS); ok && c.in.Buffered() < min(len(b), smallRecordBytes) {
-		acknowledgeNow(secure.socket.Conn)
+	secure, isTLS := c.nc.(batchingTLS)
+	if isTLS {
+		if c.in.Buffered() < min(len(b), smallRecordBytes) {
+			acknowledgeNow(secure.in.Conn)
+		}
+		secure.in.beginRequest(len(b))
+		defer secure.in.expect(0)
 	}
-	for len(b) > 0 {
-		if c.in.Buffered() == 0 {
+	for renewAt := int64(0); len(b) > 0; {
+		if c.in.Buffered() == 0 && now() >= renewAt { // TLS returns one record at a time
 			if err := c.readBy(c.server.opts.StallTimeout); err != nil {
 				return err
 			}
+			renewAt = now() + int64(time.Millisecond)
+		}
+		if isTLS {
+			secure.in.expect(len(b))
 		}
 		n, err := c.in.Read(b)
 		b = b[n:]

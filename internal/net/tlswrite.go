@@ -15,11 +15,13 @@ var recordBuffers = sync.Pool{New: func() any { return new([]byte) }}
 type batchingTLS struct {
 	*tls.Conn
 	socket *heldSocket
+	in     *gatheringSocket
 }
 
 func newBatchingTLS(nc net.Conn, config *tls.Config) batchingTLS {
-	socket := &heldSocket{Conn: nc}
-	return batchingTLS{tls.Server(socket, config), socket}
+	in := newGatheringSocket(nc)
+	socket := &heldSocket{Conn: in}
+	return batchingTLS{tls.Server(socket, config), socket, in}
 }
 
 func (c batchingTLS) Write(b []byte) (int, error) {
