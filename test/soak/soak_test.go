@@ -37,7 +37,7 @@ var (
 	}
 	standbySettings = []string{
 		"mirror.history.ms=120000", "vault.max.age.ms=180000", "log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000",
-		"offsets.retention.minutes=2", "offsets.retention.check.interval.ms=10000", "offsets.topic.segment.bytes=16384",
+		"offsets.retention.minutes=2", "offsets.retention.check.interval.ms=10000", "offsets.topic.num.partitions=2", "offsets.topic.segment.bytes=65536",
 		"log.cleaner.delete.retention.ms=60000", "producer.id.expiration.ms=120000", "transactional.id.expiration.ms=120000",
 		"http.pprof.enable=true",
 		"gap.policy=continue", // on a busy machine, Kafka's restart can outlast the retention
