@@ -30,7 +30,7 @@ const (
 	cpuRounds     = 3
 	cpuPartitions = 6
 	cpuFetchWait  = 50 * time.Millisecond
-	// cpuPasses is how often a round reads the topic. One pass takes a broker only about 30 ms.
+	// cpuPasses is how often a round reads the topic. One pass takes a broker only about 0.1 s.
 	cpuPasses = 3
 )
 
