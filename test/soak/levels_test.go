@@ -26,14 +26,6 @@ type sample struct {
 	values [len(series)]float64
 }
 
-func header() string {
-	line := fmt.Sprintf("%7s", "time")
-	for _, s := range series {
-		line += " " + s.name
-	}
-	return line
-}
-
 func (s sample) String() string {
 	line := fmt.Sprintf("%7s", s.at.Round(time.Second))
 	for i, v := range s.values {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -128,4 +129,12 @@ func checkLevels(t *testing.T, samples []sample, length time.Duration) {
 	for _, problem := range growth(levels) {
 		t.Error(problem)
 	}
+}
+
+func header() string {
+	line := fmt.Sprintf("%7s", "time")
+	for _, s := range series {
+		line += " " + s.name
+	}
+	return line
 }
