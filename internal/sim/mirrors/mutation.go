@@ -126,7 +126,7 @@ func mirrorsMutations() []*kernel.Mutation {
 			}})),
 		of("no-consent", "R24: no plan is asked for", []string{"Consent"},
 			&mutation{rules: coreRules(core.Rules{NoConsent: true}), adjust: forks}),
-		startingAt(193, of("no-start-fence", "R25: a start doesn't close the partition", append([]string{"Consent"}, harm...),
+		startingAt(484, of("no-start-fence", "R25: a start doesn't close the partition", append([]string{"Consent"}, harm...),
 			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{NoStartFence: true}}, adjust: func(o *Options) {
 				forks(o)
 				// So few writes that a plan often holds, and slow enough that one comes between look and adoption.

@@ -142,13 +142,19 @@ func (w *world) switching(f *meta.Fence) *meta.MirrorRecord {
 }
 
 // leftClosed judges a fence that stands long after all faults: its mirror's side takes back
-// what wasn't ordered, without an operator. A partition that a failover has promoted there stays fenced.
+// what wasn't ordered, without an operator. A partition that a failover has promoted there stays fenced,
+// even if a failback has made it a mirror again since.
 func (w *world) leftClosed(c *site, id meta.PartitionID, f *meta.Fence) {
 	w.k.Probe("operator: opens what a switchover has closed")
-	if far, ok := w.farOf(f.ClusterID).(tideFar); ok && far.c.record(id) != nil && far.c.record(id).IsOwn() {
+	r := w.switching(f)
+	if r == nil || r.Want != meta.WantRunning || f.Attempt.IsZero() {
 		return
 	}
-	if r := w.switching(f); r != nil && r.Want == meta.WantRunning && !f.Attempt.IsZero() {
-		w.check.fail("OrderedOrReturned", "%s stays closed for attempt %d of mirror %s, which runs and has switchover %+v", c.ID, f.Attempt.Number, r.Name, *r.Switch)
+	if far, ok := w.farOf(f.ClusterID).(tideFar); ok && far.c.record(id) != nil {
+		rec := far.c.record(id)
+		if n := len(rec.Promotions); rec.IsOwn() || n > 0 && rec.Promotions[n-1].At > r.Switch.At {
+			return
+		}
 	}
+	w.check.fail("OrderedOrReturned", "%s stays closed for attempt %d of mirror %s, which runs and has switchover %+v", c.ID, f.Attempt.Number, r.Name, *r.Switch)
 }
