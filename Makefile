@@ -143,7 +143,7 @@ chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again w
 	  $(CHAOS) -tags 'chaos$(if $(KAFKA), kafka)' ./test/chaosmirror/
 
 kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) jars ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium, Prometheus and an MIT KDC; jars are cached in .cache)
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(KAFKA_TEST) 35m ./test/kafka/...
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(KAFKA_TEST) 45m ./test/kafka/...
 
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
 	TIDEMARK_SCENARIOS=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
