@@ -94,6 +94,8 @@ func TestOutcome(t *testing.T) {
 	f("truncated", true, with(consistent, false, both), transaction.Aborted, open)
 	f("consistent", true, consistent, transaction.Committed, marked)
 	f("from before the source's promotion", true, switched, transaction.InDoubt, inherited(marked))
+	f("promoted separately", true, Evidence{Lossless: true, Separate: true}, transaction.InDoubt, marked)
+	f("promoted separately, all markers", true, with(Evidence{Separate: true}, false, both), transaction.Committed, marked, trace(1, epoch+1, false, CommitMarker))
 	f("marker deleted", true, switched, transaction.InDoubt, trace(0, epoch+1, false, Unreadable))
 	f("offsets only", true, with(switched, true, record(transaction.PrepareCommit, epoch+1, true, offsetsPartition)), transaction.Committed)
 	f("version 1 source", true, switched, transaction.InDoubt, trace(0, epoch, true, CommitMarker))
@@ -108,6 +110,7 @@ func TestOutcome(t *testing.T) {
 	f("v1 later one may be lost", false, with(consistent, false, decided), transaction.InDoubt, last)
 	f("v1 timed out", false, plain, transaction.Aborted, last, trace(1, epoch+1, false, AbortMarker))
 	f("v1 switchover", false, switched, transaction.Committed, last)
+	f("v1 promoted separately", false, Evidence{Lossless: true, Separate: true}, transaction.InDoubt, last)
 	f("v1 switchover, state read", false, with(switched, true, decided), transaction.Committed, last)
 	f("v1 switchover, open", false, with(switched, false, decided), transaction.Aborted, last, open)
 	f("v1 switchover, markers overtaken", false, with(switched, true, decided), transaction.InDoubt, last, open)
@@ -144,6 +147,14 @@ func TestGather(t *testing.T) {
 	}
 	if _, e = gather(1000, []Promotion{promotion("a", "A", 1, 1)}, Report{Mirror: "a", Generation: "a1", Examined: 1}); !e.Incomplete {
 		t.Error("a failover in progress is complete")
+	}
+	rejected := promotion("a", "A", 1, 0)
+	rejected.Earlier, rejected.Consistent = 1, true
+	if _, e = gather(1000, []Promotion{rejected}, Report{Mirror: "a", Generation: "a1", Examined: 1}); !e.Incomplete || !e.Separate || !e.Consistent {
+		t.Errorf("a partition of an earlier generation has not reported: %+v", e)
+	}
+	if _, e = gather(1000, []Promotion{rejected}, Report{Mirror: "a", Generation: "a1", Examined: 2, Traces: []Trace{{Earlier: true}}}); e.Incomplete || e.Consistent {
+		t.Errorf("a trace in a partition of an earlier generation: %+v", e)
 	}
 	if name, e := gather(1000, append(a, promotion("b", "B", 0, 1)), Report{Mirror: "b", Generation: "b1", Instance: newer}); name != "b" || e != nil {
 		t.Errorf("a producer of a mirror that is not promoted: %s, %+v", name, e)

@@ -42,6 +42,8 @@ type Trace struct {
 	Ending     Ending `json:"ending"`
 	// Inherited is set if the ending precedes the source's own promotion, which may have lost records.
 	Inherited bool `json:"inherited,omitempty"`
+	// Earlier is set if the partition was promoted before the mirror's present generation.
+	Earlier bool `json:"earlier,omitempty"`
 }
 
 // Evidence is what a cluster knows about one producer after a promotion.
@@ -58,6 +60,9 @@ type Evidence struct {
 
 	// Lossless is set after a switchover, and Consistent after a consistent failover.
 	Lossless, Consistent bool
+	// Separate is set if another operation promoted some partitions of the source. They can lack a
+	// transaction without a trace of it, so only the source's list of its partitions proves a commit.
+	Separate bool
 	// Incomplete is set while a partition cannot report.
 	Incomplete bool
 	// Unreliable is set if the logs may have forgotten the producer, or if its source is ambiguous.
@@ -120,7 +125,7 @@ func outcomeByEpoch(p Producer, e *Evidence) transaction.Outcome {
 	next := int(p.Epoch) + 1
 	aborted := e.has(next, AbortMarker) || e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords })
 	listed, complete := e.markers(p, next)
-	atomic := (e.Lossless || e.Consistent) && !e.any(func(t Trace) bool { return int(t.Epoch) == next && t.Inherited })
+	atomic := (e.Lossless || e.Consistent) && !e.Separate && !e.any(func(t Trace) bool { return int(t.Epoch) == next && t.Inherited })
 	switch {
 	case e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && t.Ending == CommitMarker }):
 		return transaction.InDoubt // the source did not use version 2
@@ -183,7 +188,7 @@ func outcomeAfterSwitchover(p Producer, e *Evidence, mayBeCommitted bool) transa
 		return transaction.Aborted
 	case !mayBeCommitted && (!e.Final || !complete), e.Final && e.Instance != nil && e.Instance.Commit == nil:
 		return transaction.Aborted
-	case complete, !listed && e.has(epoch, CommitMarker) && (e.Instance == nil || decided):
+	case complete, !listed && !e.Separate && e.has(epoch, CommitMarker) && (e.Instance == nil || decided):
 		return transaction.Committed
 	}
 	return transaction.InDoubt

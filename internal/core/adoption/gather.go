@@ -72,7 +72,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 			return false
 		}
 		rec, _ := c.Image.Partition(t.ID, tp.Partition)
-		return slices.ContainsFunc(copies, func(m *meta.MirrorRecord) bool { return IsCopy(m, rec) })
+		return PromotedEarlier(c.Image, origin, rec) != nil || slices.ContainsFunc(copies, func(m *meta.MirrorRecord) bool { return IsCopy(m, rec) })
 	}
 	return origin.Name, e
 }
@@ -80,7 +80,11 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 // add takes the traces in one mirror of the producer's source.
 func (e *Evidence) add(s source, isOrigin bool) {
 	e.Traces = append(e.Traces, s.Traces...)
-	e.Incomplete = e.Incomplete || s.Examined < s.Promoted || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
+	e.Incomplete = e.Incomplete || s.Examined < s.Promoted+s.Earlier || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
+	e.Separate = e.Separate || s.Earlier > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
+	if slices.ContainsFunc(s.Traces, func(t Trace) bool { return t.Earlier }) {
+		e.Consistent, e.Lossless = false, false
+	}
 	if !isOrigin && len(s.Traces) > 0 { // two mirrors are not promoted at one point
 		e.Consistent, e.Lossless = false, e.Lossless && s.Lossless()
 	}

@@ -10,6 +10,8 @@ type Promotion struct {
 	Mirror *meta.MirrorRecord
 	// Promoted and Left count its partitions.
 	Promoted, Left int
+	// Earlier counts the partitions for which PromotedEarlier holds.
+	Earlier int
 	// At is the time of the first promotion, and SourceSeenAt that of the last contact before any.
 	At, SourceSeenAt types.Millis
 	// Consistent is set if consistent failovers made all promotions.
@@ -43,6 +45,19 @@ func PromotionIn(mirror *meta.MirrorRecord, rec *meta.PartitionRecord) *meta.Pro
 	return nil
 }
 
+// PromotedEarlier returns the promotion of a partition that came from the mirror's source through a generation or
+// a mirror that no longer exists, or nil. A failback that rejects a partition leaves it so.
+func PromotedEarlier(image *meta.Image, mirror *meta.MirrorRecord, rec *meta.PartitionRecord) *meta.PromotionRecord {
+	if rec == nil || rec.IsMirror() || len(rec.Promotions) == 0 {
+		return nil
+	}
+	last := &rec.Promotions[len(rec.Promotions)-1]
+	if m, ok := image.Mirror(last.Mirror); last.SourceClusterID != mirror.SourceClusterID || ok && m.Record.StartID == last.StartID {
+		return nil
+	}
+	return last
+}
+
 // IsCopy reports whether the mirror copies a partition, or did until a promotion in its present generation.
 func IsCopy(mirror *meta.MirrorRecord, rec *meta.PartitionRecord) bool {
 	return rec != nil && rec.IsMirror() && rec.Mirror.Name == mirror.Name || PromotionIn(mirror, rec) != nil
@@ -58,6 +73,8 @@ func Promotions(image *meta.Image) []Promotion {
 				p.add(made)
 			} else if IsCopy(m.Record, e.Record) {
 				p.Left++
+			} else if PromotedEarlier(image, m.Record, e.Record) != nil {
+				p.Earlier++
 			}
 		}
 		if p.Promoted+p.Left > 0 {

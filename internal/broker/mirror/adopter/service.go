@@ -4,6 +4,7 @@
 package adopter
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,9 +169,12 @@ func (s *Service) reportHere(ctx context.Context, req peer.Request) ([]peer.Outc
 			return nil, err
 		}
 		if p.Ending {
-			for _, l := range s.d.LedHere(image, func(_ *meta.Topic, e *meta.Partition) bool { return adoption.IsCopy(m.Record, e.Record) }) {
+			isFromSource := func(_ *meta.Topic, e *meta.Partition) bool {
+				return adoption.IsCopy(m.Record, e.Record) || adoption.PromotedEarlier(image, m.Record, e.Record) != nil
+			}
+			for _, l := range s.d.LedHere(image, isFromSource) {
 				rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
-				examine(p, l, rec, adoption.PromotionIn(m.Record, rec), r)
+				examine(p, l, rec, cmp.Or(adoption.PromotionIn(m.Record, rec), adoption.PromotedEarlier(image, m.Record, rec)), r)
 			}
 		}
 		out = append(out, peer.Outcome{Producer: r})

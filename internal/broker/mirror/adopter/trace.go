@@ -31,7 +31,7 @@ func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord
 			if err != nil {
 				return
 			}
-			t.Ending, t.Inherited = ending, at >= 0 && at < sourceStart(rec, made)
+			t.Ending, t.Inherited, t.Earlier = ending, at >= 0 && at < sourceStart(rec, made), made.StartID != r.Generation
 		}
 		r.Traces = append(r.Traces, t)
 	}
