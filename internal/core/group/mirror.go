@@ -117,13 +117,33 @@ func (t *Table) holdsAlready(g *group, tp types.TopicPartition, m MirrorOffset, 
 		t.wall(now)-v.CommittedAt < t.cfg.OffsetsRetention/2
 }
 
+// topicsWithOffsets returns the topics on which a group has a committed or pending offset.
+func (t *Table) topicsWithOffsets() map[string]bool {
+	topics := map[string]bool{}
+	for _, g := range t.groups {
+		for tp := range g.offsets {
+			topics[tp.Topic] = true
+		}
+		for _, list := range g.pending {
+			for _, p := range list {
+				topics[p.tp.Topic] = true
+			}
+		}
+	}
+	return topics
+}
+
 // clamp sets every committed offset above a cut to the cut, members or not
 // (R §6.3): the records that it stood for are gone from this log. The leader
 // epoch goes with them: left in place, it would name the removed history.
 func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
-	ends := make(map[types.TopicPartition]types.Offset, len(ev.Cuts))
+	ends := map[types.TopicPartition]types.Offset{}
 	promoted := map[types.TopicPartition]Cut{}
+	topics := t.topicsWithOffsets() // a failover sends all its partitions to every table
 	for _, c := range ev.Cuts {
+		if !topics[c.TopicPartition.Topic] {
+			continue
+		}
 		if c.OwnSince != 0 {
 			promoted[c.TopicPartition] = c
 		}
