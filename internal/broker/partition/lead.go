@@ -18,7 +18,7 @@ import (
 // Attention that a partition asks of the clock.
 const (
 	idle     int32 = iota
-	watching       // leads others that are all in sync: who falls behind leaves the ISR
+	watching       // a follower was behind at or since the last tick
 	pressing       // something waits for a next try: a join, or the beginning of following
 )
 
@@ -142,14 +142,16 @@ func (p *Partition) attention() int32 {
 		return pressing
 	case !p.leads() || len(p.record.Replicas) < 2:
 		return idle
-	case len(p.record.ISR) < len(p.record.Replicas):
+	case len(p.record.ISR) < len(p.record.Replicas) && p.leader.HasCandidate():
 		return pressing
+	case p.asks.Load() == watching || p.leader.NeedsClock(): // only tickISR ends it, so that it does not change with every append
+		return watching
 	}
-	return watching
+	return idle
 }
 
-// tickISR proposes an ISR without those who are late, or with one who has caught
-// up (R15). It runs on the shard, by the clock.
+// tickISR proposes an ISR without late followers, or with one that has caught up (R15).
+// It runs on the shard, and stops the ticks of a partition whose followers have everything.
 func (p *Partition) tickISR() {
 	if p.showAgain != nil {
 		p.showAgain()
@@ -160,6 +162,9 @@ func (p *Partition) tickISR() {
 	}
 	if !p.leads() || p.leader.Pending() != nil {
 		return
+	}
+	if !p.leader.NeedsClock() && p.asks.CompareAndSwap(watching, idle) {
+		p.noteAttention()
 	}
 	if p.leader.NeedsRecheck(p.env.ticks()) {
 		p.moved.fire()
@@ -253,7 +258,7 @@ func (p *Partition) proposed(c *replica.ISRChange, err error, unknown bool) {
 const (
 	isrTickMax types.Millis = 500
 	isrTickMin types.Millis = 20
-	// watchEvery is how many ticks pass between two looks at a full ISR.
+	// watchEvery is how many ticks pass between two checks of a watched partition.
 	watchEvery = 4
 )
 

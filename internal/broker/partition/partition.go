@@ -145,6 +145,7 @@ type Partition struct {
 	attended            bool
 	inTransaction       bool   // it is mirrored and has an open transaction
 	storingStart        bool   // a checkpoint of the log start is being written
+	allFetched          func() // see Owned.WhenAllFetched
 	checkFailure        string // logged last; belongs to the repair queue
 }
 
@@ -307,6 +308,9 @@ func (o *Owned) Hold(held bool) { o.p.held = held }
 // AllFetched reports whether every in-sync replica has fetched in the record's
 // leader epoch, so that each has made its first cut (DESIGN §6.2).
 func (o *Owned) AllFetched() bool { return o.p.leads() && o.p.leader.HasFetchedAll() }
+
+// WhenAllFetched has f called once, on the shard, when AllFetched holds. It replaces an earlier f.
+func (o *Owned) WhenAllFetched(f func()) { o.p.allFetched = f }
 
 // CutMade says that the mirror's driver has cut the log.
 func (o *Owned) CutMade() { o.p.trail.cut(o.p.log.View().LogEnd) }

@@ -197,6 +197,10 @@ func (p *Partition) refresh() {
 	p.storeLogStart(v)
 	p.queueCheck()
 	p.settleDeletes()
+	if f := p.allFetched; f != nil && p.leads() && p.leader.HasFetchedAll() {
+		p.allFetched = nil
+		f()
+	}
 	if republished || v.HighWatermark != p.view.HighWatermark || v.LastStable != p.view.LastStable || v.LogStart != p.view.LogStart || v.LogEnd != p.view.LogEnd {
 		p.view = v
 		p.moved.fire()

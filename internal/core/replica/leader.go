@@ -421,8 +421,7 @@ func (l *Leader) Shrink(now types.Millis) *ISRChange {
 func (l *Leader) NeedsRecheck(now types.Millis) bool {
 	needed := false
 	for _, p := range l.followers {
-		behind := p.logEnd < l.logEnd || p.unchecked || p.logStart != types.NoOffset && p.logStart < l.logStart
-		if behind && p.provedIn == l.epoch && !p.rechecked && now-p.fetchedAt > l.lagMax/4 {
+		if l.isBehind(p) && p.provedIn == l.epoch && !p.rechecked && now-p.fetchedAt > l.lagMax/4 {
 			p.rechecked, needed = true, true
 		}
 	}
@@ -510,4 +509,26 @@ func (l *Leader) ConsumerBound(logStart, from types.Offset, said types.LeaderEpo
 		return types.NoOffset, OutOfRange
 	}
 	return max(l.hw, from), Granted
+}
+
+func (l *Leader) isBehind(p *progress) bool {
+	return p.logEnd < l.logEnd || p.unchecked || p.logStart != types.NoOffset && p.logStart < l.logStart
+}
+
+// NeedsClock reports whether time alone can change the result of Shrink or NeedsRecheck.
+func (l *Leader) NeedsClock() bool {
+	for id, p := range l.followers {
+		if p.logEnd != l.logEnd && l.isCommitted(id) || p.provedIn == l.epoch && l.isBehind(p) {
+			return true
+		}
+	}
+	return false
+}
+
+// HasCandidate reports whether a replica outside the ISR has fetched in this epoch, as Join requires.
+func (l *Leader) HasCandidate() bool {
+	return slices.ContainsFunc(l.replicas, func(id types.BrokerID) bool {
+		p := l.followers[id]
+		return p != nil && p.provedIn == l.epoch && !l.isCommitted(id)
+	})
 }

@@ -88,3 +88,27 @@ func TestJoinCarriesTheBrokerEpoch(t *testing.T) {
 		t.Error("a refused change is still pending")
 	}
 }
+
+func TestOnlyFollowersThatLagNeedTheClock(t *testing.T) {
+	l := leading(t, 7)
+	f := func(when string, clock, candidate bool) {
+		t.Helper()
+		if l.NeedsClock() != clock || l.HasCandidate() != candidate {
+			t.Errorf("%s: NeedsClock %v, HasCandidate %v", when, l.NeedsClock(), l.HasCandidate())
+		}
+		if !clock && (l.Shrink(1e9) != nil || l.NeedsRecheck(1e9)) || !candidate && l.Join(1) != nil {
+			t.Errorf("%s: a tick had work", when)
+		}
+	}
+	f("before the first fetch", true, false)
+	fetchAt(l, 2, 10)
+	fetchAt(l, 3, 10)
+	f("caught up", false, false)
+	l.Appended(11)
+	fetchAt(l, 2, 11)
+	f("one lags", true, false)
+	l.Lead(1, LeaderState{Revision: 6, LeaderEpoch: 4, Replicas: []types.BrokerID{1, 2, 3}, ISR: members([]types.BrokerID{1, 2}), MinISR: 2, LogEnd: 11, LagMax: 1000})
+	f("it has left the ISR", false, false)
+	fetchAt(l, 3, 10)
+	f("it is back", true, true)
+}

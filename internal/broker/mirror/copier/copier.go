@@ -34,8 +34,6 @@ type Copier struct {
 	route   route
 	// halted: a failover has taken over; events are dropped.
 	halted atomic.Bool
-	// looking: a look for what the followers have fetched is due.
-	looking atomic.Bool
 	// starting: it is counted in the set's starting.
 	starting atomic.Bool
 	// attached is the fetcher in whose session the copier's partition is; sighted
@@ -316,7 +314,7 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 		c.feed(o, shown, nil)
 	}
 	if c.leading && !c.allFetched && len(rec.ISR) > 1 && c.link.Ctx != nil {
-		c.lookAtFollowersLater()
+		o.WhenAllFetched(func() { c.spawn(func() { c.step(nil, nil) }) })
 	}
 	if ev != nil {
 		if p, ok := ev.(core.Proposed); ok && p.Ticket == c.realignTicket { // not an earlier one's, come late

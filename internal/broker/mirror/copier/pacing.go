@@ -11,25 +11,6 @@ import (
 // Timers of single partitions add up. These delays grow with the number of partitions, so that
 // their total rate stays bounded while a large cluster is least able to bear it.
 
-// fetchedLook is how often a leader checks whether all in-sync replicas have fetched, which
-// LOG_ALIGNMENT waits for. It grows by itself for every waitingPerLook leaders that wait.
-const (
-	fetchedLook    = 100 * time.Millisecond
-	waitingPerLook = 200
-)
-
-// lookAtFollowersLater steps the copier again, unless that is scheduled already.
-func (c *Copier) lookAtFollowersLater() {
-	if !c.looking.CompareAndSwap(false, true) {
-		return
-	}
-	c.link.After(fetchedLook*time.Duration(1+c.set.looking.Add(1)/waitingPerLook), func() {
-		c.set.looking.Add(-1)
-		c.looking.Store(false)
-		c.step(nil, nil)
-	})
-}
-
 // pacedFrom is the number of partitions from which an outage of the source slows their retries.
 const pacedFrom = 1000
 

@@ -53,7 +53,6 @@ type Set struct {
 	promoting  chan struct{} // one token; see LockPromotion
 	lanes      sync.Map      // *lanes by source broker
 	workers    workers
-	looking    atomic.Int32 // copiers that wait for their followers
 	// starting counts the copiers that have not started yet, and lastStarted is when one last
 	// did, or the first of them appeared.
 	starting    atomic.Int32

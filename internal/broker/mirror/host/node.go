@@ -75,6 +75,8 @@ type Owned interface {
 	Hold(held bool)
 	// AllFetched reports whether every in-sync replica has fetched in the record's leader epoch.
 	AllFetched() bool
+	// WhenAllFetched has f called once, on the shard, when AllFetched holds.
+	WhenAllFetched(f func())
 	// CutMade says that the log was cut.
 	CutMade()
 	// CutOwed reports that committed offsets may lie beyond end, and that clients of a
