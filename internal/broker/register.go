@@ -10,8 +10,11 @@ import (
 
 // register writes this node's registration and keeps its lease. If nobody is the
 // controller this node becomes it, and elects leaders where partitions need
-// them (R10: always anew, in a higher leader epoch).
+// them (R10: always anew, in a higher leader epoch). A node with many partitions opens them first.
 func (b *Broker) register(ctx context.Context) error {
+	if err := b.partitions.SettleIfCrowded(ctx); err != nil {
+		return err
+	}
 	if err := b.session.Register(ctx); err != nil {
 		return err
 	}

@@ -450,7 +450,11 @@ func TestMirrorReconnects(t *testing.T) {
 			}
 		}
 	}
+	before, _ := standby.Image().Mirror("m")
 	f(mirrorconfig.Spec{Bootstrap: []string{"127.0.0.1:1"}, Topics: "moved"})
+	if after, _ := standby.Image().Mirror("m"); after.ModRevision != before.ModRevision {
+		t.Error("unchanged settings were written")
+	}
 	f(mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Topics: "mo.*", Groups: "g"}, `topics stays "moved"`, `groups stays ""`, "addresses or client properties were updated")
 	awaitEnd(t, standby, "moved", 0, 2)
 	if _, err := standby.Mirrors().Reconnect(harness.Context(t), mirrorconfig.Spec{Name: "m", Bootstrap: []string{"nowhere"}}); !errors.Is(err, mirrorconfig.ErrSpec) {

@@ -80,7 +80,7 @@ func (m *Mirrors) Reconnect(ctx context.Context, s mirrorconfig.Spec) (words []s
 			words = append(words, fmt.Sprintf("start position %q is ignored: it applies only when a mirror is created", now))
 		}
 		if slices.Equal(rec.Bootstrap, want.Bootstrap) && maps.Equal(rec.ClientConfig, want.ClientConfig) {
-			return nil
+			return errUnchanged
 		}
 		if err := mirrorconfig.CheckClientLevel(want.ClientConfig, m.env.Node.Image()); err != nil {
 			return err
@@ -89,8 +89,14 @@ func (m *Mirrors) Reconnect(ctx context.Context, s mirrorconfig.Spec) (words []s
 		rec.Bootstrap, rec.ClientConfig = want.Bootstrap, want.ClientConfig
 		return nil
 	})
+	if errors.Is(err, errUnchanged) {
+		return words, nil
+	}
 	return words, err
 }
+
+// errUnchanged avoids a write, so that an ordinary restart does not depend on one.
+var errUnchanged = errors.New("the mirror's record is unchanged")
 
 // Delete forgets a mirror that was never started or has been failed over.
 //

@@ -118,6 +118,18 @@ func (set *Set) Settle(ctx context.Context) error {
 	return set.awaitShards(ctx, func() { set.tellProgress(clock.Since(ctx, began)) })
 }
 
+// SettleIfCrowded is Settle if a shard's queue could fill up during the start. Registration and
+// elections queue more events for each partition, and their commits time out while a queue is full.
+func (set *Set) SettleIfCrowded(ctx context.Context) error {
+	held := map[*shard]int{}
+	for p := range set.All() {
+		if held[p.shard]++; held[p.shard] > shardQueueEvents/4 {
+			return set.Settle(ctx)
+		}
+	}
+	return nil
+}
+
 // awaitShards waits for the events queued so far, and calls progress during a long wait.
 func (set *Set) awaitShards(ctx context.Context, progress func()) error {
 	for _, s := range set.shards {
