@@ -112,7 +112,11 @@ func (c *Client) Failover(ctx context.Context, name string, topics []string) (st
 
 // FailoverOf carries out a failover.
 func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest) (st status.Status, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/failover"), r, &st)
+	path := mirrorPath(name, "/failover")
+	if r.Abridged {
+		path += "?partitions=abridged"
+	}
+	err = c.call(ctx, http.MethodPost, path, r, &st)
 	return st, err
 }
 

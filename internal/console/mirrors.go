@@ -113,6 +113,8 @@ type FailoverRequest struct {
 	// StartID names the mirror's start that is ended, as its status tells it; empty:
 	// the present one. With it, what is sent twice is one order.
 	StartID string `json:"startId,omitempty"`
+	// Abridged asks for the result of status.Status.Abridge. It is a query parameter, which older nodes ignore.
+	Abridged bool `json:"-"`
 }
 
 func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
@@ -126,6 +128,9 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	})
 	if err != nil {
 		return err
+	}
+	if r.URL.Query().Get("partitions") == "abridged" {
+		st.Abridge()
 	}
 	return answer(w, st)
 }

@@ -18,6 +18,7 @@ type Table struct {
 	Columns  []string
 	WideFrom int // 0: all columns are always shown
 	Limit    int // rows beyond it are shown with -o wide only; 0: no limit
+	Omitted  int // rows that only -o wide would have fetched
 	Rows     [][]string
 }
 
@@ -59,7 +60,7 @@ func (t Table) Write(w io.Writer, wide bool) error {
 			}
 		}
 	}
-	if hidden > 0 {
+	if hidden += t.Omitted; hidden > 0 {
 		fmt.Fprintf(&out, "… and %d more; -o wide shows all\n", hidden)
 	}
 	_, err := io.WriteString(w, out.String())

@@ -78,12 +78,15 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, order
 		return all, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage)
 	}
 	for i, o := range orders {
-		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID})
+		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{
+			Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID, Abridged: c.Output == "table",
+		})
 		if err != nil {
 			return all, err
 		}
 		if i > 0 {
 			st.Message, st.Partitions = append(all.Message, st.Message...), append(all.Partitions, st.Partitions...)
+			st.OmittedPartitions += all.OmittedPartitions
 		}
 		all = st
 	}
@@ -165,7 +168,7 @@ func unpromoted(st status.Status, topics []string) int {
 }
 
 func promotionTable(st status.Status) cmdenv.Table {
-	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "MIRRORED-TO", "SOURCE-END", "SOURCE-LAST-SEEN", "MAX-LOST-RECORDS", "MAX-LOST-MS", "PROMOTED-EPOCH", "LAST-MIRRORED-EPOCH", "REASON"}, WideFrom: 8, Limit: previewRows}
+	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "MIRRORED-TO", "SOURCE-END", "SOURCE-LAST-SEEN", "MAX-LOST-RECORDS", "MAX-LOST-MS", "PROMOTED-EPOCH", "LAST-MIRRORED-EPOCH", "REASON"}, WideFrom: 8, Limit: previewRows, Omitted: st.OmittedPartitions}
 	for _, p := range worstFirst(st, nil, previewRows) {
 		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, "-", "-", "-", "-", "-", "-", "-", p.Reason}
 		if pr := p.Promotion; pr != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tidemark/internal/broker/coordinator"
@@ -34,6 +35,8 @@ type Promoter struct {
 	told map[types.TopicPartition]types.LeaderEpoch
 	// coverages holds meta.Coverage by promotionID, below meta.LevelSourceState.
 	coverages sync.Map
+	// settled is the last metadata revision at which afterPromotion succeeded for the whole mirror.
+	settled atomic.Int64
 }
 
 // NewPromoter returns a promoter that halts copiers, adjusts the offsets of groups, and
@@ -91,6 +94,7 @@ const promotionTries = 20
 // says why for those that aren't writable afterwards. It is for one start of the
 // mirror: asked late, of an earlier one, it promotes nothing (R23).
 func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicStart string) (map[types.TopicPartition]string, error) {
+	settledBefore := pr.settled.Load()
 	unlock, err := pr.copiers.LockPromotion(ctx)
 	if err != nil {
 		return nil, err
@@ -104,6 +108,9 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 		return nil, err
 	}
 	faults := map[types.TopicPartition]string{}
+	if at := pr.settled.Load(); len(todo) == 0 && at != settledBefore && at == int64(pr.link.Node.Image().Revision()) {
+		return faults, nil // the call that held the lock has just done the same
+	}
 	for try := 1; len(todo) > 0; try++ {
 		var err error
 		if todo, err = pr.promoteOnce(ctx, todo, faults); err != nil {
@@ -328,6 +335,8 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 	slices.SortFunc(ends, func(a, b coordinator.Cut) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
 	if err := pr.groups.AtFailover(ctx, ends); err != nil {
 		pr.link.NoteFault(host.SyncGroups, err)
+	} else if len(topics) == 0 && len(faults) == 0 {
+		pr.settled.Store(int64(image.Revision()))
 	}
 	for _, c := range ends {
 		tp, end := c.TopicPartition, c.Offset

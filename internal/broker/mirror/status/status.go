@@ -30,6 +30,8 @@ type Status struct {
 	// change sides quotes it, so that sent twice it is one order.
 	StartID    string            `json:"startId,omitempty"`
 	Partitions []PartitionStatus `json:"partitions"`
+	// OmittedPartitions counts those that Abridge has left out.
+	OmittedPartitions int `json:"omittedPartitions,omitempty"`
 	// Message says in words what a failover may have left behind, line by line; empty otherwise.
 	Message []string `json:"message,omitempty"`
 	// Loss is what a failover now would lack, or lacked; nil for a mirror without partitions.
