@@ -1,11 +1,23 @@
 package log
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
+
+// After a write for crowdMin callers or more, the next one waits up to gatherSteps times gatherStep
+// while callers keep arriving. A failover would otherwise sync as fast as the disk can, for a few each.
+const (
+	crowdMin    = 4
+	gatherStep  = time.Millisecond
+	gatherSteps = 10
+)
 
 // groupCommit lets concurrent callers share one durable write. The first caller of a group
 // performs it, so no goroutine is needed.
 type groupCommit[T any] struct {
 	writing sync.Mutex // held during a write
+	crowded bool       // the last write had crowdMin items; guarded by writing
 
 	mu   sync.Mutex
 	next *commitGroup[T] // the group that still accepts items; guarded by mu
@@ -34,9 +46,20 @@ func (c *groupCommit[T]) do(item T, write func([]T) error) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	defer close(g.done)
+	for step, size := 0, 0; c.crowded && step < gatherSteps && size < c.size(g); step++ {
+		size = c.size(g)
+		time.Sleep(gatherStep)
+	}
 	c.mu.Lock()
 	c.next = nil
 	c.mu.Unlock()
+	c.crowded = len(g.items) >= crowdMin
 	g.err = write(g.items)
 	return g.err
+}
+
+func (c *groupCommit[T]) size(g *commitGroup[T]) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(g.items)
 }
