@@ -64,7 +64,7 @@ func TestOnlyOlderInstancesAreSuperseded(t *testing.T) {
 }
 
 func TestOutcome(t *testing.T) {
-	const epoch = 4
+	const epoch, unpromoted = 4, 9
 	trace := func(n int32, epoch int16, records bool, ending Ending) Trace {
 		return Trace{TopicPartition: partition(n), Epoch: epoch, HasRecords: records, Ending: ending}
 	}
@@ -72,6 +72,7 @@ func TestOutcome(t *testing.T) {
 	f := func(name string, bumps bool, e Evidence, want transaction.Outcome, traces ...Trace) {
 		t.Helper()
 		e.Traces, e.IsMirrored = traces, func(tp types.TopicPartition) bool { return tp.Topic == "t" }
+		e.IsUnpromoted = func(tp types.TopicPartition) bool { return tp == partition(unpromoted) }
 		if c := Decide(Producer{ProducerID: 7, Epoch: epoch, Ending: true, Bumps: bumps}, &e); c.Outcome != want || c.Superseded {
 			t.Errorf("%s: %+v, want outcome %d", name, c, want)
 		}
@@ -96,6 +97,9 @@ func TestOutcome(t *testing.T) {
 	f("from before the source's promotion", true, switched, transaction.InDoubt, inherited(marked))
 	f("promoted separately", true, Evidence{Lossless: true, Separate: true}, transaction.InDoubt, marked)
 	f("promoted separately, all markers", true, with(Evidence{Separate: true}, false, both), transaction.Committed, marked, trace(1, epoch+1, false, CommitMarker))
+	f("open in an unpromoted partition", true, plain, transaction.InDoubt, open, trace(unpromoted, epoch, true, Unreadable))
+	f("listed with an unpromoted partition", true, with(plain, false, record(transaction.PrepareCommit, epoch+1, true, partition(unpromoted))), transaction.InDoubt)
+	f("an earlier one in an unpromoted partition", true, plain, transaction.Aborted, trace(unpromoted, epoch, false, Unreadable))
 	f("marker deleted", true, switched, transaction.InDoubt, trace(0, epoch+1, false, Unreadable))
 	f("offsets only", true, with(switched, true, record(transaction.PrepareCommit, epoch+1, true, offsetsPartition)), transaction.Committed)
 	f("version 1 source", true, switched, transaction.InDoubt, trace(0, epoch, true, CommitMarker))

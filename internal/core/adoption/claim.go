@@ -60,7 +60,7 @@ type Evidence struct {
 
 	// Lossless is set after a switchover, and Consistent after a consistent failover.
 	Lossless, Consistent bool
-	// Separate is set if another operation promoted some partitions of the source. They can lack a
+	// Separate is set if some partitions of the source are promoted by another operation. They can lack a
 	// transaction without a trace of it, so only the source's list of its partitions proves a commit.
 	Separate bool
 	// Incomplete is set while a partition cannot report.
@@ -71,6 +71,8 @@ type Evidence struct {
 	Traces []Trace
 	// IsMirrored reports whether a partition of the source is copied to this cluster.
 	IsMirrored func(types.TopicPartition) bool
+	// IsUnpromoted reports whether such a partition is still being copied.
+	IsUnpromoted func(types.TopicPartition) bool
 }
 
 // AwaitsLastRead reports whether Decide must wait, because a switchover's final state is still being read.
@@ -113,10 +115,23 @@ func outcome(p Producer, e *Evidence) transaction.Outcome {
 		return transaction.Pending
 	case e.Unreliable:
 		return transaction.InDoubt
-	case p.Bumps:
-		return outcomeByEpoch(p, e)
 	}
-	return outcomeByOrder(p, e)
+	decide := outcomeByOrder
+	if p.Bumps {
+		decide = outcomeByEpoch
+	}
+	if o := decide(p, e); o != transaction.Aborted || !e.commitMayArrive(p) {
+		return o
+	}
+	return transaction.InDoubt
+}
+
+// commitMayArrive reports whether a partition that is still being copied is known to be part of the transaction.
+func (e *Evidence) commitMayArrive(p Producer) bool {
+	if commit := e.Instance.committed(p); commit != nil && slices.ContainsFunc(commit.Partitions, e.IsUnpromoted) {
+		return true
+	}
+	return e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && e.IsUnpromoted(t.TopicPartition) })
 }
 
 // outcomeByEpoch is for transaction version 2. The transaction's records have the producer's

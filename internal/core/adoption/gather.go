@@ -30,6 +30,14 @@ type Cluster struct {
 	ProducerExpiration types.Millis
 }
 
+// partition returns a partition's record, or nil.
+func (c Cluster) partition(tp types.TopicPartition) (rec *meta.PartitionRecord) {
+	if t, ok := c.Image.TopicByName(tp.Topic); ok {
+		rec, _ = c.Image.Partition(t.ID, tp.Partition)
+	}
+	return rec
+}
+
 // source is one mirror with the reports about it.
 type source struct {
 	*Promotion
@@ -66,12 +74,12 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 		copies = append(copies, s.Promotion.Mirror)
 		e.add(s, s.Promotion == from.Promotion)
 	}
+	e.IsUnpromoted = func(tp types.TopicPartition) bool {
+		rec := c.partition(tp)
+		return rec != nil && rec.IsMirror() && e.IsMirrored(tp)
+	}
 	e.IsMirrored = func(tp types.TopicPartition) bool {
-		t, ok := c.Image.TopicByName(tp.Topic)
-		if !ok {
-			return false
-		}
-		rec, _ := c.Image.Partition(t.ID, tp.Partition)
+		rec := c.partition(tp)
 		return PromotedEarlier(c.Image, origin, rec) != nil || slices.ContainsFunc(copies, func(m *meta.MirrorRecord) bool { return IsCopy(m, rec) })
 	}
 	return origin.Name, e
@@ -81,7 +89,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 func (e *Evidence) add(s source, isOrigin bool) {
 	e.Traces = append(e.Traces, s.Traces...)
 	e.Incomplete = e.Incomplete || s.Examined < s.Promoted+s.Earlier || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
-	e.Separate = e.Separate || s.Earlier > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
+	e.Separate = e.Separate || s.Earlier > 0 || isOrigin && s.Left > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
 	if slices.ContainsFunc(s.Traces, func(t Trace) bool { return t.Earlier }) {
 		e.Consistent, e.Lossless = false, false
 	}

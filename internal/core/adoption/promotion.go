@@ -2,6 +2,7 @@ package adoption
 
 import (
 	"tidemark/internal/core/meta"
+	coremirror "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -14,7 +15,7 @@ type Promotion struct {
 	Earlier int
 	// At is the time of the first promotion, and SourceSeenAt that of the last contact before any.
 	At, SourceSeenAt types.Millis
-	// Consistent is set if consistent failovers made all promotions.
+	// Consistent is set if one consistent failover made all promotions.
 	Consistent bool
 }
 
@@ -52,6 +53,9 @@ func PromotedEarlier(image *meta.Image, mirror *meta.MirrorRecord, rec *meta.Par
 		return nil
 	}
 	last := &rec.Promotions[len(rec.Promotions)-1]
+	if _, _, isDrill := coremirror.ForkedBy(*last); isDrill {
+		return nil
+	}
 	if m, ok := image.Mirror(last.Mirror); last.SourceClusterID != mirror.SourceClusterID || ok && m.Record.StartID == last.StartID {
 		return nil
 	}
@@ -71,6 +75,7 @@ func Promotions(image *meta.Image) []Promotion {
 		for e := range image.Partitions() {
 			if made := PromotionIn(m.Record, e.Record); made != nil {
 				p.add(made)
+				p.Consistent = p.Consistent && made.Consistent && isInCut(m.Record.Cut, e.ID)
 			} else if IsCopy(m.Record, e.Record) {
 				p.Left++
 			} else if PromotedEarlier(image, m.Record, e.Record) != nil {
@@ -88,7 +93,16 @@ func (p *Promotion) add(made *meta.PromotionRecord) {
 	if p.Promoted++; p.Promoted == 1 || made.At < p.At {
 		p.At = made.At
 	}
-	p.SourceSeenAt, p.Consistent = max(p.SourceSeenAt, made.SourceSeenAt), p.Consistent && made.Consistent
+	p.SourceSeenAt = max(p.SourceSeenAt, made.SourceSeenAt)
+}
+
+// isInCut reports whether a mirror's latest consistent point includes a partition.
+func isInCut(cut *meta.ConsistentCut, id meta.PartitionID) bool {
+	if cut == nil {
+		return false
+	}
+	offsets := cut.Offsets[id.Topic.String()]
+	return int(id.Number) < len(offsets) && offsets[id.Number] >= 0
 }
 
 // IsForeign reports whether a producer id is outside this cluster's present range (R30).
