@@ -273,7 +273,7 @@ func (n *node) waitMirroring(limit time.Duration, partitions int) {
 		}
 		there := 0
 		for _, p := range st.Partitions {
-			if p.State == "MIRRORING" && p.End == 1 {
+			if p.State == "MIRRORING" && p.End >= 1 {
 				there++
 			}
 		}

@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -92,11 +94,43 @@ func (k meteredKafka) requestsDuring(b *testing.B, work func()) string {
 	return strings.Join(list, ", ")
 }
 
+// produceSteadily writes records to partition 0 of a topic, so many per second, until it is stopped.
+func produceSteadily(b *testing.B, cl *kgo.Client, topic string, rate int) (stop func()) {
+	ctx, cancel := context.WithCancel(b.Context())
+	var work sync.WaitGroup
+	work.Go(func() {
+		for range time.Tick(time.Second / time.Duration(rate)) {
+			if err := cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("v")}).FirstErr(); ctx.Err() != nil {
+				return
+			} else if err != nil {
+				b.Error(err)
+			}
+		}
+	})
+	return func() { cancel(); work.Wait() }
+}
+
+// awaitSecondRecords shows that quiet partitions are still copied.
+func awaitSecondRecords(b *testing.B, standby *node) {
+	admin, began := kadm.NewClient(client(b, standby.kafka)), time.Now()
+	eventually(b, time.Minute, "every partition has its second record", func() error {
+		ends, err := admin.ListEndOffsets(b.Context())
+		ends.Each(func(o kadm.ListedOffset) {
+			if o.Offset < 2 {
+				err = fmt.Errorf("%s-%d ends at %d", o.Topic, o.Partition, o.Offset)
+			}
+		})
+		return err
+	})
+	b.Logf("a record for every partition was copied in %s", time.Since(began).Round(time.Millisecond))
+}
+
 // BenchmarkSourceLoad is `make bench-source`: the CPU time that a standby adds to a Kafka broker
 // with quiet partitions, as a ratio to what the last release adds. The first round is a warm-up,
 // and logs each standby's requests with the time that Kafka's handlers spend on them.
 func BenchmarkSourceLoad(b *testing.B) {
-	const perTopic, settle = 50, 10 * time.Second
+	const perTopic = 50
+	settle, rate := 10*time.Second, option(b, "RATE", 0)
 	topics, window := option(b, "PARTITIONS", 5000)/perTopic, time.Duration(option(b, "SECONDS", 30))*time.Second
 	binaries := [2]string{os.Getenv("TIDEMARK_OLD_BIN"), binary(b)}
 	if binaries[0] == "" {
@@ -111,11 +145,17 @@ func BenchmarkSourceLoad(b *testing.B) {
 		ends, err := kadm.NewClient(cl).ListEndOffsets(b.Context(), fmt.Sprint("quiet-", topics-1))
 		return errors.Join(err, ends.Error())
 	})
-	produceEach(b, cl, topics*perTopic, func(i int) *kgo.Record {
+	record := func(i int) *kgo.Record {
 		return &kgo.Record{Topic: fmt.Sprint("quiet-", i/perTopic), Partition: int32(i % perTopic), Value: []byte("v")}
-	})
-	if cl.Close(); b.Failed() {
+	}
+	if produceEach(b, cl, topics*perTopic, record); b.Failed() {
 		return
+	}
+	if rate > 0 {
+		settle = 50 * time.Second // until the quiet partitions have their own session
+		defer produceSteadily(b, cl, "quiet-0", rate)()
+	} else {
+		cl.Close()
 	}
 	var standbys [2]*node
 	attached := func(side int, work func()) {
@@ -141,10 +181,13 @@ func BenchmarkSourceLoad(b *testing.B) {
 		for side := range standbys {
 			attached(side, func() { with[side] = kafka.load(b, window) })
 		}
-		time.Sleep(settle)
+		time.Sleep(10 * time.Second)
 		alone := kafka.load(b, window)
 		b.Logf("Kafka's share of a core: %.1f%% alone, %.1f%% with the release, %.1f%% with this build", alone, with[0], with[1])
 		added, ratios = append(added, with[1]-alone), append(ratios, (with[1]-alone)/(with[0]-alone))
+	}
+	if rate > 0 {
+		attached(1, func() { produceEach(b, cl, topics*perTopic, record); awaitSecondRecords(b, standbys[1]) })
 	}
 	b.ReportMetric(median(added), "added-%core")
 	b.ReportMetric(median(ratios), "added-cpu-ratio")

@@ -59,6 +59,7 @@ type fetcher struct {
 	fails    int // fetches in a row that came to nothing
 	sent     types.Millis
 	quota    sourceQuota
+	sweeper  sweeper
 	// idle: the last response was empty, and no request has changed since.
 	idle bool
 }
@@ -70,6 +71,8 @@ type want struct {
 	fetch  core.Fetch
 	remove bool
 	leader *sourceLeader
+	// offeredBy is the fetcher that has the partition until this one takes it.
+	offeredBy *fetcher
 
 	reporting atomic.Bool // a core.Throttled is on its way to the shard
 
@@ -151,6 +154,7 @@ func (f *fetcher) loop() {
 	for f.link.Ctx.Err() == nil {
 		f.apply()
 		if len(f.wants) > 0 {
+			f.offerQuiet()
 			f.round()
 			continue
 		}
@@ -195,7 +199,7 @@ func (f *fetcher) apply() {
 		if old != nil && old.c == c && old.seq > w.seq {
 			continue
 		}
-		switch gone := w.remove || c.halted.Load(); { // a halted copier's wish would take its successor's place
+		switch gone := w.remove || c.halted.Load() || w.offeredBy != nil && !f.takeOffer(w); { // a halted copier's wish would take its successor's place
 		case gone && old != nil && old.c == c:
 			f.leave(c.tp)
 		case gone:
@@ -296,7 +300,8 @@ func (f *fetcher) round() {
 func (f *fetcher) limits() source.FetchLimits {
 	cfg := f.link.Client.Config()
 	lim := source.FetchLimits{MaxWait: cfg.FetchMaxWait, MinBytes: cfg.FetchMinBytes, MaxBytes: cfg.FetchMaxBytes}
-	if f.idle && lim.MinBytes <= 1 && !f.set.hooks.Transactional() {
+	awaitsQuiet := f.key.lane != quietLane && f.lanes.quiet.Load() // they return only between two fetches
+	if f.idle && lim.MinBytes <= 1 && !awaitsQuiet && !f.set.hooks.Transactional() {
 		lim.MaxWait = idleWait(lim.MaxWait, len(f.wants), time.Duration(f.link.Settings().FetchIdleWaitMs)*time.Millisecond)
 	}
 	if rate := f.link.Throttle.Rate(); rate > 0 {

@@ -2,6 +2,7 @@ package copier
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
@@ -23,6 +24,7 @@ const (
 
 	// Lanes below firstAddedLane are the configured ones and that for tiered storage.
 	firstAddedLane   = 1 << 10
+	quietLane        = firstBacklogLane - 1
 	firstBacklogLane = 2 << 10
 )
 
@@ -33,6 +35,7 @@ type lanes struct {
 	link   *host.Link
 	budget *source.Budget
 	ranges *readahead.Pool // nil if the client has no parallel connections
+	quiet  atomic.Bool     // quietLane has come into use
 
 	mu sync.Mutex
 	// guards the following
@@ -78,7 +81,9 @@ func (l *lanes) extra() extraLanes {
 		return extraLanes{}
 	}
 	extra := l.allowed()
-	extra.live = min(extra.live, l.added)
+	if extra.live = min(extra.live, l.added); l.quiet.Load() {
+		extra.ranges = max(extra.ranges-1, 0)
+	}
 	return extra
 }
 
@@ -154,7 +159,7 @@ func (l *lanes) limit(lane int, lim *source.FetchLimits) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if lim.MinBytes <= 1 && !l.backlogAt.IsZero() && clock.Since(l.link.Ctx, l.backlogAt) < shortPollsFor {
+	if lim.MinBytes <= 1 && lane != quietLane && !l.backlogAt.IsZero() && clock.Since(l.link.Ctx, l.backlogAt) < shortPollsFor {
 		lim.MaxWait = min(lim.MaxWait, max(l.roundTrip, 20*time.Millisecond))
 	}
 }

@@ -28,6 +28,8 @@ type route struct {
 	// sample and lastBytes describe the last response in a fetch session.
 	sample    readahead.Sample
 	lastBytes int64
+	// quietAt is the request with which the partition last moved to quietLane.
+	quietAt replica.Request
 }
 
 func (r *route) closeStream() {
@@ -133,7 +135,11 @@ func (c *Copier) takeChunk(w *want, chunk *readahead.Chunk) {
 // joinSession hands a fetch to a fetcher. The caller holds the route's mutex.
 func (set *Set) joinSession(w *want) {
 	c := w.c
-	for key := (fetcherKey{w.leader.broker, c.lane(w.leader, w.fetch.Request.Offset)}); ; {
+	key := fetcherKey{w.leader.broker, c.lane(w.leader, w.fetch.Request.Offset)}
+	if w.staysQuiet() {
+		key.lane = quietLane
+	}
+	for {
 		f := set.fetcher(key)
 		if f == nil {
 			return // the mirror is closing
