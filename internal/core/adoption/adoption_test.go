@@ -160,6 +160,11 @@ func TestGather(t *testing.T) {
 	if _, e = gather(1000, []Promotion{rejected}, Report{Mirror: "a", Generation: "a1", Examined: 2, Traces: []Trace{{Earlier: true}}}); e.Incomplete || e.Consistent {
 		t.Errorf("a trace in a partition of an earlier generation: %+v", e)
 	}
+	running := promotion("b", "A", 0, 1)
+	running.Mirror.Want = meta.WantRunning
+	if _, e = gather(1000, append(a, running)); !e.Separate {
+		t.Error("another mirror of the source is still copying, and is not separate")
+	}
 	if name, e := gather(1000, append(a, promotion("b", "B", 0, 1)), Report{Mirror: "b", Generation: "b1", Instance: newer}); name != "b" || e != nil {
 		t.Errorf("a producer of a mirror that is not promoted: %s, %+v", name, e)
 	}

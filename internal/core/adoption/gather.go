@@ -89,7 +89,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 func (e *Evidence) add(s source, isOrigin bool) {
 	e.Traces = append(e.Traces, s.Traces...)
 	e.Incomplete = e.Incomplete || s.Examined < s.Promoted+s.Earlier || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
-	e.Separate = e.Separate || s.Earlier > 0 || isOrigin && s.Left > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
+	e.Separate = e.Separate || s.Earlier > 0 || s.Left > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
 	if slices.ContainsFunc(s.Traces, func(t Trace) bool { return t.Earlier }) {
 		e.Consistent, e.Lossless = false, false
 	}

@@ -62,7 +62,7 @@ func txnMutations() []*kernel.Mutation {
 			Change: &Mutation{Rules: partition.Rules{Groups: coordinator.Rules{OffsetsAtOnce: true}}}},
 		{Name: "txn-offsets-forgotten", Rule: "KIP-98: a group's new coordinator forgets offsets whose transactions are open", Profile: "cluster-txn-offsets", Finds: append([]string{"CommitKept"}, whole...),
 			Change: &Mutation{Rules: partition.Rules{Groups: coordinator.Rules{ForgetPending: true}}, adjust: offsetsMove}},
-		{Name: "txn-offsets-unguarded", Rule: "KIP-890: an offset that comes late opens a transaction", Profile: "cluster-txn-offsets", Finds: whole, FirstSeed: 7,
+		{Name: "txn-offsets-unguarded", Rule: "KIP-890: an offset that comes late opens a transaction", Profile: "cluster-txn-offsets", Finds: append([]string{"ProducerFenced"}, whole...), FirstSeed: 7,
 			Change: &Mutation{Rules: partition.Rules{NoTxnGuards: true}, slowAnswers: int16(wire.KeyAddPartitionsToTxn), adjust: offsetsMove}},
 	}
 }

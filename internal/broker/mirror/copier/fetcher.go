@@ -176,7 +176,9 @@ func (f *fetcher) end() bool {
 		return false
 	}
 	f.ended = true
-	delete(r.fetchers, f.key)
+	if delete(r.fetchers, f.key); f.key.lane == quietLane {
+		f.lanes.quiet.Store(false)
+	}
 	for key := range r.fetchers {
 		if key.broker == f.key.broker {
 			return true // another lane of the broker tells its health
@@ -196,7 +198,7 @@ func (f *fetcher) apply() {
 	for _, c := range host.InOrder(pending, func(c *Copier) types.TopicPartition { return c.tp }) {
 		w := pending[c]
 		old := f.wants[c.tp]
-		if old != nil && old.c == c && old.seq > w.seq {
+		if old != nil && old.c == c && (old.seq > w.seq || old.seq == w.seq && w.offeredBy != nil) {
 			continue
 		}
 		switch gone := w.remove || c.halted.Load() || w.offeredBy != nil && !f.takeOffer(w); { // a halted copier's wish would take its successor's place
@@ -363,7 +365,7 @@ func (f *fetcher) deliver(a *source.FetchAnswer) {
 			continue
 		}
 		f.markAnswered(w)
-		if p.Code == 0 && p.Err == nil && p.Diverging == nil {
+		if p.Code == 0 && p.Err == nil && p.Diverging == nil && w.c.fetcher.Load() == f { // a session that it has left may answer out of order
 			w.c.sights.saw(f.sent, f.link.Node.Now(), p.HighWatermark)
 		}
 		a.Retain()

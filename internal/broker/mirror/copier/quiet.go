@@ -19,12 +19,17 @@ const (
 	// quietFrom partitions start the extra session, and quietBatch more are worth adding to it.
 	quietFrom  = 500
 	quietBatch = 50
+	// A quiet session that has not responded for provenFor gets one partition every probeEvery,
+	// because the source may reject another connection.
+	provenFor  types.Millis = 10_000
+	probeEvery              = 5 * time.Minute
 )
 
 // sweeper belongs to a fetcher's loop.
 type sweeper struct {
 	at      time.Time
 	fetches int
+	probed  time.Time
 }
 
 // offerQuiet is called before each fetch.
@@ -33,7 +38,7 @@ func (f *fetcher) offerQuiet() {
 		return
 	}
 	busy, started, least := f.sweeper.fetches >= busyFetches, f.lanes.quiet.Load(), quietFrom
-	f.sweeper = sweeper{at: clock.Now(f.link.Ctx)}
+	f.sweeper.at, f.sweeper.fetches = clock.Now(f.link.Ctx), 0
 	if started {
 		least = quietBatch
 	}
@@ -54,22 +59,25 @@ func (f *fetcher) offerQuiet() {
 	if quiet == nil {
 		return // the mirror is closing
 	}
-	if now-types.Millis(quiet.seenAt.Load()) > quietAfter {
-		list = list[:1] // the source may refuse another connection
-	} else {
+	switch {
+	case now-types.Millis(quiet.seenAt.Load()) <= provenFor:
 		f.lanes.quiet.Store(true)
+	case clock.Since(f.link.Ctx, f.sweeper.probed) < probeEvery:
+		return
+	default:
+		list, f.sweeper.probed = list[:1], f.sweeper.at
 	}
 	for _, w := range list {
-		quiet.put(&want{c: w.c, seq: w.seq, fetch: w.fetch, leader: w.leader, offeredBy: f}) // if it has ended, the next sweep starts another
+		quiet.put(&want{c: w.c, seq: w.seq, fetch: w.fetch, leader: w.leader, agreed: w.agreed, offeredBy: f}) // if it has ended, the next sweep starts another
 	}
 }
 
-// takeOffer moves a partition to f, unless its copier has asked for something else since the offer.
+// takeOffer moves a partition to f, unless its copier has asked for something else or f has failed since the offer.
 func (f *fetcher) takeOffer(w *want) bool {
 	c, r := w.c, &w.c.route
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.seq != w.seq || !c.fetcher.CompareAndSwap(w.offeredBy, f) {
+	if r.seq != w.seq || !f.lanes.allowsQuiet() || !c.fetcher.CompareAndSwap(w.offeredBy, f) {
 		return false
 	}
 	r.quietAt = w.fetch.Request

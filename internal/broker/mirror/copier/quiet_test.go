@@ -2,6 +2,7 @@ package copier
 
 import (
 	"testing"
+	"time"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -43,7 +44,7 @@ func newQuietWorld(t *testing.T, leader *sourceLeader) *quietWorld {
 }
 
 func (w *quietWorld) sweep(fetches int) {
-	w.busy.sweeper = sweeper{fetches: fetches}
+	w.busy.sweeper.at, w.busy.sweeper.fetches = time.Time{}, fetches
 	w.busy.offerQuiet()
 }
 
@@ -72,6 +73,9 @@ func TestQuietPartitionsLeaveABusySession(t *testing.T) {
 		t.Errorf("the move changed the last confirmation from %d to %d", confirmed, idle.sightedAt())
 	}
 
+	w.quiet.put(&want{c: idle, seq: 1, offeredBy: w.busy})
+	w.want(t, "an offer is repeated", 1, quietFrom-2)
+
 	w.set.fetch(idle, core.Fetch{Request: replica.Request{Offset: 5}, Idle: true}, 2)
 	w.set.fetch(woken, core.Fetch{Request: replica.Request{Offset: 6}}, 2)
 	w.want(t, "one partition got a record", 2, quietFrom-3)
@@ -83,12 +87,15 @@ func TestQuietSessionIsNotUsedBlindly(t *testing.T) {
 	w.want(t, "a Tidemark source", quietFrom, 0)
 
 	w = newQuietWorld(t, &sourceLeader{})
-	w.busy.lanes.failed(quietLane)
 	w.sweep(busyFetches)
+	w.busy.lanes.failed(quietLane)
 	w.want(t, "after a failure", quietFrom, 0)
 
 	w = newQuietWorld(t, &sourceLeader{})
 	w.quiet.seenAt.Add(-int64(quietAfter) - 1)
-	w.sweep(busyFetches)
-	w.want(t, "before its first response", quietFrom-1, 1)
+	w.busy.lanes.quiet.Store(true)
+	for range 2 {
+		w.sweep(busyFetches)
+		w.want(t, "while it does not respond", quietFrom-1, 1)
+	}
 }
