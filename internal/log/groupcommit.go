@@ -7,6 +7,7 @@ import (
 
 // After a write for crowdMin callers or more, the next one waits up to gatherSteps times gatherStep
 // while callers keep arriving. A failover would otherwise sync as fast as the disk can, for a few each.
+// The simulator has one caller at a time, so it never waits.
 const (
 	crowdMin    = 4
 	gatherStep  = time.Millisecond

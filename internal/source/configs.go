@@ -41,7 +41,7 @@ func (c *Client) TopicConfigs(ctx context.Context, topics []string) (map[string]
 		}
 		resp := kr.(*kmsg.DescribeConfigsResponse)
 		for _, r := range resp.Resources {
-			tc := TopicConfigs{Code: Code(r.ErrorCode), Set: map[string]string{}, Inherited: map[string]string{}, Default: map[string]bool{}}
+			tc := TopicConfigs{Code: Code(r.ErrorCode), Set: map[string]string{}, Inherited: make(map[string]string, len(r.Configs)), Default: make(map[string]bool, len(r.Configs))}
 			for _, e := range r.Configs {
 				own := e.Source == sourceDynamicTopic || (resp.Version < 1 && !e.IsDefault)
 				switch {

@@ -173,7 +173,7 @@ func limit(value string) int64 {
 // inForce returns the source's effective values under today's keys, and which of them are
 // set on the topic itself.
 func inForce(at source.TopicConfigs) (values map[string]string, own map[string]bool) {
-	values, own = map[string]string{}, map[string]bool{}
+	values, own = make(map[string]string, len(at.Inherited)+len(at.Set)), map[string]bool{}
 	maps.Copy(values, at.Inherited)
 	for key, value := range at.Set {
 		values[key], own[key] = value, true
