@@ -142,7 +142,8 @@ const firstFreePort, freePorts, freePortTries = 12000, 7000, 20
 // address returns HOST:PORT, with a free port in place of 0.
 func address(host string, port int) (string, error) {
 	for try := 0; port == 0 && try < freePortTries; try++ {
-		if at, err := address(host, firstFreePort+rand.IntN(freePorts)); err == nil {
+		picked := firstFreePort + rand.IntN(freePorts)
+		if at, err := address(host, picked); err == nil && claimPort(picked) {
 			return at, nil
 		}
 	}
