@@ -27,9 +27,7 @@ func TestNodeLoss(t *testing.T) {
 		"-c", "mirror.group.sync.ms=60000", "-c", "mirror.metadata.refresh.ms=30000")
 	poll(t, "every partition is copied", func() error { return checkCaughtUp(nodes[0]) })
 	awaitPoint(t, nodes[0])
-	for i, n := range nodes {
-		t.Logf("node %d has %.0f MiB and has used %.0f CPU seconds", i+1, process.ResidentMiB(t, n.PID()), process.CPUSeconds(t, n.PID()))
-	}
+	logIdleCost(t, nodes)
 
 	nodes[2].Kill()
 	poll(t, "the other nodes have taken over", func() error { return checkCaughtUp(nodes[0]) })
@@ -69,6 +67,22 @@ func TestNodeLoss(t *testing.T) {
 			t.Fatalf("%s-%d ends at %+v: %v", last, p, end, err)
 		}
 	}
+}
+
+// logIdleCost measures the size of the metadata, and the nodes for a minute without traffic.
+func logIdleCost(t *testing.T, nodes []*process.Node) {
+	var before []float64
+	for _, n := range nodes {
+		before = append(before, process.CPUSeconds(t, n.PID()))
+	}
+	time.Sleep(time.Minute)
+	for i, n := range nodes {
+		idle := (process.CPUSeconds(t, n.PID()) - before[i]) / time.Minute.Seconds()
+		t.Logf("node %d used %.0f CPU seconds to copy, and idles at %.0f%% of a core with %.0f MiB", i+1, before[i], 100*idle, process.ResidentMiB(t, n.PID()))
+	}
+	counter := writeCounter{revisions: map[string]int64{}, writes: map[string]int{}, bytes: map[string]int{}}
+	counter.poll(t, nodes[0])
+	t.Logf("bytes of metadata: %v", counter.bytes)
 }
 
 // checkCaughtUp returns nil if a leader reports on every partition, and none lags.
