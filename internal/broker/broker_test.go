@@ -536,7 +536,7 @@ func TestCompactionRunsByTheClock(t *testing.T) {
 	w := newWorld(t, "log.cleaner.backoff.ms=10")
 	b := w.open()
 	createTopic(t, b, "c", 1, "cleanup.policy", "compact", "segment.bytes", "300", "min.cleanable.dirty.ratio", "0")
-	p := mustPartition(t, b, "c", 0)
+	p, written := mustPartition(t, b, "c", 0), int64(0)
 	for i := range 30 {
 		bld := batch.NewBuilder(batch.BuilderOptions{})
 		bld.Append(types.Millis(time.Now().UnixMilli()), []byte("key"), fmt.Append(nil, i))
@@ -547,9 +547,9 @@ func TestCompactionRunsByTheClock(t *testing.T) {
 		if _, err := p.Append(testContext(t), raw, api.AppendRequest{Acks: 1, LeaderEpoch: types.NoLeaderEpoch}); err != nil {
 			t.Fatal(err)
 		}
+		written += int64(len(raw))
 	}
-	before, _ := p.View()
-	eventually(t, "older values of the key go", func() bool { v, _ := p.View(); return v.Size < before.Size/3 })
+	eventually(t, "older values of the key go", func() bool { v, _ := p.View(); return v.Size < written/3 })
 	v, _ := p.View()
 	if v.LogEnd != 30 || v.LogStart != 0 {
 		t.Errorf("compaction moved the log to [%d, %d)", v.LogStart, v.LogEnd)
