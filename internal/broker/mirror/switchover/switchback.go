@@ -112,6 +112,17 @@ func (s *sides) isOrdered() bool {
 	return e.Record.Switch.Attempt == s.attempt && e.Record.Switch.State == meta.SwitchOrdered
 }
 
+// isCanceled reports whether the attempt has been given up. It must then fence nothing more: the
+// rollback covers only the partitions that were mirrored when it began, and s.list may have grown since.
+func (s *sides) isCanceled() bool {
+	e, ok := s.svc.env.Node.Image().Mirror(s.name)
+	if !ok || e.Record.Switch == nil || s.attempt.IsZero() {
+		return false
+	}
+	sw := e.Record.Switch
+	return sw.Attempt != s.attempt || sw.State == meta.SwitchReturning || sw.State == meta.SwitchOver
+}
+
 func (s *sides) ordered(rec *meta.MirrorRecord) (meta.MirrorRecord, error) {
 	switch {
 	case s.attempt.IsZero() && s.svc.holder() == s.began && (rec.Switch == nil || rec.Switch.State != meta.SwitchWorking):

@@ -86,6 +86,9 @@ func TestASwitchoverThatWasGivenUpOrdersNothing(t *testing.T) {
 	if s.state(t) != meta.SwitchOver || s.isOrdered() || !slices.Equal(src.asked, []string{askReopen}) {
 		t.Errorf("the switchover is %q, and the source was asked to %v", s.state(t), src.asked)
 	}
+	if _, err := s.close(t.Context()); !errors.Is(err, status.ErrState) || slices.Contains(src.asked, askFence) {
+		t.Errorf("a fence after the rollback: %v; the source was asked to %v", err, src.asked)
+	}
 	if err := s.order(t.Context()); !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "canceled this switchover") {
 		t.Errorf("an order of what was given up: %v", err)
 	}

@@ -485,6 +485,9 @@ func (s *sides) ask(ctx context.Context, what string, again bool) ([]fenced, err
 	if err != nil {
 		return nil, err
 	}
+	if what == askFence && s.isCanceled() {
+		return nil, fmt.Errorf("another node has canceled this switchover: %w", status.ErrState)
+	}
 	byLeader := map[types.BrokerID]*asked{}
 	for _, p := range s.list {
 		q := byLeader[p.leader]
