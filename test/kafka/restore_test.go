@@ -126,10 +126,14 @@ func (r *restoreCase) alter(topic string, configs ...string) {
 	r.must(results[0].Err)
 }
 
-// awaitLoss writes to a topic until neither cluster has its record at offset 0.
-func (r *restoreCase) awaitLoss(topic string) {
+// awaitLoss waits until neither cluster has a topic's record at offset 0. Only a write rolls a segment
+// for the cleaner, but writes keep retention from a segment that does not roll.
+func (r *restoreCase) awaitLoss(topic string, keepWriting bool) {
+	r.write(r.kafka, topic, 0, 1, "later")
 	eventually(r.t, time.Minute, "the damage to "+topic, func() error {
-		r.write(r.kafka, topic, 0, 1, "later")
+		if keepWriting {
+			r.write(r.kafka, topic, 0, 1, "later")
+		}
 		for _, cluster := range []string{r.kafka, r.here} {
 			cl := client(r.t, cluster, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 			ctx, cancel := context.WithTimeout(r.ctx, time.Second)
@@ -230,7 +234,7 @@ func (r *restoreCase) mistakes() {
 	r.transact(r.kafka, typo, 12)
 	r.transact(r.kafka, recreated, map[bool]int{false: 6, true: 200}[r.kills]) // long enough to be killed in
 	r.write(r.kafka, poisoned, 0, 5, "good")
-	r.awaitLoss(poisoned) // the restored log has gaps
+	r.awaitLoss(poisoned, true) // the restored log has gaps
 	for _, topic := range topics {
 		r.commit(r.kafka, group, topic, 4)
 		r.awaitOffset(r.here, group, topic, 4)
@@ -262,7 +266,7 @@ func (r *restoreCase) mistakes() {
 	r.must(err)
 	r.grant(kadm.NewACLs().Deny("User:" + r.name).DenyHosts().Topics(r.name + "-acl").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpWrite))
 	for _, topic := range []string{typo, trimmed, events, table} {
-		r.awaitLoss(topic)
+		r.awaitLoss(topic, topic != typo)
 	}
 
 	r.restore(0, "", "--topic", strings.Join(topics, ","), "--prefix", "here.")
