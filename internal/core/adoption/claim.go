@@ -60,8 +60,8 @@ type Evidence struct {
 
 	// Lossless is set after a switchover, and Consistent after a consistent failover.
 	Lossless, Consistent bool
-	// Separate is set if some partitions of the source are promoted by another operation. They can lack a
-	// transaction without a trace of it, so only the source's list of its partitions proves a commit.
+	// Separate is set if some partitions of the source are promoted by another operation, or not at all. They can
+	// lack a transaction without a trace of it, so only the source's list of its partitions proves a commit.
 	Separate bool
 	// Incomplete is set while a partition cannot report.
 	Incomplete bool
@@ -69,7 +69,8 @@ type Evidence struct {
 	Unreliable bool
 	// Traces has the partitions in which the producer id has reached the producer's epoch.
 	Traces []Trace
-	// IsMirrored reports whether a partition of the source is copied to this cluster.
+	// IsMirrored reports whether a partition of the source is meant to be copied to this cluster. It may
+	// be too new to have been found, or a failback may have rejected it.
 	IsMirrored func(types.TopicPartition) bool
 	// IsUnpromoted reports whether such a partition is still being copied.
 	IsUnpromoted func(types.TopicPartition) bool

@@ -64,23 +64,23 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 		// Half of the time leaves room for a commit that was sent well before the last contact.
 		Unreliable: from.SourceSeenAt >= 0 && c.Now-from.SourceSeenAt > c.ProducerExpiration/2,
 	}
-	var copies []*meta.MirrorRecord
+	var copies []*Promotion
 	for _, s := range sources {
 		if s.Promotion.Mirror.SourceClusterID != origin.SourceClusterID {
 			// Kafka clusters all count their producer ids from zero.
 			e.Unreliable = e.Unreliable || s.Promoted > 0 && s.rank(p) == from.rank(p)
 			continue
 		}
-		copies = append(copies, s.Promotion.Mirror)
+		copies = append(copies, s.Promotion)
 		e.add(s, s.Promotion == from.Promotion)
 	}
 	e.IsUnpromoted = func(tp types.TopicPartition) bool {
 		rec := c.partition(tp)
-		return rec != nil && rec.IsMirror() && e.IsMirrored(tp)
+		return rec != nil && rec.IsMirror() && slices.ContainsFunc(copies, func(m *Promotion) bool { return IsCopy(m.Mirror, rec) })
 	}
 	e.IsMirrored = func(tp types.TopicPartition) bool {
 		rec := c.partition(tp)
-		return PromotedEarlier(c.Image, origin, rec) != nil || slices.ContainsFunc(copies, func(m *meta.MirrorRecord) bool { return IsCopy(m, rec) })
+		return PromotedEarlier(c.Image, origin, rec) != nil || slices.ContainsFunc(copies, func(m *Promotion) bool { return IsCopy(m.Mirror, rec) || m.Selects(tp.Topic) })
 	}
 	return origin.Name, e
 }
@@ -89,7 +89,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 func (e *Evidence) add(s source, isOrigin bool) {
 	e.Traces = append(e.Traces, s.Traces...)
 	e.Incomplete = e.Incomplete || s.Examined < s.Promoted+s.Earlier || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
-	e.Separate = e.Separate || s.Earlier > 0 || s.Left > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
+	e.Separate = e.Separate || s.Earlier > 0 || s.Rejected > 0 || s.Left > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
 	if slices.ContainsFunc(s.Traces, func(t Trace) bool { return t.Earlier }) {
 		e.Consistent, e.Lossless = false, false
 	}

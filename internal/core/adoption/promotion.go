@@ -13,6 +13,10 @@ type Promotion struct {
 	Promoted, Left int
 	// Earlier counts the partitions for which PromotedEarlier holds.
 	Earlier int
+	// Rejected counts the selected partitions that a failback may have rejected: they never came from the source.
+	Rejected int
+	// Selects reports whether the mirror is meant to copy a topic.
+	Selects func(topic string) bool
 	// At is the time of the first promotion, and SourceSeenAt that of the last contact before any.
 	At, SourceSeenAt types.Millis
 	// Consistent is set if one consistent failover made all promotions.
@@ -68,10 +72,11 @@ func IsCopy(mirror *meta.MirrorRecord, rec *meta.PartitionRecord) bool {
 }
 
 // Promotions returns the state of every mirror that has partitions, in order of name.
-func Promotions(image *meta.Image) []Promotion {
+// filter returns a mirror's Selects.
+func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic string) bool) []Promotion {
 	var all []Promotion
 	for m := range image.Mirrors() {
-		p := Promotion{Mirror: m.Record, Consistent: true, SourceSeenAt: types.NoTimestamp}
+		p := Promotion{Mirror: m.Record, Selects: filter(m.Record), Consistent: true, SourceSeenAt: types.NoTimestamp}
 		for e := range image.Partitions() {
 			if made := PromotionIn(m.Record, e.Record); made != nil {
 				p.add(made)
@@ -80,6 +85,8 @@ func Promotions(image *meta.Image) []Promotion {
 				p.Left++
 			} else if PromotedEarlier(image, m.Record, e.Record) != nil {
 				p.Earlier++
+			} else if t, ok := image.Topic(e.ID.Topic); ok && m.Record.FailedBack && e.Record != nil && !e.Record.IsMirror() && p.Selects(t.Record.Name) {
+				p.Rejected++
 			}
 		}
 		if p.Promoted+p.Left > 0 {

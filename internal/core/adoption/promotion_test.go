@@ -5,13 +5,15 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
+	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 )
 
 // imageOf has the mirror m, whose consistent point covers partition 0, and a partition for each promotion.
+// A promotion without a mirror stands for none.
 func imageOf(t *testing.T, promotions ...meta.PromotionRecord) *meta.Image {
 	keys, id := meta.KeysOf("c"), types.TopicID{1}
-	mirror := meta.MirrorRecord{Name: "m", Want: meta.WantStopped, StartID: "now", SourceClusterID: "A",
+	mirror := meta.MirrorRecord{Name: "m", Want: meta.WantStopped, StartID: "now", SourceClusterID: "A", FailedBack: true,
 		Cut: &meta.ConsistentCut{StartID: "now", Offsets: map[string][]types.Offset{id.String(): {0, types.NoOffset}}}}
 	kvs := []meta.KV{
 		{Key: keys.Mirror("m"), Value: mirror.Encode()},
@@ -20,6 +22,9 @@ func imageOf(t *testing.T, promotions ...meta.PromotionRecord) *meta.Image {
 	}
 	for n := range promotions {
 		rec := meta.PartitionRecord{Replicas: []types.BrokerID{1}, Leader: 1, MinISR: 1, Timelines: timeline.FreshRoot("root"), Writable: true, Promotions: promotions[n : n+1]}
+		if promotions[n].Mirror == "" {
+			rec.Promotions = nil
+		}
 		kvs = append(kvs, meta.KV{Key: keys.Partition(id, int32(n)), Value: rec.Encode()})
 	}
 	image, _ := meta.Load("c", kvs, 1)
@@ -32,7 +37,7 @@ func imageOf(t *testing.T, promotions ...meta.PromotionRecord) *meta.Image {
 func TestPromotions(t *testing.T) {
 	f := func(name string, other meta.PromotionRecord, promoted, earlier int, consistent bool) {
 		t.Helper()
-		p := Promotions(imageOf(t, meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A", Consistent: true}, other))[0]
+		p := Promotions(imageOf(t, meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A", Consistent: true}, other), allButExcluded)[0]
 		if p.Promoted != promoted || p.Earlier != earlier || p.Consistent != consistent {
 			t.Errorf("%s: %+v", name, p)
 		}
@@ -42,4 +47,32 @@ func TestPromotions(t *testing.T) {
 	f("another source", meta.PromotionRecord{Mirror: "gone", StartID: "x", SourceClusterID: "B"}, 1, 0, true)
 	f("a drill", meta.PromotionRecord{Mirror: "m", StartID: "drill/d/1", SourceClusterID: "A"}, 1, 0, true)
 	f("an earlier consistent point", meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A", Consistent: true}, 2, 0, false)
+}
+
+func allButExcluded(*meta.MirrorRecord) func(string) bool {
+	return func(topic string) bool { return topic != "excluded" }
+}
+
+func TestACommitNeedsPartitionsThatWereNotCopied(t *testing.T) {
+	promoted := meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A", Consistent: true}
+	copied, p := types.TopicPartition{Topic: "t"}, Producer{TransactionalID: "id", ProducerID: 7, Epoch: 3, Ending: true, Bumps: true}
+	f := func(name string, image *meta.Image, want transaction.Outcome, listed ...types.TopicPartition) {
+		t.Helper()
+		r := Report{Mirror: "m", Generation: "now", Examined: 1, Traces: []Trace{{TopicPartition: copied, Epoch: 4, Ending: CommitMarker}}}
+		if len(listed) > 0 {
+			r.Instance = &Instance{ProducerID: 7, Epoch: 4, MinEpoch: 3, Commit: &Commit{ProducerID: 7, Epoch: 3, Partitions: listed}}
+		}
+		_, e := Gather(p, Cluster{Image: image, Promotions: Promotions(image, allButExcluded), ProducerExpiration: 1000}, []Report{r})
+		if got := Decide(p, e).Outcome; got != want {
+			t.Errorf("%s: %v, want %v", name, got, want)
+		}
+	}
+	whole, rejected := imageOf(t, promoted), imageOf(t, promoted, meta.PromotionRecord{})
+	f("everything was promoted", whole, transaction.Committed)
+	f("a topic is excluded", whole, transaction.Committed, copied, types.TopicPartition{Topic: "excluded"})
+	f("a topic had not been found", whole, transaction.InDoubt, copied, types.TopicPartition{Topic: "new"})
+	f("a partition had not been found", whole, transaction.InDoubt, copied, types.TopicPartition{Topic: "t", Partition: 1})
+	f("a rejected partition may be part of it", rejected, transaction.InDoubt)
+	f("a rejected partition is part of it", rejected, transaction.InDoubt, copied, types.TopicPartition{Topic: "t", Partition: 1})
+	f("a rejected partition is not part of it", rejected, transaction.Committed, copied)
 }

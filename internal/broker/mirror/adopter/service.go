@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/adoption"
@@ -61,10 +62,19 @@ type promotions struct {
 func (s *Service) promotions() *promotions {
 	p, image := s.cached.Load(), s.d.Node.Image()
 	if p == nil || p.image != image {
-		p = &promotions{image, adoption.Promotions(image)}
+		p = &promotions{image, adoption.Promotions(image, selection)}
 		s.cached.Store(p)
 	}
 	return p
+}
+
+// selection returns a mirror's topic filter. One that cannot be compiled selects everything, which proves fewer commits.
+func selection(mirror *meta.MirrorRecord) func(topic string) bool {
+	filter, err := mirrorconfig.NewFilter(mirror)
+	if err != nil {
+		return func(string) bool { return true }
+	}
+	return filter.Topic
 }
 
 // PromotedAt returns when the mirror that was promoted last got its first writable partition.
