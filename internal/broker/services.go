@@ -73,7 +73,7 @@ func (b *Broker) newHandler(handovers *handover.Service) clients.Server {
 
 // newGroups makes the group coordinator, which leads nothing yet.
 func (b *Broker) newGroups() *coordinator.Coordinator {
-	o := coordinator.Options{Node: b.coordinating(), Config: coordinator.ConfigOf(b.cfg), Fresh: b.session.FreshImage, LogEnd: b.partitions.LogEnd}
+	o := coordinator.Options{Node: b.coordinating(), Config: coordinator.ConfigOf(b.cfg), Fresh: b.session.FreshImage, HighWatermark: b.partitions.HighWatermark}
 	if v := b.opts.virtual; v != nil {
 		o.Random, o.Rules = v.Random, v.Rules.Groups
 	}

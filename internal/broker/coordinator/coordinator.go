@@ -21,9 +21,9 @@ type Options struct {
 	// Fresh waits until the image knows all that was written before the call, and gives it.
 	// It fails with ctx, and while the metadata store can't be reached.
 	Fresh func(ctx context.Context) (*meta.Image, error)
-	// LogEnd gives the log end of a partition that this node leads, or holds as its
-	// leader does; false of any other. Mirrored offsets don't pass it.
-	LogEnd func(id types.TopicID, partition int32) (types.Offset, bool)
+	// HighWatermark returns that of a local replica which matches its leader. Mirrored
+	// offsets do not pass it, because a clean election can lose the records above it.
+	HighWatermark func(id types.TopicID, partition int32) (types.Offset, bool)
 	// Rules switches rules off; only the simulator sets it.
 	Rules Rules
 	// Random fills b with what nobody can guess; nil: the system's.

@@ -281,7 +281,7 @@ func (n *fakeNode) start(t *testing.T) *Coordinator {
 	c := New(Options{
 		Node: statelog.Node{NodeID: 7, Image: n.image.Load, Partitions: n, Topics: n,
 			Logger: slog.New(slog.DiscardHandler), Now: func() types.Millis { return types.Millis(time.Now().UnixMilli()) }},
-		Config: n.cfg, Fresh: n.freshImage, LogEnd: n.logEnd,
+		Config: n.cfg, Fresh: n.freshImage, HighWatermark: n.logEnd,
 	})
 	t.Cleanup(c.Close)
 	return c

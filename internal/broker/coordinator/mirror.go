@@ -31,7 +31,7 @@ type SyncResult struct {
 }
 
 // SyncOffsets writes a source group's committed offsets into the group of the
-// same name, if it has no local members, and none beyond the log end of its
+// same name, if it has no local members, and none beyond the high watermark of its
 // partition (DESIGN §6.3, invariant GroupNotAhead), and none into a partition that was
 // promoted meanwhile. The log ends are read when
 // the loop takes the request, so that a ClampOffsets that follows a cut sees
@@ -82,7 +82,7 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicP
 		}
 		if t, ok := image.TopicByName(o.Topic); ok {
 			m.TopicID = t.Record.ID
-			end, here := c.o.LogEnd(t.Record.ID, o.Partition)
+			end, here := c.o.HighWatermark(t.Record.ID, o.Partition)
 			if here = here && c.isMirrored(t.Record.ID, o.Partition); here {
 				m.LogEnd = end
 			} else if end, ok := told[o.TopicPartition]; ok {

@@ -16,8 +16,8 @@ import (
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }
 
-// newLeader returns an empty partition that node 1 leads alone.
-func newLeader(t *testing.T) *Partition {
+// newLeader returns an empty partition that node 1 leads. The followers are in sync, and never fetch.
+func newLeader(t *testing.T, followers ...types.BrokerID) *Partition {
 	t.Helper()
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("/data"); err != nil {
@@ -36,9 +36,13 @@ func newLeader(t *testing.T) *Partition {
 		Now: func() types.Millis { return 1 }, Logger: telemetry.Discard(), Metrics: telemetry.New(), DirFailed: func(err error) { t.Error(err) },
 	})
 	t.Cleanup(func() { _ = in.Close() })
-	in.Show(&meta.PartitionRecord{
+	rec := &meta.PartitionRecord{
 		Replicas: []types.BrokerID{1}, ISR: []meta.ISRMember{{ID: 1}}, MinISR: 1, Leader: 1, Timelines: timeline.FreshRoot("root"), Writable: true,
-	}, 1, cfg.Topic(nil), true)
+	}
+	for _, id := range followers {
+		rec.Replicas, rec.ISR = append(rec.Replicas, id), append(rec.ISR, meta.ISRMember{ID: id})
+	}
+	in.Show(rec, 1, cfg.Topic(nil), true)
 	if _, err := in.Partition().LeaderEpoch(); err != nil {
 		t.Fatal(err)
 	}

@@ -91,13 +91,12 @@ func lastEpoch(v log.View, end types.Offset) types.LeaderEpoch {
 	return last
 }
 
-// LogEnd is the log end of a partition that this node leads, or holds as its leader
-// does: a follower that hasn't had an answer of the leader in its epoch may still hold
-// what the leader lacks, or what a first cut is going to take (R19), and says nothing.
-func (set *Set) LogEnd(id types.TopicID, number int32) (types.Offset, bool) {
+// HighWatermark returns the high watermark of a local replica. A follower has none until its leader has
+// responded in the current epoch, because a truncation may still be due (R19).
+func (set *Set) HighWatermark(id types.TopicID, number int32) (types.Offset, bool) {
 	p, ok := set.Lookup(id, number)
 	if !ok {
 		return 0, false
 	}
-	return p.agreedEnd()
+	return p.agreedHighWatermark()
 }
