@@ -142,6 +142,7 @@ type writtenIn struct {
 // siteLog is what one process's log holds, as last read.
 type siteLog struct {
 	known, lostPower bool
+	unchecked        bool
 	start, end, hw   types.Offset
 	history          *epoch.History
 	seq              []*grain
@@ -217,7 +218,10 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 		return
 	}
 	l := s.logOf(m, h)
-	if !l.known || v.LogEnd != l.end || v.LogStart != l.start || v.History != l.history {
+	unchecked := h.Part.Log().Unchecked()
+	checked := l.unchecked && !unchecked // a repair may have filled gaps below the high watermark
+	l.unchecked = unchecked
+	if !l.known || checked || v.LogEnd != l.end || v.LogStart != l.start || v.History != l.history {
 		if !s.reread(m, h, l, v) {
 			return
 		}
@@ -238,8 +242,8 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 		}
 		s.keepsPromised(m, h, l, e)
 	}
-	if v.HighWatermark > l.served {
-		l.served = v.HighWatermark
+	if checked || v.HighWatermark > l.served {
+		l.served = max(l.served, v.HighWatermark)
 		for i := len(l.seq) - 1; i >= 0; i-- {
 			if g := l.seq[i]; g.next <= v.HighWatermark {
 				// What was promised lies behind what was, but where compaction had left it out
@@ -426,6 +430,14 @@ func (s *siteJudge) unseen(m *cluster.Machine, h *cluster.Held, g *grain) bool {
 		g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
 		s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
 		return true
+	}
+	if hd, err := batch.ParseHeader(g.raw); err == nil && s.a.w.crossings != nil && hd.IsControl() {
+		// A marker that ends nothing is written only in a writable epoch.
+		if id, writable := s.timelines[writtenIn{h.ID, g.epoch}]; writable {
+			g.timeline = id
+			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
+			return true
+		}
 	}
 	for _, at := range s.a.attempts[bodySum(g.raw)] {
 		if at.m == m && at.part == h.ID {
