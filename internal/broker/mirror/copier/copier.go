@@ -167,6 +167,11 @@ func newCopier(set *Set, id meta.PartitionID, part host.Partition) *Copier {
 	return &Copier{set: set, link: set.link, id: id, tp: part.Name(), part: part, rules: set.link.Rules}
 }
 
+// Unstarted returns a copier outside the set, with which a partition that has none can be promoted.
+func (set *Set) Unstarted(id meta.PartitionID, part host.Partition) *Copier {
+	return newCopier(set, id, part)
+}
+
 // Name returns the copier's topic and partition.
 func (c *Copier) Name() types.TopicPartition { return c.tp }
 

@@ -136,7 +136,6 @@ type promoting struct {
 	id   meta.PartitionID
 	tp   types.TopicPartition
 	part host.Partition
-	c    *copier.Copier // nil where nothing is copied any more
 	// start is the mirror's that is ended; empty for whichever it is.
 	start string
 	// topicStart is what an order for single topics quotes, empty if none does.
@@ -232,10 +231,9 @@ func (pr *Promoter) promoteOnce(ctx context.Context, todo []promoting, faults ma
 // the shard: a step that runs there later finds the copier halted and appends
 // nothing more (I-141). Both results are nil if the partition is promoted already.
 func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting) (*host.Awaited, error) {
-	p.c = pr.copiers.Halt(p.id)
-	c := p.c
+	c := pr.copiers.Halt(p.id)
 	if c == nil {
-		c = &copier.Copier{}
+		c = pr.copiers.Unstarted(p.id, p.part)
 	}
 	var out *host.Awaited
 	err := p.part.Do(ctx, func(o host.Owned) error {
