@@ -183,6 +183,12 @@ var exemptionCases = []struct {
 		s.uncleanIf(within)
 		s.failUnless(s.txns.mayStayOpen(s.l), "OpenEnds")
 	}},
+	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) {
+		s.txns.readable(s.l)
+		s.l.order = append(s.l.order, &writtenBatch{Batch: workload.Batch{Base: 1, Next: 2, Raw: markerOf(pick(within, batch.Commit, batch.Abort))}})
+		h, _ := batch.ParseHeader(s.acked.Raw)
+		s.txns.Delivered(&StableReader{w: s.txns.w, topic: s.c.Topic}, &h, s.acked.Raw, false)
+	}},
 	{kernel.MemberEpochReused, "CommitFenced", func(s *scene, within bool) {
 		s.ledger(s.c.offsetsPartition("g")).unclean = pick[time.Duration](within, 0, -1)
 		s.consumersOf("g").gone["m"] = goneMember{epoch: 4}

@@ -192,7 +192,7 @@ func (x *TxnClient) live() {
 		} else {
 			x.transact()
 		}
-		if x.refused && x.World.route == nil {
+		if x.refused && !x.mayMove() {
 			x.Stop("its records are refused here")
 		}
 		x.pause(20*time.Millisecond, 300*time.Millisecond)

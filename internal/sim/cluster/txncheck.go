@@ -353,12 +353,23 @@ func (j *txnJudge) Delivered(r *StableReader, h *batch.Header, raw []byte, isAbo
 			j.fail("NoAbortedRead", "%s is told that %v was aborted, and it is committed", r.Who(), t)
 		}
 		return
-	case end == Aborted, end == Open && looked && slices.Contains(part.running[h.ProducerID], t):
+	case end == Aborted, end == Open && looked && slices.Contains(part.running[h.ProducerID], t) && !j.awaitsReplication(l, h):
 		j.fail("NoAbortedRead", "%s is given %d-%d of %v, which is %v", r.Who(), h.BaseOffset, h.NextOffset()-1, t, end)
 		return
 	}
 	t.Read = true
 	j.agrees(t)
+}
+
+// awaitsReplication reports whether a leader has written the marker that commits a batch. As in Kafka, such a
+// marker no longer holds back the last stable offset after a restart. The outcome is final by then.
+func (j *txnJudge) awaitsReplication(l *ledger, h *batch.Header) bool {
+	for _, w := range l.order {
+		if m, err := batch.ParseMarker(w.Raw); err == nil && m.ProducerID == h.ProducerID && w.Base > h.BaseOffset {
+			return j.w.k.Exempts(kernel.CommitUnreplicated, m.Kind == batch.Commit)
+		}
+	}
+	return false
 }
 
 // openEnds demands that nothing is open for ever once the faults have ended (OpenEnds).

@@ -35,6 +35,11 @@ func (x *TxnClient) follow() {
 	}
 }
 
+// mayMove reports whether follow can still lead the client to another cluster.
+func (x *TxnClient) mayMove() bool {
+	return x.World.route != nil && (x.World.route.Primary() != nil || !x.World.Cluster.healed)
+}
+
 // losesResponse sometimes has the client miss a response, and retry much later.
 func (x *TxnClient) losesResponse() bool {
 	if x.World.route == nil || x.World.Cluster.healed || !x.dice().Chance(0.3) {
