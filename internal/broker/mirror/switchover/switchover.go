@@ -93,7 +93,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.openAsKnown())
+		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.unmirroredWarning(), s.openAsKnown())
 		return st, err
 	}
 	defer s.end()
@@ -111,7 +111,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	st.Message = slices.Concat(st.Message, s.cutWarnings(), s.writeLateMarkers(ctx))
 	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
-	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
+	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.unmirroredWarning(), s.lookAgain(ctx, ends))
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
 	}
@@ -163,6 +163,8 @@ type sides struct {
 	list     []switched
 	// kept are the partitions of kept copies, which are promoted without being drained.
 	kept map[meta.PartitionID]bool
+	// unmirrored names the selected partitions that stay at the source.
+	unmirrored []string
 	// aborted are the transactional ids whose open transaction the source has aborted.
 	aborted []string
 	// aclFence is nil unless the source is to be fenced with ACLs.
@@ -264,6 +266,7 @@ func (s *sides) find(ctx context.Context) error {
 		return fmt.Errorf("mirror %s: %w", s.name, errNothingLeft)
 	}
 	s.list, s.kept, s.tidemark = list, kept, tidemark && (len(list) > 0 || len(kept) == 0)
+	s.unmirrored = s.findUnmirrored(image, md)
 	return nil
 }
 
