@@ -83,10 +83,11 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicP
 		if t, ok := image.TopicByName(o.Topic); ok {
 			m.TopicID = t.Record.ID
 			end, here := c.o.HighWatermark(t.Record.ID, o.Partition)
-			if here = here && c.isMirrored(t.Record.ID, o.Partition); here {
+			if here && c.isMirrored(t.Record.ID, o.Partition) {
 				m.LogEnd = end
-			} else if end, ok := told[o.TopicPartition]; ok {
-				m.LogEnd = end
+			}
+			if end, ok := told[o.TopicPartition]; ok { // a follower's high watermark trails its leader's
+				m.LogEnd = max(m.LogEnd, end)
 			}
 		}
 		all[i] = m

@@ -86,6 +86,17 @@ func TestSyncOffsetsAfterAPromotion(t *testing.T) {
 	}
 }
 
+func TestALaggingFollowerDoesNotHoldBackOffsets(t *testing.T) {
+	n, ctx := newFakeNode(2), testContext(t)
+	c := n.start(t)
+	n.lead(t, c)
+	n.setLogEnd(0, 15)
+	offsets := []OffsetAndMeta{sourceOffset(0, 20)}
+	if r, err := c.SyncOffsetsWithin(ctx, "g", offsets, map[types.TopicPartition]types.Offset{offsets[0].TopicPartition: 20}); err != nil || len(r.Applied) != 1 {
+		t.Fatalf("within the leader's high watermark: %+v, %v", r, err)
+	}
+}
+
 // The first mirrored offset makes the offsets topic; the sync says "later" until it is led.
 func TestSyncOffsetsMakesTopic(t *testing.T) {
 	n, ctx := newFakeNode(1), testContext(t)

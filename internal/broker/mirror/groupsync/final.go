@@ -22,7 +22,7 @@ func (g *Syncer) SyncFinal(ctx context.Context, stable bool) error {
 	if !stable {
 		part = partGroupsCommitted
 	}
-	_, err := g.sync(ctx, stable) // also creates the offsets topic, and so the coordinators
+	err := g.syncLast(ctx, stable) // also creates the offsets topic, and so the coordinators
 	if err == nil && g.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
 		err = g.peers.AtCoordinators(ctx, part, peer.Request{Mirror: g.link.Name}, peer.QueryTimeout)
 	}
@@ -52,7 +52,14 @@ func (h *handlers) syncHere(ctx context.Context, p peer.Request, stable bool) er
 	if _, err := client.Metadata(ctx, []string{}); err != nil { // a broker that is not known lists no groups
 		return err
 	}
-	_, err = r.sync(ctx, stable)
+	return r.syncLast(ctx, stable)
+}
+
+// syncLast runs one round that does not leave offsets for a later one.
+func (g *Syncer) syncLast(ctx context.Context, stable bool) error {
+	g.finalSyncs.Add(1)
+	defer g.finalSyncs.Add(-1)
+	_, err := g.sync(ctx, stable)
 	return err
 }
 

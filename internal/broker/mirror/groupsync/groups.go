@@ -26,10 +26,11 @@ import (
 // Syncer copies the offsets that groups commit at the source (DESIGN §6.3): only into
 // groups without members here, and never beyond our log end.
 type Syncer struct {
-	link    *host.Link
-	peers   *peer.Router
-	rounds  atomic.Uint64
-	writing chan struct{} // one token; see lockWrites
+	link       *host.Link
+	peers      *peer.Router
+	rounds     atomic.Uint64
+	finalSyncs atomic.Int32  // how many are running
+	writing    chan struct{} // one token; see lockWrites
 
 	mu sync.Mutex
 	// guards the following

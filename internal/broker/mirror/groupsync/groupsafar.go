@@ -32,13 +32,16 @@ type toldEnds struct {
 
 // offer has this broker's coordinator write a group's offsets. Those of partitions
 // that this node doesn't hold wait until their leaders have said that they have the data.
+// A final sync has no later round, so it asks leaders about local replicas too.
 func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.OffsetAndMeta) (coordinator.SyncResult, error) {
 	groups := g.link.Groups
 	res, err := groups.SyncOffsets(ctx, name, list)
 	if err != nil || res.HasMembers {
 		return res, err
 	}
-	far := slices.DeleteFunc(slices.Clone(res.Pending), func(o coordinator.OffsetAndMeta) bool { return g.isHere(o.TopicPartition) })
+	final := g.finalSyncs.Load() > 0
+	canWait := func(o coordinator.OffsetAndMeta) bool { return !final && g.isHere(o.TopicPartition) }
+	far := slices.DeleteFunc(slices.Clone(res.Pending), canWait)
 	if len(far) == 0 {
 		return res, nil
 	}
@@ -54,7 +57,7 @@ func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.Offs
 	g.mu.Unlock()
 	res.Applied = append(res.Applied, more.Applied...)
 	res.Unchanged += more.Unchanged
-	res.Pending = slices.DeleteFunc(res.Pending, func(o coordinator.OffsetAndMeta) bool { return !g.isHere(o.TopicPartition) })
+	res.Pending = slices.DeleteFunc(res.Pending, func(o coordinator.OffsetAndMeta) bool { return !canWait(o) })
 	res.Pending = append(res.Pending, more.Pending...)
 	return res, nil
 }
