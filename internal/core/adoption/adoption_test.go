@@ -102,6 +102,8 @@ func TestOutcome(t *testing.T) {
 	f("an earlier one in an unpromoted partition", true, plain, transaction.Aborted, trace(unpromoted, epoch, false, Unreadable))
 	f("marker deleted", true, switched, transaction.InDoubt, trace(0, epoch+1, false, Unreadable))
 	f("offsets only", true, with(switched, true, record(transaction.PrepareCommit, epoch+1, true, offsetsPartition)), transaction.Committed)
+	f("offsets without the records", true, with(switched, true, both), transaction.InDoubt)
+	f("v1 offsets without the records", false, with(switched, true, record(transaction.PrepareCommit, epoch, false, partition(0), offsetsPartition)), transaction.InDoubt)
 	f("version 1 source", true, switched, transaction.InDoubt, trace(0, epoch, true, CommitMarker))
 	f("leaderless", true, Evidence{Lossless: true, Incomplete: true}, transaction.Pending, marked)
 	f("unreplicated", true, switched, transaction.Pending, trace(0, epoch+1, false, Unreplicated))

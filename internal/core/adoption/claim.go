@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 )
 
@@ -154,6 +155,8 @@ func outcomeByEpoch(p Producer, e *Evidence) transaction.Outcome {
 		return transaction.InDoubt
 	case !aborted && e.Lossless && complete:
 		return transaction.Committed // it had only offsets
+	case !aborted && e.Lossless && e.committedOffsets(p):
+		return transaction.InDoubt // its offsets were copied without its records
 	}
 	return transaction.Aborted
 }
@@ -170,6 +173,12 @@ func (e *Evidence) markers(p Producer, epoch int) (listed, complete bool) {
 		marked[t.TopicPartition] = int(t.Epoch) == epoch && t.Ending == CommitMarker
 	}
 	return true, !slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return e.IsMirrored(tp) && !marked[tp] })
+}
+
+// committedOffsets reports whether the source committed group offsets in the producer's transaction.
+func (e *Evidence) committedOffsets(p Producer) bool {
+	commit := e.Instance.committed(p)
+	return commit != nil && slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return tp.Topic == txnhistory.OffsetsTopic })
 }
 
 // outcomeByOrder is for older producers, whose transactions share an epoch. A commit marker is
@@ -202,6 +211,8 @@ func outcomeAfterSwitchover(p Producer, e *Evidence, mayBeCommitted bool) transa
 			return transaction.InDoubt // the switchover overtook some of its markers
 		}
 		return transaction.Aborted
+	case !mayBeCommitted && e.Final && !complete && e.committedOffsets(p):
+		return transaction.InDoubt // its offsets were copied without its records
 	case !mayBeCommitted && (!e.Final || !complete), e.Final && e.Instance != nil && e.Instance.Commit == nil:
 		return transaction.Aborted
 	case complete, !listed && !e.Separate && e.has(epoch, CommitMarker) && (e.Instance == nil || decided):

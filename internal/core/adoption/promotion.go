@@ -85,7 +85,7 @@ func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic st
 				p.Left++
 			} else if PromotedEarlier(image, m.Record, e.Record) != nil {
 				p.Earlier++
-			} else if t, ok := image.Topic(e.ID.Topic); ok && m.Record.FailedBack && e.Record != nil && !e.Record.IsMirror() && p.Selects(t.Record.Name) {
+			} else if t, ok := image.Topic(e.ID.Topic); ok && mayBeRejected(m, t, e.Record) && p.Selects(t.Record.Name) {
 				p.Rejected++
 			}
 		}
@@ -94,6 +94,12 @@ func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic st
 		}
 	}
 	return all
+}
+
+// mayBeRejected reports whether a failback can have rejected a partition that it did not take. A drill's
+// topic was never its subject, nor was one created since the mirror last changed.
+func mayBeRejected(m *meta.Mirror, t *meta.Topic, rec *meta.PartitionRecord) bool {
+	return m.Record.FailedBack && rec != nil && !rec.IsMirror() && t.CreateRevision <= m.ModRevision && !coremirror.IsForkName(t.Record.Name)
 }
 
 func (p *Promotion) add(made *meta.PromotionRecord) {

@@ -14,10 +14,15 @@ import (
 // unmirroredShown bounds the partitions that a warning names.
 const unmirroredShown = 10
 
-// findUnmirrored returns the source's partitions that the mirror selects but has not copied: those of a
+// findUnmirrored returns the source's partitions that the mirror selects but no mirror has copied: those of a
 // topic that it has not found yet or cannot create, and those that a failback rejected.
 func (s *sides) findUnmirrored(image *meta.Image, md *source.Metadata) (names []string) {
-	filter, mirror := s.link.Filter(), s.link.Record()
+	filter, mirrors := s.link.Filter(), []*meta.MirrorRecord{s.link.Record()}
+	for m := range image.Mirrors() {
+		if m.Record.SourceClusterID == mirrors[0].SourceClusterID {
+			mirrors = append(mirrors, m.Record)
+		}
+	}
 	for _, t := range md.Topics {
 		here, exists := image.TopicByName(t.Name)
 		if t.Internal || !filter.Topic(t.Name) || !exists && filter.LeavesOut(md, t.Name) {
@@ -28,7 +33,7 @@ func (s *sides) findUnmirrored(image *meta.Image, md *source.Metadata) (names []
 			if exists {
 				rec, _ = image.Partition(here.ID, n)
 			}
-			if !adoption.IsCopy(mirror, rec) {
+			if !slices.ContainsFunc(mirrors, func(m *meta.MirrorRecord) bool { return adoption.IsCopy(m, rec) }) {
 				names = append(names, fmt.Sprintf("%s-%d", t.Name, n))
 			}
 		}
