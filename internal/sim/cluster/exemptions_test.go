@@ -59,6 +59,17 @@ func (s *scene) failUnless(exempt bool, invariant string) {
 	}
 }
 
+// readBefore has the batch read after some restarts, while its marker is written but not replicated.
+func (s *scene) readBefore(kind batch.MarkerKind, restarts int) {
+	s.txns.readable(s.l)
+	marker := &writtenBatch{Batch: workload.Batch{Base: 1, Next: 2, Raw: markerOf(kind)}}
+	s.l.order = append(s.l.order, marker)
+	s.txns.wrote(marker)
+	s.m.Life += restarts
+	h, _ := batch.ParseHeader(s.acked.Raw)
+	s.txns.Delivered(&StableReader{w: s.txns.w, topic: s.c.Topic}, &h, s.acked.Raw, false)
+}
+
 func pick[T any](first bool, a, b T) T {
 	if first {
 		return a
@@ -183,12 +194,8 @@ var exemptionCases = []struct {
 		s.uncleanIf(within)
 		s.failUnless(s.txns.mayStayOpen(s.l), "OpenEnds")
 	}},
-	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) {
-		s.txns.readable(s.l)
-		s.l.order = append(s.l.order, &writtenBatch{Batch: workload.Batch{Base: 1, Next: 2, Raw: markerOf(pick(within, batch.Commit, batch.Abort))}})
-		h, _ := batch.ParseHeader(s.acked.Raw)
-		s.txns.Delivered(&StableReader{w: s.txns.w, topic: s.c.Topic}, &h, s.acked.Raw, false)
-	}},
+	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(pick(within, batch.Commit, batch.Abort), 1) }},
+	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(batch.Commit, pick(within, 1, 0)) }},
 	{kernel.MemberEpochReused, "CommitFenced", func(s *scene, within bool) {
 		s.ledger(s.c.offsetsPartition("g")).unclean = pick[time.Duration](within, 0, -1)
 		s.consumersOf("g").gone["m"] = goneMember{epoch: 4}

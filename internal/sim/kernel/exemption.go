@@ -20,7 +20,7 @@ const (
 	TransactionLost        Exemption = "an unclean election took part of a transaction or its state"
 	ProducerEpochReused    Exemption = "a producer epoch is assigned again after an unclean election"
 	TransactionNeverEnds   Exemption = "a transaction stays open after an unclean election"
-	CommitUnreplicated     Exemption = "a transaction is read before its commit marker is replicated"
+	CommitUnreplicated     Exemption = "after a restart, a transaction is read before its commit marker is replicated"
 	MemberEpochReused      Exemption = "a member rejoins in a reused epoch after an unclean election"
 	AboveFailoverPoint     Exemption = "a consistent failover gave the record up"
 	RestoredFromVault      Exemption = "an abandoned failback restored the batch from the vault"

@@ -432,8 +432,9 @@ func (s *siteJudge) unseen(m *cluster.Machine, h *cluster.Held, g *grain) bool {
 		return true
 	}
 	if hd, err := batch.ParseHeader(g.raw); err == nil && s.a.w.crossings != nil && hd.IsControl() {
-		// A marker that ends nothing is written only in a writable epoch.
-		if id, writable := s.timelines[writtenIn{h.ID, g.epoch}]; writable {
+		// A marker that ends nothing is written only by the leader of a writable epoch.
+		leads, notLeader := h.Part.LeaderEpoch()
+		if id, writable := s.timelines[writtenIn{h.ID, g.epoch}]; writable && notLeader == nil && leads == g.epoch {
 			g.timeline = id
 			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
 			return true
