@@ -81,21 +81,22 @@ func (c *DirCheckpoints) Shortened(e types.BrokerEpoch) ([]Short, error) {
 	c.mu.Lock()
 	c.sizes = note.Bytes
 	c.mu.Unlock()
-	var short []Short
-	for _, folder := range slices.Sorted(maps.Keys(note.Bytes)) {
-		was := note.Bytes[folder]
-		if was <= 0 {
-			continue
+	folders := slices.Sorted(maps.Keys(note.Bytes))
+	all := make([]Short, len(folders))
+	err = vfs.Each(c.fs, len(folders), func(i int) (err error) {
+		s := &all[i]
+		if s.Folder, s.Was = folders[i], note.Bytes[folders[i]]; s.Was <= 0 {
+			return nil
 		}
-		found, err := segmentBytes(c.fs, join(c.dir, folder))
-		if err != nil {
-			return nil, fmt.Errorf("inspect the segments in %s: %w", folder, err)
+		if s.Found, err = segmentBytes(c.fs, join(c.dir, s.Folder)); err != nil {
+			return fmt.Errorf("inspect the segments in %s: %w", s.Folder, err)
 		}
-		if found < was {
-			short = append(short, Short{folder, was, found})
-		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
-	return short, nil
+	return slices.Clone(slices.DeleteFunc(all, func(s Short) bool { return s.Found >= s.Was })), nil
 }
 
 // segmentBytes sums the lengths of a folder's segments; 0 where there is no folder.

@@ -105,7 +105,7 @@ func Open(o Options) (*Vault, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	d := newDisk(o.FS)
+	base, d := o.FS, newDisk(o.FS)
 	o.FS = d
 	v := &Vault{opts: o, disk: d, entries: map[string]*Entry{}, folders: map[string]map[string]*Entry{}, viewEnds: map[string]types.Offset{}, watchers: map[int]func(){}}
 	if !o.ReadOnly {
@@ -120,10 +120,14 @@ func Open(o Options) (*Vault, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, folder := range folders {
-		if err := v.load(folder); err != nil {
-			return nil, fmt.Errorf("vault %s: %w", folder, err)
+	err = vfs.Each(base, len(folders), func(i int) error {
+		if err := v.load(folders[i]); err != nil {
+			return fmt.Errorf("vault %s: %w", folders[i], err)
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	d.onFault.Store(&o.OnOffline)
 	return v, d.failure()

@@ -95,6 +95,8 @@ func (v *Vault) loadViewEnd(folder string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", viewEndFile, err)
 	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	v.viewEnds[folder] = types.Offset(end)
 	return nil
 }

@@ -3,7 +3,6 @@ package vfs
 import (
 	"errors"
 	"io/fs"
-	"sync"
 )
 
 // BulkSyncer is an FS that may be able to replace many syncs with one.
@@ -20,37 +19,22 @@ func SyncAll(fsys FS, dirs []string) bool {
 	return ok && bulk.SyncAll(dirs)
 }
 
-const syncWorkers = 32
-
 // SyncPaths syncs directories and files in them, in any order. It skips missing ones.
 func SyncPaths(fsys FS, files, dirs []string) error {
-	total := len(files) + len(dirs)
 	if SyncAll(fsys, dirs) {
 		return nil
 	}
-	syncEvery := func(first, step int) (err error) {
-		for i := first; i < total; i += step {
-			if i < len(files) {
-				err = syncPath(fsys, files[i])
-			} else {
-				err = fsys.SyncDir(dirs[i-len(files)])
-			}
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
+	return Each(fsys, len(files)+len(dirs), func(i int) (err error) {
+		if i < len(files) {
+			err = syncPath(fsys, files[i])
+		} else {
+			err = fsys.SyncDir(dirs[i-len(files)])
 		}
-		return nil
-	}
-	if _, ok := fsys.(BulkSyncer); !ok {
-		return syncEvery(0, 1) // a simulated disk needs a deterministic order
-	}
-	errs := make([]error, min(total, syncWorkers))
-	var work sync.WaitGroup
-	for i := range errs {
-		work.Go(func() { errs[i] = syncEvery(i, len(errs)) })
-	}
-	work.Wait()
-	return errors.Join(errs...)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	})
 }
 
 func syncPath(fsys FS, name string) error {

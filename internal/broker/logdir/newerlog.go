@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -19,24 +20,34 @@ import (
 // followers, so that it knows what came since the last note. A file that can't be read, or
 // is another topic's, proves nothing.
 func (d *Dir) newerLog(image *meta.Image) (why string, found bool) {
-	for _, name := range slices.Sorted(maps.Keys(d.found)) {
-		tp, ok := ParsePartitionDir(name)
-		if !ok {
-			continue
-		}
-		t, ok := image.TopicByName(tp.Topic)
-		if !ok {
-			continue
-		}
-		r, _ := image.Partition(t.ID, tp.Partition)
-		if r == nil || r.Restored {
-			continue // what comes from a backup is older by right, and says so
-		}
-		if last, ok := d.lastEpoch(name, t.ID); ok && last > r.LeaderEpoch {
-			return fmt.Sprintf("the log of %s has leader epoch %d, but the metadata has %d", tp, last, r.LeaderEpoch), true
-		}
+	names := slices.Sorted(maps.Keys(d.found))
+	reasons := make([]string, len(names))
+	_ = vfs.Each(d.FS, len(names), func(i int) error { // nothing fails
+		reasons[i] = d.whyNewer(image, names[i])
+		return nil
+	})
+	why = cmp.Or(reasons...)
+	return why, why != ""
+}
+
+// whyNewer describes a partition directory whose leader epoch is above the metadata's, and is empty for any other.
+func (d *Dir) whyNewer(image *meta.Image, name string) string {
+	tp, ok := ParsePartitionDir(name)
+	if !ok {
+		return ""
 	}
-	return "", false
+	t, ok := image.TopicByName(tp.Topic)
+	if !ok {
+		return ""
+	}
+	r, _ := image.Partition(t.ID, tp.Partition)
+	if r == nil || r.Restored {
+		return "" // restored metadata is expected to be older
+	}
+	if last, ok := d.lastEpoch(name, t.ID); ok && last > r.LeaderEpoch {
+		return fmt.Sprintf("the log of %s has leader epoch %d, but the metadata has %d", tp, last, r.LeaderEpoch)
+	}
+	return ""
 }
 
 // lastEpoch is the last one of a folder's epoch history, if the folder is of that topic.
