@@ -26,7 +26,7 @@ type osFile struct {
 	dirty  bool // changed since the last sync began
 	orphan bool // counted in table.orphans
 	closed bool
-	id     fileID // as of the last eviction
+	id     fileID // zero until the first eviction
 	// syncErr is the failure of a sync before an eviction. The kernel reports it only once.
 	syncErr error
 }
@@ -118,7 +118,7 @@ func (o *osFile) reopenLocked() error {
 		return nil
 	}
 	t := o.table
-	f, err := os.OpenFile(t.pathOf(o), o.flag, 0)
+	f, err := openFile(t.pathOf(o), o.flag)
 	if err == nil && idOf(f.Stat()) != o.id { // another program replaced it
 		_, err = f.Close(), fs.ErrNotExist
 	}
@@ -156,7 +156,10 @@ func (o *osFile) evict() bool {
 	if o.f == nil || o.recent {
 		return false
 	}
-	if o.id = idOf(o.f.Stat()); o.id == (fileID{}) || o.id != idOf(os.Stat(o.table.pathOf(o))) || o.users > 0 || o.dirty {
+	if o.id == (fileID{}) {
+		o.id = idOf(o.f.Stat())
+	}
+	if o.id == (fileID{}) || o.id != idOf(os.Stat(o.table.pathOf(o))) || o.users > 0 || o.dirty {
 		return false
 	}
 	o.noteEvictionLocked(o.dropLocked())
@@ -175,7 +178,7 @@ func (o *osFile) syncIfIdle() bool {
 	}
 	if o.dirty {
 		o.dirty = false
-		o.noteEvictionLocked(syncData(o.f))
+		o.noteEvictionLocked(syncTogether(o.f, func() error { return syncData(o.f) }))
 	}
 	return true
 }
