@@ -89,7 +89,7 @@ type target struct {
 	made   *meta.PromotionRecord
 	source source.Partition
 	end    types.Offset // of the source
-	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none
+	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none; set for the first check
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -179,12 +179,18 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 	if err != nil {
 		return err
 	}
-	for i, t := range list {
-		queries[i].Timestamp = t.made.At + 1
+	// A search by time reads the source's log, and only a partition's first check needs it.
+	queries = nil
+	for _, t := range list {
+		if l, ok := told[t.tp]; (!ok || !l.IsMirror && l.Writable) && !w.isKnown(t) {
+			queries = append(queries, source.OffsetQuery{TopicPartition: t.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: t.made.At + 1})
+		}
 	}
-	after, err := client.ListOffsets(ctx, leader, queries)
-	if err != nil {
-		return err
+	var after map[types.TopicPartition]source.OffsetAnswer
+	if len(queries) > 0 {
+		if after, err = client.ListOffsets(ctx, leader, queries); err != nil {
+			return err
+		}
 	}
 	var moved []*target
 	events := sync.OnceValue(w.sourceEvents)
@@ -209,6 +215,13 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 	return nil
 }
 
+// isKnown reports whether a partition has been judged since its promotion.
+func (w *Watcher) isKnown(t *target) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seen[t.id] != nil && w.seen[t.id].promoted == t.made.PromotedEpoch
+}
+
 // exempt records a partition whose growth at the source is no alarm.
 func (w *Watcher) exempt(t *target, shown status.OldSource) {
 	shown.End, shown.SeenAt = t.end, w.link.Node.Now()
@@ -230,12 +243,12 @@ func tailAfterAbort(ret *meta.Return, tp types.TopicPartition) int64 {
 // Transaction markers and elections are no writes.
 func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, events func() map[types.TopicPartition][]status.Event) (written bool, err error) {
 	var s watched
-	w.mu.Lock()
-	known := w.seen[t.id] != nil && w.seen[t.id].promoted == t.made.PromotedEpoch
+	known := w.isKnown(t)
 	if known {
+		w.mu.Lock()
 		s = *w.seen[t.id]
+		w.mu.Unlock()
 	}
-	w.mu.Unlock()
 	from, first := min(s.shown.End, t.end), false
 	if !known {
 		end, recorded := remembered(t, events()[t.tp]) // from before a restart
