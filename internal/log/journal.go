@@ -90,11 +90,11 @@ func (j *Journal) path() string { return join(j.dir, JournalFile) }
 // Enable sets whether checkpoints go to the journal or directly to their files.
 func (j *Journal) Enable(on bool) { j.enabled.Store(on) }
 
-// Version changes with every commit.
-func (j *Journal) Version() int64 {
+// Version changes with every commit. records counts the files that WriteBack would update.
+func (j *Journal) Version() (version int64, records int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.version
+	return j.version, len(j.state)
 }
 
 func (j *Journal) lookup(key journalKey) *journalRecord {

@@ -12,16 +12,23 @@ const WriteBackInterval types.Millis = 2000
 // maxPostponed is how many intervals a busy journal's write-back may wait.
 const maxPostponed = 30
 
+// recordsPerInterval lengthens the wait for a large journal: the pauses between the steps of a
+// switchover grow with it, and the next step would replace the same files again.
+const recordsPerInterval = 5000
+
 // writeBackTimer keeps write-backs out of the way of an election or failover in progress.
 type writeBackTimer struct {
 	version   int64
 	postponed int
+	idle      int // intervals since the last commit
 	failing   bool
 }
 
-func (t *writeBackTimer) due(version int64) bool {
-	busy := version != t.version || t.failing
-	t.version = version
+func (t *writeBackTimer) due(version int64, records int) bool {
+	if t.idle++; version != t.version {
+		t.version, t.idle = version, 0
+	}
+	busy := t.idle <= records/recordsPerInterval || t.failing
 	if t.postponed++; busy && t.postponed < maxPostponed {
 		return false
 	}
