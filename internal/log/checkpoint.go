@@ -32,22 +32,21 @@ func FormatOffsets(lines []CheckpointLine) []byte {
 		}
 		return cmpInt(int64(a.TopicPartition.Partition), int64(b.TopicPartition.Partition))
 	})
-	return appendOffsets(nil, lines)
-}
-
-// appendOffsets formats lines that are already sorted.
-func appendOffsets(b []byte, lines []CheckpointLine) []byte {
-	b = append(append(b, "0\n"...), strconv.Itoa(len(lines))...)
-	b = append(b, '\n')
+	b := appendHeader(nil, len(lines))
 	for _, l := range lines {
-		b = append(b, l.TopicPartition.Topic...)
-		b = append(b, ' ')
-		b = strconv.AppendInt(b, int64(l.TopicPartition.Partition), 10)
-		b = append(b, ' ')
-		b = strconv.AppendInt(b, int64(l.Offset), 10)
-		b = append(b, '\n')
+		b = appendLine(b, l)
 	}
 	return b
+}
+
+func appendHeader(b []byte, lines int) []byte {
+	return append(strconv.AppendInt(append(b, "0\n"...), int64(lines), 10), '\n')
+}
+
+func appendLine(b []byte, l CheckpointLine) []byte {
+	b = append(append(b, l.TopicPartition.Topic...), ' ')
+	b = append(strconv.AppendInt(b, int64(l.TopicPartition.Partition), 10), ' ')
+	return append(strconv.AppendInt(b, int64(l.Offset), 10), '\n')
 }
 
 // ParseOffsets reads what FormatOffsets and Kafka write. The error names the line.

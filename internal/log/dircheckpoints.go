@@ -43,10 +43,10 @@ type DirCheckpoints struct {
 	// reorder is set when logs or found have changed since rows was built.
 	reorder bool
 
-	writes  groupCommit[struct{}] // its writing lock guards the following
-	rows    []markedRow           // of the last write, sorted
-	content [5][]byte             // of each file, as last written
-	encoded [5][]byte             // of each file, from rows; nil if a mark has changed since
+	writes  groupCommit[*Log] // its writing lock guards the following
+	rows    []markedRow       // of the last write, sorted
+	content [5][]byte         // of each file, as last written
+	encoded [5][]byte         // of each file, from rows; nil if a mark has changed since
 }
 
 // checkpointFiles are the files with the mark that each holds.
@@ -172,11 +172,12 @@ func (c *DirCheckpoints) Begin(tp types.TopicPartition) error {
 // Write writes the files whose content has changed and syncs them. Requests
 // that wait while one write is under way are served by one common write.
 func (c *DirCheckpoints) Write() error {
-	return c.writes.do(struct{}{}, func([]struct{}) error { return c.write() })
+	return c.writes.do(nil, c.write)
 }
 
-func (c *DirCheckpoints) write() error {
-	contents, gone := c.collect()
+// write stores the present marks of the logs. A nil one stands for all.
+func (c *DirCheckpoints) write(logs []*Log) error {
+	contents, updated, gone := c.collect(logs)
 	for i, file := range checkpointFiles {
 		if bytes.Equal(contents[i], c.content[i]) {
 			continue
@@ -186,10 +187,8 @@ func (c *DirCheckpoints) write() error {
 		}
 		c.content[i] = contents[i]
 	}
-	for i := range c.rows {
-		if r := &c.rows[i]; r.log != nil {
-			r.log.storedStart.Store(int64(r.marks.LogStart))
-		}
+	for _, r := range updated {
+		r.log.storedStart.Store(int64(r.marks.LogStart))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -200,10 +199,10 @@ func (c *DirCheckpoints) write() error {
 }
 
 // Lower writes the files after a log's marks fell (R1 step 4); the log is
-// attached if it isn't yet.
+// attached if it isn't yet. Other logs may keep the marks of the last write.
 func (c *DirCheckpoints) Lower(l *Log) error {
 	c.Attach(l)
-	return c.Write()
+	return c.writes.do(l, c.write)
 }
 
 // markedRow is one partition in the files.
@@ -213,12 +212,8 @@ type markedRow struct {
 	marks Marked
 }
 
-// listRowsLocked brings rows up to date. A failback writes the files many times, so they are
-// sorted again only when the set of partitions has changed.
+// listRowsLocked builds rows anew, without the marks of attached logs.
 func (c *DirCheckpoints) listRowsLocked() {
-	if !c.reorder {
-		return
-	}
 	c.reorder, c.rows, c.encoded = false, nil, [5][]byte{}
 	for tp, l := range c.logs {
 		c.rows = append(c.rows, markedRow{tp: tp, log: l})
@@ -228,45 +223,77 @@ func (c *DirCheckpoints) listRowsLocked() {
 			c.rows = append(c.rows, markedRow{tp: tp, marks: m})
 		}
 	}
-	slices.SortFunc(c.rows, func(a, b markedRow) int {
-		return cmp.Or(strings.Compare(a.tp.Topic, b.tp.Topic), cmp.Compare(a.tp.Partition, b.tp.Partition))
-	})
+	slices.SortFunc(c.rows, func(a, b markedRow) int { return a.compare(b.tp) })
 }
 
-// collect gives the present contents, and the partitions that they no longer name.
-func (c *DirCheckpoints) collect() (contents [5][]byte, gone []types.TopicPartition) {
+func (r markedRow) compare(tp types.TopicPartition) int {
+	return cmp.Or(strings.Compare(r.tp.Topic, tp.Topic), cmp.Compare(r.tp.Partition, tp.Partition))
+}
+
+// rowsOf returns the rows of the logs that are attached, or of all attached logs.
+func (c *DirCheckpoints) rowsOf(logs []*Log, all bool) (rows []*markedRow) {
+	if all {
+		rows = make([]*markedRow, 0, len(c.rows))
+		for i := range c.rows {
+			if c.rows[i].log != nil {
+				rows = append(rows, &c.rows[i])
+			}
+		}
+		return rows
+	}
+	for _, l := range logs {
+		if i, found := slices.BinarySearchFunc(c.rows, l.o.TopicPartition, markedRow.compare); found && c.rows[i].log != nil {
+			rows = append(rows, &c.rows[i])
+		}
+	}
+	return rows
+}
+
+// collect returns the contents to write, the rows that it has read anew, and the partitions that are no longer named.
+// A failback writes the files for every few partitions, so it does not read or sort the others each time.
+func (c *DirCheckpoints) collect(logs []*Log) (contents [5][]byte, updated []*markedRow, gone []types.TopicPartition) {
 	c.mu.Lock()
 	for tp := range c.gone {
 		if c.logs[tp] == nil {
 			gone = append(gone, tp)
 		}
 	}
-	c.listRowsLocked()
+	all := c.reorder || slices.Contains(logs, nil)
+	if c.reorder {
+		c.listRowsLocked()
+	}
 	c.mu.Unlock()
-	for i := range c.rows {
-		if r := &c.rows[i]; r.log != nil {
-			c.update(r)
+	updated = c.rowsOf(logs, all)
+	for _, r := range updated {
+		c.update(r)
+	}
+	for i := range checkpointFiles {
+		if c.encoded[i] == nil {
+			c.encoded[i] = c.encode(i)
 		}
 	}
-	lines := make([]CheckpointLine, 0, len(c.rows))
-	for i, file := range checkpointFiles {
-		if c.encoded[i] != nil {
-			continue
+	return c.encoded, updated, gone
+}
+
+// encode returns the content of one file, or nil if it need not exist.
+func (c *DirCheckpoints) encode(i int) []byte {
+	file, lines := checkpointFiles[i], 0
+	listsZero := file.name == RecoveryPointFile || file.name == HighWatermarkFile // as in Kafka
+	for k := range c.rows {
+		if listsZero || *file.mark(&c.rows[k].marks) != 0 {
+			lines++
 		}
-		lines = lines[:0]
-		for k := range c.rows {
-			tp, o := c.rows[k].tp, *file.mark(&c.rows[k].marks)
-			if onlyMoved := file.name == LogStartFile || file.name == CleanerFile || file.name == EvidenceFile; onlyMoved && o == 0 {
-				continue // Kafka parity
-			}
-			lines = append(lines, CheckpointLine{tp, o})
-		}
-		if len(lines) == 0 && file.name == EvidenceFile && c.content[i] == nil {
-			continue // a directory that nothing of it concerns has Kafka's files alone
-		}
-		c.encoded[i] = appendOffsets(make([]byte, 0, len(c.content[i])), lines)
 	}
-	return c.encoded, gone
+	if lines == 0 && file.name == EvidenceFile && c.content[i] == nil {
+		return nil // the directory then has only Kafka's files
+	}
+	b := appendHeader(make([]byte, 0, len(c.content[i])*17/16), lines)
+	for k := range c.rows {
+		if o := *file.mark(&c.rows[k].marks); listsZero || o != 0 {
+			b = appendLine(b, CheckpointLine{c.rows[k].tp, o})
+		}
+	}
+	return b
 }
 
 // update reads a row's marks from its log, and discards the encoding of each file that they change.

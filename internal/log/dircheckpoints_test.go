@@ -29,3 +29,32 @@ func TestCheckpointWriteIsRetriedWithUnchangedMarks(t *testing.T) {
 		}
 	}
 }
+
+func TestLowerStoresOneLogAndKeepsTheOthers(t *testing.T) {
+	mem := memFS(t)
+	first, dir := openWithCheckpoints(t, mem, nil)
+	o := options(mem)
+	o.Dir, o.TopicPartition, o.Checkpoints = "d/topic-1", types.TopicPartition{Topic: "topic", Partition: 1}, dir
+	second, _, err := Open(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(second.CloseUnclean)
+	follow(t, first, spec{epoch: 1, n: 9})
+	follow(t, second, spec{epoch: 1, n: 9})
+	f := func(marks [2]types.Offset, write func() error, want string) {
+		t.Helper()
+		first.SetHighWatermark(marks[0])
+		second.SetHighWatermark(marks[1])
+		if err := write(); err != nil {
+			t.Fatal(err)
+		}
+		if got := string(get(t, mem, "d/"+HighWatermarkFile)); got != "0\n2\n"+want {
+			t.Errorf("the file holds %q, want %q", got, want)
+		}
+	}
+	lowerSecond := func() error { return dir.Lower(second) }
+	f([2]types.Offset{3, 4}, lowerSecond, "topic 0 3\ntopic 1 4\n") // a new log has all of them read
+	f([2]types.Offset{5, 6}, lowerSecond, "topic 0 3\ntopic 1 6\n")
+	f([2]types.Offset{7, 8}, dir.Write, "topic 0 7\ntopic 1 8\n")
+}

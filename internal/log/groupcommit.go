@@ -5,20 +5,22 @@ import (
 	"time"
 )
 
-// After a write for crowdMin callers or more, the next one waits up to gatherSteps times gatherStep
-// while callers keep arriving. A failover would otherwise sync as fast as the disk can, for a few each.
+// After a write for crowdMin callers or more, the next one waits up to gatherSteps steps while callers keep
+// arriving. A failover would otherwise sync as fast as the disk can, for a few each. A step is half as long
+// as the last write, within bounds, because a checkpoint file grows with the number of partitions.
 // The simulator has one caller at a time, so it never waits.
 const (
-	crowdMin    = 4
-	gatherStep  = time.Millisecond
-	gatherSteps = 10
+	crowdMin      = 4
+	minGatherStep = time.Millisecond
+	maxGatherStep = 10 * time.Millisecond
+	gatherSteps   = 10
 )
 
 // groupCommit lets concurrent callers share one durable write. The first caller of a group
 // performs it, so no goroutine is needed.
 type groupCommit[T any] struct {
-	writing sync.Mutex // held during a write
-	crowded bool       // the last write had crowdMin items; guarded by writing
+	writing sync.Mutex    // held during a write
+	step    time.Duration // zero unless the last write had crowdMin items; guarded by writing
 
 	mu   sync.Mutex
 	next *commitGroup[T] // the group that still accepts items; guarded by mu
@@ -47,15 +49,16 @@ func (c *groupCommit[T]) do(item T, write func([]T) error) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	defer close(g.done)
-	for step, size := 0, 0; c.crowded && step < gatherSteps && size < c.size(g); step++ {
+	for step, size := 0, 0; c.step > 0 && step < gatherSteps && size < c.size(g); step++ {
 		size = c.size(g)
-		time.Sleep(gatherStep)
+		time.Sleep(c.step)
 	}
 	c.mu.Lock()
 	c.next = nil
 	c.mu.Unlock()
-	c.crowded = len(g.items) >= crowdMin
+	began := time.Now()
 	g.err = write(g.items)
+	c.step = gatherStep(len(g.items), time.Since(began))
 	return g.err
 }
 
@@ -63,4 +66,11 @@ func (c *groupCommit[T]) size(g *commitGroup[T]) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(g.items)
+}
+
+func gatherStep(items int, took time.Duration) time.Duration {
+	if items < crowdMin {
+		return 0
+	}
+	return min(max(took/2, minGatherStep), maxGatherStep)
 }
