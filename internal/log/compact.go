@@ -278,9 +278,9 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 	l.archive(replaced)
 	// What is compacted must be covered by a recovery point on disk: recovery
 	// takes gaps above it for lost data. And the disk must say how far compaction has
-	// come before anything goes: a cut below asks for it (ADR 27). A crash in between
-	// leaves a few records that a later compaction could have dropped.
-	cleaned, evidence := l.reachesCleaned(c.upTo, max(l.evidence, c.evidence))
+	// come before anything goes: a cut below asks for it (ADR 27). The cleaner offset
+	// moves only after the swap: below it, tombstones expire and no older values are looked for.
+	cleaned, evidence := l.reachesCleaned(l.cleaned, max(l.cleaned, l.evidence, c.evidence, c.upTo))
 	if err := l.writeCheckpoints(); err != nil {
 		l.reachesCleaned(cleaned, evidence)
 		c.discard()
@@ -288,6 +288,10 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 	}
 	if err := l.swap(c, first); err != nil {
 		return c.counters, l.fail("swap compacted segments", err)
+	}
+	l.reachesCleaned(c.upTo, l.evidence)
+	if err := l.writeCheckpoints(); err != nil && !errors.Is(err, ErrNoSpace) { // the periodic write follows
+		return c.counters, err
 	}
 	l.log.Debug("log compacted", "partition", l.o.TopicPartition.String(), "from", int64(c.from), "to", int64(c.upTo),
 		"bytes_before", c.counters.BytesBefore, "bytes_after", c.counters.BytesAfter)

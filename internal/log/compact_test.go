@@ -602,6 +602,42 @@ func cutsBelowCompaction(t *testing.T, fill func(testing.TB, *Log)) {
 	}
 }
 
+// A range that counts as clean is not searched for keys again, but its tombstones still expire.
+func TestACrashDoesNotMarkAnUncompactedRangeAsClean(t *testing.T) {
+	open := func(fsys vfs.FS) *Log {
+		l, _ := openWithCheckpoints(t, fsys, nil)
+		c := l.Config()
+		c.Compact, c.Delete, c.MinCleanableDirtyRatio, c.SegmentBytes = true, false, 0, 300
+		l.UpdateConfig(c)
+		return l
+	}
+	atEveryCrash(t, func(fsys vfs.FS) *Log {
+		l := open(fsys)
+		fillForCompaction(t, l)
+		if err := l.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}, func(l *Log) error {
+		_, err := compactNow(l, 10_000)
+		return err
+	}, func(disk vfs.FS, where string) {
+		l := open(disk)
+		defer l.CloseUnclean()
+		l.SetHighWatermark(l.View().LogEnd)
+		records, keys := visible(t, l), map[string]bool{}
+		for _, r := range records {
+			if r.offset < l.View().Cleaned && keys[r.key] {
+				t.Fatalf("%s: key %q occurs twice below the cleaner offset %d", where, r.key, l.View().Cleaned)
+			}
+			keys[r.key] = true
+		}
+		if len(records) < 72 && l.Cleaned() == 0 {
+			t.Fatalf("%s: %d records are left, and no compaction is recorded", where, len(records))
+		}
+	})
+}
+
 // fillAcross writes a transaction whose records lie in a sealed segment, and its marker,
 // of several segments, in the last.
 func fillAcross(t testing.TB, l *Log) {
