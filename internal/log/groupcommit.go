@@ -21,6 +21,7 @@ const (
 type groupCommit[T any] struct {
 	writing sync.Mutex    // held during a write
 	step    time.Duration // zero unless the last write had crowdMin items; guarded by writing
+	ended   time.Time     // of the last write; guarded by writing
 
 	mu   sync.Mutex
 	next *commitGroup[T] // the group that still accepts items; guarded by mu
@@ -49,6 +50,9 @@ func (c *groupCommit[T]) do(item T, write func([]T) error) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	defer close(g.done)
+	if c.step > 0 && time.Since(c.ended) > gatherSteps*c.step {
+		c.step = 0
+	}
 	for step, size := 0, 0; c.step > 0 && step < gatherSteps && size < c.size(g); step++ {
 		size = c.size(g)
 		time.Sleep(c.step)
@@ -58,7 +62,8 @@ func (c *groupCommit[T]) do(item T, write func([]T) error) error {
 	c.mu.Unlock()
 	began := time.Now()
 	g.err = write(g.items)
-	c.step = gatherStep(len(g.items), time.Since(began))
+	c.ended = time.Now()
+	c.step = gatherStep(len(g.items), c.ended.Sub(began))
 	return g.err
 }
 
