@@ -85,7 +85,7 @@ func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic st
 				p.Left++
 			} else if PromotedEarlier(image, m.Record, e.Record) != nil {
 				p.Earlier++
-			} else if t, ok := image.Topic(e.ID.Topic); ok && mayBeRejected(m, t, e.Record) && p.Selects(t.Record.Name) {
+			} else if t, ok := image.Topic(e.ID.Topic); ok && mayBeRejected(image, m, t, e.Record) && p.Selects(t.Record.Name) {
 				p.Rejected++
 			}
 		}
@@ -97,9 +97,13 @@ func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic st
 }
 
 // mayBeRejected reports whether a failback can have rejected a partition that it did not take. A drill's
-// topic was never its subject, nor was one created since the mirror last changed.
-func mayBeRejected(m *meta.Mirror, t *meta.Topic, rec *meta.PartitionRecord) bool {
-	return m.Record.FailedBack && rec != nil && !rec.IsMirror() && t.CreateRevision <= m.ModRevision && !coremirror.IsForkName(t.Record.Name)
+// topic was never its subject, nor was one created since the mirror last changed. A restore renumbers revisions.
+func mayBeRejected(image *meta.Image, m *meta.Mirror, t *meta.Topic, rec *meta.PartitionRecord) bool {
+	if !m.Record.FailedBack || rec == nil || rec.IsMirror() || coremirror.IsForkName(t.Record.Name) {
+		return false
+	}
+	cluster, ok := image.Cluster()
+	return t.CreateRevision <= m.ModRevision || ok && cluster.Record.Restore != nil
 }
 
 func (p *Promotion) add(made *meta.PromotionRecord) {
