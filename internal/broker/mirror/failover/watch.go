@@ -198,7 +198,10 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 		if ends[t.tp].Code != 0 || after[t.tp].Code != 0 {
 			continue
 		}
-		t.end, t.after = ends[t.tp].Offset, after[t.tp].Offset
+		t.end, t.after = ends[t.tp].Offset, types.NoOffset
+		if a, asked := after[t.tp]; asked {
+			t.after = a.Offset
+		}
 		if l, ok := told[t.tp]; ok && (l.IsMirror || !l.Writable) { // nobody writes to it
 			w.exempt(t, status.OldSource{Mirror: l.IsMirror})
 		} else if ret := w.link.Record().Return; ret.Explains(t.tp, t.end) {

@@ -25,6 +25,7 @@ const (
 // toldEnds is what leaders said of their logs in one round of the sync, and what was
 // written because of it.
 type toldEnds struct {
+	round   uint64 // counts the calls of beginRound
 	asked   bool
 	ends    map[types.TopicPartition]types.Offset
 	doubted map[types.TopicPartition]types.Offset // the highest offset written, by the ends told
@@ -76,7 +77,7 @@ func (g *Syncer) isHere(tp types.TopicPartition) bool {
 func (g *Syncer) endsTold(ctx context.Context, list []coordinator.OffsetAndMeta) map[types.TopicPartition]types.Offset {
 	g.mu.Lock()
 	known := g.told.asked || !slices.ContainsFunc(list, func(o coordinator.OffsetAndMeta) bool { return g.told.ends[o.TopicPartition] < o.Offset })
-	ends := g.told.ends // replaced, never changed
+	ends, round := g.told.ends, g.told.round // the map is replaced, never changed
 	g.mu.Unlock()
 	if known {
 		return endsOf(list, ends)
@@ -84,7 +85,9 @@ func (g *Syncer) endsTold(ctx context.Context, list []coordinator.OffsetAndMeta)
 	ends = g.AskEnds(ctx)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.told.asked, g.told.ends = true, ends
+	if g.told.round == round { // a later round needs newer ends
+		g.told.asked, g.told.ends = true, ends
+	}
 	return endsOf(list, ends)
 }
 
@@ -121,6 +124,7 @@ func (g *Syncer) beginRound() {
 	if g.told.doubted == nil {
 		g.told.doubted = map[types.TopicPartition]types.Offset{}
 	}
+	g.told.round++
 	g.told.asked, g.told.ends = false, map[types.TopicPartition]types.Offset{}
 }
 
