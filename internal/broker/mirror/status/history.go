@@ -98,6 +98,19 @@ type RestoredTopic struct {
 	// Overrides are applied over Configs, so that nothing removes the restored records.
 	Overrides  map[string]string   `json:"overrides"`
 	Partitions []RestoredPartition `json:"partitions"`
+	// Source is the topic at the source at the chosen time, or nil if the history does not have it.
+	Source *SourceTopic `json:"source,omitempty"`
+}
+
+// SourceTopic is a topic as the source had it. The standby's copy can differ, because of
+// excluded settings, its own retention and its start position.
+type SourceTopic struct {
+	// Configs are the settings that were set on the topic, including those that the mirror excludes.
+	Configs map[string]string `json:"configs"`
+	// Replicas is the replication factor, or 0 if it is unknown.
+	Replicas int16 `json:"replicas"`
+	// Starts has each partition's log start, or -1 where it is unknown.
+	Starts []types.Offset `json:"starts"`
 }
 
 // RestoredPartition has the offsets from Start up to, but excluding, End. Markers that
@@ -123,6 +136,8 @@ type PastOffset struct {
 	Partition int32        `json:"partition"`
 	Offset    types.Offset `json:"offset"`
 	Metadata  string       `json:"metadata,omitempty"`
+	// TopicID is the id that the topic had at the source, or zero if the history does not have it.
+	TopicID types.TopicID `json:"topicId,omitzero"`
 }
 
 // PurgeRequest asks for the history of a topic to be erased.
