@@ -205,7 +205,7 @@ func (s *Store) assessOffsets(id groupID, g *seenGroup, next seenGroup, now type
 		if known && (back || forward) {
 			s.notice(Notice{
 				Mirror: id.mirror, Kind: OffsetsReset, Group: id.name, Before: s.staleSince(id.mirror, Groups), Follower: !s.isController(),
-				Detail: fmt.Sprintf("the offset of %s moved from %d to %d", tp, was.Offset, is.Offset),
+				Detail: fmt.Sprintf("the offset of %s moved from %d to %d", tp.TopicPartition, was.Offset, is.Offset),
 			}, tp.String(), int64(max(is.Offset-was.Offset, was.Offset-is.Offset)), now)
 		}
 	}

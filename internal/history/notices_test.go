@@ -1,7 +1,6 @@
 package history
 
 import (
-	"maps"
 	"slices"
 	"testing"
 
@@ -20,7 +19,7 @@ func TestNotices(t *testing.T) {
 	commits := func(idle bool, offsets ...Offset) func(*testLog) {
 		return func(l *testLog) {
 			for _, o := range offsets {
-				l.n.SeeGroup("m", "g", idle, maps.All(map[types.TopicPartition]Offset{{Topic: "orders"}: o}))
+				l.n.SeeGroup("m", "g", idle, map[Position]Offset{{TopicPartition: types.TopicPartition{Topic: "orders"}}: o})
 				l.n.Record()
 			}
 		}

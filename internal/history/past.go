@@ -69,13 +69,8 @@ func (p *Past) Topics() (topics []Topic) {
 }
 
 // EachOffset calls f for every committed offset.
-func (p *Past) EachOffset(f func(group string, tp types.TopicPartition, o Offset)) {
-	for key, value := range withPrefix(p.state, offsetKeys+p.mirror+sep) {
-		topic, group, _ := strings.Cut(key, sep)
-		for tp, o := range decodeOffsets(topic, value) {
-			f(group, tp, o)
-		}
-	}
+func (p *Past) EachOffset(f func(group string, at Position, o Offset)) {
+	eachOffset(p.state, p.mirror, func(id groupID, at Position, o Offset) { f(id.name, at, o) })
 }
 
 // ACLs returns the source's ACLs, and false if they had not been read.

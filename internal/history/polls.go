@@ -2,8 +2,6 @@ package history
 
 import (
 	"fmt"
-	"iter"
-	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -33,24 +31,29 @@ func (p poll) staleKey() string { return staleKeys + p.mirror + sep + string(p.s
 
 // inbox has the newest polls until the next Record, so that no sync waits for the history's disk.
 type inbox struct {
-	mu     sync.Mutex
-	groups map[groupID]seenGroup
-	listed map[string][]string
-	acls   map[string][]acl.Binding
+	mu sync.Mutex
+	polls
+}
+
+type polls struct {
+	groups    map[groupID]seenGroup
+	listed    map[string][]string
+	acls      map[string][]acl.Binding
+	originals map[types.TopicID]Original
 }
 
 // take empties the inbox and returns what it had.
-func (in *inbox) take() (map[groupID]seenGroup, map[string][]string, map[string][]acl.Binding) {
+func (in *inbox) take() polls {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	groups, listed, acls := in.groups, in.listed, in.acls
-	in.groups, in.listed, in.acls = map[groupID]seenGroup{}, map[string][]string{}, map[string][]acl.Binding{}
-	return groups, listed, acls
+	taken := in.polls
+	in.polls = polls{groups: map[groupID]seenGroup{}, listed: map[string][]string{}, acls: map[string][]acl.Binding{}, originals: map[types.TopicID]Original{}}
+	return taken
 }
 
-// SeeGroup takes the offsets of a group at a mirror's source. idle says that it has no members.
-func (s *Store) SeeGroup(mirror, name string, idle bool, offsets iter.Seq2[types.TopicPartition, Offset]) {
-	id, g := groupID{mirror, name}, seenGroup{offsets: maps.Collect(offsets), idle: idle, at: s.o.Now()}
+// SeeGroup takes over the offsets of a group at a mirror's source. idle says that it has no members.
+func (s *Store) SeeGroup(mirror, name string, idle bool, offsets map[Position]Offset) {
+	id, g := groupID{mirror, name}, seenGroup{offsets: offsets, idle: idle, at: s.o.Now()}
 	s.inbox.mu.Lock()
 	defer s.inbox.mu.Unlock()
 	before, again := s.inbox.groups[id]
@@ -78,14 +81,15 @@ func (s *Store) SeeACLs(mirror string, bindings []acl.Binding) {
 
 // recordPolls records what the mirrors have read, and which of them have not been able to.
 func (s *Store) recordPolls(now types.Millis) {
-	groups, listed, acls := s.inbox.take()
-	for id, g := range groups {
+	taken := s.inbox.take()
+	s.recordOriginals(taken.originals)
+	for id, g := range taken.groups {
 		if s.isOn(id.mirror) {
 			s.polled[poll{id.mirror, Groups}] = now
 			s.recordGroup(id, g, now)
 		}
 	}
-	for mirror, names := range listed {
+	for mirror, names := range taken.listed {
 		s.polled[poll{mirror, Groups}] = now
 		s.dropGroups(func(id groupID) bool {
 			if id.mirror != mirror || now-s.groups[id].at <= lingerMs {
@@ -95,7 +99,7 @@ func (s *Store) recordPolls(now types.Millis) {
 			return !exists
 		})
 	}
-	for mirror, bindings := range acls {
+	for mirror, bindings := range taken.acls {
 		s.polled[poll{mirror, ACLs}] = now
 		s.recordACLs(mirror, bindings, now)
 	}

@@ -38,6 +38,7 @@ func (s *Store) recordReplicas(now types.Millis) {
 			if s.recordLog(r, o, now); r.info.Purging {
 				s.erase(r, now)
 			}
+			s.recordSourceStart(r, o)
 			s.assessDeletions(r.id, o.open, o.deletions, now)
 		}
 	}
@@ -106,8 +107,13 @@ func (s *Store) recordGone(r *Replica, now types.Millis) {
 	case r.info.Gone == 0:
 		r.info.Gone = now
 		s.saveInfo(r)
-		s.journal.set(markKeys+partitionKey(r.id), "")
+		s.dropMark(r)
 	}
+}
+
+func (s *Store) dropMark(r *Replica) {
+	s.journal.set(markKeys+partitionKey(r.id), "")
+	s.journal.set(sourceStartKeys+partitionKey(r.id), "")
 }
 
 func (s *Store) saveInfo(r *Replica) { s.journal.setJSON(replicaKeys+partitionKey(r.id), r.info) }
@@ -120,7 +126,7 @@ func (s *Store) forget(r *Replica) {
 	if r.info.Since > 0 {
 		r.info, r.recordedEpochs = replicaInfo{}, nil
 		s.journal.set(replicaKeys+partitionKey(r.id), "")
-		s.journal.set(markKeys+partitionKey(r.id), "")
+		s.dropMark(r)
 	}
 	s.replicasMu.Lock()
 	defer s.replicasMu.Unlock()

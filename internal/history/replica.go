@@ -107,6 +107,9 @@ type observed struct {
 	seen     mark
 	end      types.Offset
 	epochs   *epoch.History
+	// sourceStart has been seen since the replica last became the leader, if hasSourceStart is set.
+	sourceStart    types.Offset
+	hasSourceStart bool
 	events
 }
 
@@ -177,6 +180,7 @@ func (s *Store) Attach(topic types.TopicID, l Log) *Replica {
 	r.mu.Lock() // before forget can drop the entry
 	s.replicasMu.Unlock()
 	r.open, r.attached = l, true
+	r.hasSourceStart = r.hasSourceStart && l.Leads
 	r.see(l.View())
 	r.unlockChanged()
 	l.SetArchiver(r)

@@ -1,7 +1,6 @@
 package history
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -25,9 +24,19 @@ type Topic struct {
 	MinISR            int `json:"minIsr"`
 	// Configs has the source's retention also where this standby applies another.
 	Configs map[string]string `json:"configs,omitempty"`
+	// SourceID is the id at the source, if that differs from ID.
+	SourceID types.TopicID `json:"sourceId,omitzero"`
 	// Deleted is set once the source has deleted the topic.
 	Deleted bool `json:"deleted,omitempty"`
 }
+
+// HasOffsetsOf reports whether offsets that were committed for a topic id refer to this topic's records.
+func (t Topic) HasOffsetsOf(id types.TopicID) bool {
+	return id.IsZero() || id == t.ID || id == t.SourceID
+}
+
+// mirroredName is a topic name in one mirror.
+type mirroredName struct{ mirror, topic string }
 
 type seenTopic struct {
 	Topic
@@ -43,11 +52,6 @@ func (s *Store) loadSource() {
 			s.topics[t.ID] = t
 		}
 	}
-	for key, value := range withPrefix(s.journal.state, offsetKeys) {
-		if parts := strings.SplitN(key, sep, 3); len(parts) == 3 {
-			maps.Copy(s.group(groupID{parts[0], parts[2]}).offsets, decodeOffsets(parts[1], value))
-		}
-	}
 }
 
 // recordTopics compares the mirrored topics with those recorded last.
@@ -61,21 +65,31 @@ func (s *Store) recordTopics(image *meta.Image, now types.Millis) {
 			}
 		}
 	}
-	for id := range s.topics {
+	gone := map[mirroredName]bool{}
+	for id, t := range s.topics {
 		if !mirrored[id] {
+			if !image.Known(id) {
+				gone[mirroredName{t.Mirror, t.Name}] = true
+			}
 			delete(s.topics, id)
+			s.journal.set(originalKeys+id.String(), "")
 			s.journal.set(topicKeys+id.String(), "")
 		}
 	}
+	s.dropUnnamedOffsets(gone)
 }
 
 func (s *Store) recordTopic(t *meta.Topic, first *meta.PartitionRecord, now types.Millis) {
 	old, deleted := s.topics[t.ID], sourceloss.IsOrphan(first)
-	if old != nil && old.entry == t && old.Deleted == deleted && old.Mirror == first.Mirror.Name {
+	sourceID := first.Mirror.SourceTopicID
+	if sourceID == t.ID {
+		sourceID = types.TopicID{}
+	}
+	if old != nil && old.entry == t && old.Deleted == deleted && old.SourceID == sourceID && old.Mirror == first.Mirror.Name {
 		return
 	}
 	next := &seenTopic{entry: t, Topic: Topic{
-		ID: t.ID, Mirror: first.Mirror.Name, Name: t.Record.Name, Partitions: t.Record.Partitions, Deleted: deleted,
+		ID: t.ID, Mirror: first.Mirror.Name, Name: t.Record.Name, Partitions: t.Record.Partitions, Deleted: deleted, SourceID: sourceID,
 		ReplicationFactor: len(first.Target()), MinISR: first.MinISR, Configs: map[string]string{},
 	}}
 	maps.Copy(next.Configs, t.Record.Configs)
@@ -86,102 +100,6 @@ func (s *Store) recordTopic(t *meta.Topic, first *meta.PartitionRecord, now type
 	if old != nil {
 		s.assessTopic(old, next, now)
 	}
-}
-
-// Offset is a committed offset.
-type Offset struct {
-	Offset   types.Offset
-	Metadata string
-	// HasEpoch is not recorded. Consumers commit a leader epoch, and administration tools do not.
-	HasEpoch bool
-}
-
-type groupID struct{ mirror, name string }
-
-type seenGroup struct {
-	offsets map[types.TopicPartition]Offset
-	idle    bool
-	// everIdle and everActive cover all polls between two Records.
-	everIdle, everActive bool
-	// at is the last poll, and whole the last one that had all of offsets.
-	at, whole types.Millis
-}
-
-// lingerMs is how long offsets stay after the source has removed them. It does so with a deleted
-// topic, which the mirror notices later.
-const lingerMs types.Millis = 60_000
-
-// linger adds to offsets those that have only just disappeared.
-func (g *seenGroup) linger(offsets map[types.TopicPartition]Offset, now types.Millis) {
-	if now-g.whole > lingerMs {
-		g.whole = now
-		return
-	}
-	n := len(offsets)
-	for tp, o := range g.offsets {
-		if _, still := offsets[tp]; !still {
-			offsets[tp] = o
-		}
-	}
-	if len(offsets) == n {
-		g.whole = now
-	}
-}
-
-func (s *Store) group(id groupID) *seenGroup {
-	g := s.groups[id]
-	if g == nil {
-		g = &seenGroup{offsets: map[types.TopicPartition]Offset{}, at: s.now(), whole: s.now()}
-		s.groups[id] = g
-	}
-	return g
-}
-
-func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
-	g := s.group(id)
-	if g.linger(next.offsets, now); !maps.Equal(g.offsets, next.offsets) {
-		s.assessOffsets(id, g, next, now)
-		s.setOffsets(id, g, next.offsets)
-	}
-	g.idle, g.at = next.idle, next.at
-}
-
-func (s *Store) dropGroups(drop func(groupID) bool) {
-	for id, g := range s.groups {
-		if drop(id) {
-			s.setOffsets(id, g, nil)
-			delete(s.groups, id)
-		}
-	}
-}
-
-func (s *Store) setOffsets(id groupID, g *seenGroup, offsets map[types.TopicPartition]Offset) {
-	byTopic := map[string][]int32{}
-	for tp := range g.offsets {
-		byTopic[tp.Topic] = nil
-	}
-	for tp := range offsets {
-		byTopic[tp.Topic] = append(byTopic[tp.Topic], tp.Partition)
-	}
-	for topic, partitions := range byTopic {
-		slices.Sort(partitions)
-		var b []byte
-		for _, n := range partitions {
-			o := offsets[types.TopicPartition{Topic: topic, Partition: n}]
-			b = appendText(binary.AppendVarint(binary.AppendVarint(b, int64(n)), int64(o.Offset)), o.Metadata)
-		}
-		s.journal.set(offsetKeys+id.mirror+sep+topic+sep+id.name, string(b))
-	}
-	g.offsets = offsets
-}
-
-func decodeOffsets(topic, value string) map[types.TopicPartition]Offset {
-	offsets := map[types.TopicPartition]Offset{}
-	for d := (decoder{rest: []byte(value)}); d.more(); {
-		tp := types.TopicPartition{Topic: topic, Partition: int32(d.int())}
-		offsets[tp] = Offset{Offset: types.Offset(d.int()), Metadata: d.text()}
-	}
-	return offsets
 }
 
 func (s *Store) recordACLs(mirror string, bindings []acl.Binding, now types.Millis) {

@@ -31,7 +31,13 @@ const (
 	purgeKeys   = "p/" // mirror, topic
 	gapKeys     = "x/" // time
 	staleKeys   = "s/" // mirror, subject
-	sep         = "\x00"
+
+	// The following are written from feature level 7 on.
+	offsetByIDKeys  = "i/" // mirror, topic, topic id, group
+	originalKeys    = "o/" // topic id
+	sourceStartKeys = "b/" // partition
+
+	sep = "\x00"
 )
 
 // Options are what a Store needs of its node.
@@ -71,6 +77,8 @@ type Store struct {
 	mu       sync.Mutex // guards the following
 	journal  *journal
 	revision meta.Revision
+	// extended is set from feature level 7 on, whose keys earlier releases do not know.
+	extended bool
 	topics   map[types.TopicID]*seenTopic
 	groups   map[groupID]*seenGroup
 	notices  map[string]*Notice
@@ -100,6 +108,7 @@ func Open(o Options) (*Store, error) {
 	s.archive = openArchive(o)
 	s.loadReplicas()
 	s.loadSource()
+	s.loadGroups()
 	s.loadNotices()
 	s.readWindows()
 	return s, nil
@@ -146,6 +155,9 @@ func (s *Store) Record() types.Millis {
 	settingsChanged := s.settingsChanged
 	s.settingsChanged = false
 	s.settingsMu.Unlock()
+	if extended := image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans; extended != s.extended {
+		s.extended, settingsChanged = extended, true
+	}
 	if image.Revision() != s.revision {
 		s.revision = image.Revision()
 		s.recordTopics(image, began)

@@ -20,11 +20,8 @@ import (
 type groupOffsets = map[types.TopicPartition]source.CommittedOffset
 
 // withholdForeign replaces the offsets that may refer to another log with those of the last round.
-func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]groupOffsets) error {
-	foreign, err := r.foreignPartitions(ctx, groups)
-	if err != nil || len(foreign) == 0 {
-		return err
-	}
+func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]groupOffsets, topics map[string]*source.Topic) {
+	foreign := r.foreignPartitions(ctx, groups, topics)
 	for name, offsets := range groups {
 		r.note(name, func(s *syncedGroup) {
 			for tp, o := range offsets {
@@ -41,16 +38,15 @@ func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]grou
 			}
 		})
 	}
-	return nil
 }
 
-// foreignPartitions asks for topic ids after the offsets were read, so that a recreation in
-// between cannot be missed. Without ids, a partition's leader must be fetching it without error.
-func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]groupOffsets) (map[types.TopicPartition]bool, error) {
-	foreign, topics := map[types.TopicPartition]bool{}, map[string]*source.Topic{}
+// describeTopics asks for topic ids after the offsets were read, so that a recreation in between
+// cannot be missed. A topic that the response leaves out is nil.
+func (r *groupRound) describeTopics(ctx context.Context, groups map[string]groupOffsets) (map[string]*source.Topic, error) {
+	topics := map[string]*source.Topic{}
 	for _, offsets := range groups {
 		for tp := range offsets {
-			foreign[tp], topics[tp.Topic] = false, nil
+			topics[tp.Topic] = nil
 		}
 	}
 	if len(topics) == 0 {
@@ -62,6 +58,17 @@ func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]gr
 	}
 	for i := range md.Topics {
 		topics[md.Topics[i].Name] = &md.Topics[i]
+	}
+	return topics, nil
+}
+
+// foreignPartitions compares topic ids. Without ids, a partition's leader must be fetching it without error.
+func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]groupOffsets, topics map[string]*source.Topic) map[types.TopicPartition]bool {
+	foreign := map[types.TopicPartition]bool{}
+	for _, offsets := range groups {
+		for tp := range offsets {
+			foreign[tp] = false
+		}
 	}
 	var fetching map[types.TopicPartition]bool
 	image := r.link.Node.Image()
@@ -78,7 +85,7 @@ func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]gr
 			foreign[tp] = !fetching[tp]
 		}
 	}
-	return foreign, nil
+	return foreign
 }
 
 func (r *groupRound) fetchingPartitions(ctx context.Context) map[types.TopicPartition]bool {

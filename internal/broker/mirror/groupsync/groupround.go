@@ -9,9 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/history"
 	"tidemark/internal/source"
 )
 
@@ -23,6 +21,7 @@ type groupRound struct {
 	final bool
 
 	idle                                       map[string]bool // groups without members
+	committedTopics                            map[string]bool
 	visible                                    int
 	filtered, share, streams, denied, withheld []string
 	faults                                     []error
@@ -33,7 +32,7 @@ const faultsShown = 5
 
 // sync runs one round and reports whether any broker listed its groups.
 func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error) {
-	r := &groupRound{Syncer: g, number: g.rounds.Add(1), final: final, idle: map[string]bool{}}
+	r := &groupRound{Syncer: g, number: g.rounds.Add(1), final: final, idle: map[string]bool{}, committedTopics: map[string]bool{}}
 	listed, err := g.link.Client.Groups(ctx)
 	if err != nil && len(listed) == 0 {
 		return false, err
@@ -53,6 +52,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	}
 	g.link.Health.Note(host.SyncGroups, r.report())
 	if len(r.faults) == 0 {
+		r.forgetUnusedIDs()
 		return true, nil
 	}
 	err = r.faults[0]
@@ -91,6 +91,7 @@ func (r *groupRound) selectGroups(listed []source.GroupListing) (names []string)
 }
 
 func (r *groupRound) copyGroups(ctx context.Context, names []string) error {
+	before := r.link.Node.Image()
 	fetched := r.link.Client.GroupOffsets(ctx, names, r.final)
 	changed := map[string]groupOffsets{}
 	for _, name := range names {
@@ -108,34 +109,18 @@ func (r *groupRound) copyGroups(ctx context.Context, names []string) error {
 			changed[name] = at.Offsets
 		}
 	}
-	r.record(names, fetched)
-	if err := r.withholdForeign(ctx, changed); err != nil {
+	topics, err := r.describeTopics(ctx, changed)
+	if err != nil {
 		return err
 	}
+	r.record(fetched, before, topics)
+	r.withholdForeign(ctx, changed, topics)
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		if err := r.write(ctx, name, changed[name], r.number); err != nil {
 			r.fail(fmt.Errorf("group %q: %w", name, err))
 		}
 	}
 	return nil
-}
-
-// record gives the history the offsets that were read.
-func (r *groupRound) record(names []string, fetched map[string]source.GroupOffsets) {
-	if !r.link.Past.IsOn(r.link.Name) {
-		return
-	}
-	for _, name := range names {
-		if at := fetched[name]; at.Err == nil {
-			r.link.Past.SeeGroup(r.link.Name, name, r.idle[name], func(yield func(types.TopicPartition, history.Offset) bool) {
-				for tp, o := range at.Offsets {
-					if !yield(tp, history.Offset{Offset: o.Offset, Metadata: o.Metadata, HasEpoch: o.Epoch >= 0}) {
-						return
-					}
-				}
-			})
-		}
-	}
 }
 
 func (r *groupRound) report() []verdict.Note {

@@ -36,6 +36,8 @@ type Syncer struct {
 	// guards the following
 	groups map[string]*syncedGroup
 	told   toldEnds
+	// topicIDs has the source's ids of the topics with committed offsets, as last described.
+	topicIDs map[string]types.TopicID
 
 	owed owedCuts
 }
@@ -80,7 +82,7 @@ const groupsPerRound = 1000
 
 // New returns a syncer that reaches leaders and coordinators through peers. The caller runs Loop.
 func New(link *host.Link, peers *peer.Router) *Syncer {
-	g := &Syncer{link: link, peers: peers, groups: map[string]*syncedGroup{}, writing: make(chan struct{}, 1)}
+	g := &Syncer{link: link, peers: peers, groups: map[string]*syncedGroup{}, topicIDs: map[string]types.TopicID{}, writing: make(chan struct{}, 1)}
 	g.writing <- struct{}{}
 	return g
 }

@@ -45,7 +45,7 @@ func (syncer *Syncer) discover() {
 		syncer.refreshed(m)
 		if asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs) {
 			configsAt = clock.Now(syncer.link.Ctx)
-			if err := syncer.syncConfigs(syncer.link.Ctx, topics); err != nil {
+			if err := syncer.syncConfigs(syncer.link.Ctx, m, topics); err != nil {
 				syncer.link.NoteFault(host.SyncConfigs, err)
 			} else {
 				syncer.link.Health.OK(host.SyncConfigs)
@@ -126,16 +126,17 @@ func (syncer *Syncer) sourceFailed(err error) {
 // refreshed shows every copier what the look says of its partition. Ends are
 // those of the fetch sessions, which are newer than any look.
 func (syncer *Syncer) refreshed(m *source.Metadata) {
-	topics := make(map[string]*source.Topic, len(m.Topics))
-	for i := range m.Topics {
-		topics[m.Topics[i].Name] = &m.Topics[i]
-	}
+	topics := topicsByName(m)
 	lasted, _ := syncer.link.Health.Lasting(host.SyncMetadata)
 	back := syncer.link.Health.OK(host.SyncMetadata)
 	if back {
 		syncer.link.Logger.Info("reconnected to the source", "mirror", syncer.link.Name, "after", lasted.Round(time.Millisecond).String())
 	}
+	image, recording := syncer.link.Node.Image(), syncer.link.Past.IsOn(syncer.link.Name)
 	for _, c := range syncer.copiers.All() {
+		if recording {
+			syncer.recordSourceStart(image, c)
+		}
 		if back {
 			c.Send(core.RetryNow{})
 		}
@@ -149,6 +150,14 @@ func (syncer *Syncer) refreshed(m *source.Metadata) {
 		}
 		c.Refresh(s)
 	}
+}
+
+func topicsByName(m *source.Metadata) map[string]*source.Topic {
+	topics := make(map[string]*source.Topic, len(m.Topics))
+	for i := range m.Topics {
+		topics[m.Topics[i].Name] = &m.Topics[i]
+	}
+	return topics
 }
 
 // createsAtOnce bounds the topics that are made at one time.

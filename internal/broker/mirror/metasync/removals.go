@@ -195,7 +195,7 @@ func (syncer *Syncer) syncOnce(ctx context.Context, kind removalKind) (err error
 		if err != nil {
 			return err
 		}
-		return syncer.syncConfigs(ctx, syncer.takeTopics(ctx, md))
+		return syncer.syncConfigs(ctx, md, syncer.takeTopics(ctx, md))
 	case !ok:
 	case kind == aclRemovals:
 		_, err = syncer.syncACLs(ctx, src)

@@ -61,7 +61,7 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 
 // syncConfigs copies the topics' configs and reports what differs from the source. Topics from
 // which a setting would be removed come last, because all removals are assessed together.
-func (syncer *Syncer) syncConfigs(ctx context.Context, topics []string) error {
+func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topics []string) error {
 	var faults []error
 	results, round := map[string]topicconfig.Result{}, syncer.newSettingsRound()
 	apply := func(name string, at source.TopicConfigs, err error) {
@@ -79,11 +79,16 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, topics []string) error {
 		results[name] = result
 		round.remember(name, at)
 	}
+	listed, recording := topicsByName(md), syncer.link.Past.IsOn(syncer.link.Name)
 	deferred := map[string]source.TopicConfigs{}
 	for chunk := range slices.Chunk(topics, topicsPerDescribe) {
 		configs := syncer.sourceConfigs(ctx, chunk)
 		for _, name := range chunk {
-			if c := configs[name]; c.err == nil && round.compare(name, c.at) {
+			c := configs[name]
+			if c.err == nil && recording {
+				syncer.recordOriginal(listed[name], c.at)
+			}
+			if c.err == nil && round.compare(name, c.at) {
 				deferred[name] = c.at
 			} else {
 				apply(name, c.at, c.err)

@@ -32,6 +32,8 @@ type offer struct {
 	Partition int32         `json:"partition"`
 	history.Extent
 	Fault string `json:"fault,omitempty"`
+	// SourceStart is the source's log start, which only the leader knew.
+	SourceStart *types.Offset `json:"sourceStart,omitempty"`
 
 	node types.BrokerID
 }
@@ -45,13 +47,19 @@ func (s *Service) planHere(_ context.Context, mirror string, r planRequest) (off
 	}
 	for _, t := range r.Topics {
 		for n := range t.Partitions {
-			extent, err := past.Extent(meta.PartitionID{Topic: t.ID, Number: n})
+			id := meta.PartitionID{Topic: t.ID, Number: n}
+			extent, err := past.Extent(id)
 			if errors.Is(err, history.ErrNotHeld) {
 				continue
 			}
-			if offers = append(offers, offer{Topic: t.ID, Partition: n, Extent: extent}); err != nil {
-				offers[len(offers)-1].Fault = err.Error()
+			o := offer{Topic: t.ID, Partition: n, Extent: extent}
+			if err != nil {
+				o.Fault = err.Error()
 			}
+			if start, known := past.SourceStart(id); known {
+				o.SourceStart = &start
+			}
+			offers = append(offers, o)
 		}
 	}
 	return offers, nil
@@ -100,12 +108,23 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 	if r.Prefix == "" {
 		return nil, fmt.Errorf("%w: a restore on the standby needs a prefix for its topics and groups, as in `--prefix old.`", mirrorconfig.ErrSpec)
 	}
-	all, at, state, err := s.stateAt(ctx, mirror, r.At, r.Topics, history.Groups)
+	selected, err := parseSelection(r.Topics)
 	if err != nil {
 		return nil, err
 	}
+	all, at, state, err := s.stateAt(ctx, mirror, r.At, selected.names, history.Groups)
+	if err != nil {
+		return nil, err
+	}
+	names, err := selected.expand(state.Topics)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := all.resolve(TimeText(at), names); err != nil {
+		return nil, err
+	}
 	p := &plan{Restore: status.Restore{Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{}, Warnings: []string{}, Message: []string{}}}
-	topics, err := p.selectTopics(all, state.Topics, r.Topics)
+	topics, err := p.selectTopics(all, state.Topics, names)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +141,7 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 		}
 	}
 	for _, t := range topics {
-		switch err := s.addTopic(p, t, offers); {
+		switch err := s.addTopic(p, t, state.Originals[t.Name], offers); {
 		case errors.Is(err, errIncomplete) && len(r.Topics) == 0:
 			p.Warnings = append(p.Warnings, fmt.Sprintf("Topic %s is left out: %v.", t.Name, err))
 		case err != nil:
@@ -161,7 +180,7 @@ func (p *plan) selectTopics(all survey, then []history.Topic, names []string) (t
 
 var errIncomplete = fmt.Errorf("%w", status.ErrState)
 
-func (s *Service) addTopic(p *plan, t history.Topic, offers map[meta.PartitionID][]offer) error {
+func (s *Service) addTopic(p *plan, t history.Topic, original *history.Original, offers map[meta.PartitionID][]offer) error {
 	shown := status.RestoredTopic{Topic: p.Prefix + t.Name, Of: t.Name, TopicID: t.ID, Configs: map[string]string{}, Overrides: map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}}
 	if err := s.checkName(shown.Topic, p.Prefix); err != nil {
 		return err
@@ -170,17 +189,36 @@ func (s *Service) addTopic(p *plan, t history.Topic, offers map[meta.PartitionID
 		never := fmt.Sprint(int64(math.MaxInt64))
 		shown.Overrides["min.compaction.lag.ms"], shown.Overrides["max.compaction.lag.ms"] = never, never
 	}
+	if original != nil {
+		shown.Source = &status.SourceTopic{Configs: map[string]string{}, Replicas: original.Replicas}
+		maps.Copy(shown.Source.Configs, original.Configs)
+	}
 	planned := plannedTopic{Topic: t}
 	for n := range t.Partitions {
-		part, fault := choose(offers[meta.PartitionID{Topic: t.ID, Number: n}])
+		offered := offers[meta.PartitionID{Topic: t.ID, Number: n}]
+		part, fault := choose(offered)
 		if fault != "" {
 			return fmt.Errorf("cannot restore %s-%d to %s (%s): %w", t.Name, n, TimeText(p.At), fault, errIncomplete)
 		}
 		planned.partitions = append(planned.partitions, part)
 		shown.Partitions = append(shown.Partitions, status.RestoredPartition{Partition: n, Start: part.Start, End: part.End})
+		if shown.Source != nil {
+			shown.Source.Starts = append(shown.Source.Starts, sourceStart(offered))
+		}
 	}
 	p.topics, p.Topics = append(p.topics, planned), append(p.Topics, shown)
 	return nil
+}
+
+// sourceStart returns the highest log start that a leader had seen at the source, or -1.
+func sourceStart(offers []offer) types.Offset {
+	start := types.NoOffset
+	for _, o := range offers {
+		if o.SourceStart != nil {
+			start = max(start, *o.SourceStart)
+		}
+	}
+	return start
 }
 
 func (s *Service) checkName(name, prefix string) error {
@@ -199,15 +237,16 @@ func (s *Service) checkName(name, prefix string) error {
 
 // addGroups adds the offsets in the restored topics, none of them beyond a partition's end.
 func (p *plan) addGroups(offsets map[string][]status.PastOffset) {
-	partitions := map[string][]plannedPartition{}
+	topics := map[string]plannedTopic{}
 	for _, t := range p.topics {
-		partitions[t.Name] = t.partitions
+		topics[t.Name] = t
 	}
 	for _, name := range slices.Sorted(maps.Keys(offsets)) {
 		g := status.RestoredGroup{Group: p.Prefix + name, Of: name}
 		for _, o := range offsets[name] {
-			if parts := partitions[o.Topic]; o.Partition >= 0 && int(o.Partition) < len(parts) {
-				o.Offset = min(o.Offset, parts[o.Partition].End)
+			t := topics[o.Topic]
+			if t.HasOffsetsOf(o.TopicID) && o.Partition >= 0 && int(o.Partition) < len(t.partitions) {
+				o.Offset = min(o.Offset, t.partitions[o.Partition].End)
 				g.Offsets = append(g.Offsets, o)
 			}
 		}

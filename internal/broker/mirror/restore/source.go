@@ -32,6 +32,7 @@ type sourceState struct {
 	Read      types.Millis                   `json:"read"`
 	Stale     bool                           `json:"stale,omitempty"`
 	Topics    []history.Topic                `json:"topics,omitempty"`
+	Originals map[string]*history.Original   `json:"originals,omitempty"`
 	Offsets   map[string][]status.PastOffset `json:"offsets,omitempty"`
 	ACLs      []acl.Binding                  `json:"acls,omitempty"`
 	ACLsKnown bool                           `json:"aclsKnown,omitempty"`
@@ -51,17 +52,41 @@ func (s *Service) sourceHere(_ context.Context, mirror string, r sourceRequest) 
 	if !r.Whole {
 		return state, nil
 	}
-	state.Topics, state.Offsets = past.Topics(), map[string][]status.PastOffset{}
-	state.ACLs, state.ACLsKnown = past.ACLs()
-	past.EachOffset(func(group string, tp types.TopicPartition, o history.Offset) {
-		state.Offsets[group] = append(state.Offsets[group], status.PastOffset{Topic: tp.Topic, Partition: tp.Partition, Offset: o.Offset, Metadata: o.Metadata})
-	})
-	for _, list := range state.Offsets {
-		slices.SortFunc(list, func(a, b status.PastOffset) int {
-			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
+	state.Topics, state.Originals = past.Topics(), map[string]*history.Original{}
+	for _, t := range state.Topics {
+		if original := past.Original(t.ID); original != nil {
+			state.Originals[t.Name] = original
+		}
 	}
+	state.Offsets = offsetsOf(past, state.Topics)
+	state.ACLs, state.ACLsKnown = past.ACLs()
 	return state, nil
+}
+
+// offsetsOf returns each group's offsets, in order. For a minute after a topic is recreated, a group
+// can have offsets in both incarnations. Those of the one that was being mirrored count then.
+func offsetsOf(past *history.Past, topics []history.Topic) map[string][]status.PastOffset {
+	mirrored := map[string]history.Topic{}
+	for _, t := range topics {
+		mirrored[t.Name] = t
+	}
+	rank := func(o status.PastOffset) int {
+		if mirrored[o.Topic].HasOffsetsOf(o.TopicID) {
+			return 0
+		}
+		return 1
+	}
+	offsets := map[string][]status.PastOffset{}
+	past.EachOffset(func(group string, p history.Position, o history.Offset) {
+		offsets[group] = append(offsets[group], status.PastOffset{Topic: p.Topic, Partition: p.Partition, TopicID: p.TopicID, Offset: o.Offset, Metadata: o.Metadata})
+	})
+	for group, list := range offsets {
+		slices.SortFunc(list, func(a, b status.PastOffset) int {
+			return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(rank(a), rank(b)))
+		})
+		offsets[group] = slices.CompactFunc(list, func(a, b status.PastOffset) bool { return a.Topic == b.Topic && a.Partition == b.Partition })
+	}
+	return offsets
 }
 
 // sourceAt reads the state from the node that had read the subject last, so not from one that was down or cut off.

@@ -66,7 +66,7 @@ type RestoredCopy struct {
 type RestoreRequest struct {
 	// At is an RFC 3339 time, or a duration before now such as 90m.
 	At string `json:"at"`
-	// Topics are names. If empty, every topic with history is restored.
+	// Topics are names, or RE2 expressions that match whole names. If empty, every topic with history is restored.
 	Topics []string `json:"topics,omitempty"`
 	Prefix string   `json:"prefix"`
 	DryRun bool     `json:"dryRun,omitempty"`
