@@ -20,12 +20,17 @@ type Route struct {
 	Listener  string
 }
 
+// SendsClientsOn reports whether a return's running clients are sent to Addresses.
+func (r Route) SendsClientsOn() bool {
+	return len(r.Addresses) > 0 && (r.Listener != "" || r.Hook != "")
+}
+
 func keysRoute() []key {
 	return []key{
 		{name: "mirror.route.hook", rule: text(), bind: func(b *Broker) any { return &b.Route.Hook }, doc: "Absolute path of the program that cuts and moves the source's broker addresses in a failover, switchover or return. It runs without a shell. Only the node's static configuration can set it."},
 		{name: "mirror.route.timeout.ms", def: "10000", rule: ints(100, 600_000), bind: func(b *Broker) any { return &b.Route.TimeoutMs }, doc: "Time after which the route hook is killed and counts as failed."},
 		{name: "mirror.route.addresses", rule: listOf(), bind: func(b *Broker) any { return &b.Route.Addresses }, doc: "The HOST:PORT addresses at which applications reach the other cluster. mirror check tests them, and clients of mirror.route.listener are sent to them."},
-		{name: "mirror.route.listener", rule: text(), bind: func(b *Broker) any { return &b.Route.Listener }, doc: "The listener that applications use here. Once this cluster is no longer the primary, its clients are sent to mirror.route.addresses. Empty: no client is sent away."},
+		{name: "mirror.route.listener", rule: text(), bind: func(b *Broker) any { return &b.Route.Listener }, doc: "The listener that applications use here. Once this cluster is no longer the primary, its clients are sent to mirror.route.addresses. Empty: with a route hook, the clients of every listener are sent there for ten minutes after a return to Kafka; otherwise none is."},
 	}
 }
 

@@ -110,6 +110,7 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("ImportedUsers", ImportedUsers{})
 	f("Topic", browse.Topic{})
 	f("TopicDetail", browse.TopicDetail{})
+	f("HangingTransaction", status.HangingTransaction{})
 	f("SourceRestoreRequest", status.SourceRestoreRequest{})
 	f("SourceRestorePlan", status.SourceRestorePlan{})
 	f("SourceRestoreTopic", status.SourceRestoreTopic{})

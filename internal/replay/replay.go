@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -55,6 +56,8 @@ type Request struct {
 	Partition int32
 	// OpenTransactions: also records of transactions that the entry neither commits nor aborts.
 	OpenTransactions bool
+	// Rewritten are producers whose records are left out, because applications write them again.
+	Rewritten []types.ProducerID
 	// DryRun: only count.
 	DryRun bool
 	// Progress is called now and then with the records looked at; nil for none.
@@ -76,6 +79,8 @@ type Result struct {
 	Control int64 `json:"control"`
 	Aborted int64 `json:"aborted"`
 	Open    int64 `json:"open"`
+	// Rewritten counts the records of Request.Rewritten that were left out.
+	Rewritten int64 `json:"rewritten,omitempty"`
 	// FirstOffset and LastOffset are where the replayed records went, -1 if none did.
 	FirstOffset types.Offset `json:"firstOffset"`
 	LastOffset  types.Offset `json:"lastOffset"`
@@ -112,7 +117,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		return out, err
 	}
 	defer release()
-	present, err := findPresent(ctx, &r, w, func(h *batch.Header) bool { return !new(Result).leftOut(h, fates[h.BaseOffset], r.OpenTransactions) })
+	present, err := findPresent(ctx, &r, w, func(h *batch.Header) bool {
+		return !r.isRewritten(h) && !new(Result).leftOut(h, fates[h.BaseOffset], r.OpenTransactions)
+	})
 	if err != nil {
 		return out, fmt.Errorf("find the records that the topic already has: %w", err)
 	}
@@ -124,6 +131,10 @@ func Run(ctx context.Context, r Request) (Result, error) {
 				r.Progress(n)
 			}
 			if rec.Offset < r.Entry.From || rec.Offset >= r.Entry.To { // a segment's batches below the log start went with it
+				return nil
+			}
+			if fate != aborted && r.isRewritten(h) {
+				out.Rewritten++
 				return nil
 			}
 			if out.leftOut(h, fate, r.OpenTransactions) {
@@ -144,6 +155,10 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		})
 	})
 	return out, errors.Join(err, w.flush(ctx))
+}
+
+func (r *Request) isRewritten(h *batch.Header) bool {
+	return h.IsTransactional() && !h.IsControl() && slices.Contains(r.Rewritten, h.ProducerID)
 }
 
 // IsLasting reports whether the vault should record the replay, which ends the entry's protection.

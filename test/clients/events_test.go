@@ -95,7 +95,7 @@ func (r *run) startBehindHAProxy(moveBrokers bool) {
 	}
 	proxy := haproxy.Start(r.t, mirrorName, routes)
 	r.standby.start(r.sec, r.firstID, r.logDir,
-		"mirror.route.hook="+proxy.Hook(), "mirror.route.listener=CLIENT", "mirror.route.addresses="+strings.Join(names, ","))
+		"mirror.route.hook="+proxy.Hook(), "mirror.route.addresses="+strings.Join(names, ","))
 	r.startMirroring(r.kafka.site, names[0])
 }
 

@@ -63,7 +63,7 @@ func startStack(t *testing.T) *stack {
 	s.worker = startWorker(t, routed, s.logDir)
 	s.db = startPostgres(t, s.logDir)
 	s.node.LogFile = filepath.Join(s.logDir, "tidemark.log")
-	s.node.SetCommand("serve").Set("mirror.route.hook="+proxy.Hook(), "mirror.route.listener=PLAINTEXT", "mirror.route.addresses="+routed).StartReady()
+	s.node.SetCommand("serve").Set("mirror.route.hook="+proxy.Hook(), "mirror.route.addresses="+routed).StartReady()
 	s.worker.repeat(http.MethodPut, "/connectors/capture/config", map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
 		"database.hostname": "127.0.0.1", "database.port": s.db.port, "database.user": "test", "database.password": "unused", "database.dbname": "postgres",

@@ -201,7 +201,7 @@ func committedTotal(ctx context.Context, t *testing.T, bootstrap, group string) 
 	return sum
 }
 
-func requireCopiedOnce(ctx context.Context, t *testing.T, bootstrap string, c copier.Copier) {
+func requireCopiedOnce(ctx context.Context, t testing.TB, bootstrap string, c copier.Copier) {
 	t.Helper()
 	surplus := map[string]int{}
 	for _, r := range awaitProcessed(ctx, t, bootstrap, c.Group, c.Input) {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,7 +90,11 @@ func (r returnCase) moved() {
 	if end, _ := r.ends(r.here, topic).Lookup(topic, 0); end.Offset != 15 || end.LeaderEpoch < 65536 {
 		r.t.Errorf("--copy-only has affected clients: %+v", end)
 	}
-	r.goBack(0, "Running clients continue there", r.as("admin"))
+	r.goBack(1, "its clients have not left this cluster", r.as("admin")) // nothing moves the addresses
+	r.expect(0, "These clients still use this cluster, which rejects their writes: kgo at 127.0.0.1", "mirror", "return", "standby", "--status")
+	if st, err := r.api.Status(r.ctx, "standby"); err != nil || !strings.Contains(st.Situation.Happening, "clients have not left") {
+		r.t.Errorf("the overview shows %+v, %v", st.Situation, err)
+	}
 
 	if rec := alone.Load(); rec.Offset != 15 || !rec.Attrs.IsControl() || rec.LeaderEpoch != -1 {
 		r.t.Errorf("the consumer without a group has not read a marker without an epoch: %+v", rec)

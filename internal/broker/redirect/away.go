@@ -24,7 +24,7 @@ const firstPlaceholderID = 1_000_000_000
 
 var errMoved = fmt.Errorf("%w: the primary is changing or has changed", api.ErrClose)
 
-// Wrap returns a server that sends the applications on mirror.route.listener to the primary.
+// Wrap returns a server that sends applications to the primary.
 func (s *Service) Wrap(next clients.Server) clients.Server {
 	f := &filter{Server: next, service: s}
 	for i, address := range s.Config.Addresses {
@@ -48,7 +48,7 @@ func (f *filter) Drain() {
 
 func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
 	s := f.service
-	if s.Config.Listener == "" || req.Listener != s.Config.Listener {
+	if !s.covers(req.Listener) {
 		return f.Server.Handle(ctx, req)
 	}
 	former, leaving := s.role()
@@ -63,6 +63,24 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return f.Server.Handle(ctx, req)
 	}
 	return f.sendAway(ctx, req)
+}
+
+// covers reports whether a listener's applications follow the primary. A hook does not reach the
+// clients that use this cluster's own addresses, so unless one listener is named, all of them
+// send those on while a return takes its clients along.
+func (s *Service) covers(listener string) bool {
+	if s.Config.Listener != "" {
+		return listener == s.Config.Listener
+	}
+	if !s.Config.SendsClientsOn() {
+		return false
+	}
+	for e := range s.Image().Mirrors() {
+		if e.Record.IsHandingOver(s.Now()) {
+			return true
+		}
+	}
+	return false
 }
 
 // isApplication leaves out mirrors, Tidemark's commands and Kafka's admin tools, whose client id

@@ -88,7 +88,8 @@ func roleOf(image *meta.Image) *role {
 	}
 	for e := range image.Mirrors() {
 		m := e.Record
-		r.former = r.former || hasOpenedKafka(m.Return) || m.FailedBack && m.Want != meta.WantStopped
+		returned := m.Return != nil && m.Return.Phase == meta.ReturnDone // without a failback, if it recreated every topic
+		r.former = r.former || hasOpenedKafka(m.Return) || (m.FailedBack || returned) && m.Want != meta.WantStopped
 	}
 	return r
 }

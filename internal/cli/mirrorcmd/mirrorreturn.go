@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -173,6 +174,9 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	if len(rebuilt) > 0 {
 		warning += " It deletes and recreates " + strings.Join(rebuilt, ", ") + " there."
 	}
+	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {
+		warning += " It aborts the listed hanging transactions, which cannot be undone."
+	}
 	if !c.CopyOnly {
 		warning += " The topics then become read-only here."
 	}
@@ -217,8 +221,11 @@ func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *cons
 		}
 		return false, nil
 	})
+	if err == nil && ctx.Err() == nil {
+		st, err = c.awaitDeparture(ctx, s, cl, st)
+	}
 	if err = cmp.Or(ctx.Err(), err); err != nil {
-		return fmt.Errorf("%w; the return continues on the cluster: see `tidemark mirror return %s --status`", err, c.Name)
+		return fmt.Errorf("%w; the return continues on the cluster: see `%s`", err, c.runnable("tidemark mirror return "+c.Name+" --status"))
 	}
 	switch err := c.printReturn(ctx, s, cl, st); {
 	case err != nil:
@@ -228,5 +235,5 @@ func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *cons
 	case st.Phase == meta.ReturnAborted && !c.Abort:
 		return errors.New("the return was aborted")
 	}
-	return nil
+	return leftBehind(&st)
 }

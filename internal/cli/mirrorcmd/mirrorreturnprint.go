@@ -49,6 +49,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (
 			err = cmp.Or(err, t.Write(s.Err, wide))
 		}
 	}
+	err = cmp.Or(err, printHanging(s, p.Hanging, wide))
 	fmt.Fprintln(s.Err)
 	printLines(s, "- ", p.Message...)
 	blockers := slices.Concat(whole.Blockers, slices.DeleteFunc(slices.Clone(p.Blockers), func(b string) bool { return slices.Contains(whole.Blockers, b) }))
@@ -74,7 +75,7 @@ func (c *mirrorReturnCmd) printPlanID(s cmdenv.Streams, p status.ReturnPlan) {
 	} else if fmt.Fprintf(s.Err, "plan %s\n", p.Plan); !c.DryRun {
 		return
 	}
-	command := fmt.Sprintf("tidemark mirror return %s --plan %s", c.Name, p.Plan)
+	command := c.runnable(fmt.Sprintf("tidemark mirror return %s --plan %s", c.Name, p.Plan))
 	for _, file := range [][2]string{{"--admin-config", c.AdminConfig}, {"--source-config", c.SourceConfig}} {
 		if file[1] != "" {
 			command += " " + file[0] + " " + source.ShellWord(file[1])
@@ -154,6 +155,10 @@ func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl 
 		if err != nil {
 			return err
 		} else if m.Situation != nil {
+			m.Situation.Command = c.runnable(m.Situation.Command)
+			for i, cause := range m.Situation.Causes {
+				m.Situation.Causes[i].Fix = c.runnable(cause.Fix)
+			}
 			printSituation(s.Err, m.Situation)
 			printCauses(s.Err, m.Situation.Causes)
 			headline.Halted, headline.Waiting = "", "" // they are among the causes
@@ -163,8 +168,13 @@ func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl 
 		printLines(s, "", append([]string{returnHeadline(headline)}, st.Message...)...)
 		if st.Phase == meta.ReturnDone && len(st.Bootstrap) > 0 { // an older node reports neither the addresses nor the tails
 			left, command := situation.Recovery(&st)
-			printLines(s, "", left)
-			printCommand(s.Err, command)
+			problem, next, fix := situation.Stranded(&st)
+			printLines(s, "", strings.TrimSpace(situation.NotReplayed(&st)+" "+left))
+			printCommand(s.Err, c.runnable(command))
+			if problem != "" {
+				printLines(s, "", problem+" "+next)
+				printCommand(s.Err, c.runnable(fix))
+			}
 		}
 	}()
 	return c.Print(s.Out, st, func() cmdenv.Table {

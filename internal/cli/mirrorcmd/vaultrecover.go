@@ -28,8 +28,10 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	tails := st.Unrecovered
-	if review := situation.Review(&st); review != "" {
-		printLines(s, "", review)
+	for _, note := range []string{situation.Review(&st), situation.NotReplayed(&st)} {
+		if note != "" {
+			printLines(s, "", note)
+		}
 	}
 	entries, _, err := vaultEntries(ctx, c.Target, s)
 	if err != nil {
@@ -55,13 +57,17 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 			break
 		}
 		one := *c
-		one.Yes = true
+		one.Yes, one.rewritten = true, t.RewrittenProducers
 		var out replay.Result
 		if out, err = one.replay(ctx, s, entries[at]); err != nil {
 			err = fmt.Errorf("%s-%d: %w", t.Topic, t.Partition, err)
 			break
 		}
-		if results = append(results, out); out.Open > 0 {
+		results = append(results, out)
+		if out.Rewritten > 0 {
+			fmt.Fprintf(s.Err, "%s-%d: %d records were skipped, because exactly-once applications write them again\n", t.Topic, t.Partition, out.Rewritten)
+		}
+		if out.Open > 0 {
 			fmt.Fprintf(s.Err, "%s-%d: %d records of unfinished transactions were skipped; --open-transactions replays them\n", t.Topic, t.Partition, out.Open)
 		}
 	}
@@ -89,7 +95,10 @@ func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatu
 			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
 		}
 	}
-	st.Unrecovered = slices.DeleteFunc(st.Unrecovered, func(t status.SavedTail) bool { return len(c.Only) > 0 && !slices.Contains(c.Only, t.Topic) })
+	if len(c.Only) > 0 { // naming a topic accepts the doubt about it
+		unnamed := func(t status.SavedTail) bool { return !slices.Contains(c.Only, t.Topic) }
+		st.Unrecovered, st.Withheld = slices.DeleteFunc(slices.Concat(st.Unrecovered, st.Withheld), unnamed), nil
+	}
 	return st, c.checkCluster(ctx, st)
 }
 

@@ -17,8 +17,8 @@ import (
 type vaultReplayCmd struct {
 	cmdenv.Target
 	ID               string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
-	Return           string   `help:"Instead of one entry, replay every tail that this mirror's last return deleted at Kafka." placeholder:"MIRROR"`
-	Only             []string `help:"With --return: only the tails of this topic; repeatable." placeholder:"TOPIC"`
+	Return           string   `help:"Instead of one entry, replay the tails that this mirror's last return deleted at Kafka, without the output of exactly-once applications." placeholder:"MIRROR"`
+	Only             []string `help:"With --return: only the tails of this topic, even if the return advises a review; repeatable." placeholder:"TOPIC"`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
 	Create           bool     `help:"Create the topic if it does not exist."`
@@ -26,6 +26,8 @@ type vaultReplayCmd struct {
 	Again            bool     `help:"Repeat a completed replay, writing the records that the topic no longer has."`
 	DryRun           bool     `help:"Show what would be written, without writing it."`
 	Yes              bool     `short:"y" help:"Do not ask for confirmation."`
+
+	rewritten []types.ProducerID // left out of a return's tail
 }
 
 func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -82,7 +84,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	out, err = replay.Run(ctx, replay.Request{
 		Entry: e.Entry, Open: e.open, Connect: connect, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
-		OpenTransactions: c.OpenTransactions, DryRun: c.DryRun,
+		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, DryRun: c.DryRun,
 	})
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)

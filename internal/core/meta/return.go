@@ -63,6 +63,9 @@ type Return struct {
 	// GroupEffects are those of the preview, up to a limit.
 	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
 
+	// Hanging are the transactions that the return aborts at Kafka before anything else.
+	Hanging []HangingTransaction `json:"hanging,omitempty" level:"7"`
+
 	// MoveClients is set if the cutover takes running clients along. Leader epochs are hidden from
 	// them from HandoverAt on, and their group memberships end from ReleasedAt on. After the
 	// return, this cluster turns them away until HeldUntil.
@@ -107,6 +110,8 @@ type ReturnTopic struct {
 	Replicas   int16  `json:"replicas,omitempty"`
 	// MayExpire is set if the operator accepted that Kafka deletes records which this cluster would keep.
 	MayExpire bool `json:"mayExpire,omitempty" level:"6"`
+	// Replay is set if a rebuild deletes a tail.
+	Replay *TailReplay `json:"replay,omitempty" level:"7"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty" level:"6"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.

@@ -25,6 +25,7 @@ type Survey struct {
 	// TailRecords and TailBytes measure what only Kafka has.
 	TailRecords, TailBytes int64
 	TailTransactional      bool
+	Writers                TailWriters
 	Backlog                Backlog
 	// Forecast is nil if none was requested.
 	Forecast *Forecast

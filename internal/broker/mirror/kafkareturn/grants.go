@@ -19,6 +19,8 @@ type grantTarget struct{ kind, name string }
 var (
 	onCluster       = grantTarget{kind: "cluster"}
 	onTransactional = grantTarget{"transactional-id", transactionalPrefix}
+	// onAllTransactional has a kind of its own, because its pattern is not a prefix.
+	onAllTransactional = grantTarget{kind: "all-transactional-ids"}
 )
 
 func onTopic(name string) grantTarget { return grantTarget{"topic", name} }
@@ -26,7 +28,7 @@ func onGroup(name string) grantTarget { return grantTarget{"group", name} }
 
 // kafkaOperations are the names that kafka-acls.sh takes.
 var kafkaOperations = map[acl.Operation]string{
-	acl.Read: "Read", acl.Write: "Write", acl.Create: "Create", acl.Delete: "Delete", acl.Alter: "Alter",
+	acl.Read: "Read", acl.Write: "Write", acl.Create: "Create", acl.Delete: "Delete", acl.Alter: "Alter", acl.Describe: "Describe",
 	acl.ClusterAction: "ClusterAction", acl.DescribeConfigs: "DescribeConfigs", acl.AlterConfigs: "AlterConfigs",
 }
 
@@ -60,6 +62,8 @@ func (g grants) commands(user *source.Config) (lines []string) {
 			on = source.ClusterResource
 		case onTransactional.kind:
 			on += " --resource-pattern-type prefixed"
+		case onAllTransactional.kind:
+			on = source.Resources(onTransactional.kind, []string{acl.Wildcard})
 		}
 		lines = append(lines, user.GrantCommand(key[1], on))
 	}
@@ -119,5 +123,8 @@ func (p *planner) showGrants() {
 	p.shown.Grants = append(p.needed.commands(user), p.shown.Grants...)
 	for _, command := range p.helpful.commands(user) {
 		p.shown.Grants = append(p.shown.Grants, command+"  # optional: faster transactions and compacted topics")
+	}
+	for _, command := range p.proving.commands(user) {
+		p.shown.Grants = append(p.shown.Grants, command+"  # optional: lets the preview check transactions")
 	}
 }

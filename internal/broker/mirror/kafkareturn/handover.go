@@ -124,26 +124,36 @@ func isPaused(c clients.Client, now types.Millis) bool {
 	return c.FetchedAt > 0 && now-c.FetchedAt >= silentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
 }
 
-// moveAddresses sends prepared clients to Kafka. It returns nil if no hook has run.
+// departure is how prepared clients get to Kafka.
+type departure struct {
+	// route is nil if no hook has run.
+	route *status.Route
+	// listener is set if mirror.route.listener sends them on without a time limit.
+	listener bool
+}
+
+// moveAddresses sends prepared clients to Kafka.
 //
 // The cut comes this late so that every write before the fence has had its response. Kafka would
 // not recognize a retry of one.
-func (d *driver) moveAddresses(ctx context.Context) *status.Route {
+func (d *driver) moveAddresses(ctx context.Context) departure {
 	if d.ret.HandoverAt == 0 {
-		return nil
+		return departure{}
 	}
 	if err := d.routes.Cut(ctx, d.rec.Name, topicsOf(d.parts)); err != nil {
 		d.env.Logger.Warn("cannot cut the broker addresses; moving them anyway", "mirror", d.rec.Name, "err", err)
 	}
-	return d.routes.Move(ctx, d.rec.Name)
+	return departure{route: d.routes.Move(ctx, d.rec.Name), listener: d.env.Config.Route.Listener != ""}
 }
 
-// noteMove records a hook's outcome. Prepared clients are held here unless it has moved them.
-func noteMove(r *meta.Return, moved *status.Route) {
-	if moved != nil {
-		r.Notes = append(r.Notes, moved.Message)
+// noteMove records a hook's outcome. The hook does not move this cluster's own addresses, so the
+// handover continues for a while unless a listener takes over from it.
+func noteMove(r *meta.Return, moved departure) {
+	if moved.route != nil {
+		r.Notes = append(r.Notes, moved.route.Message)
 	}
-	if r.HandoverAt > 0 && (moved == nil || moved.State != meta.RouteDone) {
+	sentOn := moved.listener && moved.route != nil && moved.route.State == meta.RouteDone
+	if r.HandoverAt > 0 && !sentOn {
 		r.HeldUntil = r.OpenedAt + holdMs
 	}
 }

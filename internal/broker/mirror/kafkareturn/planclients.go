@@ -66,6 +66,7 @@ func (p *planner) planClients(ctx context.Context) error {
 		return err
 	}
 	p.notes.add(noteHandover)
+	p.checkWayToKafka(found.Clients)
 	for _, t := range p.ret.Topics {
 		if slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
 			p.notes.about(noteRereads, t.Name)
@@ -79,6 +80,25 @@ func (p *planner) planClients(ctx context.Context) error {
 	}
 	p.shown.Restarts = slices.Compact(p.shown.Restarts)
 	return p.checkMarkers(ctx)
+}
+
+// checkWayToKafka blocks if only a hook implies that clients move, and nothing would send them on.
+// They use this cluster's own addresses, which the hook does not touch.
+func (p *planner) checkWayToKafka(connected []clients.Client) {
+	var ids []string
+	for _, c := range connected {
+		if c.MayUse(func(name string) bool { return p.ret.Topic(name) != nil }) {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	switch {
+	case p.env.Config.Route.SendsClientsOn():
+	case p.request.MoveClients || p.shown.Resumes:
+		p.notes.about("Nothing sends clients to Kafka. When it is ready, lead this cluster's addresses there, or restart these", ids...)
+	default:
+		p.blockers.about("The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on every node, "+
+			"or pass --move-clients and move those addresses yourself, or stop these", ids...)
+	}
 }
 
 // checkMarkers blocks unless the handover's markers can be copied.

@@ -46,6 +46,10 @@ func (p *planner) planGroups(ctx context.Context) error {
 	}
 	p.notes.about("These groups are outside the mirror's filter, so their offsets stay here", groups.filtered...)
 	p.notes.about(noteOffsetExpiry, groups.expiring...)
+	if err := p.checkPendingOffsets(ctx, groups); err != nil {
+		return err
+	}
+	p.planReplays(ctx, groups)
 	return p.planGroupEffects(ctx, groups)
 }
 

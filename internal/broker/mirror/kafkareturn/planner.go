@@ -39,15 +39,18 @@ type planner struct {
 	cluster   source.Operations
 	drafts    map[string]*draft // by topic; absent if Kafka denies or rejects its settings
 	surveys   map[string][]writeback.Survey
-	undecided []string                            // topics with open transactions at Kafka; sorted
+	undecided []string                            // topics with transactions or writes that Kafka may still end
 	written   map[types.TopicID]*meta.ReturnTopic // ret.Earlier by Kafka's id
 	backlog   writeback.Backlog
 	vaultNeed map[types.BrokerID]int64
+	// offsetsUnsearched is set if the user may not look for hanging transactions in Kafka's offsets topic.
+	offsetsUnsearched bool
 
 	ret             *meta.Return
 	shown           status.ReturnPlan
 	notes, blockers findings
 	needed, helpful grants // of the return's user
+	proving         grants // optional, for what the preview calls unproven
 }
 
 // returnable lists the writable topics in a mirror's filter, and the writable ones outside it.
@@ -252,7 +255,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	p.showGrants()
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
 	if len(p.shown.Blockers) == 0 {
-		p.ret.Plan = writeback.PlanID(p.ret)
+		p.ret.Plan = withHanging(writeback.PlanID(p.ret), p.ret.Hanging)
 		p.shown.Plan = p.ret.Plan
 	}
 	return p, nil

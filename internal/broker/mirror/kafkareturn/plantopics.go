@@ -29,6 +29,9 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	for _, r := range found.Results {
 		p.surveys[r.Topic] = append(p.surveys[r.Topic], *r.Survey)
 	}
+	if err := p.planHanging(ctx); err != nil {
+		return err
+	}
 	for _, name := range p.topics {
 		if err := p.planTopic(ctx, name, p.surveys[name]); err != nil {
 			return err
@@ -46,9 +49,6 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 	local, _ := p.image.TopicByName(name)
 	t := meta.ReturnTopic{Name: name, ID: local.ID, Promotions: p.promotions(local.ID), Mode: p.chooseMode(local, surveys)}
 	shown := status.ReturnTopicPlan{Topic: name, Mode: t.Mode, Partitions: len(surveys), Compacted: p.env.Config.Topic(local.Record.Configs).Compact}
-	if t.Mode == "" {
-		shown.Recommended, shown.Why = p.recommend(local, surveys)
-	}
 	var backlog writeback.Backlog
 	for _, s := range surveys {
 		backlog.Add(s.Backlog)
@@ -115,9 +115,6 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 	for _, s := range surveys {
 		plan, recopy := writeback.Place(t.Mode, s)
 		t.Partitions, t.Recopy = append(t.Partitions, plan), t.Recopy || recopy
-		if s.Undecided {
-			p.undecided = append(p.undecided, t.Name)
-		}
 		if deletes(t.Mode, plan) {
 			p.require(t.Name, acl.Delete)
 			older := s.KafkaStart < min(s.Start, s.Tail)

@@ -35,6 +35,15 @@ func (p *planner) waitForMembers(groups []string) {
 		what, mirrorconfig.Duration(sessionTimeoutMs)), sessionTimeoutMs)
 }
 
+func (p *planner) waitForOffsets(groups []string) {
+	if len(groups) == 0 {
+		return
+	}
+	what := "open transactions with offsets of " + verdict.Names(groups)
+	p.waitFor(what, fmt.Sprintf("Kafka has %s, whose consumers could not start there. Stop their producers and wait for their transaction.timeout.ms. "+
+		"Transactions that stay open longer are hanging in __consumer_offsets, and must be aborted.", what), 0)
+}
+
 // planOpenTransactions blocks while Kafka has open transactions on the topics, and says when it aborts them.
 func (p *planner) planOpenTransactions(ctx context.Context) error {
 	if len(p.undecided) == 0 {
@@ -49,14 +58,14 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 			p.notes.add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
 		}
 		for _, t := range open {
-			if slices.ContainsFunc(t.Topics, func(topic string) bool { return lists(p.undecided, topic) }) {
+			if slices.ContainsFunc(t.Topics, func(topic string) bool { return slices.Contains(p.undecided, topic) }) {
 				names, left = append(names, t.Name), max(left, min(t.TimeoutMs, t.StartedAt+t.TimeoutMs-now))
 			}
 		}
 	}
 	if len(names) == 0 {
 		p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop its producers and wait for their transaction.timeout.ms; Describe on their transactional ids would show how long. "+
-			"If they stay open, see kafka-transactions.sh find-hanging.", what), 0)
+			"Transactions that stay open longer are hanging: abort them with the listed commands.", what), 0)
 		return nil
 	}
 	left += abortIntervalMs

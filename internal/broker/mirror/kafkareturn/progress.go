@@ -1,9 +1,11 @@
 package kafkareturn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
@@ -67,7 +69,7 @@ func (p *progress) wait(reason error, caughtUp bool) bool {
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
 	st, err := svc.statusHere(name)
 	if err == nil && st.Phase == meta.ReturnDone {
-		err = svc.addUnrecovered(ctx, &st)
+		err = cmp.Or(svc.addUnrecovered(ctx, &st), svc.addStranded(ctx, &st))
 	}
 	if err != nil {
 		return st, err
@@ -102,7 +104,9 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 	if ret == nil {
 		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
 	}
-	return svc.statusOf(name, ret, advice(name, ret)), nil
+	st := svc.statusOf(name, ret, advice(name, ret))
+	st.Secured = cmp.Or(strings.ToUpper(rec.ClientConfig["security.protocol"]), "PLAINTEXT") != "PLAINTEXT"
+	return st, nil
 }
 
 func (svc *Service) statusOf(name string, ret *meta.Return, message []string) status.ReturnStatus {
@@ -140,7 +144,7 @@ func advice(name string, ret *meta.Return) []string {
 		moveClients = "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed."
 	}
 	if ret.HeldUntil > 0 {
-		moveClients += fmt.Sprintf(" Move the addresses within %s of the cutover: for that long, this cluster serves no consumers of the returned topics.", mirrorconfig.Duration(holdMs))
+		moveClients += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. Unless a hook has moved the addresses, move them in that time.", mirrorconfig.Duration(holdMs))
 	}
 	switch ret.Phase {
 	case meta.ReturnDone:

@@ -7,22 +7,7 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/writeback"
 )
-
-// recommend proposes append or rebuild for a topic that needs the choice, with a reason.
-func (p *planner) recommend(local *meta.Topic, surveys []writeback.Survey) (mode, why string) {
-	has := func(f func(writeback.Survey) bool) bool { return slices.ContainsFunc(surveys, f) }
-	switch {
-	case len(p.view.topics[local.Record.Name].Partitions) > len(surveys):
-		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
-	case p.tombstonesExpire(local) && has(func(s writeback.Survey) bool { return s.Backlog.Gaps > 0 }):
-		return meta.ModeRebuild, "keys deleted here could survive at Kafka"
-	case has(func(s writeback.Survey) bool { return s.TailTransactional || s.Backlog.Transactional }):
-		return meta.ModeRebuild, "transactions stay exactly-once"
-	}
-	return meta.ModeAppend, "nothing is deleted at Kafka"
-}
 
 // preview plans a return. If topics need a choice, it also plans the recommended one.
 func (svc *Service) preview(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (status.ReturnPlan, error) {

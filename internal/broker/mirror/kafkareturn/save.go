@@ -114,6 +114,9 @@ func deletes(mode string, p meta.ReturnPartition) bool {
 // save puts the records that only Kafka has in the vault. Those that the return deletes there
 // must be on every replica, and the others go to the replicas that are running.
 func (d *driver) save(ctx context.Context) error {
+	if err := d.abortHanging(ctx); err != nil {
+		return err
+	}
 	image := d.env.Node.Image()
 	saved, err := d.run(ctx, taskSave, d.parts)
 	if err != nil {
@@ -147,7 +150,11 @@ func savedNotes(ret *meta.Return, saved report) []string {
 	var deleted findings
 	var kept []string
 	for _, r := range saved.Results {
-		if t := ret.Topic(r.Topic); deletes(t.Mode, t.Partitions[r.Partition]) {
+		t := ret.Topic(r.Topic)
+		if t.Replay != nil && t.Replay.Scope != meta.ReplayAll { // replaying its entries one by one could double records
+			continue
+		}
+		if deletes(t.Mode, t.Partitions[r.Partition]) {
 			deleted.about("Topic "+t.Name+" needs recovery: records that the return deletes at Kafka are only in the vault. Review and `tidemark vault replay` these entries", r.Entries...)
 		} else if len(r.Entries) > 0 {
 			kept = append(kept, t.Name)

@@ -57,6 +57,7 @@ func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, hi
 	peers.Handle(opConfirm, svc.serveConfirm)
 	peers.Handle(opRecall, svc.previews.serve)
 	peers.Handle(opTails, svc.serveTails)
+	peers.Handle(opStranded, svc.serveStranded)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
 		st, err := svc.statusHere(p.Mirror)
 		if err != nil {

@@ -39,6 +39,12 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 			return err
 		}
 		s.TailRecords, s.TailBytes, s.TailTransactional = tail.Records, tail.Bytes, tail.Transactional
+		s.Writers.Plain = tail.Records > 0
+		if tail.Transactional && !save {
+			if s.Writers, err = tailWriters(kafka, s.Tail); err != nil {
+				return err
+			}
+		}
 	}
 	if v.result.Survey = s; save {
 		return v.saveTail(s.Tail, s.KafkaEnd)

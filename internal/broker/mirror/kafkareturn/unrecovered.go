@@ -80,8 +80,37 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 			byAge[t.Older] = append(byAge[t.Older], t)
 		}
 	}
-	st.Unrecovered, st.ToReview = unreplayed(byAge[false]), unreplayed(byAge[true])
+	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
 	return nil
+}
+
+// sortByAdvice lists each entry by what the plan advises for its topic.
+func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []status.SavedTail) {
+	adviceFor := func(t status.SavedTail) meta.TailReplay {
+		if topic := ret.Topic(t.Topic); topic != nil && topic.Replay != nil {
+			return *topic.Replay
+		}
+		return meta.TailReplay{Scope: meta.ReplayAll}
+	}
+	for _, t := range tails {
+		advice := adviceFor(t)
+		t.RewrittenProducers = advice.Rewritten
+		switch advice.Scope {
+		case meta.ReplayNone:
+			st.Rewritten = append(st.Rewritten, t)
+		case meta.ReplayReview:
+			st.Withheld = append(st.Withheld, t)
+		default:
+			st.Unrecovered = append(st.Unrecovered, t)
+		}
+	}
+	for _, t := range older {
+		if advice := adviceFor(t); advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
+			st.Rewritten = append(st.Rewritten, t)
+		} else {
+			st.ToReview = append(st.ToReview, t)
+		}
+	}
 }
 
 // unreplayed returns one entry for each range that no node has replayed, without those inside another.

@@ -146,7 +146,7 @@ func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourc
 	}
 	switch {
 	case len(addresses) == 0:
-		notes = append(notes, note(verdict.Warn, "set mirror.route.addresses", "the source's broker addresses and the certificates for them are not checked"))
+		notes = append(notes, note(verdict.Warn, "set mirror.route.addresses", "the source's broker addresses and the certificates for them are not checked, and a return to Kafka cannot move running clients"))
 	case len(addresses) < sourceBrokers:
 		notes = append(notes, note(verdict.Warn, "route each broker's address, and list it in mirror.route.addresses",
 			"the source has %d brokers, but mirror.route.addresses lists %d", sourceBrokers, len(addresses)))

@@ -92,33 +92,79 @@ func (f Facts) afterReturn(s *status.Situation) {
 	if len(r.ToReview) > 0 {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault replay ID, or tidemark vault purge ID --force"})
 	}
+	if len(r.Withheld) > 0 {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: withheld(r), Fix: "tidemark vault export " + r.Withheld[0].Entry})
+	}
+	problem, next, fix := Stranded(r)
+	if problem != "" {
+		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Fail, "Kafka is the primary again, but clients have not left this cluster"
+		s.Risk, s.Next, s.Command = problem, next, fix
+	}
 	if len(r.Unrecovered) == 0 {
 		return
 	}
 	left, command := Recovery(r)
-	if s.State != status.SituationStandbyAgain {
+	if s.State != status.SituationStandbyAgain || problem != "" {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left, Fix: command})
 		return
 	}
 	s.Level, s.Risk, s.Command = verdict.Warn, left, command
-	s.Next = "Replay them to Kafka, or purge their vault entries if applications have written them again."
+	s.Next = sentences("Replay them to Kafka.", when(r.Secured, "--command-config names the client properties of a Kafka user who may read and write these topics."))
 }
+
+// Stranded describes the clients that a finished return has left here, and the remedy. All are empty if there are none.
+func Stranded(r *status.ReturnStatus) (problem, next, command string) {
+	switch {
+	case r.RouteError != "":
+		return "The route hook has failed, so clients cannot reach Kafka: " + verdict.Brief(r.RouteError) + ".", "Fix the cause, and run the hook again.", "tidemark mirror route " + r.Mirror
+	case len(r.Stranded) > 0:
+		return "These clients still use this cluster, which rejects their writes: " + verdict.Names(r.Stranded) + ".",
+			"Lead their broker addresses to Kafka, or restart them there.", ""
+	}
+	return "", "", ""
+}
+
+// ClientFilePlaceholder ends a command that needs the operator's client properties for Kafka.
+const ClientFilePlaceholder = "admin.properties"
 
 // Recovery says what a finished return has left to recover, and gives the command for it.
 // Without anything, the command is empty.
 func Recovery(r *status.ReturnStatus) (left, command string) {
-	if len(r.Unrecovered) == 0 && r.Unsearched != "" {
+	switch {
+	case len(r.Unrecovered) > 0:
+	case r.Unsearched != "":
 		return "Not every vault could be searched for tails to recover: " + r.Unsearched + ".", ""
-	} else if len(r.Unrecovered) == 0 {
+	case len(r.Withheld) > 0:
+		return "No other tail is left to recover.", ""
+	default:
 		return "No unmirrored tail is left to recover.", ""
 	}
 	var records int64
-	var topics []string
+	partly := false
 	for _, t := range r.Unrecovered {
-		records, topics = records+t.Records, append(topics, t.Topic)
+		records, partly = records+t.Records, partly || len(t.RewrittenProducers) > 0
 	}
-	return fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), verdict.Names(topics)),
-		fmt.Sprintf("tidemark vault replay --return %s --bootstrap %s", r.Mirror, source.ShellWord(strings.Join(r.Bootstrap, ",")))
+	left = fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), topicsOf(r.Unrecovered))
+	command = fmt.Sprintf("tidemark vault replay --return %s --bootstrap %s", r.Mirror, source.ShellWord(strings.Join(r.Bootstrap, ",")))
+	return sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again.")), command + when(r.Secured, " --command-config %s", ClientFilePlaceholder)
+}
+
+func topicsOf(tails []status.SavedTail) string {
+	var topics []string
+	for _, t := range tails {
+		topics = append(topics, t.Topic)
+	}
+	return verdict.Names(topics)
+}
+
+// NotReplayed explains the tails that the recovery's command leaves out, or returns "".
+func NotReplayed(r *status.ReturnStatus) string {
+	return sentences(when(len(r.Rewritten) > 0, "Do not replay the tails of %s: exactly-once applications derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
+}
+
+func withheld(r *status.ReturnStatus) string {
+	return when(len(r.Withheld) > 0, "The tails of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
+		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(r.Withheld))
 }
 
 // Review names the vault entries that the recovery's command leaves out, or returns "".
@@ -127,5 +173,5 @@ func Review(r *status.ReturnStatus) string {
 	for _, t := range r.ToReview {
 		ids = append(ids, t.Entry)
 	}
-	return when(len(ids) > 0, "These vault entries have older records that the return deleted at Kafka, which may begin a tail's transactions; review and replay them one by one: %s.", verdict.Names(ids))
+	return when(len(ids) > 0, "These vault entries have older records that the return deleted at Kafka, which may begin a tail's transactions; review them one by one, and replay those that no application writes again: %s.", verdict.Names(ids))
 }

@@ -54,7 +54,9 @@ type ReturnPlan struct {
 	// MoveClients is set if running clients are taken along. Restarts lists the connected ones that cannot be.
 	MoveClients bool            `json:"moveClients,omitempty"`
 	Restarts    []ClientRestart `json:"restarts,omitempty"`
-	Blockers    []string        `json:"blockers,omitempty"`
+	// Hanging lists the open transactions at Kafka that no coordinator is known to end.
+	Hanging  []HangingTransaction `json:"hanging,omitempty"`
+	Blockers []string             `json:"blockers,omitempty"`
 	// Waits has an element for each blocker that Kafka removes by itself.
 	Waits []ReturnWait `json:"waits,omitempty"`
 	// Message states the consequences.
@@ -75,6 +77,25 @@ type Difference struct {
 	OnlyAt string `json:"onlyAt"`
 	// Effect says what holds after the return.
 	Effect string `json:"effect"`
+}
+
+// What a return does about a hanging transaction.
+const (
+	HangingAborted  = "abort"
+	HangingDeleted  = "delete"   // with its topic, in a rebuild
+	HangingManual   = "manual"   // nothing, because it may not abort it
+	HangingUnproven = "unproven" // nothing, because it may be alive
+)
+
+// HangingTransaction is open in one partition at Kafka.
+type HangingTransaction struct {
+	meta.HangingTransaction
+	// TransactionalID and State are what its coordinator reports, if there is one.
+	TransactionalID string `json:"transactionalId,omitempty"`
+	State           string `json:"state,omitempty"`
+	// Action is abort, delete, manual or unproven. For the last two, Command aborts it.
+	Action  string `json:"action"`
+	Command string `json:"command,omitempty"`
 }
 
 // ClientRestart is a connected client that will not continue at Kafka by itself.
@@ -101,8 +122,10 @@ type ReturnTopicPlan struct {
 	// Recommended is append or rebuild for a topic whose mode the request left open, and Why the reason.
 	Recommended string `json:"recommended,omitempty"`
 	Why         string `json:"why,omitempty"`
-	Partitions  int    `json:"partitions"`
-	Compacted   bool   `json:"compacted,omitempty"`
+	// Replay is all, part, none or review: how much of the tail that a rebuild deletes is to be replayed.
+	Replay     string `json:"replay,omitempty"`
+	Partitions int    `json:"partitions"`
+	Compacted  bool   `json:"compacted,omitempty"`
 	// Records and Bytes are the backlog.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`
@@ -151,6 +174,17 @@ type ReturnStatus struct {
 	// that a tail commits. Unsearched says why either list may be incomplete.
 	ToReview   []SavedTail `json:"toReview,omitempty"`
 	Unsearched string      `json:"unsearched,omitempty"`
+	// Rewritten lists the deleted tails that are output of exactly-once applications, and Withheld those whose
+	// replay might double records for another reason. Neither is in Unrecovered.
+	Rewritten []SavedTail `json:"rewritten,omitempty"`
+	Withheld  []SavedTail `json:"withheld,omitempty"`
+	// Secured is set if Kafka's addresses need TLS or SASL.
+	Secured bool `json:"secured,omitempty"`
+	// MovedClients is set if a finished return took running clients along.
+	MovedClients bool `json:"movedClients,omitempty"`
+	// Stranded names the clients that still use the returned topics here. RouteError is set if the hook has not moved the addresses.
+	Stranded   []string `json:"stranded,omitempty"`
+	RouteError string   `json:"routeError,omitempty"`
 }
 
 // ReturnProgress is one partition of a return, in Kafka's offsets.
@@ -196,6 +230,8 @@ type SavedTail struct {
 	Records   int64        `json:"records"`
 	// Entry is the vault entry; absent in a dry run.
 	Entry string `json:"entry,omitempty"`
+	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.
+	RewrittenProducers []types.ProducerID `json:"rewrittenProducers,omitempty"`
 }
 
 // UnfenceRequest removes the ACL fence that a switchover left at a Kafka source.

@@ -35,6 +35,8 @@ export async function follow(mirror, report, reached, headline, what = 'return')
     /** @type {ReturnStatus} */
     const st = await get(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`);
     if (st.halted) return { ok: false, headline: `The ${what} has halted. Fix the cause and start it again, or abort it.`, details: paragraphs([st.halted]) };
+    if (st.routeError) return { ok: false, headline: 'Kafka is the primary again, but the route hook has not moved the clients.', details: paragraphs([st.routeError]) };
+    if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is the primary again, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
     if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : paragraphs(st.message) };
     if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
@@ -58,7 +60,7 @@ function planDetails(plan) {
     !plan.resumes && table('topics', plan.topics.toSorted((a, b) => chosen(b) - chosen(a)), 'No topic can return yet.', [
       ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(t.mode === 'rebuild' ? 'warn' : 'plain', t.mode)],
       ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only at Kafka', (t) => t.tailRecords],
-      ['Due to expire', (t) => t.dueRecords ?? 0], ['Recommended because', (t) => t.why ?? ''],
+      ['Due to expire', (t) => t.dueRecords ?? 0], ['Replay afterwards', (t) => t.replay ?? ''], ['Recommended because', (t) => t.why ?? ''],
     ], previewRows),
     changed.length > 0 && table('settings', changed, '', [
       ['Kafka setting', ([s]) => s.key], ['On', (all) => (all.length > 3 ? count(all.length, 'topic') : all.map((s) => s.on).join(', '))],
@@ -69,6 +71,10 @@ function planDetails(plan) {
     ], previewRows),
     plan.restarts && table('restarts', plan.restarts, '', [
       ['Needs a restart', (c) => c.clientId], ['Host', (c) => c.host], ['Software', (c) => c.software ?? ''], ['Reason', (c) => c.reason],
+    ], previewRows),
+    plan.hanging && table('hanging', plan.hanging, '', [
+      ['Hanging transaction in', partitionName], ['First offset', (t) => t.firstOffset], ['Producer id', (t) => String(t.producerId)],
+      ['Transactional id', (t) => t.transactionalId ?? ''], ['At its coordinator', (t) => t.state ?? ''], ['Action', (t) => t.action], ['Command to abort it', (t) => t.command ?? ''],
     ], previewRows),
     notes(plan.message),
   ];
@@ -90,6 +96,7 @@ async function previewReturn(mirror, values, options) {
       whole.recommendation && notice('info', 'Some topics need a choice between append and rebuild. This plan has the recommended modes; go back to choose others.'), planDetails(plan)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', confirm: mirror,
     warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${rebuilt.join(', ')} there.`,
+      plan.hanging?.some((t) => t.action === 'abort') && 'It aborts the listed hanging transactions, which cannot be undone.',
       !order.copyOnly && 'The topics then become read-only here.',
       !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
     async run(report) {

@@ -1,0 +1,98 @@
+package hanging
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/source"
+)
+
+// fakeKafka has two brokers, and topics with one partition.
+type fakeKafka struct {
+	open        []source.PartitionTransaction
+	states      [2]string // of the producer, by broker
+	authorizer  bool
+	coordinator source.Partition
+	// listed runs after each ListTransactions.
+	listed  func(*fakeKafka)
+	markers []batch.Marker
+}
+
+func (k *fakeKafka) Metadata(_ context.Context, topics []string) (*source.Metadata, error) {
+	t := source.Topic{Name: topics[0], Partitions: []source.Partition{{}}}
+	if t.Name == stateTopic {
+		t.Partitions[0] = k.coordinator
+	}
+	return &source.Metadata{Brokers: []source.Broker{{ID: 0}, {ID: 1}}, Topics: []source.Topic{t}}, nil
+}
+
+func (k *fakeKafka) PartitionTransactions(context.Context, types.BrokerID, []types.TopicPartition) ([]source.PartitionTransaction, error) {
+	return slices.Clone(k.open), nil
+}
+
+func (k *fakeKafka) Transactors(_ context.Context, broker types.BrokerID, producers []types.ProducerID) (list []source.Transactor, err error) {
+	if k.states[broker] != "" {
+		list = []source.Transactor{{Name: "app", ID: producers[0], State: k.states[broker]}}
+	}
+	if k.listed != nil {
+		k.listed(k)
+	}
+	return list, nil
+}
+
+func (k *fakeKafka) HasAuthorizer(context.Context, types.BrokerID) (bool, error) {
+	return k.authorizer, nil
+}
+
+func (k *fakeKafka) AppendMarkers(_ context.Context, _ types.BrokerID, _ types.TopicPartition, markers []batch.Marker) error {
+	k.markers, k.open = append(k.markers, markers...), nil
+	return nil
+}
+
+func TestOnlyProvenTransactionsAreAborted(t *testing.T) {
+	for name, c := range map[string]struct {
+		kafka fakeKafka
+		want  Verdict
+	}{
+		"completed":                   {fakeKafka{states: [2]string{"CompleteCommit"}, authorizer: true}, Hanging},
+		"initialized again":           {fakeKafka{states: [2]string{"", "Empty"}}, Hanging},
+		"expired":                     {fakeKafka{}, Hanging},
+		"ongoing":                     {fakeKafka{states: [2]string{"Ongoing"}}, Alive},
+		"committing":                  {fakeKafka{states: [2]string{"PrepareCommit"}}, Alive},
+		"an unknown state":            {fakeKafka{states: [2]string{"Future"}}, Alive},
+		"a former coordinator first":  {fakeKafka{states: [2]string{"CompleteAbort", "Ongoing"}}, Alive},
+		"a former coordinator second": {fakeKafka{states: [2]string{"Ongoing", "CompleteAbort"}}, Alive},
+		"written to meanwhile":        {fakeKafka{states: [2]string{"Empty"}, listed: func(k *fakeKafka) { k.open[0].LastAt++ }}, Alive},
+		"hidden by ACLs":              {fakeKafka{authorizer: true}, Unproven},
+		"a coordinator is down":       {fakeKafka{coordinator: source.Partition{Leader: types.NoBroker}}, Unproven},
+		"a coordinator moves":         {fakeKafka{listed: func(k *fakeKafka) { k.coordinator.LeaderEpoch++ }}, Unproven},
+	} {
+		k := &c.kafka
+		k.open = []source.PartitionTransaction{{TopicPartition: types.TopicPartition{Topic: "t"}, Producer: 7, Epoch: 3, FirstOffset: 10, CoordinatorEpoch: 5}}
+		found, err := Find(t.Context(), k, []string{"t"})
+		if err != nil || len(found) != 1 || found[0].Verdict != c.want {
+			t.Fatalf("%s: found %+v, %v; want the verdict %d", name, found, err, c.want)
+		}
+		wantMarkers, wantErr := []batch.Marker{{Kind: batch.Abort, ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 5}}, error(nil)
+		if c.want != Hanging {
+			wantMarkers, wantErr = nil, ErrNotHanging
+		}
+		for range 2 {
+			if err := Abort(t.Context(), k, []meta.HangingTransaction{found[0].Identity()}); !errors.Is(err, wantErr) || !slices.Equal(k.markers, wantMarkers) {
+				t.Errorf("%s: the abort wrote %+v and returned %v", name, k.markers, err)
+			}
+		}
+	}
+}
+
+func TestALaterTransactionOfTheProducerStays(t *testing.T) {
+	k := &fakeKafka{open: []source.PartitionTransaction{{TopicPartition: types.TopicPartition{Topic: "t"}, Producer: 7, FirstOffset: 12}}}
+	if err := Abort(t.Context(), k, []meta.HangingTransaction{{Topic: "t", Producer: 7, FirstOffset: 10}}); err != nil || len(k.markers) > 0 {
+		t.Errorf("the abort wrote %+v and returned %v", k.markers, err)
+	}
+}

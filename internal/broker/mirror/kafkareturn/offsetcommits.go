@@ -1,0 +1,79 @@
+package kafkareturn
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/coordinator/statelog"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// commitsPerStep is how many offsets of Kafka's offsets topic are read before their age is checked.
+const commitsPerStep = 10_000
+
+func offsetsPartition(group string, offsets *source.Topic) types.TopicPartition {
+	return txnhistory.OffsetsPartition(int(statelog.PartitionFor(group, int32(len(offsets.Partitions)))))
+}
+
+// readCommits reads the transactional offset commits from the partitions of Kafka's offsets topic
+// that hold the groups. It reads the newest of each partition, and back to since at least.
+func readCommits(ctx context.Context, kafka source.Writer, groups []string, since types.Millis) ([]writeback.OffsetCommit, error) {
+	view, err := viewKafka(ctx, kafka, []string{txnhistory.OffsetsTopic})
+	offsets := view.topics[txnhistory.OffsetsTopic]
+	if err != nil || offsets == nil {
+		return nil, err
+	}
+	var parts []part
+	for _, g := range groups {
+		if tp := offsetsPartition(g, offsets); !slices.ContainsFunc(parts, func(p part) bool { return p.TopicPartition == tp }) {
+			parts = append(parts, part{TopicPartition: tp})
+		}
+	}
+	found, reader := map[writeback.OffsetCommit]bool{}, &lane{client: kafka}
+	for tp, b := range view.bounds(ctx, kafka, parts) {
+		v := &visit{ctx: ctx, lane: reader, view: view, part: part{TopicPartition: tp}}
+		if b.Err != nil {
+			return nil, b.Err
+		}
+		if err := collectCommits(v.kafkaLog(b.Start, b.High), since, found); err != nil {
+			return nil, fmt.Errorf("%s: %w", tp, err)
+		}
+	}
+	return slices.Collect(maps.Keys(found)), nil
+}
+
+func collectCommits(l logcopy.Log, since types.Millis, found map[writeback.OffsetCommit]bool) error {
+	var scratch batch.Scratch
+	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; l.End -= commitsPerStep {
+		err := eachBatch(l, l.End-commitsPerStep, func(h *batch.Header, raw []byte) error {
+			oldest = min(oldest, h.MaxTimestamp)
+			if !h.IsTransactional() || h.IsControl() {
+				return nil
+			}
+			it := batch.Records(raw, &scratch)
+			for it.Next() {
+				r, err := coordinator.DecodeOffset(it.Record.Key, it.Record.Value)
+				if err != nil {
+					return err
+				}
+				if r != nil {
+					found[writeback.OffsetCommit{Producer: h.ProducerID, Group: r.Group, Topic: r.Topic}] = true
+				}
+			}
+			return it.Err()
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

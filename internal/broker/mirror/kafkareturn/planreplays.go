@@ -1,0 +1,121 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+var replayNotes = map[string]string{
+	meta.ReplayAll:    "Afterwards, `vault replay --return` writes these tails to Kafka again",
+	meta.ReplayPart:   "Afterwards, `vault replay --return` writes these tails to Kafka again, without the output of exactly-once applications",
+	meta.ReplayNone:   "These tails are output of exactly-once applications, which derive it from their input again. A replay would double records, so `vault replay --return` leaves out",
+	meta.ReplayReview: "These tails may be output of exactly-once applications, or have output that stays at Kafka. A replay might double records, so `vault replay --return` leaves out",
+}
+
+// storesAdvice reports whether the fields of feature level 7 may be written.
+func storesAdvice(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
+}
+
+// planReplays recommends modes and replays for whole applications.
+func (p *planner) planReplays(ctx context.Context, groups groupSet) {
+	facts := p.topicFacts(groups)
+	var commits writeback.Commits
+	if slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool {
+		return t.Mode == "" || t.Writers.Plain || len(t.Writers.Producers) > 0
+	}) {
+		commits = p.findCommits(ctx, facts, groups)
+	}
+	advice := writeback.Advise(facts, commits)
+	for i, t := range facts {
+		a, shown := advice[t.Name], &p.shown.Topics[i]
+		if t.Mode == "" {
+			shown.Recommended, shown.Why = a.Mode, a.Why
+			continue
+		}
+		shown.Replay = a.Replay
+		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
+			p.notes.about("These exactly-once applications may miss or repeat records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
+		}
+		if a.Replay != "" {
+			p.planReplay(&p.ret.Topics[i], a)
+		}
+	}
+}
+
+func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
+	if cut := p.rec.Cut; cut == nil || cut.StartID != p.rec.StartID || !cut.Groups.Covered {
+		p.notes.about("No consistent failover covered the offsets of these applications, so they may have missed or repeated records at the failover point", a.Groups...)
+	}
+	if !storesAdvice(p.image) && a.Replay != meta.ReplayAll {
+		p.notes.about("Run `tidemark cluster upgrade` first. Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
+		return
+	}
+	p.notes.about(replayNotes[a.Replay], t.Name)
+	if storesAdvice(p.image) {
+		older := slices.ContainsFunc(p.surveys[t.Name], func(s writeback.Survey) bool { return s.KafkaStart < min(s.Start, s.Tail) })
+		t.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Older: older}
+	}
+}
+
+// topicFacts describes the planned topics, in their order.
+func (p *planner) topicFacts(groups groupSet) (facts []writeback.TopicFacts) {
+	consumed := map[string]bool{}
+	for _, g := range groups.moving {
+		for _, o := range g.Offsets {
+			consumed[o.Topic] = true
+		}
+	}
+	for _, t := range p.ret.Topics {
+		f, surveys := writeback.TopicFacts{Name: t.Name, Mode: t.Mode, Consumed: consumed[t.Name]}, p.surveys[t.Name]
+		local, _ := p.image.Topic(t.ID)
+		for _, s := range surveys {
+			f.Writers.Add(s.Writers)
+			f.Transactional = f.Transactional || s.TailTransactional || s.Backlog.Transactional
+			f.LostTombstones = f.LostTombstones || s.Backlog.Gaps > 0 && p.tombstonesExpire(local)
+		}
+		if at := p.view.topics[t.Name]; at != nil {
+			f.ExtraPartitions = len(at.Partitions) > len(surveys)
+		}
+		facts = append(facts, f)
+	}
+	return facts
+}
+
+// findCommits reads which producers commit offsets at Kafka. It also tries the mirror's user,
+// who needs the same permission for a consistent failover.
+func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts, groups groupSet) writeback.Commits {
+	if len(groups.atKafka) == 0 {
+		return writeback.Commits{}
+	}
+	var tails writeback.TailWriters
+	for _, t := range facts {
+		tails.Add(writeback.TailWriters{FirstCommitAt: t.Writers.FirstCommitAt})
+	}
+	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
+	list, err := readCommits(ctx, p.kafka, groups.atKafka, since)
+	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+		if reader, failed := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID); failed == nil {
+			defer reader.Close()
+			list, err = readCommits(ctx, reader, groups.atKafka, since)
+		}
+	}
+	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
+		p.notes.add(fmt.Sprintf("Cannot read Kafka's %s, so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
+		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
+		}
+	}
+	for i, c := range list {
+		list[i].Moves = lists(groups.names, c.Group)
+	}
+	return writeback.Commits{List: list, Incomplete: err != nil}
+}

@@ -1,0 +1,212 @@
+package writeback
+
+import (
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// An exactly-once application commits its input offsets in the transactions that write its output.
+// After a consistent failover it continues from the failover point, so Kafka's tail of its output
+// is either written again already, or will be once the tail of its input is replayed. The result is
+// exact if every tail of the application is removed, and only records from outside it are replayed.
+
+// TailWriters says who wrote Kafka's tail of a partition or topic.
+type TailWriters struct {
+	// Producers have a committed or unfinished transaction in it.
+	Producers []types.ProducerID `json:",omitempty"`
+	// Plain is set if it has records outside transactions.
+	Plain bool `json:",omitempty"`
+	// FirstCommitAt is the time of its oldest commit marker, or 0.
+	FirstCommitAt types.Millis `json:",omitempty"`
+}
+
+// Add includes the writers of another partition.
+func (w *TailWriters) Add(o TailWriters) {
+	w.Producers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.Producers, o.Producers))))
+	w.Plain = w.Plain || o.Plain
+	if w.FirstCommitAt == 0 || o.FirstCommitAt != 0 && o.FirstCommitAt < w.FirstCommitAt {
+		w.FirstCommitAt = o.FirstCommitAt
+	}
+}
+
+// TopicFacts is what the advice for a returned topic depends on.
+type TopicFacts struct {
+	Name string
+	// Mode is empty if the operator has yet to choose.
+	Mode    string
+	Writers TailWriters
+	// Transactional is set if the tail or the backlog has transactions.
+	Transactional bool
+	// Consumed is set if a group has offsets for the topic here.
+	Consumed bool
+	// ExtraPartitions is set if Kafka has more partitions, and LostTombstones if compaction here may have removed some.
+	ExtraPartitions, LostTombstones bool
+}
+
+// OffsetCommit says that a producer has committed a group's offsets for a topic in a transaction at Kafka.
+type OffsetCommit struct {
+	Producer     types.ProducerID
+	Group, Topic string
+	// Moves is set if the group has offsets here, which replace those at Kafka.
+	Moves bool
+}
+
+// Commits are the transactional offset commits from the time of the tails.
+type Commits struct {
+	List []OffsetCommit
+	// Incomplete is set if Kafka may have others.
+	Incomplete bool
+}
+
+// Advice is the recommendation for one topic.
+type Advice struct {
+	// Mode is the topic's own or else the recommended one, for which Why is the reason.
+	Mode, Why string
+	// Groups are the exactly-once applications that read the topic or wrote its tail.
+	Groups []string
+	// Replay is one of the meta.Replay constants if a rebuild removes a tail, and otherwise empty.
+	Replay string
+	// Rewritten are the producers whose records a replay leaves out.
+	Rewritten []types.ProducerID
+}
+
+// rewrittenMax bounds the producers that a plan stores for one topic.
+const rewrittenMax = 1000
+
+// applications links the returned topics through the producers of their tails.
+type applications struct {
+	topics map[string]*TopicFacts
+	// commits are by producer, and readers are groups by topic. Both cover only returned topics.
+	commits map[types.ProducerID][]OffsetCommit
+	readers map[string][]string
+	// suspects are the topics that a producer without known commits may have read.
+	suspects []string
+}
+
+// Advise recommends a mode for each topic that has none, and says which tails to replay afterwards.
+func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
+	a := link(topics, commits)
+	spoiled, out := a.upstreamOfKeptOutput(), map[string]Advice{}
+	mayHideApplication := commits.Incomplete && slices.ContainsFunc(topics, func(t TopicFacts) bool { return t.Transactional })
+	for _, t := range topics {
+		advice := Advice{Mode: t.Mode, Groups: a.groupsOf(t)}
+		if t.Mode == "" {
+			advice.Mode, advice.Why = a.recommend(t, spoiled[t.Name], mayHideApplication)
+		}
+		if advice.Mode == meta.ModeRebuild && (t.Writers.Plain || len(t.Writers.Producers) > 0) {
+			advice.Replay, advice.Rewritten = a.replay(t, spoiled[t.Name])
+		}
+		out[t.Name] = advice
+	}
+	return out
+}
+
+func link(topics []TopicFacts, commits Commits) applications {
+	a := applications{topics: map[string]*TopicFacts{}, commits: map[types.ProducerID][]OffsetCommit{}, readers: map[string][]string{}}
+	for i, t := range topics {
+		a.topics[t.Name] = &topics[i]
+		if commits.Incomplete && t.Consumed {
+			a.suspects = append(a.suspects, t.Name)
+		}
+	}
+	for _, c := range commits.List {
+		if a.topics[c.Topic] != nil {
+			a.commits[c.Producer], a.readers[c.Topic] = append(a.commits[c.Producer], c), append(a.readers[c.Topic], c.Group)
+		}
+	}
+	return a
+}
+
+// inputsOf lists the topics from which a topic's tail was, or may have been, derived.
+func (a applications) inputsOf(t TopicFacts) (inputs []string) {
+	unknown := false
+	for _, producer := range t.Writers.Producers {
+		unknown = unknown || len(a.commits[producer]) == 0
+		for _, c := range a.commits[producer] {
+			inputs = append(inputs, c.Topic)
+		}
+	}
+	if unknown {
+		inputs = append(inputs, a.suspects...)
+	}
+	return inputs
+}
+
+func (a applications) groupsOf(t TopicFacts) []string {
+	groups := slices.Clone(a.readers[t.Name])
+	for _, producer := range t.Writers.Producers {
+		for _, c := range a.commits[producer] {
+			groups = append(groups, c.Group)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// upstreamOfKeptOutput finds the topics whose replay would double output that stays at Kafka,
+// directly or through other applications.
+func (a applications) upstreamOfKeptOutput() map[string]bool {
+	var next []string
+	for _, t := range a.topics {
+		rebuilt := t.Mode == meta.ModeRebuild || t.Mode == "" && !t.ExtraPartitions
+		if !rebuilt {
+			next = append(next, a.inputsOf(*t)...)
+		}
+	}
+	found := map[string]bool{}
+	for len(next) > 0 {
+		name := next[0]
+		next = next[1:]
+		if !found[name] {
+			found[name], next = true, append(next, a.inputsOf(*a.topics[name])...)
+		}
+	}
+	return found
+}
+
+func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) (mode, why string) {
+	switch {
+	case t.ExtraPartitions:
+		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
+	case t.LostTombstones:
+		return meta.ModeRebuild, "keys deleted here could survive at Kafka"
+	case len(a.inputsOf(t)) > 0:
+		return meta.ModeRebuild, "transactions stay exactly-once"
+	case spoiled:
+		return meta.ModeAppend, "Kafka keeps the output of its tail"
+	case len(a.readers[t.Name]) > 0:
+		return meta.ModeRebuild, "an exactly-once application reads it"
+	case t.Transactional:
+		return meta.ModeRebuild, "transactions stay exactly-once"
+	case mayHideApplication && t.Consumed:
+		return meta.ModeRebuild, "an exactly-once application may read it"
+	}
+	return meta.ModeAppend, "nothing is deleted at Kafka"
+}
+
+// replay decides which part of a rebuilt topic's tail has to be written again from the vault.
+func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritten []types.ProducerID) {
+	original, doubtful := t.Writers.Plain, false
+	for _, producer := range t.Writers.Producers {
+		commits := a.commits[producer]
+		switch {
+		case len(commits) == 0 && len(a.suspects) == 0:
+			original = true
+		case len(commits) == 0, slices.ContainsFunc(commits, func(c OffsetCommit) bool { return !c.Moves }), len(rewritten) == rewrittenMax:
+			doubtful = true
+		default:
+			rewritten = append(rewritten, producer)
+		}
+	}
+	switch {
+	case doubtful, original && spoiled:
+		return meta.ReplayReview, rewritten
+	case !original:
+		return meta.ReplayNone, rewritten
+	case len(rewritten) > 0:
+		return meta.ReplayPart, rewritten
+	}
+	return meta.ReplayAll, nil
+}
