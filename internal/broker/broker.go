@@ -159,7 +159,7 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 	b.audit = telemetry.NewAudit(b.metrics, b.logger)
 	b.dirs = logdir.NewSet(logdir.Options{
 		Config: cfg, FS: b.fs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Failed: b.dirFailed,
-		After: func(delay types.Millis, f func()) { b.chores.after(delay, f) }, TrustOldMetadata: rules.TrustOldMetadata,
+		After: func(delay types.Millis, f func()) { b.chores.after(delay, f) }, TrustOldMetadata: rules.TrustOldMetadata, IgnoreNodeRecord: rules.IgnoreNodeRecord,
 	})
 	b.partitions = partition.NewSet(partition.Options{
 		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules, SequenceGap: producerSources{b}.sequenceGap,

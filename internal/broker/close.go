@@ -60,6 +60,9 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	if b.fetchers != nil {
 		b.fetchers.Close()
 	}
+	if running != nil {
+		advanceNodeRecord(b.ctx, b)
+	}
 	b.cancel()
 	clock.Join(b.ctx, &b.work)
 	clean := b.partitions.Close()

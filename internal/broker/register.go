@@ -18,6 +18,7 @@ func (b *Broker) register(ctx context.Context) error {
 	if err := b.session.Register(ctx); err != nil {
 		return err
 	}
+	b.dirs.SaveNodeRecord(b.Image())
 	b.fetchers.Wake()
 	clock.Go(b.ctx, &b.work, b.session.KeepLease)
 	if err := b.session.SweepAlone(ctx); err != nil {

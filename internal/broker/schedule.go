@@ -14,6 +14,7 @@ func (b *Broker) startChores() {
 	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, mirror.Retention(b.Image(), cfg)) })
 	c.every(flushEvery(cfg.LogFlushSchedulerMs), func() { b.partitions.FlushDue(c.ctx) })
 	c.every(cfg.LogFlushCheckpointMs, func() { b.dirs.WriteCheckpoints(b.Image()) })
+	c.every(nodeRecordEvery, func() { advanceNodeRecord(c.ctx, b) })
 	c.every(logdir.WriteBackInterval, b.dirs.WriteBackJournals)
 	c.every(vaultPurgeEvery, b.purgeVault)
 	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })

@@ -2,10 +2,12 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/vfs"
 )
@@ -31,21 +33,80 @@ func wentOnWithout(t *testing.T, w *world) (followed meta.Revision) {
 	return followed
 }
 
-// TestAnotherPastIsNoticedWhileTheStoreHoldsIt: nothing that is in the store now tells the two
-// histories apart. A store that has dropped its past can't tell, and isn't refused for that.
-func TestAnotherPastIsNoticedWhileTheStoreHoldsIt(t *testing.T) {
-	f := func(compact meta.Revision, starts bool) {
-		t.Helper()
-		w := newWorld(t)
-		followed := wentOnWithout(t, w)
-		w.store.Compact(followed + compact)
-		_, err := w.try()
-		if (err == nil) != starts {
-			t.Errorf("history from %d above what it followed: %v, want a start: %v", compact, err, starts)
-		}
+// The other history has passed this node's revision, and nobody is registered in it any more.
+func TestAnotherPastIsNoticed(t *testing.T) {
+	for name, compacted := range map[string]meta.Revision{"with the store's history": 0, "after its compaction": 1} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.store.Compact(wentOnWithout(t, w) + compacted)
+			requireRollbackNoticed(t, w)
+		})
 	}
-	f(0, false)
-	f(1, true)
+}
+
+func requireRollbackNoticed(t *testing.T, w *world) {
+	t.Helper()
+	if _, err := w.try(); err == nil || !strings.Contains(err.Error(), "METADATA_WENT_BACK") {
+		t.Fatalf("a start on rolled-back metadata: %v", err)
+	}
+}
+
+// The node's checkpoint of the metadata revision is as old as the snapshot, as it is after a kill.
+func TestARollbackIsNoticedWithoutACheckpoint(t *testing.T) {
+	f := func(name string, snapshotWhileRunning bool) {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			closeNode(t, w.open())
+			snapshot, checkpoint := w.store.Backup(), readFile(t, w, seenRevisionFile)
+			b := w.open()
+			if snapshotWhileRunning {
+				snapshot = w.store.Backup()
+				createTopic(t, b, "since", 1)
+			}
+			closeNode(t, b)
+			w.store.Restore(snapshot)
+			if err := vfs.WriteAtomic(w.fs, "/data/"+seenRevisionFile, checkpoint); err != nil {
+				t.Fatal(err)
+			}
+			requireRollbackNoticed(t, w)
+		})
+	}
+	f("a registration is lost", false)
+	f("a topic is lost", true)
+}
+
+func TestTheNodeRecordIsRewrittenOnlyAfterAChange(t *testing.T) {
+	b := newWorld(t).open()
+	advance := func() meta.Revision {
+		advanceNodeRecord(testContext(t), b)
+		entry, _ := b.Image().NodeEntry(b.Config().NodeID)
+		return entry.ModRevision
+	}
+	b.chores.close() // the schedule must not call it concurrently
+	createTopic(t, b, "a", 1)
+	created := b.Image().Revision()
+	first := advance()
+	if second := advance(); first < created || second != first {
+		t.Errorf("the topic was created by revision %d; the record is at %d and then at %d", created, first, second)
+	}
+}
+
+// The metadata does not know the node at all, which a rollback and `cluster forget` can both cause.
+func TestANodeWithoutARecordDeletesNothing(t *testing.T) {
+	w := newWorld(t)
+	b := w.open()
+	id, keys := createTopic(t, b, "a", 1), b.Image().Keys()
+	mustAppend(t, mustPartition(t, b, "a", 0), "x")
+	closeNode(t, b)
+	lost := []meta.Op{meta.Delete(keys.Node(b.Config().NodeID)), meta.Delete(keys.Topic(id)), meta.Delete(keys.Name("a")), meta.Delete(keys.Partition(id, 0))}
+	if _, err := w.store.Txn(testContext(t), metastore.Txn{Then: lost}); err != nil {
+		t.Fatal(err)
+	}
+	closeNode(t, w.open())
+	names, err := w.fs.List("/data")
+	if err != nil || !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, "-stray") }) {
+		t.Errorf("the partition was not set aside: %v, %v", names, err)
+	}
 }
 
 // TestTheSamePastIsTakenForIt: restarts, in any order, with topics made and deleted meanwhile.

@@ -103,6 +103,9 @@ func (d *Dir) readSeen() (err error) {
 	if d.seen, err = d.readMark(seenRevisionFile); err == nil {
 		d.entered, err = d.readMark(enteredFile)
 	}
+	if err == nil {
+		d.nodeRecord, err = d.readMark(nodeRecordFile)
+	}
 	return err
 }
 

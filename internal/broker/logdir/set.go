@@ -26,8 +26,8 @@ type Options struct {
 	Failed func(*Dir, error)
 	// After runs f in the background after a delay, unless the node stops first.
 	After func(delay types.Millis, f func())
-	// TrustOldMetadata disables the rollback check, for the simulator.
-	TrustOldMetadata bool
+	// TrustOldMetadata disables the rollback check and IgnoreNodeRecord a part of it, for the simulator.
+	TrustOldMetadata, IgnoreNodeRecord bool
 }
 
 // Set is the directories of log.dirs. Its membership is fixed once Open has returned.

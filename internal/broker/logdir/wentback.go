@@ -69,13 +69,13 @@ func (s *Set) CheckMetadata(ctx context.Context, store metastore.Store, image *m
 				now.revision, seen.revision)}
 		}
 	}
-	return nil
+	return s.checkNodeRecord(image)
 }
 
 // partsBefore reports whether the store's history parts from the one that a dir has
 // followed at or below the revision up to which it did. The store is asked for what
 // it was then; if it doesn't hold that any more (the embedded one does for minutes),
-// it can't tell, and only who is registered now does.
+// it can't tell, and the registrations and this node's record decide.
 func (s *Set) partsBefore(ctx context.Context, store metastore.Store, seen, now seenMark) (bool, error) {
 	if !seen.digest.known || seen.restore != now.restore || seen.revision > now.revision || s.o.TrustOldMetadata {
 		return false, nil

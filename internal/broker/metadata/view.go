@@ -27,6 +27,8 @@ type viewer struct {
 	broken        func(error) // the store went back or away: nothing may be believed any more
 
 	image atomic.Pointer[meta.Image]
+	// replicationChanged is the last revision seen to change partitions or producer ids.
+	replicationChanged atomic.Int64
 
 	mu    sync.Mutex // guards the following
 	tick  chan struct{}
@@ -126,6 +128,9 @@ func (v *viewer) take(old, image *meta.Image, d meta.Delta) {
 		v.before(old, image, d)
 	}
 	v.image.Store(image)
+	if len(d.Partitions) > 0 || d.ProducerIDs {
+		v.replicationChanged.Store(int64(image.Revision()))
+	}
 	if !d.IsEmpty() && v.after != nil {
 		v.after(old, image, d)
 	}

@@ -103,6 +103,23 @@ func claim(image *meta.Image, b *meta.BrokerRecord) (plans []meta.Plan, held met
 	return []meta.Plan{plan}, meta.ValueIs(key, record.Encode())
 }
 
+// RewriteNode advances the revision of the writer's own node record, unless it has reached since (R35).
+func RewriteNode(image *meta.Image, me Me, since meta.Revision) ([]meta.Plan, error) {
+	entry, ok := image.NodeEntry(me.ID)
+	if !ok || entry.Record == nil || entry.ModRevision >= since {
+		return nil, nil
+	}
+	if err := me.registered(image); err != nil {
+		return nil, err
+	}
+	key := image.Keys().Node(me.ID)
+	return []meta.Plan{checked(meta.Plan{
+		Why:  fmt.Sprintf("rewrite the record of node %d", me.ID),
+		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, entry.ModRevision)},
+		Then: []meta.Op{meta.Put(key, entry.Record.Encode())},
+	})}, nil
+}
+
 func sameFolders(a, b []string) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(s string) bool { return !slices.Contains(b, s) })
 }

@@ -40,6 +40,10 @@ func RegisterBroker(image *meta.Image, broker meta.BrokerRecord, lease meta.Leas
 		If:   []meta.Compare{meta.Absent(key), held, meta.ModRevisionIs(keys.Features(), revision)},
 		Then: []meta.Op{meta.PutLeased(key, broker.Encode(), lease)},
 	}
+	if node, ok := image.NodeEntry(broker.ID); ok && held.Kind == meta.CompareModRevision {
+		// Every registration advances the node's record, which outlives it (R35).
+		plan.Then = append(plan.Then, meta.Put(keys.Node(broker.ID), node.Record.Encode()))
+	}
 	if _, ok := image.Cluster(); !ok {
 		record := meta.ClusterRecord{ID: image.ClusterID(), CreatedAt: broker.StartedAt}
 		plan.If = append(plan.If, meta.Absent(keys.Cluster()))

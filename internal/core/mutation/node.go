@@ -17,6 +17,8 @@ type Node[K any] struct {
 	VolatileLogStart bool
 	// TrustOldMetadata (R19): a node starts on metadata older than what its folders have followed.
 	TrustOldMetadata bool
+	// IgnoreNodeRecord (R35): a node starts although the metadata has lost its last registration.
+	IgnoreNodeRecord bool
 	// TrustEpochs (R26): a follower's last batch isn't compared with its leader's.
 	TrustEpochs bool
 	// NoTxnGuards (KIP-890): the first batch of a transaction is taken whatever its coordinator was asked before.

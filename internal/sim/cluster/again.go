@@ -93,6 +93,9 @@ func (j *Judge) promiseEndsSince(l *ledger, since time.Duration) {
 // oneHistory takes note of a restore that says so: where somebody led on the older metadata the
 // best log of both histories leads from now on.
 func (j *Judge) oneHistory() {
+	for _, m := range j.c.Machines {
+		m.provenTo = 0 // revisions from before a restore are not compared
+	}
 	for _, l := range j.ledgers {
 		if l.again.went {
 			j.c.Kernel.Probe("restore: two histories meet")

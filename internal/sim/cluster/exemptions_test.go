@@ -119,6 +119,11 @@ var exemptionCases = []struct {
 		s.c.restores.to, s.m.followedTo, s.m.bootedOn, s.m.pastGone = 10, 11, 12, within
 		s.startedAfterRollback(s.m)
 	}},
+	{kernel.RollbackUndetected, "MetadataWentBack", func(s *scene, within bool) {
+		s.c.restores.to, s.m.followedTo, s.m.bootedOn, s.m.pastGone = 10, 11, 12, true
+		s.m.provenTo = pick[meta.Revision](within, 10, 11)
+		s.startedAfterRollback(s.m)
+	}},
 	{kernel.LeaderEpochReused, "OneLeader", func(s *scene, within bool) {
 		s.c.restores.wentBack, s.l.again.from, s.l.again.served[3] = true, 3, Server{ID: 2}
 		s.m.knew = map[string]types.LeaderEpoch{s.h.Part.Name().String(): pick[types.LeaderEpoch](within, 2, 3)}

@@ -19,12 +19,21 @@ func returnsOften(o *Options) {
 	o.Rates = map[string]float64{"write": 500, "read": 20, "backup": 6, "restore": 3, "elect-preferred": 6, "crash": 12}
 }
 
+// restartsBeforeRollbacks has processes too short-lived to write a checkpoint, and a store that compacts its history.
+func restartsBeforeRollbacks(o *Options) {
+	returnsOften(o)
+	o.RestartMost = time.Second
+	o.Rates = map[string]float64{"write": 60, "backup": 12, "restore": 4, "crash": 40, "hold-watch": 20}
+}
+
 // returnMutations switch off what holds when a replica comes back with what others have
 // deleted, compacted or never had.
 func returnMutations() []*kernel.Mutation {
 	return []*kernel.Mutation{
 		{Name: "trust-epochs", Rule: "R26: a follower's last batch isn't compared with its leader's (ADR 29)", Finds: []string{"LogMatching", "ISRHoldsHW", "AckedIsKept", "VaultComplete", "Convergence"}, FirstSeed: 10,
 			Change: &Mutation{Rules: partition.Rules{TrustEpochs: true}, adjust: returnsOften}},
+		{Name: "ignores-node-record", Rule: "R35: a node starts although the metadata has lost its last registration", Finds: []string{"MetadataWentBack"},
+			Change: &Mutation{Rules: partition.Rules{IgnoreNodeRecord: true}, adjust: restartsBeforeRollbacks}},
 		{Name: "recovers-any-log", Rule: "R11: after a crash of all replicas, any of their logs leads", Finds: []string{"RecoveryKeepsBest"},
 			Change: &Mutation{Change: equalReports, adjust: clusterWideCrashes}},
 		{Name: "cut-keeps-compacted", Rule: "R13: a follower that is cut below its own compaction keeps the rest (ADR 27)", Finds: []string{"AckedIsKept", "LogStartLegal"}, FirstSeed: 15,

@@ -47,6 +47,11 @@ type Machine struct {
 	lateKept int
 	// followedTo is how far the folder had followed the metadata before the start.
 	followedTo meta.Revision
+	// provenTo is the latest revision of the present history whose loss the node must detect (R35).
+	provenTo meta.Revision
+	provenIn int // the Life in which it last served
+	// forgotten is set if the metadata that the process read first had no record of the node.
+	forgotten bool
 	// knew are the last leader epochs that its folders knew before the start.
 	knew map[string]types.LeaderEpoch
 	// bootedOn is the revision of the metadata that the process read before it registered:

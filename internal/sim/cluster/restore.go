@@ -250,16 +250,39 @@ func sameReplicas(then []types.BrokerID, now *meta.PartitionRecord) bool {
 // folder has followed, and nobody has said so (MetadataWentBack, R19). Whose folder
 // knew nothing newer when it first read this metadata has followed it rightly since.
 func (j *Judge) started(m *Machine) {
-	if !j.c.restores.wentBack || !m.Node.IsReady() || m.toldBack {
+	if !m.Node.IsReady() {
 		return
 	}
-	m.toldBack = true
-	j.startedAfterRollback(m)
+	if j.c.restores.wentBack && !m.toldBack {
+		m.toldBack = true
+		j.startedAfterRollback(m)
+	}
+	m.noteProven()
+}
+
+// noteProven notes the revision of a running node's record. A node without disk faults has saved
+// the one of its registration before it serves. A later one counts once it is on its disk.
+func (m *Machine) noteProven() {
+	entry, ok := m.Node.Image().NodeEntry(m.ID)
+	if !ok || entry.ModRevision == m.provenTo || m.Cluster.restores.wentBack {
+		return
+	}
+	isFirst := m.provenIn != m.Life && m.Node.Broker().Health() == nil && m.Kernel.Probes["disk: full"] == 0
+	m.provenIn = m.Life
+	saved, _ := vfs.ReadFile(m.Mem, kernel.LogDir+"/node-record-checkpoint", 512)
+	if strings.HasSuffix(string(saved), fmt.Sprintf("\n%d\n", entry.ModRevision)) {
+		m.provenTo = entry.ModRevision
+	} else if isFirst {
+		m.provenTo = m.bootedOn + 1
+	}
 }
 
 // startedAfterRollback fails unless the node had no means to detect the rollback.
 func (j *Judge) startedAfterRollback(m *Machine) {
 	switch {
+	case m.provenTo > j.c.restores.to && !m.forgotten:
+		j.fail("MetadataWentBack", "%s serves on metadata that was put back to revision %d, although it had rewritten its record at %d", m.Name, j.c.restores.to, m.provenTo)
+		return
 	case m.followedTo <= j.c.restores.to:
 		j.c.Kernel.Probe("restore: a node starts that knew nothing newer")
 	case m.joinedBack:
@@ -313,6 +336,7 @@ func (m *Machine) noteRead(kvs []metastore.KV, rev meta.Revision) {
 	m.bootedOn, m.since, m.pastGone = rev, 0, r.pastFrom > m.followedTo
 	m.joinedBack = m.joinedBack || r.wentBack && (m.followedTo <= r.to || m.checkpointRepeated(rev))
 	keys := meta.KeysOf("cluster")
+	m.forgotten = !slices.ContainsFunc(kvs, func(kv metastore.KV) bool { return kv.Key == keys.Node(m.ID) })
 	for _, kv := range kvs {
 		office := kv.Key == keys.Controller() || strings.HasPrefix(kv.Key, keys.Root()+"brokers/")
 		if office && kv.CreateRevision > r.to && (m.since == 0 || kv.CreateRevision < m.since) {
