@@ -77,7 +77,7 @@ func TestOutcome(t *testing.T) {
 			t.Errorf("%s: %+v, want outcome %d", name, c, want)
 		}
 	}
-	plain, consistent, switched := Evidence{}, Evidence{Consistent: true}, Evidence{Lossless: true}
+	plain, consistent, switched, copying := Evidence{}, Evidence{Consistent: true}, Evidence{Lossless: true}, Evidence{Copying: true}
 	with := func(e Evidence, final bool, records ...transaction.Metadata) Evidence {
 		e.Instance, e.Final = instance(records...), final
 		return e
@@ -93,13 +93,16 @@ func TestOutcome(t *testing.T) {
 	f("a partition lost", true, with(plain, false, both), transaction.InDoubt, marked)
 	f("all markers", true, with(plain, false, both, record(transaction.CompleteCommit, epoch+1, true)), transaction.Committed, marked, trace(1, epoch+1, false, CommitMarker))
 	f("truncated", true, with(consistent, false, both), transaction.Aborted, open)
-	f("consistent", true, consistent, transaction.Committed, marked)
+	f("consistent, partitions unknown", true, consistent, transaction.InDoubt, marked)
+	f("consistent", true, with(consistent, false, both), transaction.Committed, marked, trace(1, epoch+1, false, CommitMarker))
 	f("from before the source's promotion", true, switched, transaction.InDoubt, inherited(marked))
-	f("promoted separately", true, Evidence{Lossless: true, Separate: true}, transaction.InDoubt, marked)
-	f("promoted separately, all markers", true, with(Evidence{Separate: true}, false, both), transaction.Committed, marked, trace(1, epoch+1, false, CommitMarker))
-	f("open in an unpromoted partition", true, plain, transaction.InDoubt, open, trace(unpromoted, epoch, true, Unreadable))
-	f("listed with an unpromoted partition", true, with(plain, false, record(transaction.PrepareCommit, epoch+1, true, partition(unpromoted))), transaction.InDoubt)
-	f("an earlier one in an unpromoted partition", true, plain, transaction.Aborted, trace(unpromoted, epoch, false, Unreadable))
+	f("switchover, partitions unknown", true, switched, transaction.InDoubt, marked)
+	f("promoted separately, all markers", true, with(copying, false, both), transaction.Committed, marked, trace(1, epoch+1, false, CommitMarker))
+	f("open in an unpromoted partition", true, copying, transaction.InDoubt, open, trace(unpromoted, epoch, true, Unreadable))
+	f("listed with an unpromoted partition", true, with(copying, false, record(transaction.PrepareCommit, epoch+1, true, partition(unpromoted))), transaction.InDoubt)
+	f("not yet in an unpromoted partition", true, copying, transaction.InDoubt, open, trace(unpromoted, epoch, false, Unreadable))
+	f("listed without an unpromoted partition", true, with(copying, false, both), transaction.Aborted, open)
+	f("timed out before the other partitions are promoted", true, copying, transaction.Aborted, trace(0, epoch+1, false, AbortMarker))
 	f("marker deleted", true, switched, transaction.InDoubt, trace(0, epoch+1, false, Unreadable))
 	f("offsets only", true, with(switched, true, record(transaction.PrepareCommit, epoch+1, true, offsetsPartition)), transaction.Committed)
 	f("offsets without the records", true, with(switched, true, both), transaction.InDoubt)
@@ -115,8 +118,8 @@ func TestOutcome(t *testing.T) {
 	f("v1 marker is earlier", false, consistent, transaction.Aborted, last, open)
 	f("v1 later one may be lost", false, with(consistent, false, decided), transaction.InDoubt, last)
 	f("v1 timed out", false, plain, transaction.Aborted, last, trace(1, epoch+1, false, AbortMarker))
-	f("v1 switchover", false, switched, transaction.Committed, last)
-	f("v1 promoted separately", false, Evidence{Lossless: true, Separate: true}, transaction.InDoubt, last)
+	f("v1 switchover, partitions unknown", false, switched, transaction.InDoubt, last)
+	f("v1 switchover, the list may be an earlier one", false, with(switched, false, decided), transaction.InDoubt, last)
 	f("v1 switchover, state read", false, with(switched, true, decided), transaction.Committed, last)
 	f("v1 switchover, open", false, with(switched, false, decided), transaction.Aborted, last, open)
 	f("v1 switchover, markers overtaken", false, with(switched, true, decided), transaction.InDoubt, last, open)
@@ -156,7 +159,7 @@ func TestGather(t *testing.T) {
 	}
 	rejected := promotion("a", "A", 1, 0)
 	rejected.Earlier, rejected.Consistent = 1, true
-	if _, e = gather(1000, []Promotion{rejected}, Report{Mirror: "a", Generation: "a1", Examined: 1}); !e.Incomplete || !e.Separate || !e.Consistent {
+	if _, e = gather(1000, []Promotion{rejected}, Report{Mirror: "a", Generation: "a1", Examined: 1}); !e.Incomplete || !e.Consistent {
 		t.Errorf("a partition of an earlier generation has not reported: %+v", e)
 	}
 	if _, e = gather(1000, []Promotion{rejected}, Report{Mirror: "a", Generation: "a1", Examined: 2, Traces: []Trace{{Earlier: true}}}); e.Incomplete || e.Consistent {
@@ -164,8 +167,8 @@ func TestGather(t *testing.T) {
 	}
 	running := promotion("b", "A", 0, 1)
 	running.Mirror.Want = meta.WantRunning
-	if _, e = gather(1000, append(a, running)); !e.Separate {
-		t.Error("another mirror of the source is still copying, and is not separate")
+	if _, e = gather(1000, append(a, running)); !e.Copying {
+		t.Error("another mirror of the source is still copying, and the evidence does not say so")
 	}
 	if name, e := gather(1000, append(a, promotion("b", "B", 0, 1)), Report{Mirror: "b", Generation: "b1", Instance: newer}); name != "b" || e != nil {
 		t.Errorf("a producer of a mirror that is not promoted: %s, %+v", name, e)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/transaction"
-	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 )
 
@@ -61,9 +60,8 @@ type Evidence struct {
 
 	// Lossless is set after a switchover, and Consistent after a consistent failover.
 	Lossless, Consistent bool
-	// Separate is set if some partitions of the source are promoted by another operation, or not at all. They can
-	// lack a transaction without a trace of it, so only the source's list of its partitions proves a commit.
-	Separate bool
+	// Copying is set while a mirror of the source runs, so that more of the transaction can arrive.
+	Copying bool
 	// Incomplete is set while a partition cannot report.
 	Incomplete bool
 	// Unreliable is set if the logs may have forgotten the producer, or if its source is ambiguous.
@@ -73,7 +71,7 @@ type Evidence struct {
 	// IsMirrored reports whether a partition of the source is meant to be copied to this cluster. It may
 	// be too new to have been found, or a failback may have rejected it.
 	IsMirrored func(types.TopicPartition) bool
-	// IsUnpromoted reports whether such a partition is still being copied.
+	// IsUnpromoted reports whether such a partition is still being copied, or will be once it is found.
 	IsUnpromoted func(types.TopicPartition) bool
 }
 
@@ -93,7 +91,7 @@ func Decide(p Producer, e *Evidence) transaction.Claim {
 	}
 	if p.Ending {
 		c.Superseded = c.Superseded || e.any(func(t Trace) bool { return t.isOfLaterInstance(p) })
-		c.Outcome = outcome(p, e)
+		c.Outcome, _ = factsOf(p, e).decide()
 	}
 	return c
 }
@@ -109,114 +107,4 @@ func (e *Evidence) any(f func(Trace) bool) bool { return slices.ContainsFunc(e.T
 // has reports whether a partition has one of the endings in an epoch.
 func (e *Evidence) has(epoch int, endings ...Ending) bool {
 	return e.any(func(t Trace) bool { return int(t.Epoch) == epoch && slices.Contains(endings, t.Ending) })
-}
-
-func outcome(p Producer, e *Evidence) transaction.Outcome {
-	switch {
-	case e.Incomplete || e.any(func(t Trace) bool { return t.Ending == Unreplicated }):
-		return transaction.Pending
-	case e.Unreliable:
-		return transaction.InDoubt
-	}
-	decide := outcomeByOrder
-	if p.Bumps {
-		decide = outcomeByEpoch
-	}
-	if o := decide(p, e); o != transaction.Aborted || !e.commitMayArrive(p) {
-		return o
-	}
-	return transaction.InDoubt
-}
-
-// commitMayArrive reports whether a partition that is still being copied is known to be part of the transaction.
-func (e *Evidence) commitMayArrive(p Producer) bool {
-	if commit := e.Instance.committed(p); commit != nil && slices.ContainsFunc(commit.Partitions, e.IsUnpromoted) {
-		return true
-	}
-	return e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && e.IsUnpromoted(t.TopicPartition) })
-}
-
-// outcomeByEpoch is for transaction version 2. The transaction's records have the producer's
-// epoch, and its markers the next one.
-func outcomeByEpoch(p Producer, e *Evidence) transaction.Outcome {
-	next := int(p.Epoch) + 1
-	aborted := e.has(next, AbortMarker) || e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords })
-	listed, complete := e.markers(p, next)
-	atomic := (e.Lossless || e.Consistent) && !e.Separate && !e.any(func(t Trace) bool { return int(t.Epoch) == next && t.Inherited })
-	switch {
-	case e.any(func(t Trace) bool { return t.Epoch == p.Epoch && t.HasRecords && t.Ending == CommitMarker }):
-		return transaction.InDoubt // the source did not use version 2
-	case e.has(next, CommitMarker):
-		if !aborted && (complete || atomic && !listed) {
-			return transaction.Committed
-		}
-		return transaction.InDoubt
-	case e.has(next, Unreadable):
-		return transaction.InDoubt
-	case !aborted && e.Lossless && complete:
-		return transaction.Committed // it had only offsets
-	case !aborted && e.Lossless && e.committedOffsets(p):
-		return transaction.InDoubt // its offsets were copied without its records
-	}
-	return transaction.Aborted
-}
-
-// markers reports whether the source listed the partitions of the producer's committed transaction,
-// and whether all that are mirrored end with a commit marker of the epoch.
-func (e *Evidence) markers(p Producer, epoch int) (listed, complete bool) {
-	commit := e.Instance.committed(p)
-	if commit == nil || len(commit.Partitions) == 0 {
-		return false, false
-	}
-	marked := map[types.TopicPartition]bool{}
-	for _, t := range e.Traces {
-		marked[t.TopicPartition] = int(t.Epoch) == epoch && t.Ending == CommitMarker
-	}
-	return true, !slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return e.IsMirrored(tp) && !marked[tp] })
-}
-
-// committedOffsets reports whether the source committed group offsets in the producer's transaction.
-func (e *Evidence) committedOffsets(p Producer) bool {
-	commit := e.Instance.committed(p)
-	return commit != nil && slices.ContainsFunc(commit.Partitions, func(tp types.TopicPartition) bool { return tp.Topic == txnhistory.OffsetsTopic })
-}
-
-// outcomeByOrder is for older producers, whose transactions share an epoch. A commit marker is
-// this transaction's only if no later transaction can have been lost, and is an earlier one's
-// only if something shows a later transaction.
-func outcomeByOrder(p Producer, e *Evidence) transaction.Outcome {
-	epoch := int(p.Epoch)
-	mayBeCommitted := e.has(epoch, CommitMarker, Unreadable)
-	// Nothing is known about losses before the source became the primary.
-	lossless := e.Lossless && (len(e.Traces) == 0 || e.any(func(t Trace) bool { return !t.Inherited }))
-	switch {
-	case e.any(func(t Trace) bool { return int(t.Epoch) == epoch+1 && t.Ending == AbortMarker && !t.Inherited }):
-		return transaction.Aborted // the source's coordinator aborted the epoch's last transaction
-	case lossless:
-		return outcomeAfterSwitchover(p, e, mayBeCommitted)
-	case !mayBeCommitted, e.Consistent && e.has(epoch, Interrupted):
-		return transaction.Aborted
-	}
-	return transaction.InDoubt
-}
-
-// outcomeAfterSwitchover relies on all acknowledged records being here: the transaction is the
-// producer's last one in the logs, unless it has no records.
-func outcomeAfterSwitchover(p Producer, e *Evidence, mayBeCommitted bool) transaction.Outcome {
-	epoch, decided := int(p.Epoch), e.Instance.committed(p) != nil
-	listed, complete := e.markers(p, epoch)
-	switch {
-	case e.has(epoch, Interrupted):
-		if mayBeCommitted && decided && e.Final {
-			return transaction.InDoubt // the switchover overtook some of its markers
-		}
-		return transaction.Aborted
-	case !mayBeCommitted && e.Final && !complete && e.committedOffsets(p):
-		return transaction.InDoubt // its offsets were copied without its records
-	case !mayBeCommitted && (!e.Final || !complete), e.Final && e.Instance != nil && e.Instance.Commit == nil:
-		return transaction.Aborted
-	case complete, !listed && !e.Separate && e.has(epoch, CommitMarker) && (e.Instance == nil || decided):
-		return transaction.Committed
-	}
-	return transaction.InDoubt
 }

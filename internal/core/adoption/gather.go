@@ -76,7 +76,10 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 	}
 	e.IsUnpromoted = func(tp types.TopicPartition) bool {
 		rec := c.partition(tp)
-		return rec != nil && rec.IsMirror() && slices.ContainsFunc(copies, func(m *Promotion) bool { return IsCopy(m.Mirror, rec) })
+		if rec == nil {
+			return slices.ContainsFunc(copies, func(m *Promotion) bool { return m.IsCopying() && m.Selects(tp.Topic) })
+		}
+		return rec.IsMirror() && slices.ContainsFunc(copies, func(m *Promotion) bool { return IsCopy(m.Mirror, rec) })
 	}
 	e.IsMirrored = func(tp types.TopicPartition) bool {
 		rec := c.partition(tp)
@@ -89,7 +92,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 func (e *Evidence) add(s source, isOrigin bool) {
 	e.Traces = append(e.Traces, s.Traces...)
 	e.Incomplete = e.Incomplete || s.Examined < s.Promoted+s.Earlier || s.Left > 0 && s.Promotion.Mirror.Want == meta.WantStopped
-	e.Separate = e.Separate || s.Earlier > 0 || s.Rejected > 0 || s.Left > 0 || !isOrigin && s.Promoted > 0 && !s.Lossless()
+	e.Copying = e.Copying || s.IsCopying()
 	if slices.ContainsFunc(s.Traces, func(t Trace) bool { return t.Earlier }) {
 		e.Consistent, e.Lossless = false, false
 	}

@@ -13,8 +13,6 @@ type Promotion struct {
 	Promoted, Left int
 	// Earlier counts the partitions for which PromotedEarlier holds.
 	Earlier int
-	// Rejected counts the selected partitions that a failback may have rejected: they never came from the source.
-	Rejected int
 	// Selects reports whether the mirror is meant to copy a topic.
 	Selects func(topic string) bool
 	// At is the time of the first promotion, and SourceSeenAt that of the last contact before any.
@@ -27,6 +25,9 @@ type Promotion struct {
 func (p *Promotion) Lossless() bool {
 	return p.Mirror.SwitchedOver != "" && p.Mirror.SwitchedOver == p.Mirror.StartID
 }
+
+// IsCopying reports whether the mirror can copy more. One that has not been stopped also finds new topics.
+func (p *Promotion) IsCopying() bool { return p.Left > 0 || p.Mirror.Want != meta.WantStopped }
 
 // RecordsSwitchover reports whether a switchover that stops the mirror now may set its SwitchedOver:
 // no failover, which can lose records, has promoted any of it.
@@ -85,8 +86,6 @@ func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic st
 				p.Left++
 			} else if PromotedEarlier(image, m.Record, e.Record) != nil {
 				p.Earlier++
-			} else if t, ok := image.Topic(e.ID.Topic); ok && mayBeRejected(image, m, t, e.Record) && p.Selects(t.Record.Name) {
-				p.Rejected++
 			}
 		}
 		if p.Promoted+p.Left > 0 {
@@ -94,16 +93,6 @@ func Promotions(image *meta.Image, filter func(*meta.MirrorRecord) func(topic st
 		}
 	}
 	return all
-}
-
-// mayBeRejected reports whether a failback can have rejected a partition that it did not take. A drill's
-// topic was never its subject, nor was one created since the mirror last changed. A restore renumbers revisions.
-func mayBeRejected(image *meta.Image, m *meta.Mirror, t *meta.Topic, rec *meta.PartitionRecord) bool {
-	if !m.Record.FailedBack || rec == nil || rec.IsMirror() || coremirror.IsForkName(t.Record.Name) {
-		return false
-	}
-	cluster, ok := image.Cluster()
-	return t.CreateRevision <= m.ModRevision || ok && cluster.Record.Restore != nil
 }
 
 func (p *Promotion) add(made *meta.PromotionRecord) {

@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// imageOf has the mirror m, whose consistent point covers partition 0, and a partition for each promotion.
+// recordsOf has the mirror m, whose consistent point covers partition 0, and a partition for each promotion.
 // A promotion without a mirror stands for none.
-func imageOf(t *testing.T, promotions ...meta.PromotionRecord) *meta.Image {
+func recordsOf(promotions ...meta.PromotionRecord) []meta.KV {
 	keys, id := meta.KeysOf("c"), types.TopicID{1}
 	mirror := meta.MirrorRecord{Name: "m", Want: meta.WantStopped, StartID: "now", SourceClusterID: "A", FailedBack: true,
 		Cut: &meta.ConsistentCut{StartID: "now", Offsets: map[string][]types.Offset{id.String(): {0, types.NoOffset}}}}
@@ -27,7 +27,11 @@ func imageOf(t *testing.T, promotions ...meta.PromotionRecord) *meta.Image {
 		}
 		kvs = append(kvs, meta.KV{Key: keys.Partition(id, int32(n)), Value: rec.Encode()})
 	}
-	image, _ := meta.Load("c", kvs, 1)
+	return kvs
+}
+
+func imageOf(t *testing.T, promotions ...meta.PromotionRecord) *meta.Image {
+	image, _ := meta.Load("c", recordsOf(promotions...), 1)
 	for fault := range image.Faults() {
 		t.Fatal(fault)
 	}
@@ -68,11 +72,51 @@ func TestACommitNeedsPartitionsThatWereNotCopied(t *testing.T) {
 		}
 	}
 	whole, rejected := imageOf(t, promoted), imageOf(t, promoted, meta.PromotionRecord{})
-	f("everything was promoted", whole, transaction.Committed)
+	f("everything was promoted", whole, transaction.Committed, copied)
+	f("a topic that had not been found may be part of it", whole, transaction.InDoubt)
 	f("a topic is excluded", whole, transaction.Committed, copied, types.TopicPartition{Topic: "excluded"})
 	f("a topic had not been found", whole, transaction.InDoubt, copied, types.TopicPartition{Topic: "new"})
 	f("a partition had not been found", whole, transaction.InDoubt, copied, types.TopicPartition{Topic: "t", Partition: 1})
 	f("a rejected partition may be part of it", rejected, transaction.InDoubt)
 	f("a rejected partition is part of it", rejected, transaction.InDoubt, copied, types.TopicPartition{Topic: "t", Partition: 1})
 	f("a rejected partition is not part of it", rejected, transaction.Committed, copied)
+}
+
+// A restore renumbers revisions, so they cannot show whether a failback rejected a partition.
+func TestARejectedPartitionCountsAfterAMetadataRestore(t *testing.T) {
+	keys := meta.KeysOf("c")
+	kvs := append(recordsOf(meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A", Consistent: true}, meta.PromotionRecord{}),
+		meta.KV{Key: keys.Cluster(), Value: meta.ClusterRecord{ID: "c", Restore: &meta.Restore{ID: "r"}}.Encode()})
+	for i := range kvs {
+		kvs[i].CreateRevision, kvs[i].ModRevision = 1, 1
+		if kvs[i].Key == keys.Topic(types.TopicID{1}) {
+			kvs[i].CreateRevision, kvs[i].ModRevision = 2, 2
+		}
+	}
+	restored, _ := meta.Load("c", kvs, 2)
+	p := Producer{TransactionalID: "id", ProducerID: 7, Epoch: 3, Ending: true, Bumps: true}
+	r := Report{Mirror: "m", Generation: "now", Examined: 1, Traces: []Trace{{TopicPartition: partition(0), Epoch: 4, Ending: CommitMarker}}}
+	listed := &Instance{ProducerID: 7, Epoch: 4, MinEpoch: 3, Commit: &Commit{ProducerID: 7, Epoch: 3, Partitions: []types.TopicPartition{partition(0), partition(1)}}}
+	for _, r.Instance = range []*Instance{nil, listed} {
+		_, e := Gather(p, Cluster{Image: restored, Promotions: Promotions(restored, allButExcluded), ProducerExpiration: 1000}, []Report{r})
+		if got := Decide(p, e).Outcome; got != transaction.InDoubt {
+			t.Errorf("with the source's state %+v: %v", r.Instance, got)
+		}
+	}
+}
+
+func TestATopicThatARunningMirrorHasYetToFindCanBringACommit(t *testing.T) {
+	image := imageOf(t, meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A"})
+	p := Producer{TransactionalID: "id", ProducerID: 7, Epoch: 3, Ending: true, Bumps: true}
+	commit := &Commit{ProducerID: 7, Epoch: 3, Partitions: []types.TopicPartition{{Topic: "new"}}}
+	r := Report{Mirror: "m", Generation: "now", Examined: 1, Instance: &Instance{ProducerID: 7, Epoch: 4, MinEpoch: 3, Commit: commit}}
+	for want, outcome := range map[string]transaction.Outcome{meta.WantStopped: transaction.Aborted, meta.WantRunning: transaction.InDoubt} {
+		promotions := Promotions(image, allButExcluded)
+		mirror := *promotions[0].Mirror
+		mirror.Want, promotions[0].Mirror = want, &mirror
+		_, e := Gather(p, Cluster{Image: image, Promotions: promotions, ProducerExpiration: 1000}, []Report{r})
+		if got := Decide(p, e).Outcome; got != outcome {
+			t.Errorf("a %s mirror: %v, want %v", want, got, outcome)
+		}
+	}
 }
