@@ -254,8 +254,8 @@ func (p *Partition) probe(below types.Offset, out *Effects) {
 	out.add(Probe{Ticket: p.ask(probing), Below: below, LeaderEpoch: p.source.LeaderEpoch})
 }
 
-// probesMax bounds how far down a batch that both sides hold is looked for, where compaction has taken the last ones.
-const probesMax = 8
+// ProbesMax bounds how far down a batch that both sides hold is looked for, where compaction has taken the last ones.
+const ProbesMax = 8
 
 // diverged moves look's end to where the answer allows agreement.
 func (p *Partition) diverged(own *Own, d replica.EpochEnd, out *Effects) {
@@ -333,7 +333,7 @@ func (p *Partition) probedBatch(own *Own, ev Probed, out *Effects) {
 		p.failWith(trouble{reason: SourceRewritten, detail: fmt.Sprintf("the batch at %d-%d differs from the source's although the epochs agree", ev.Base, ev.Last)}, out)
 		return
 	}
-	if ev.Result == ProbeMissing && ev.Base > max(own.LogStart, p.source.LogStart) && p.probes < probesMax {
+	if ev.Result == ProbeMissing && ev.Base > max(own.LogStart, p.source.LogStart) && p.probes < ProbesMax {
 		p.probe(ev.Base, out)
 		return
 	}

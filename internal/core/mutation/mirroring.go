@@ -50,5 +50,6 @@ type MirrorDriver struct {
 	SwitchesOpen        bool // I-271: a switchover asks nobody for what is open, and promotes copies with open transactions
 	ForksToLogEnd       bool // R14: a drill's fork ends at the log end, and not at the high watermark
 	RangesUnchecked     bool // R13: a parallel range is appended without checking that it continues the log
+	TrustsTopicNames    bool // R36: a response to a fetch by name is applied without confirming the topic
 	CutsAnywhere        bool // I-250: cuts are done once whoever is called a coordinator was asked, groups loaded or not
 }

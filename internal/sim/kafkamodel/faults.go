@@ -165,6 +165,25 @@ func (s *Source) RecreateTopic(kernel.Dice) string {
 	return "the topic is deleted and made again, id " + s.Topic.String()
 }
 
+// RecreateAndRefill recreates the topic and, before anybody can fetch, brings each partition to its
+// earlier leader epoch and beyond its earlier end.
+func (s *Source) RecreateAndRefill(d kernel.Dice) string {
+	old := s.Parts
+	if len(s.Down) > 0 {
+		return ""
+	}
+	what := s.RecreateTopic(d)
+	for n, p := range s.Parts {
+		for p.Epoch < old[n].Epoch {
+			p.electAny(d)
+		}
+		end := old[n].Replicas[0].End
+		for p.Lead().End <= end+types.Offset(d.IntN(8)) && s.Write(p, 1, d) {
+		}
+	}
+	return what + ", and refilled"
+}
+
 // Rewrite replaces the last batches of a partition by others of the same
 // offsets and epochs, as a source restored from an older copy may have them.
 func (s *Source) Rewrite(d kernel.Dice) string {

@@ -147,7 +147,7 @@ func (f kafkaFar) read(id types.BrokerID, asked []src.FetchPartition) (list []sr
 	for _, p := range asked {
 		one := src.FetchedPartition{TopicPartition: p.TopicPartition, Asked: p, HighWatermark: types.NoOffset, LastStable: types.NoOffset, LogStart: types.NoOffset}
 		switch {
-		case !f.s.Exists || p.TopicID != f.s.Topic || int(p.Partition) >= len(f.s.Parts):
+		case !f.s.Exists || p.TopicID != f.s.Topic && !f.w.o.FetchByName || int(p.Partition) >= len(f.s.Parts):
 			one.Code = src.CodeUnknownTopicID
 		default:
 			f.answerTo(f.s.Parts[p.Partition], int(id), p, &one)
@@ -160,7 +160,7 @@ func (f kafkaFar) read(id types.BrokerID, asked []src.FetchPartition) (list []sr
 
 // answerTo puts what the model answers into the client's form.
 func (f kafkaFar) answerTo(p *kafkamodel.Partition, broker int, q src.FetchPartition, out *src.FetchedPartition) {
-	a := p.Fetch(broker, q.TopicID, replica.Request{Offset: q.Offset, LastEpoch: q.LastEpoch, LeaderEpoch: q.CurrentEpoch}, int(q.MaxBytes))
+	a := p.Fetch(broker, f.s.Topic, replica.Request{Offset: q.Offset, LastEpoch: q.LastEpoch, LeaderEpoch: q.CurrentEpoch}, int(q.MaxBytes))
 	if d := f.w.k.Dice("corrupt responses"); f.w.o.CorruptResponse > 0 && !f.w.healed && d.Chance(f.w.o.CorruptResponse) {
 		a.Damage(d)
 	}

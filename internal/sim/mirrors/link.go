@@ -184,8 +184,10 @@ func (l *link) FetchAt(ctx context.Context, broker types.BrokerID, p src.FetchPa
 }
 
 func (l *link) fetch(ctx context.Context, broker types.BrokerID, asked []src.FetchPartition, wait time.Duration) (*src.FetchAnswer, error) {
-	const version = 13
-	out := &src.FetchAnswer{Version: version}
+	out := &src.FetchAnswer{Version: 13}
+	if _, isKafka := l.far.(kafkaFar); isKafka && l.w.o.FetchByName {
+		out.Version = 12
+	}
 	err := l.ask(ctx, broker, "fetch from the source", linkTimeout+wait, func(reply func(func())) {
 		l.far.fetch(broker, asked, wait, func(list []src.FetchedPartition) { reply(func() { out.Partitions = list }) })
 	})

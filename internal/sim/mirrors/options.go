@@ -51,6 +51,8 @@ type Options struct {
 	PlainFailovers bool
 	// Distant has mirrors fetch parallel ranges.
 	Distant bool
+	// FetchByName makes Kafka a version from 2.8 to 3.0: its topics have ids, but its fetches do not.
+	FetchByName bool
 	// Standby is set in the profiles of one node that mirrors Kafka, which alone use the next three fields.
 	Standby           bool
 	CorruptResponse   float64 // the share of Kafka's fetch responses with a flipped bit
@@ -82,6 +84,8 @@ var mirrorsProfiles = map[string]func(*Options){
 		}
 	},
 	"mirrors-relax": relaxes,
+	// mirrors-by-name has a Kafka whose fetches carry no topic id, and which recreates and refills its topic.
+	"mirrors-by-name": byName,
 	// mirrors-drills has drills of mirrors made, written to and deleted, beside everything else.
 	"mirrors-drills": func(o *Options) {
 		o.Compacted = false

@@ -84,6 +84,7 @@ func init() {
 		{Name: "txn-replaced", Rate: 0, Do: (*world).txnReplaced},
 		{Name: "kafka-relax", Rate: 0, Do: (*world).relax},
 		{Name: "kafka-contradict", Rate: 0, Do: kafka((*kafkamodel.Source).Contradict)},
+		{Name: "kafka-refill", Rate: 0, Do: kafka((*kafkamodel.Source).RecreateAndRefill)},
 	}
 }
 

@@ -3,6 +3,7 @@ package copier
 import (
 	"bytes"
 	"sync/atomic"
+	"time"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
@@ -95,6 +96,9 @@ type sourceLeader struct {
 	backfilling atomic.Bool
 	// noEpochs: the log holds message format v0 or v1, so fetches name no last epoch.
 	noEpochs atomic.Bool
+	// For fetches by name: the last log start that was confirmed, and when the last confirmation of parallel ranges began.
+	confirmedStart atomic.Int64
+	confirmedAt    atomic.Pointer[time.Time]
 }
 
 // seenRange is the source's log start and end as the last fetch showed them.

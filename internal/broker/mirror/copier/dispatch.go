@@ -1,6 +1,8 @@
 package copier
 
 import (
+	"errors"
+
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
 	core "tidemark/internal/core/mirror"
@@ -55,7 +57,14 @@ func (c *Copier) tell(e core.Tell) {
 
 // failure turns an error of the source client into the machine's event.
 func failure(t core.Ticket, err error) core.SourceFailed {
-	return core.SourceFailed{Ticket: t, Reason: host.ReasonOf(err), Detail: err.Error()}
+	reason := host.ReasonOf(err)
+	switch {
+	case errors.Is(err, errOwnLog):
+		reason = core.LogOffline
+	case errors.Is(err, errOtherTopic):
+		reason = core.SourceLeaderMoved
+	}
+	return core.SourceFailed{Ticket: t, Reason: reason, Detail: err.Error()}
 }
 
 // reasonOfCode says which of the machine's reasons a partition's error code is.

@@ -443,6 +443,12 @@ func (f *fetcher) answer(w *want, p *source.FetchedPartition, version int16) {
 	if !f.checkEpochs(w, p, version, &reply) {
 		return
 	}
+	if f.set.isByName(version) {
+		if err := c.confirmReply(f.link.Ctx, w, p, reply.Kind); err != nil {
+			c.step(failure(t, err), nil)
+			return
+		}
+	}
 	ev, data := withRecords(w.fetch, reply, p.Records)
 	if fetched, ok := ev.(core.Fetched); ok {
 		fetched.Unchanged = p.Unchanged

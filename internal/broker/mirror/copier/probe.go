@@ -26,11 +26,7 @@ func (set *Set) vouch(c *Copier, e core.AskVouch) {
 
 // probe compares the last own batch below an offset with the source's (R26).
 func (set *Set) probe(c *Copier, e core.Probe) {
-	result, err := set.compareLast(set.link.Ctx, c, e)
-	if errors.Is(err, errOwnLog) {
-		c.step(core.SourceFailed{Ticket: e.Ticket, Reason: core.LogOffline, Detail: err.Error()}, nil)
-		return
-	}
+	result, err := set.compareLast(set.link.Ctx, c, c.leader.Load(), e)
 	if err != nil {
 		c.step(failure(e.Ticket, err), nil)
 		return
@@ -41,7 +37,7 @@ func (set *Set) probe(c *Copier, e core.Probe) {
 
 var errOwnLog = errors.New("cannot read the local log")
 
-func (set *Set) compareLast(ctx context.Context, c *Copier, e core.Probe) (core.Probed, error) {
+func (set *Set) compareLast(ctx context.Context, c *Copier, leader *sourceLeader, e core.Probe) (core.Probed, error) {
 	own, h, ok, err := logread.LastBatchBelow(c.part.Log(), e.Below)
 	if err != nil {
 		return core.Probed{}, fmt.Errorf("%w: %w", errOwnLog, err)
@@ -49,13 +45,16 @@ func (set *Set) compareLast(ctx context.Context, c *Copier, e core.Probe) (core.
 	if !ok {
 		return core.Probed{Result: core.ProbeMissing}, nil
 	}
-	leader := c.leader.Load()
 	if leader == nil || set.link.Client == nil {
 		return core.Probed{}, &source.Error{Kind: source.ErrUnreachable, Sentence: "the source's leader is not known"}
 	}
+	maxBytes := int32(len(own))
+	if set.isCompacted(c) || leader.noEpochs.Load() {
+		maxBytes += probeBytesOver
+	}
 	p, a, err := set.link.Client.FetchAt(ctx, leader.broker, source.FetchPartition{
 		TopicPartition: c.tp, TopicID: leader.topic, Offset: h.BaseOffset, CurrentEpoch: e.LeaderEpoch,
-		LastEpoch: types.NoLeaderEpoch, MaxBytes: int32(len(own)) + probeBytesOver,
+		LastEpoch: types.NoLeaderEpoch, MaxBytes: maxBytes,
 	})
 	if err != nil {
 		return core.Probed{}, err
@@ -78,7 +77,7 @@ func (set *Set) compareLast(ctx context.Context, c *Copier, e core.Probe) (core.
 	return out, err
 }
 
-// probeBytesOver is asked for beyond the own batch's size: a compacted source may have other bounds.
+// probeBytesOver is asked for beyond the own batch's size: compacted or converted batches may have other bounds.
 const probeBytesOver = 64 << 10
 
 // isCompacted reports whether the topic here has compaction.

@@ -20,7 +20,7 @@ import (
 func (set *Set) Refetch(ctx context.Context, req refetch.Request) ([]refetch.Result, error) {
 	client := set.link.Dial(set.link.Client.Config(), set.link.Record().SourceClusterID)
 	defer client.Close()
-	job := refetch.Job{Source: client, DryRun: req.DryRun, Pace: func(ctx context.Context, bytes int64) {
+	job := refetch.Job{DryRun: req.DryRun, Pace: func(ctx context.Context, bytes int64) {
 		set.link.Throttle.Take(bytes)
 		set.link.Throttle.Wait(ctx)
 	}}
@@ -41,6 +41,7 @@ func (set *Set) Refetch(ctx context.Context, req refetch.Request) ([]refetch.Res
 		case req.Compacted && open:
 			res = c.recheck(view, req.DryRun)
 		case open:
+			job.Source = confirmingSource{client, c}
 			res = job.Run(ctx, c.refetchable(rec.Mirror, view.LogStart))
 		}
 		if res.Node = set.link.Node.NodeID(); res.From < res.To || res.Error != "" {

@@ -20,7 +20,7 @@ func (c *Copier) queueCheck(o host.Owned) {
 	}
 	if _, copying := c.upstream(o); copying {
 		c.set.repairs.Add(c, func() repair.Replica {
-			return repair.Replica{Client: c.link.Client, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsVersions, Report: c.reportCheck}
+			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsVersions, Report: c.reportCheck}
 		})
 	}
 }

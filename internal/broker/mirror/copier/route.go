@@ -108,6 +108,12 @@ func (c *Copier) classify(l *lanes, w *want) {
 // takeChunk passes a stream's batches to the state machine, which validates them like any
 // response. If the stream has ended, the fetch is repeated in a session.
 func (c *Copier) takeChunk(w *want, chunk *readahead.Chunk) {
+	if chunk != nil && c.set.isByName(chunk.Version) {
+		if err := c.confirmChunk(c.link.Ctx, w, chunk); err != nil {
+			c.step(failure(w.fetch.Ticket, err), nil)
+			return
+		}
+	}
 	r := &c.route
 	r.mu.Lock()
 	current := r.seq == w.seq

@@ -185,7 +185,8 @@ func (p *Pool) fetch(s *Stream, r *fetchRange, connection int, paid int64) {
 	defer p.mu.Unlock()
 	defer p.signal()
 	delete(p.busy, connection)
-	r.response, r.sample, s.activeAt = response, sample, clock.Now(p.link.Ctx)
+	r.response, r.sample, r.arrived = response, sample, clock.Now(p.link.Ctx)
+	s.activeAt = r.arrived
 	switch {
 	case err != nil:
 		p.pausedUntil = s.activeAt.Add(failurePause)

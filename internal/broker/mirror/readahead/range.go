@@ -1,6 +1,8 @@
 package readahead
 
 import (
+	"time"
+
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
@@ -47,6 +49,7 @@ type fetchRange struct {
 
 	response *source.FetchAnswer
 	sample   Sample
+	arrived  time.Time
 }
 
 // start is the offset from which the response omits no record.

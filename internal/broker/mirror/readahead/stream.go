@@ -22,6 +22,9 @@ type Chunk struct {
 	LogStart types.Offset
 	// High is the highest watermark in any response so far.
 	High Watermark
+	// Version is the Fetch version of the response, and Arrived the time by which it had been received.
+	Version int16
+	Arrived time.Time
 }
 
 // Stream reads one partition ahead, within one leader epoch of the source.
@@ -107,7 +110,7 @@ func (s *Stream) serve() {
 }
 
 func (s *Stream) deliver(r *fetchRange, records []byte) {
-	reader, chunk := s.reader, &Chunk{Records: records, LogStart: r.response.Partitions[0].LogStart, High: s.high}
+	reader, chunk := s.reader, &Chunk{Records: records, LogStart: r.response.Partitions[0].LogStart, High: s.high, Version: r.response.Version, Arrived: r.arrived}
 	s.reader, s.at, s.ranges = nil, r.sample.End, slices.Delete(s.ranges, 0, 1)
 	s.pool.link.Go(func() {
 		defer s.pool.free(r)
