@@ -59,15 +59,15 @@ func (s *scene) failUnless(exempt bool, invariant string) {
 	}
 }
 
-// readBefore has the batch read after some restarts, while its marker is written but not replicated.
-func (s *scene) readBefore(kind batch.MarkerKind, restarts int) {
+// readBefore has the batch read from broker 1 after a broker has restarted, while its marker is written but not replicated.
+func (s *scene) readBefore(kind batch.MarkerKind, restarted types.BrokerID) {
 	s.txns.readable(s.l)
 	marker := &writtenBatch{Batch: workload.Batch{Base: 1, Next: 2, Raw: markerOf(kind)}}
 	s.l.order = append(s.l.order, marker)
 	s.txns.wrote(marker)
-	s.m.Life += restarts
+	s.c.Machine(restarted).Life++
 	h, _ := batch.ParseHeader(s.acked.Raw)
-	s.txns.Delivered(&StableReader{w: s.txns.w, topic: s.c.Topic}, &h, s.acked.Raw, false)
+	s.txns.Delivered(&StableReader{w: s.txns.w, topic: s.c.Topic, leader: 1}, &h, s.acked.Raw, false)
 }
 
 func pick[T any](first bool, a, b T) T {
@@ -200,7 +200,7 @@ var exemptionCases = []struct {
 		s.failUnless(s.txns.mayStayOpen(s.l), "OpenEnds")
 	}},
 	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(pick(within, batch.Commit, batch.Abort), 1) }},
-	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(batch.Commit, pick(within, 1, 0)) }},
+	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(batch.Commit, pick[types.BrokerID](within, 1, 2)) }},
 	{kernel.MemberEpochReused, "CommitFenced", func(s *scene, within bool) {
 		s.ledger(s.c.offsetsPartition("g")).unclean = pick[time.Duration](within, 0, -1)
 		s.consumersOf("g").gone["m"] = goneMember{epoch: 4}

@@ -28,8 +28,8 @@ type txnJudge struct {
 	// fenced are batches that were written in an epoch below one that had been told.
 	fenced map[*writtenBatch]string
 	parts  map[int32]*txnPart // by spot
-	// startsAtMarker has the value of starts when each marker was written.
-	startsAtMarker map[*writtenBatch]int
+	// livesAtMarker has each machine's Life when a marker was written.
+	livesAtMarker map[*writtenBatch]map[types.BrokerID]int
 	// offsets are the commits of groups' offsets, byText by their metadata.
 	offsets []*txnCommit
 	byText  map[string]*txnCommit
@@ -103,7 +103,7 @@ type txnPart struct {
 const TxnMark = "transaction "
 
 func newTxnJudge(w *TxnWorld) *txnJudge {
-	return &txnJudge{w: w, startsAtMarker: map[*writtenBatch]int{}, epochs: map[types.ProducerID]*toldEpoch{}, given: map[ProducerEpoch]*TxnClient{}, fenced: map[*writtenBatch]string{}, parts: map[int32]*txnPart{}, byText: map[string]*txnCommit{},
+	return &txnJudge{w: w, livesAtMarker: map[*writtenBatch]map[types.BrokerID]int{}, epochs: map[types.ProducerID]*toldEpoch{}, given: map[ProducerEpoch]*TxnClient{}, fenced: map[*writtenBatch]string{}, parts: map[int32]*txnPart{}, byText: map[string]*txnCommit{},
 		lost: map[int32]time.Duration{}, highest: map[types.ProducerID]int16{}, floor: map[types.ProducerID]int16{}}
 }
 
@@ -261,7 +261,7 @@ func (j *txnJudge) wrote(w *writtenBatch) {
 	}
 	j.Hears(h.ProducerID, h.ProducerEpoch)
 	if h.IsControl() {
-		j.startsAtMarker[w] = j.starts()
+		j.livesAtMarker[w] = j.lives()
 		return
 	}
 	if e := j.epochs[h.ProducerID]; e != nil && h.ProducerEpoch < e.epoch && !j.w.k.Exempts(kernel.ProducerEpochReused, j.isLost(e.to.ID)) {
@@ -356,7 +356,7 @@ func (j *txnJudge) Delivered(r *StableReader, h *batch.Header, raw []byte, isAbo
 			j.fail("NoAbortedRead", "%s is told that %v was aborted, and it is committed", r.Who(), t)
 		}
 		return
-	case end == Aborted, end == Open && looked && slices.Contains(part.running[h.ProducerID], t) && !j.awaitsReplication(l, h):
+	case end == Aborted, end == Open && looked && slices.Contains(part.running[h.ProducerID], t) && !j.awaitsReplication(l, h, j.w.Cluster.Machine(r.leader)):
 		j.fail("NoAbortedRead", "%s is given %d-%d of %v, which is %v", r.Who(), h.BaseOffset, h.NextOffset()-1, t, end)
 		return
 	}
@@ -364,23 +364,24 @@ func (j *txnJudge) Delivered(r *StableReader, h *batch.Header, raw []byte, isAbo
 	j.agrees(t)
 }
 
-// awaitsReplication reports whether a leader wrote the marker that commits a batch before a restart. As in
-// Kafka, such a marker no longer holds back the last stable offset. The outcome is final by then.
-func (j *txnJudge) awaitsReplication(l *ledger, h *batch.Header) bool {
+// awaitsReplication reports whether the serving broker has restarted since the marker that commits a batch was written.
+// As in Kafka, such a marker no longer holds back the last stable offset. The outcome is final by then.
+func (j *txnJudge) awaitsReplication(l *ledger, h *batch.Header, server *Machine) bool {
 	for _, w := range l.order {
 		if m, err := batch.ParseMarker(w.Raw); err == nil && m.ProducerID == h.ProducerID && w.Base > h.BaseOffset && w.Epoch >= h.PartitionLeaderEpoch {
-			return j.w.k.Exempts(kernel.CommitUnreplicated, m.Kind == batch.Commit && j.starts() > j.startsAtMarker[w])
+			return j.w.k.Exempts(kernel.CommitUnreplicated, m.Kind == batch.Commit && server != nil && server.Life > j.livesAtMarker[w][server.ID])
 		}
 	}
 	return false
 }
 
-// starts counts the processes that the cluster's machines have started.
-func (j *txnJudge) starts() (n int) {
+// lives counts the processes that each machine has started.
+func (j *txnJudge) lives() map[types.BrokerID]int {
+	lives := map[types.BrokerID]int{}
 	for _, m := range j.w.Cluster.Machines {
-		n += m.Life
+		lives[m.ID] = m.Life
 	}
-	return n
+	return lives
 }
 
 // openEnds demands that nothing is open for ever once the faults have ended (OpenEnds).

@@ -14,6 +14,7 @@ const (
 	DeposedLeader          Exemption = "a former leader's acknowledgement or read no longer counts"
 	ExpiredRegistration    Exemption = "a broker acts just after its registration expired"
 	WrittenBeforeCrash     Exemption = "a batch is first seen after its writer crashed"
+	WrittenAtRoleChange    Exemption = "a leader's batch is first seen while its role changes"
 	RemovedByCompaction    Exemption = "compaction removed an aborted or acknowledged batch"
 	LogStartLowered        Exemption = "a log start falls after an unclean election"
 	PositionInvalidated    Exemption = "a consumer's position was truncated, deleted or compacted"

@@ -124,6 +124,8 @@ type siteJudge struct {
 	uncleanly map[meta.PartitionID]bool
 	// timelines are those on which clients wrote, by the leader epoch.
 	timelines map[writtenIn]string
+	// leaders has the broker that each leader epoch was given to.
+	leaders map[writtenIn]types.BrokerID
 	// adoptedAt is when a partition's list changed last.
 	adoptedAt map[meta.PartitionID]time.Duration
 	// copies is since when a partition is a mirror, of whichever start: its own history ended then.
@@ -172,7 +174,7 @@ func newSiteJudge(a *arbiter, c *site) *siteJudge {
 		a: a, c: c, revs: map[string]meta.Revision{}, records: map[meta.PartitionID]*meta.PartitionRecord{}, clean: map[types.BrokerEpoch]types.BrokerEpoch{},
 		logs: map[*cluster.Held]*siteLog{}, before: map[string]*siteLog{}, promised: map[meta.PartitionID]map[*grain]bool{}, kept: map[string]map[string]bool{},
 		closed: map[meta.PartitionID]meta.Fence{}, uncleanly: map[meta.PartitionID]bool{}, timelines: map[writtenIn]string{}, adoptedAt: map[meta.PartitionID]time.Duration{}, copies: map[meta.PartitionID]time.Duration{}, wants: map[string]string{}, consent: map[consentTo]string{}, shrunk: -1,
-		givenUp: map[*grain]types.LeaderEpoch{},
+		givenUp: map[*grain]types.LeaderEpoch{}, leaders: map[writtenIn]types.BrokerID{},
 	}
 }
 
@@ -378,7 +380,7 @@ func (s *siteJudge) take(m *cluster.Machine, h *cluster.Held, l *siteLog, b *wor
 		if prev == nil && l.under != nil && l.under.next == b.Base {
 			prev = l.under
 		}
-		if g = s.wrote(m, h, b, prev); g == nil {
+		if g = s.wrote(m, h, b, prev, first); g == nil {
 			return false
 		}
 	} else if !first && !slices.Contains(old, g) {
@@ -393,7 +395,7 @@ func tail(seq []*grain) []*grain { return seq[max(0, len(seq)-6):] }
 
 // wrote judges a batch that nobody held before: the leader of its epoch wrote it,
 // as the one broker incarnation of its timeline and epoch (OneWriter).
-func (s *siteJudge) wrote(m *cluster.Machine, h *cluster.Held, b *workload.Batch, prev *grain) *grain {
+func (s *siteJudge) wrote(m *cluster.Machine, h *cluster.Held, b *workload.Batch, prev *grain, first bool) *grain {
 	hd, err := batch.ParseHeader(b.Raw)
 	if err != nil {
 		s.a.fail("LogReadable", "%s %s: %s: %v", m.Name, h.Part.Name(), b, err)
@@ -402,12 +404,14 @@ func (s *siteJudge) wrote(m *cluster.Machine, h *cluster.Held, b *workload.Batch
 	g := &grain{part: h.ID, base: b.Base, next: b.Next, epoch: b.Epoch, raw: b.Raw, parent: prev, site: s.c.Number}
 	e, err := h.Part.LeaderEpoch()
 	rec, _ := m.Node.Image().Partition(h.ID.Topic, h.ID.Number)
+	// The shard and the image learn of a new role at different times, and a promotion writes before it serves.
+	changesRole := rec == nil || rec.LeaderEpoch != b.Epoch || err != nil
 	if err == nil && e == b.Epoch && rec != nil && (rec.Writable || s.a.w.endsBehindFence(rec, &hd, prev)) {
 		if last, ok := rec.Timelines.Last(); ok {
 			g.timeline = last.ID
 		}
 		s.oneWriter(m, h, g)
-	} else if !s.unseen(m, h, g) {
+	} else if !s.unseen(m, h, g, first, changesRole) {
 		s.a.fail("OneWriter", "%s %s: %s is nobody's, and this broker doesn't lead clients' writes in its epoch (%d, %v)", m.Name, h.Part.Name(), b, e, err)
 		return nil
 	}
@@ -415,39 +419,33 @@ func (s *siteJudge) wrote(m *cluster.Machine, h *cluster.Held, b *workload.Batch
 	return g
 }
 
-// unseen finds a write that a crash hid when it was made, or that its leader's shard made
-// before it heard what the image shows: a client's, or a marker by which a leader that
-// began to serve ended what its promotion had left open (R23).
-func (s *siteJudge) unseen(m *cluster.Machine, h *cluster.Held, g *grain) bool {
-	if hd, err := batch.ParseHeader(g.raw); err == nil && hd.IsControl() && (s.a.w.authors != nil || s.a.w.o.KafkaTransactions) {
-		if rec := s.records[h.ID]; rec != nil && len(rec.Promotions) > 0 {
-			g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
-			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
-			return true
-		}
+// unseen accepts a batch whose writing was not observed. Its broker must have been the leader of its epoch,
+// and must either have restarted since, which first says, or be changing its role.
+func (s *siteJudge) unseen(m *cluster.Machine, h *cluster.Held, g *grain, first, changesRole bool) bool {
+	in := writtenIn{h.ID, g.epoch}
+	leader, elected := s.leaders[in]
+	if !elected || leader != m.ID || !s.hasCause(m, h, g) {
+		return false
 	}
-	if hd, err := batch.ParseHeader(g.raw); err == nil && s.a.w.crossings != nil && isEnd(&hd, g.parent) {
-		g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
-		s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
+	g.timeline = s.timelines[in]
+	return s.a.w.k.Exempts(kernel.WrittenBeforeCrash, first && m.Life > 1) || s.a.w.k.Exempts(kernel.WrittenAtRoleChange, changesRole)
+}
+
+// hasCause reports whether a client sent the batch to the broker, or it is a marker that a coordinator or a promotion (R23) can have written.
+func (s *siteJudge) hasCause(m *cluster.Machine, h *cluster.Held, g *grain) bool {
+	if slices.ContainsFunc(s.a.attempts[bodySum(g.raw)], func(at attempt) bool { return at.m == m && at.part == h.ID }) {
 		return true
 	}
-	if hd, err := batch.ParseHeader(g.raw); err == nil && s.a.w.crossings != nil && hd.IsControl() {
-		// A marker that ends nothing is written only by the leader of a writable epoch.
-		leads, notLeader := h.Part.LeaderEpoch()
-		if id, writable := s.timelines[writtenIn{h.ID, g.epoch}]; writable && notLeader == nil && leads == g.epoch {
-			g.timeline = id
-			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
-			return true
-		}
+	hd, err := batch.ParseHeader(g.raw)
+	if err != nil || !hd.IsControl() {
+		return false
 	}
-	for _, at := range s.a.attempts[bodySum(g.raw)] {
-		if at.m == m && at.part == h.ID {
-			g.timeline = s.timelines[writtenIn{h.ID, g.epoch}]
-			s.a.w.k.Probe(kernel.WrittenBeforeCrash.Probe())
-			return true
-		}
+	if s.a.w.crossings != nil {
+		_, writable := s.timelines[writtenIn{h.ID, g.epoch}]
+		return writable || isEnd(&hd, g.parent) // behind a fence, a marker must end a transaction
 	}
-	return false
+	rec := s.records[h.ID]
+	return (s.a.w.authors != nil || s.a.w.o.KafkaTransactions) && rec != nil && len(rec.Promotions) > 0
 }
 
 func (s *siteJudge) oneWriter(m *cluster.Machine, h *cluster.Held, g *grain) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"tidemark/internal/batch"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
@@ -18,6 +19,18 @@ type scene struct {
 	m *cluster.Machine
 	h *cluster.Held
 	g *grain
+}
+
+// sentTo has a client send the batch to a machine in an epoch of the leader. The scene's machine has restarted since.
+func (s scene) sentTo(m *cluster.Machine, leader types.BrokerID) {
+	s.a.attempts[bodySum(s.g.raw)] = []attempt{{m: m, part: s.h.ID}}
+	s.leaders[writtenIn{s.h.ID, 0}], s.m.Life = leader, 2
+}
+
+// markerInWritableEpoch makes the batch a marker that ends no transaction.
+func (s scene) markerInWritableEpoch() {
+	s.sentTo(nil, s.m.ID)
+	s.g.raw, s.timelines[writtenIn{s.h.ID, 0}] = batch.NewMarker(batch.Commit, 7, 0, 0, 0), "root"
 }
 
 func pick[T any](first bool, a, b T) T {
@@ -57,8 +70,24 @@ var exemptionCases = []struct {
 		return s.isGivenUp(s.g, pick[types.LeaderEpoch](within, 3, 4))
 	}},
 	{kernel.WrittenBeforeCrash, func(s scene, within bool) bool {
-		s.a.attempts[bodySum(s.g.raw)] = []attempt{{m: pick(within, s.m, nil), part: s.h.ID}}
-		return s.unseen(s.m, s.h, s.g)
+		s.sentTo(pick(within, s.m, nil), s.m.ID)
+		return s.unseen(s.m, s.h, s.g, true, false)
+	}},
+	{kernel.WrittenBeforeCrash, func(s scene, within bool) bool {
+		s.sentTo(s.m, pick(within, s.m.ID, s.m.ID+1))
+		return s.unseen(s.m, s.h, s.g, true, false)
+	}},
+	{kernel.WrittenBeforeCrash, func(s scene, within bool) bool {
+		s.markerInWritableEpoch()
+		return s.unseen(s.m, s.h, s.g, within, false)
+	}},
+	{kernel.WrittenAtRoleChange, func(s scene, within bool) bool {
+		s.markerInWritableEpoch()
+		return s.unseen(s.m, s.h, s.g, false, within)
+	}},
+	{kernel.TransactionLost, func(s scene, within bool) bool {
+		s.a.w.sites[1].judge.uncleanly[meta.PartitionID{Number: pick[int32](within, 1, 2)}] = true
+		return s.isWhole(types.TopicID{}, []int32{0, 1}, map[int32]cluster.Fate{0: cluster.Committed})
 	}},
 	{kernel.RestoredFromVault, func(s scene, within bool) bool {
 		state := &meta.MirrorState{EndBefore: pick[types.Offset](within, 1, 0)}

@@ -78,6 +78,9 @@ func (s *siteJudge) written(kv meta.KV, id meta.PartitionID) {
 	}
 	old := s.records[id]
 	s.records[id] = rec
+	if rec.Leader != types.NoBroker {
+		s.leaders[writtenIn{id, rec.LeaderEpoch}] = rec.Leader
+	}
 	if last, ok := rec.Timelines.Last(); ok && rec.Writable {
 		s.timelines[writtenIn{id, rec.LeaderEpoch}] = last.ID
 	}

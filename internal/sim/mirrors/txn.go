@@ -265,11 +265,6 @@ func (s *siteJudge) isAboveCut(id meta.PartitionID, g *grain) bool {
 // has records and no end below the cut in another.
 func (s *siteJudge) wholeAt(topic types.TopicID, start string) {
 	fates := map[int]map[int32]cluster.Fate{}
-	for _, c := range s.a.w.sites {
-		if s.a.w.k.Exempts(kernel.TransactionLost, len(c.judge.uncleanly) > 0) {
-			return // what was lost may have been half of a transaction
-		}
-	}
 	for n := range int32(s.a.w.o.Partitions) {
 		rec := s.records[meta.PartitionID{Topic: topic, Number: n}]
 		if rec == nil || len(rec.Promotions) == 0 || rec.Promotions[len(rec.Promotions)-1].StartID != start {
@@ -294,17 +289,23 @@ func (s *siteJudge) wholeAt(topic types.TopicID, start string) {
 	s.a.w.k.Probe("promotion: judged for its transactions")
 	for _, number := range slices.Sorted(maps.Keys(fates)) {
 		of := fates[number]
-		commits := 0
-		for _, f := range of {
-			if f == cluster.Committed {
-				commits++
-			}
-		}
-		if commits > 0 && (commits < len(of) || len(of) < len(s.a.w.authors.parts[number])) {
+		if !s.isWhole(topic, cluster.SortedKeys(s.a.w.authors.parts[number]), of) {
 			s.a.fail("TxnWhole", "%s: at the promotion of start %s transaction %d is %v; it had records in %v", s.c.ID, start, number, of, cluster.SortedKeys(s.a.w.authors.parts[number]))
 			return
 		}
 	}
+}
+
+// isWhole reports whether a transaction that is committed anywhere is committed in all partitions that it wrote to.
+// It may be missing from a partition in which an unclean election can have taken it.
+func (s *siteJudge) isWhole(topic types.TopicID, written []int32, fates map[int32]cluster.Fate) bool {
+	if !slices.Contains(slices.Collect(maps.Values(fates)), cluster.Committed) {
+		return true
+	}
+	return !slices.ContainsFunc(slices.Concat(written, cluster.SortedKeys(fates)), func(n int32) bool {
+		lost := func(c *site) bool { return c.judge.uncleanly[meta.PartitionID{Topic: topic, Number: n}] }
+		return fates[n] != cluster.Committed && !s.a.w.k.Exempts(kernel.TransactionLost, slices.ContainsFunc(s.a.w.sites, lost))
+	})
 }
 
 // fatesBelow gives the transactions that have records below an offset, and what the markers there say.
