@@ -38,8 +38,16 @@ func printed(output, words string) []string {
 	return strings.Fields(all[len(all)-1][1])
 }
 
+func (r returnCase) restartWith(settings ...string) {
+	r.nodes[0].stop()
+	r.nodes[0].Set(settings...)
+	r.nodes[0].start()
+	r.nodes[0].waitReady()
+}
+
 // exact follows the printed commands with two exactly-once applications in a row.
 func (r returnCase) exact() {
+	r.restartWith("mirror.route.listener=PLAINTEXT", "mirror.route.addresses="+r.kafka)
 	orders, ledger, totals := r.seed(r.kafka, ".orders"), r.create(r.kafka, ".ledger"), r.create(r.kafka, ".totals")
 	apps := []copier.Copier{{Group: "bookkeeper", Input: orders, Output: ledger, PerTransaction: 4}, {Group: "adder", Input: ledger, Output: totals, PerTransaction: 4}}
 	process := func(bootstrap string) {
@@ -74,20 +82,24 @@ func (r returnCase) exact() {
 		}
 		return nil
 	})
-	code, _, said := r.nodes[0].tidemark(append(start, "--yes")...)
+	// The advice must survive an abort, after which Kafka no longer has the tails.
+	r.expect(0, "caught up", append(start, "--yes", "--copy-only")...)
+	r.goBack(0, "aborted", "--abort")
+	code, _, said := r.nodes[0].tidemark("mirror", "return", "standby", admin, "--yes")
 	replay := printed(said, "vault replay")
 	if code != 0 || replay == nil || strings.Contains(said, ledger+" needs recovery") {
-		r.t.Fatalf("%v: exit %d\n%s", start, code, said)
+		r.t.Fatalf("the return: exit %d\n%s", code, said)
 	}
 	r.expect(0, "Do not replay the tails of "+ledger, append(replay, "--yes")...)
 	r.expect(0, "No unmirrored tail is left to recover", "mirror", "return", "standby", "--status")
 	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); strings.Contains(out+said, "vault replay") {
 		r.t.Errorf("the status advises another replay:\n%s%s", out, said)
 	}
+	r.write(r.here, orders, 0, 1, "sent on") // also when no topic was kept for a failback
 	process(r.kafka)
 	requireCopiedOnce(r.ctx, r.t, r.kafka, apps[0])
 	got := r.read(r.kafka, orders, ledger, totals)
-	for topic, want := range map[string]int{orders: 22, ledger: 22, totals: 23} {
+	for topic, want := range map[string]int{orders: 23, ledger: 23, totals: 24} {
 		if records := got[topic+"-0 committed"]; len(records) != want {
 			r.t.Errorf("%s has %d records, want %d: %q", topic, len(records), want, records)
 		}
@@ -236,10 +248,7 @@ func (r returnCase) keepWriting(topic string) (acknowledged *atomic.Int64, stop 
 func (r returnCase) hook() {
 	hook, err := exec.LookPath("true") // Kafka's address leads to Kafka anyway
 	r.must(err)
-	r.nodes[0].stop()
-	r.nodes[0].Set("mirror.route.hook="+hook, "mirror.route.addresses="+r.kafka)
-	r.nodes[0].start()
-	r.nodes[0].waitReady()
+	r.restartWith("mirror.route.hook="+hook, "mirror.route.addresses="+r.kafka)
 	topic := r.seed(r.kafka, ".orders")
 	r.failOver(topic)
 	acknowledged, stop := r.keepWriting(topic)

@@ -157,7 +157,9 @@ func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl 
 		} else if m.Situation != nil {
 			m.Situation.Command = c.runnable(m.Situation.Command)
 			for i, cause := range m.Situation.Causes {
-				m.Situation.Causes[i].Fix = c.runnable(cause.Fix)
+				if cause.Subject == "return" { // other remedies can be sentences
+					m.Situation.Causes[i].Fix = c.runnable(cause.Fix)
+				}
 			}
 			printSituation(s.Err, m.Situation)
 			printCauses(s.Err, m.Situation.Causes)

@@ -21,8 +21,8 @@ const departureWait = 15 * time.Second
 
 // runnable completes an advised tidemark command with the files and addresses that this one was given.
 func (c *mirrorReturnCmd) runnable(command string) string {
-	if !strings.HasPrefix(command, "tidemark ") { // a remedy can also be a sentence
-		return command
+	if command == "" {
+		return ""
 	}
 	if rest, found := strings.CutSuffix(command, situation.ClientFilePlaceholder); found && c.AdminConfig != "" {
 		command = rest + source.ShellWord(c.AdminConfig)

@@ -62,7 +62,7 @@ func findOpen(ctx context.Context, kafka source.Writer, topics []string) (open [
 }
 
 func (p *planner) planOpen(ctx context.Context, t hanging.Transaction) error {
-	shown := status.HangingTransaction{HangingTransaction: t.Identity(), TransactionalID: t.Name, State: t.State}
+	shown := status.HangingTransaction{Topic: t.Topic, Partition: t.Partition, Producer: t.Producer, Epoch: t.Epoch, FirstOffset: t.FirstOffset, TransactionalID: t.Name, State: t.State}
 	ofTopic, rebuilt := t.Topic != txnhistory.OffsetsTopic, lists(p.request.Rebuild, t.Topic)
 	overdue := p.env.Node.Now()-t.LastAt > longestTransactionMs
 	switch {

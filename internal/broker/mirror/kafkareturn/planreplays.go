@@ -45,10 +45,40 @@ func (p *planner) planReplays(ctx context.Context, groups groupSet) {
 		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
 			p.notes.about("These exactly-once applications may miss or repeat records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
 		}
+		planned := &p.ret.Topics[i]
 		if a.Replay != "" {
-			p.planReplay(&p.ret.Topics[i], a)
+			p.planReplay(planned, a)
+		}
+		if storesAdvice(p.image) {
+			planned.Replay = mergeReplays(p.abortedReplay(*planned), planned.Replay)
 		}
 	}
+}
+
+// abortedReplay returns the advice for a tail that an aborted return has already deleted at Kafka, or nil.
+func (p *planner) abortedReplay(t meta.ReturnTopic) *meta.TailReplay {
+	if earlier := p.earlier(t.Name); earlier != nil {
+		return earlier.Replay
+	}
+	last := p.rec.Return.Topic(t.Name)
+	if last == nil || p.rec.Return.Phase != meta.ReturnAborted || last.ID != t.ID || last.Promotions != t.Promotions || last.KafkaID == t.KafkaID {
+		return nil
+	}
+	return last.Replay
+}
+
+// mergeReplays combines the advice for two tails of a topic. Either may be nil.
+func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	merged := &meta.TailReplay{Scope: meta.ReplayPart, Rewritten: slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Rewritten, b.Rewritten)))), Older: a.Older || b.Older}
+	if a.Scope == b.Scope {
+		merged.Scope = a.Scope
+	} else if a.Scope == meta.ReplayReview || b.Scope == meta.ReplayReview {
+		merged.Scope = meta.ReplayReview
+	}
+	return merged
 }
 
 func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {

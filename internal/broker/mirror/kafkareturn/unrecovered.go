@@ -90,11 +90,12 @@ func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []stat
 		if topic := ret.Topic(t.Topic); topic != nil && topic.Replay != nil {
 			return *topic.Replay
 		}
-		return meta.TailReplay{Scope: meta.ReplayAll}
+		return meta.TailReplay{}
 	}
 	for _, t := range tails {
 		advice := adviceFor(t)
 		t.RewrittenProducers = advice.Rewritten
+		st.Unadvised = st.Unadvised || advice.Scope == ""
 		switch advice.Scope {
 		case meta.ReplayNone:
 			st.Rewritten = append(st.Rewritten, t)

@@ -90,6 +90,9 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	}
 	s.Risk = cmp.Or(s.Risk, "Anything that was not mirrored is only at the source.")
 	s.Next, s.Command = "Point the clients at this cluster, and check who has arrived.", f.command("clients")
+	if r := f.Status.Route; r != nil && r.State == meta.RouteDone && r.Target == meta.RouteStandby {
+		s.Next = "The route hook has moved the addresses here. Check who has arrived."
+	}
 	if s.Primary.Producers+s.Primary.Consumers > 0 {
 		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back."
 	}

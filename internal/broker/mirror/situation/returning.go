@@ -90,7 +90,7 @@ func (f Facts) afterReturn(s *status.Situation) {
 		}
 	}
 	if len(r.ToReview) > 0 {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault replay ID, or tidemark vault purge ID --force"})
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault export " + r.ToReview[0].Entry})
 	}
 	if len(r.Withheld) > 0 {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: withheld(r), Fix: "tidemark vault export " + r.Withheld[0].Entry})
@@ -146,7 +146,9 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	}
 	left = fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), topicsOf(r.Unrecovered))
 	command = fmt.Sprintf("tidemark vault replay --return %s --bootstrap %s", r.Mirror, source.ShellWord(strings.Join(r.Bootstrap, ",")))
-	return sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again.")), command + when(r.Secured, " --command-config %s", ClientFilePlaceholder)
+	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
+		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
+	return left, command + when(r.Secured, " --command-config %s", ClientFilePlaceholder)
 }
 
 func topicsOf(tails []status.SavedTail) string {

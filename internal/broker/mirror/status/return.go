@@ -89,7 +89,11 @@ const (
 
 // HangingTransaction is open in one partition at Kafka.
 type HangingTransaction struct {
-	meta.HangingTransaction
+	Topic       string           `json:"topic"`
+	Partition   int32            `json:"partition"`
+	Producer    types.ProducerID `json:"producerId"`
+	Epoch       int16            `json:"producerEpoch"`
+	FirstOffset types.Offset     `json:"firstOffset"`
 	// TransactionalID and State are what its coordinator reports, if there is one.
 	TransactionalID string `json:"transactionalId,omitempty"`
 	State           string `json:"state,omitempty"`
@@ -178,6 +182,8 @@ type ReturnStatus struct {
 	// replay might double records for another reason. Neither is in Unrecovered.
 	Rewritten []SavedTail `json:"rewritten,omitempty"`
 	Withheld  []SavedTail `json:"withheld,omitempty"`
+	// Unadvised is set if the plan does not say for every tail in Unrecovered whether applications write it again.
+	Unadvised bool `json:"unadvised,omitempty"`
 	// Secured is set if Kafka's addresses need TLS or SASL.
 	Secured bool `json:"secured,omitempty"`
 	// MovedClients is set if a finished return took running clients along.

@@ -1,0 +1,37 @@
+package mirrorcmd
+
+import (
+	"testing"
+
+	"tidemark/internal/broker/mirror/situation"
+	"tidemark/internal/broker/mirror/status"
+)
+
+func TestTheAdvisedReplayHasTheReturnsFiles(t *testing.T) {
+	t.Setenv("TIDEMARK_API", "")
+	t.Setenv("TIDEMARK_TOKEN_FILE", "")
+	t.Setenv("TIDEMARK_CA_FILE", "/etc/ca.pem")
+	var c mirrorReturnCmd
+	c.API, c.TokenFile, c.CAFile, c.AdminConfig = "https://west:9644", "/etc/token", "/etc/ca.pem", "/my files/kafka.properties"
+	_, command := situation.Recovery(&status.ReturnStatus{Mirror: "dr", Bootstrap: []string{"kafka:9092"}, Secured: true, Unrecovered: []status.SavedTail{{Topic: "t"}}})
+	const want = "tidemark vault replay --return dr --bootstrap kafka:9092 --command-config '/my files/kafka.properties' --api https://west:9644 --token-file /etc/token"
+	if got := c.runnable(command); got != want {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestOnlyAReturnThatMovesClientsFailsForThem(t *testing.T) {
+	for _, c := range []struct {
+		status status.ReturnStatus
+		fails  bool
+	}{
+		{status.ReturnStatus{MovedClients: true}, false},
+		{status.ReturnStatus{MovedClients: true, Stranded: []string{"app"}}, true},
+		{status.ReturnStatus{MovedClients: true, RouteError: "exit status 1"}, true},
+		{status.ReturnStatus{Stranded: []string{"app"}}, false},
+	} {
+		if err := leftBehind(&c.status); (err != nil) != c.fails {
+			t.Errorf("%+v: %v", c.status, err)
+		}
+	}
+}
