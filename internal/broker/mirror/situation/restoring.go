@@ -24,7 +24,7 @@ func (f Facts) withRestores(s *status.Situation) {
 	switch change := f.newestChange(); {
 	case inProgress(r) && s.State == status.SituationSourceDown:
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: "a restore at the source is unfinished, in the phase " + r.Phase,
-			Fix: f.command("restore", "--status")})
+			Fix: f.command("restore", "--to-source", "--status")})
 	case inProgress(r):
 		f.restoringAtSource(s)
 	case len(f.Copying) > 0 && calm:
@@ -51,7 +51,7 @@ func (f Facts) restoringAtSource(s *status.Situation) {
 	*s = status.Situation{State: status.SituationRestoring, Level: verdict.Warn, Operations: []string{opRestore}, Causes: causes,
 		Happening: fmt.Sprintf("Restoring at the source: %s", r.Phase) + when(r.Total > 0, ", %d of %d offsets copied", r.Copied, r.Total),
 		Risk:      "What is being restored is incomplete at the source until the restore ends.",
-		Next:      "Wait, and keep its clients stopped.", Command: f.command("restore", "--status")}
+		Next:      "Wait, and keep its clients stopped.", Command: f.command("restore", "--to-source", "--status")}
 	if r.Halted != "" {
 		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The restore at the source has halted in the phase "+r.Phase
 		s.Next, s.Suggested = "Fix the cause below and repeat the restore's command, or abort it with --abort.", opRestore
