@@ -6,8 +6,10 @@ import (
 
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/history"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/vfs"
@@ -17,7 +19,8 @@ func (b *Broker) openHistory(context.Context) (err error) {
 	if b.opts.virtual != nil {
 		return nil
 	}
-	o := history.Options{FS: b.fs, Config: b.cfg, Image: b.Image, Now: b.opts.Now, Logger: b.logger}
+	o := history.Options{FS: b.fs, Config: b.cfg, Image: b.Image, Now: b.opts.Now, Logger: b.logger, Inodes: vfs.Inodes}
+	o.Elapsed = func() types.Millis { return types.Millis(clock.Since(b.ctx, b.started).Milliseconds()) }
 	for _, d := range b.dirs.Opened() {
 		o.LogDirs = append(o.LogDirs, d.Path)
 	}

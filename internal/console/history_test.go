@@ -12,6 +12,7 @@ func (*fakeMirrors) Restores() *restore.Service {
 
 var historySchemas = []any{
 	status.HistoryTopic{},
+	status.HistoryGap{},
 	status.DestructiveChange{},
 	status.RestoredCopy{},
 	status.RestoreRequest{},

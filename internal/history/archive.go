@@ -18,16 +18,22 @@ import (
 	"tidemark/internal/vfs"
 )
 
-const manifestFile = "manifest.json"
+const (
+	manifestFile = "manifest.json"
+	// filesPerSegment counts the data, two indexes and the producer snapshot.
+	filesPerSegment = 4
+)
 
-// removal is the segments that left one log together. It never changes.
+// removal is the segments that left one log together. Only dated changes, under Store.mu.
 type removal struct {
 	log.Version
 	partition meta.PartitionID
 	// at rises with each removal of the partition.
-	at     types.Millis
+	at types.Millis
+	// dated is at, unless a clock that was ahead has put that in the future.
+	dated  types.Millis
 	logDir string
-	bytes  int64
+	usage
 }
 
 // archive keeps each removal in <log dir>/history/segments/<topic id>-<partition>.<time>/.
@@ -37,8 +43,10 @@ type archive struct {
 
 	mu       sync.Mutex                      // guards the following
 	removals map[meta.PartitionID][]*removal // oldest first
-	bytes    map[string]int64                // by log directory
+	used     map[string]usage                // by log directory
 	unsynced []*removal
+	// losses has the newest removal of each partition that could not be kept, until the next Record.
+	losses map[meta.PartitionID]types.Millis
 	// leftovers are the directories that could not be deleted.
 	leftovers []string
 }
@@ -46,8 +54,8 @@ type archive struct {
 func segmentsDir(logDir string) string { return filepath.Join(logDir, DirName, "segments") }
 
 // openArchive deletes what a crash left incomplete, and skips what cannot be read.
-func openArchive(o Options) *archive {
-	a := &archive{fs: o.FS, logger: o.Logger, removals: map[meta.PartitionID][]*removal{}, bytes: map[string]int64{}}
+func openArchive(o Options, now types.Millis) *archive {
+	a := &archive{fs: o.FS, logger: o.Logger, removals: map[meta.PartitionID][]*removal{}, used: map[string]usage{}, losses: map[meta.PartitionID]types.Millis{}}
 	for _, logDir := range o.LogDirs {
 		names, _ := o.FS.List(segmentsDir(logDir)) // usually absent
 		for _, name := range names {
@@ -57,6 +65,9 @@ func openArchive(o Options) *archive {
 			at, errTime := strconv.ParseInt(time, 10, 64)
 			var v log.Version
 			text, err := vfs.ReadFile(o.FS, filepath.Join(dir, manifestFile), 64<<20)
+			if named && errTime == nil && (err != nil || !json.Valid(text)) {
+				a.lose(id, types.Millis(at))
+			}
 			switch {
 			case vfs.IsDiskFault(err) || vfs.IsNoHandle(err):
 				o.Logger.Error("cannot read part of the history", "dir", dir, "err", err)
@@ -64,36 +75,58 @@ func openArchive(o Options) *archive {
 				o.Logger.Warn("removing an incomplete part of the history", "dir", dir, "err", o.FS.RemoveAll(dir))
 			default:
 				v.Dir = dir
-				a.insert(id, types.Millis(at), filepath.Clean(logDir), v)
+				a.insert(id, types.Millis(at), now, filepath.Clean(logDir), v)
 			}
 		}
 	}
 	return a
 }
 
-func (a *archive) insert(id meta.PartitionID, at types.Millis, logDir string, v log.Version) *removal {
-	r := &removal{Version: v, partition: id, at: at, logDir: logDir}
+func (a *archive) insert(id meta.PartitionID, at, now types.Millis, logDir string, v log.Version) *removal {
+	r := &removal{Version: v, partition: id, at: at, dated: min(at, now), logDir: logDir, usage: usage{inodes: 2}}
 	for _, s := range v.Segments {
-		r.bytes += s.Size
+		r.usage = r.plus(usage{s.Size, filesPerSegment})
 	}
 	list := a.removals[id]
 	i, _ := slices.BinarySearchFunc(list, at, func(r *removal, at types.Millis) int { return cmp.Compare(r.at, at) })
 	a.removals[id] = slices.Insert(list, i, r)
-	a.bytes[logDir] += r.bytes
+	a.used[logDir] = a.used[logDir].plus(r.usage)
 	return r
 }
 
-// add links the segments, without a sync. If that fails, a restore that needs them is rejected.
-func (a *archive) add(id meta.PartitionID, at types.Millis, v log.Version) {
+// add links the segments, without a sync. If that fails, the history begins after them.
+func (a *archive) add(id meta.PartitionID, at, now types.Millis, v log.Version) {
 	logDir, from := filepath.Dir(v.Dir), v.Dir
 	v.Dir = filepath.Join(segmentsDir(logDir), fmt.Sprintf("%s.%d", partitionKey(id), at))
 	if err := a.link(from, v); err != nil {
 		a.logger.Warn("cannot keep removed segments in the history", "log", from, "err", errors.Join(err, a.fs.RemoveAll(v.Dir)))
+		a.lose(id, at)
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.unsynced = append(a.unsynced, a.insert(id, at, logDir, v))
+	a.unsynced = append(a.unsynced, a.insert(id, at, now, logDir, v))
+}
+
+func (a *archive) lose(id meta.PartitionID, at types.Millis) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.losses[id] = max(a.losses[id], at)
+}
+
+func (a *archive) takeLosses() map[meta.PartitionID]types.Millis {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	losses := a.losses
+	a.losses = map[meta.PartitionID]types.Millis{}
+	return losses
+}
+
+// redate moves the removals that are dated in the future to now.
+func (a *archive) redate(now types.Millis) {
+	for _, r := range a.all() {
+		r.dated = min(r.dated, now)
+	}
 }
 
 func (a *archive) link(from string, v log.Version) error {
@@ -130,6 +163,7 @@ func (a *archive) sync() bool {
 				if err := a.syncRemoval(r); err != nil {
 					a.logger.Warn("cannot sync removed segments; they leave the history", "dir", r.Dir, "err", err)
 					a.remove(r)
+					a.lose(r.partition, r.at)
 				}
 			})
 		}
@@ -161,7 +195,7 @@ func (a *archive) remove(r *removal) {
 	if a.removals[r.partition] = slices.DeleteFunc(a.removals[r.partition], isIt); len(a.removals[r.partition]) == 0 {
 		delete(a.removals, r.partition)
 	}
-	a.bytes[r.logDir] -= r.bytes
+	a.used[r.logDir] = a.used[r.logDir].minus(r.usage)
 	a.mu.Unlock()
 	dir := r.Dir
 	if a.fs.Rename(dir, dir+".deleted") == nil {
@@ -210,12 +244,12 @@ func (a *archive) all() (list []*removal) {
 		list = append(list, some...)
 	}
 	a.mu.Unlock()
-	slices.SortFunc(list, func(a, b *removal) int { return cmp.Compare(a.at, b.at) })
+	slices.SortFunc(list, func(a, b *removal) int { return cmp.Or(cmp.Compare(a.dated, b.dated), cmp.Compare(a.at, b.at)) })
 	return list
 }
 
-func (a *archive) size(logDir string) int64 {
+func (a *archive) usage(logDir string) usage {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.bytes[filepath.Clean(logDir)]
+	return a.used[filepath.Clean(logDir)]
 }

@@ -34,17 +34,18 @@ func TestHistoryExpiresByTopic(t *testing.T) {
 		t.Error("a topic without history keeps segments")
 	}
 	atLong, atUsual := fillAndEmpty(long), fillAndEmpty(usual)
+	var recent types.Millis
 	for range 5 {
 		n.clock += 7 * hour
 		usual.write(1)
-		n.tick()
+		recent = n.resume()
 	}
 	wantRestorable(t, long, atLong, true)
 	wantRestorable(t, usual, atUsual, false)
-	wantRestorable(t, usual, n.clock-23*hour, true)
+	wantRestorable(t, usual, recent, true)
 	n.clock += 60 * hour
-	if n.tick(); n.archive.size("/d") != 0 || len(n.journal.files) > 2 || len(n.notices) > 0 {
-		t.Errorf("left: %d bytes, %d journal files, %d notices", n.archive.size("/d"), len(n.journal.files), len(n.notices))
+	if n.tick(); n.archive.usage("/d").bytes != 0 || len(n.journal.files) > 2 || len(n.notices) > 0 {
+		t.Errorf("left: %d bytes, %d journal files, %d notices", n.archive.usage("/d").bytes, len(n.journal.files), len(n.notices))
 	}
 }
 
@@ -53,7 +54,7 @@ func TestHistoryOfAMistakeGivesWayLast(t *testing.T) {
 	mistake, routine := n.newLog("orders", nil), n.newLog("app-repartition", nil)
 	n.tick()
 	atMistake, older, newer := fillAndEmpty(mistake), fillAndEmpty(routine), fillAndEmpty(routine)
-	n.disk.free = n.archive.size("/d") - 1000
+	n.disk.free = n.archive.usage("/d").bytes - 1000
 	n.tick()
 	n.disk.free = 1 << 40
 	wantRestorable(t, routine, older, false)
@@ -68,8 +69,8 @@ func TestHistoryOfAMistakeGivesWayLast(t *testing.T) {
 	}
 
 	n.disk.free = 999
-	if n.tick(); n.archive.size("/d") != 0 {
-		t.Errorf("%d bytes are kept on a full disk", n.archive.size("/d"))
+	if n.tick(); n.archive.usage("/d").bytes != 0 {
+		t.Errorf("%d bytes are kept on a full disk", n.archive.usage("/d").bytes)
 	}
 	wantRestorable(t, mistake, atMistake, false)
 }
@@ -82,7 +83,7 @@ func TestHistoryObeysItsSizeLimit(t *testing.T) {
 	for range 4 {
 		last = fillAndEmpty(l)
 	}
-	if size := n.archive.size("/d") + n.journal.size(); size > 40000 {
+	if size := n.archive.usage("/d").bytes + n.journal.size(); size > 40000 {
 		t.Errorf("the history has %d bytes", size)
 	}
 	wantRestorable(t, l, first, false)
@@ -98,7 +99,7 @@ func TestPurgeErasesOnceAndKeepsRecording(t *testing.T) {
 	rec := *e.Record
 	rec.Purges = map[string]meta.Purge{"orders": {At: n.clock}}
 	n.put(n.image.Keys().Mirror("m"), meta.MirrorRecord.Encode(rec))
-	if !n.Purged("m", "orders", n.clock) || len(n.archive.of(l.id)) > 0 {
+	if _, err := n.FinishPurge(t.Context(), "m", "orders", n.clock); err != nil || len(n.archive.of(l.id)) > 0 {
 		t.Fatal("the purge left segments")
 	}
 	after := fillAndEmpty(l)
@@ -128,11 +129,11 @@ func TestAReplicaBehindAPurgeKeepsNoHistoryUntilItHasCaughtUp(t *testing.T) {
 		n.put(n.image.Keys().Mirror("m"), rec.Encode())
 		behind := n.tick()
 		wantRestorable(t, l, behind, false)
-		n.open()
-		l.attach()
+		n.restart(l)
+		n.resume()
 		c.catchUp(l)
 		caughtUp := n.tick()
-		if size := n.archive.size("/d"); size > 0 {
+		if size := n.archive.usage("/d").bytes; size > 0 {
 			t.Errorf("%s: %d erased bytes are kept", name, size)
 		}
 		wantRestorable(t, l, behind, false)
@@ -152,4 +153,33 @@ func TestDeletingTheMirrorLeavesNoFile(t *testing.T) {
 	if left := append(must(n.disk.List(n.journal.dir)), must(n.disk.List(segmentsDir("/d")))...); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
+}
+
+func TestHistoryGivesWayForInodes(t *testing.T) {
+	n := newNode(t)
+	mistake, routine := n.newLog("orders", nil), n.newLog("app-repartition", nil)
+	n.tick()
+	atMistake, atRoutine := fillAndEmpty(mistake), fillAndEmpty(routine)
+	n.disk.freeInodes = 101 // just above a tenth
+	n.tick()
+	wantRestorable(t, routine, atRoutine, false)
+	wantRestorable(t, mistake, atMistake, true)
+	n.disk.freeInodes = 99
+	n.tick()
+	wantRestorable(t, mistake, atMistake, false)
+}
+
+func TestAFailedLinkShortensTheReportedReach(t *testing.T) {
+	n := newNode(t)
+	l := n.newLog("orders", nil)
+	n.tick()
+	n.disk.noLinks = true
+	lost := fillAndEmpty(l)
+	n.disk.noLinks = false
+	n.resume()
+	reach := n.Report("m").Replicas[0]
+	if reach.From <= lost || reach.Limit != LimitError {
+		t.Errorf("the history claims %+v, although it has lost %d", reach, lost)
+	}
+	wantRestorable(t, l, reach.From, true)
 }

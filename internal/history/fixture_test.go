@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -21,6 +22,16 @@ const hour types.Millis = 3600_000
 type disk struct {
 	vfs.FS
 	free int64
+	// freeInodes is out of 1,000.
+	freeInodes int64
+	noLinks    bool
+}
+
+func (d *disk) Link(from, to string) error {
+	if d.noLinks {
+		return errors.ErrUnsupported
+	}
+	return d.FS.Link(from, to)
 }
 
 func (d *disk) FreeBytes(string) (int64, error) { return d.free, nil }
@@ -34,7 +45,10 @@ type node struct {
 	image    *meta.Image
 	revision meta.Revision
 	clock    types.Millis
-	forks    int
+	// jumped is how far the clock has been set. With unreachable, polls of the source fail.
+	jumped      types.Millis
+	unreachable bool
+	forks       int
 }
 
 type testLog struct {
@@ -57,7 +71,7 @@ func newNode(t *testing.T, settings ...config.Setting) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{t: t, disk: &disk{vfs.NewMem(), 1 << 40}, cfg: cfg, image: meta.Empty("c"), clock: 1000 * hour}
+	n := &node{t: t, disk: &disk{FS: vfs.NewMem(), free: 1 << 40, freeInodes: 1000}, cfg: cfg, image: meta.Empty("c"), clock: 1000 * hour}
 	n.put(n.image.Keys().Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelCheckedPlans}}.Encode())
 	n.put(n.image.Keys().Mirror("m"), meta.MirrorRecord{Name: "m", Bootstrap: []string{"source:9092"}, Want: meta.WantRunning, StartID: "s"}.Encode())
 	n.open()
@@ -68,6 +82,7 @@ func (n *node) open() {
 	n.Store = must(Open(Options{
 		FS: n.disk, TotalBytes: func(string) (int64, error) { return 10_000, nil }, LogDirs: []string{"/d"}, Config: n.cfg,
 		Image: func() *meta.Image { return n.image }, Now: func() types.Millis { return n.clock }, Logger: slog.New(slog.DiscardHandler),
+		Elapsed: func() types.Millis { return n.clock - n.jumped }, Inodes: func(string) (int64, int64) { return n.disk.freeInodes, 1000 },
 		Window: func(*meta.MirrorRecord) config.HistoryWindow { return must(n.cfg.Mirror.HistoryWindow()) },
 	}))
 }
@@ -83,9 +98,34 @@ func (n *node) put(key string, value []byte) {
 // tick lets an interval pass and records.
 func (n *node) tick() types.Millis {
 	n.clock += n.Interval()
+	n.SeeContact("m", n.Interval(), !n.unreachable)
 	at := n.Record()
 	n.clock++
 	return at
+}
+
+// resume records until the gap after an interruption has ended.
+func (n *node) resume() types.Millis {
+	n.tick()
+	n.tick()
+	return n.tick()
+}
+
+// restart opens the store again, as after a crash.
+func (n *node) restart(logs ...*testLog) {
+	n.open()
+	for _, l := range logs {
+		l.attach()
+	}
+}
+
+func (n *node) setClock(by types.Millis) { n.clock, n.jumped = n.clock+by, n.jumped+by }
+
+func (n *node) changeMirror(change func(*meta.MirrorRecord)) {
+	e, _ := n.image.Mirror("m")
+	rec := *e.Record
+	change(&rec)
+	n.put(n.image.Keys().Mirror("m"), rec.Encode())
 }
 
 func (n *node) setTopic(id types.TopicID, name string, configs map[string]string) {

@@ -101,9 +101,10 @@ func withPrefix(state map[string]string, prefix string) iter.Seq2[string, string
 	}
 }
 
-// commit writes the changes, without a sync. After an error the next call starts a new file.
-func (j *journal) commit(at types.Millis) error {
-	if len(j.changed) == 0 {
+// commit writes the changes, without a sync. With heartbeat it writes a frame also if there are
+// none. After an error the next call starts a new file.
+func (j *journal) commit(at types.Millis, heartbeat bool) error {
+	if len(j.changed) == 0 && !heartbeat {
 		return nil
 	}
 	var err error
@@ -147,7 +148,24 @@ func (j *journal) rotate(at types.Millis) error {
 		j.files = j.files[:len(j.files)-1]
 		return errors.Join(err, j.fs.Remove(name))
 	}
-	return nil
+	return j.dropFilesAfter(at)
+}
+
+// rewind has the next commit begin a file, whose time may be earlier than the last frame's.
+func (j *journal) rewind() {
+	_ = j.close() // its newest frames are no longer read
+	j.last = 0
+}
+
+// dropFilesAfter removes the files that a clock which was ahead has begun.
+func (j *journal) dropFilesAfter(at types.Millis) (err error) {
+	j.files = slices.DeleteFunc(j.files, func(f journalFile) bool {
+		if f.start > at {
+			err = errors.Join(err, j.fs.Remove(fileName(j.dir, f.start)))
+		}
+		return f.start > at
+	})
+	return err
 }
 
 func (j *journal) sync() error {

@@ -1,10 +1,10 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -47,6 +47,8 @@ type Notice struct {
 	Last   types.Millis `json:"last"`
 	// Sizes counts the affected offsets by partition, or the ACLs.
 	Sizes map[string]int64 `json:"sizes"`
+	// Late is set if the node saw the change only after a gap. Another node may have seen it in time.
+	Late bool `json:"late,omitempty"`
 	// Follower is set while another node is to announce the change: a partition's leader, or the controller.
 	Follower bool `json:"-"`
 }
@@ -64,11 +66,15 @@ func (s *Store) loadNotices() {
 
 // notice records one part of a change, unless a return or a restore is making it.
 func (s *Store) notice(n Notice, part string, size int64, now types.Millis) {
-	if e, ok := s.o.Image().Mirror(n.Mirror); ok && e.Record.Writing().Topic(n.Topic) != nil {
-		return
+	seen := cmp.Or(n.Before, types.Millis(s.recorded.Load()))
+	n.Before = s.lastKnown(n.Mirror, seen)
+	n.Late = n.Before < seen || s.lastKnown(n.Mirror, now) < now
+	since := n.Before
+	if n.Kind == RetentionShortened || n.Kind == PolicyChanged {
+		since -= s.o.Config.Mirror.ConfigSyncMs + s.o.Config.Mirror.MetadataRefreshMs
 	}
-	if n.Before == 0 {
-		n.Before = types.Millis(s.recorded.Load())
+	if n.Topic != "" && s.writerSince(n.Mirror, since).Topic(n.Topic) != nil {
+		return
 	}
 	subject := n.Subject()
 	key := s.newest[subject]
@@ -114,23 +120,10 @@ func (s *Store) dropNotice(key string) {
 
 func (s *Store) expireNotices(now types.Millis) {
 	for key, n := range s.notices {
-		if now-n.Before > s.window(n.Mirror, n.Topic) {
+		if n.Before < s.cutoff(now, s.window(n.Mirror, n.Topic)) {
 			s.dropNotice(key)
 		}
 	}
-}
-
-// neededByNotices returns, for each mirror and topic, the earliest time that undoes a change, and the earliest of all.
-func (s *Store) neededByNotices() (needed map[string]types.Millis, oldest types.Millis) {
-	needed, oldest = map[string]types.Millis{}, math.MaxInt64
-	for _, n := range s.notices {
-		key := n.Mirror + sep + n.Topic
-		if at, ok := needed[key]; !ok || n.Before < at {
-			needed[key] = n.Before
-		}
-		oldest = min(oldest, n.Before)
-	}
-	return needed, oldest
 }
 
 func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
@@ -198,11 +191,12 @@ func isRoutine(topic string, c config.Topic, d deletion, now types.Millis) bool 
 // forward counts if it lacks the leader epoch that the group's consumers had committed.
 func (s *Store) assessOffsets(id groupID, g *seenGroup, next seenGroup, now types.Millis) {
 	stayedIdle := g.idle && !next.everActive && next.at-g.at <= pollsWithin+s.Interval()
+	ours := s.writerSince(id.mirror, g.polled)
 	for tp, is := range next.offsets {
 		was, known := g.offsets[tp]
 		back := is.Offset < was.Offset && (g.idle || next.everIdle)
 		forward := is.Offset > was.Offset && stayedIdle && was.HasEpoch && !is.HasEpoch
-		if known && (back || forward) {
+		if known && (back || forward) && !setsOffsets(ours, id.name, tp.Topic) {
 			s.notice(Notice{
 				Mirror: id.mirror, Kind: OffsetsReset, Group: id.name, Before: s.staleSince(id.mirror, Groups), Follower: !s.isController(),
 				Detail: fmt.Sprintf("the offset of %s moved from %d to %d", tp.TopicPartition, was.Offset, is.Offset),

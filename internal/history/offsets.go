@@ -33,6 +33,8 @@ type seenGroup struct {
 	everIdle, everActive bool
 	// at is the last poll, and whole the last one that had all of offsets.
 	at, whole types.Millis
+	// polled is like at, but lies before the node's startup until the first poll.
+	polled types.Millis
 }
 
 // lingerMs is how long offsets stay after the source has removed them. It does so with a deleted
@@ -72,7 +74,10 @@ func (s *Store) group(id groupID) *seenGroup {
 }
 
 func (s *Store) loadGroups() {
-	eachOffset(s.journal.state, "", func(id groupID, p Position, o Offset) { s.group(id).offsets[p] = o })
+	eachOffset(s.journal.state, "", func(id groupID, p Position, o Offset) {
+		g := s.group(id)
+		g.offsets[p], g.polled = o, s.journal.last
+	})
 }
 
 func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
@@ -85,7 +90,7 @@ func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
 		s.assessOffsets(id, g, next, now)
 		s.setOffsets(id, g, next.offsets)
 	}
-	g.idle, g.at = next.idle, next.at
+	g.idle, g.at, g.polled = next.idle, next.at, next.at
 }
 
 func withoutIDs(offsets map[Position]Offset) map[Position]Offset {

@@ -1,8 +1,8 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
-	"strconv"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -39,8 +39,17 @@ func (p *Past) Original(topic types.TopicID) *Original {
 	return o
 }
 
-// SeeSourceStart takes the source's log start of a partition that this node leads.
-func (s *Store) SeeSourceStart(id meta.PartitionID, start types.Offset) {
+// SourceRange is a partition at the source, as its leader here last saw it.
+type SourceRange struct {
+	Start types.Offset `json:"start"`
+	// End is 0 unless the source had records that the leader had not copied for a whole poll.
+	End types.Offset `json:"end,omitempty"`
+	// Unreachable is set while the partition's leader at the source does not respond.
+	Unreachable bool `json:"unreachable,omitempty"`
+}
+
+// SeeSource takes the source's log start and end of a partition. Both are -1 while it is unreachable.
+func (s *Store) SeeSource(id meta.PartitionID, start, end types.Offset) {
 	s.replicasMu.Lock()
 	r := s.replicas[id]
 	s.replicasMu.Unlock()
@@ -48,27 +57,38 @@ func (s *Store) SeeSourceStart(id meta.PartitionID, start types.Offset) {
 		return
 	}
 	r.mu.Lock()
-	if !r.open.Leads || r.hasSourceStart && r.sourceStart == start {
+	next := SourceRange{Start: start, Unreachable: start < 0}
+	if r.source != nil && next.Unreachable {
+		next.Start = r.source.Start
+	}
+	if pending := cmp.Or(r.sourceEnd, end); pending > r.end && end > r.end {
+		next.End = pending
+	}
+	r.sourceEnd = max(end, 0)
+	if !r.open.Leads || r.source != nil && *r.source == next {
 		r.mu.Unlock()
 		return
 	}
-	r.sourceStart, r.hasSourceStart = start, true
+	r.source = new(next)
 	r.unlockChanged()
 }
 
-// recordSourceStart keeps the source's log start only while the replica leads, because a follower does not see it change.
-func (s *Store) recordSourceStart(r *Replica, o observed) {
-	key := sourceStartKeys + partitionKey(r.id)
+// recordSourceRange keeps the source's range only while the replica leads, because a follower does not see it change.
+func (s *Store) recordSourceRange(r *Replica, o observed) {
+	key := sourceRangeKeys + partitionKey(r.id)
 	switch {
 	case !o.open.Leads:
 		s.journal.set(key, "")
-	case o.hasSourceStart && s.extended:
-		s.journal.set(key, strconv.FormatInt(int64(o.sourceStart), 10))
+	case o.source != nil && s.extended:
+		s.journal.setJSON(key, o.source)
 	}
 }
 
-// SourceStart returns the source's log start of a partition, if this node led it and had seen that.
-func (p *Past) SourceStart(id meta.PartitionID) (types.Offset, bool) {
-	start, err := strconv.ParseInt(p.state[sourceStartKeys+partitionKey(id)], 10, 64)
-	return types.Offset(start), err == nil
+// Source returns the source's range of a partition, or nil unless this node led it and had seen that.
+func (p *Past) Source(id meta.PartitionID) *SourceRange {
+	seen := new(SourceRange)
+	if json.Unmarshal([]byte(p.state[sourceRangeKeys+partitionKey(id)]), seen) != nil {
+		return nil
+	}
+	return seen
 }

@@ -22,7 +22,7 @@ var ErrNoHistory = errors.New("no history of that time")
 
 // Past is what this node had recorded of one mirror at one time.
 type Past struct {
-	// Changed is when the node had last recorded a change.
+	// Changed is when the node had last written a frame.
 	Changed types.Millis
 
 	store  *Store
@@ -31,23 +31,29 @@ type Past struct {
 	state  map[string]string
 }
 
-// At reads the state at a time.
+// At reads the state at a time. Inside a gap it returns a GapError, together with the last state
+// before it if there is one.
 func (s *Store) At(mirror string, at types.Millis) (*Past, error) {
 	s.Record() // a truncation must be known before it can be avoided
 	s.mu.Lock()
-	reader, gap := s.journal.reader(), s.inGap(at)
+	reader, gaps := s.journal.reader(), s.gaps(mirror)
 	s.mu.Unlock()
 	state, changed, err := reader.stateAt(at)
 	switch {
 	case err != nil:
 		return nil, err
-	case gap:
-		return nil, fmt.Errorf("%w: the journal could not be written then", ErrNoHistory)
 	case changed == 0:
 		return nil, ErrNoHistory
 	}
-	return &Past{Changed: changed, store: s, mirror: mirror, at: at, state: state}, nil
+	past := &Past{Changed: changed, store: s, mirror: mirror, at: at, state: state}
+	if gap, inside := gapAt(gaps, at); inside {
+		return past, GapError{gap}
+	}
+	return past, nil
 }
+
+// Watched reports whether the node recorded its gaps at that time.
+func (p *Past) Watched() bool { return p.state[watchedKeys+p.mirror] != "" }
 
 // Stale returns when a subject had last been read from the source, if that was long before. 0 means never.
 func (p *Past) Stale(subject Subject) (since types.Millis, stale bool) {
@@ -89,12 +95,16 @@ type Extent struct {
 	LastEpoch     types.LeaderEpoch `json:"lastEpoch"`
 	Transactional bool              `json:"transactional,omitempty"`
 	Unchecked     bool              `json:"unchecked,omitempty"`
+	OutOfSync     bool              `json:"outOfSync,omitempty"`
+	// Compacted is set if the log has been compacted, then or since.
+	Compacted bool `json:"compacted,omitempty"`
 }
 
 // pastReplica is a replica's earlier state, and what has happened to it since.
 type pastReplica struct {
 	mark
-	epochs []epoch.Entry
+	epochs    []epoch.Entry
+	outOfSync bool
 	// truncated is the lowest offset whose record has been replaced.
 	truncated types.Offset
 	open      Log
@@ -118,7 +128,7 @@ func (p *Past) replica(id meta.PartitionID) (*pastReplica, error) {
 	if r.info.Since == 0 || p.at < r.info.Since || r.info.Purging {
 		return nil, ErrNoHistory
 	}
-	past := &pastReplica{mark: m, epochs: then.Epochs, truncated: 1<<63 - 1, archive: s.archive, id: id}
+	past := &pastReplica{mark: m, epochs: then.Epochs, outOfSync: then.OutOfSync, truncated: 1<<63 - 1, archive: s.archive, id: id}
 	for _, t := range r.info.Truncations {
 		if !slices.Contains(then.Truncations, t) {
 			past.truncated = min(past.truncated, t.Offset)
@@ -180,12 +190,13 @@ func (p *Past) Extent(id meta.PartitionID) (Extent, error) {
 		m, _ := decodeMark(p.state[markKeys+partitionKey(id)])
 		return Extent{Start: m.Start, High: m.High}, err
 	}
-	e := Extent{Start: r.Start, High: r.High, LastEpoch: types.NoLeaderEpoch, Unchecked: r.Unchecked}
+	e := Extent{Start: r.Start, High: r.High, LastEpoch: types.NoLeaderEpoch, Unchecked: r.Unchecked, OutOfSync: r.outOfSync}
 	if n := len(r.epochs); n > 0 {
 		e.LastEpoch = r.epochs[n-1].Epoch
 	}
 	versions := r.versions()
 	e.Transactional = slices.ContainsFunc(versions, func(v log.Version) bool { return v.Transactional })
+	e.Compacted = r.Cleaned > 0 || slices.ContainsFunc(versions, func(v log.Version) bool { return v.Cleaned > 0 })
 	_, e.End, err = r.cover(versions, r.Start, r.High)
 	return e, err
 }

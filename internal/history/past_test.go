@@ -36,8 +36,8 @@ func play(n *node, l *testLog, rnd *rand.Rand) (states []snapshot) {
 			}
 		case op < 15:
 			n.tick()
-			n.open() // as after a crash
-			l.attach()
+			n.restart(l)
+			n.resume()
 		default:
 			states = append(states, snapshot{at: n.tick(), records: records(l.Log, v.HighWatermark)})
 		}
@@ -112,17 +112,14 @@ func TestARestoreHasNothingFromAfterItsTime(t *testing.T) {
 	}
 }
 
-func TestAnIdleLogWritesNothing(t *testing.T) {
+func TestAnIdleNodeWritesOnlyAnEmptyFrame(t *testing.T) {
 	n := newNode(t)
 	n.newLog("orders", nil).write(1)
-	n.tick()
+	n.resume()
 	size := n.journal.size()
-	for range 5 {
-		n.clock += 5 * hour
-		n.tick()
-	}
-	if size == 0 || n.journal.size() != size {
-		t.Errorf("the journal grew from %d to %d bytes", size, n.journal.size())
+	n.tick()
+	if grown := n.journal.size() - size; size == 0 || grown > headerBytes+6 {
+		t.Errorf("the journal of %d bytes grew by %d", size, grown)
 	}
 }
 
@@ -132,7 +129,7 @@ func TestTheJournalSaysWhenPollsHadFailed(t *testing.T) {
 	n.SeeGroupList("m", nil)
 	polled := n.tick()
 	n.clock += hour
-	cutOff := n.tick()
+	cutOff := n.resume()
 	n.SeeGroupList("m", nil)
 	for at, want := range map[types.Millis]types.Millis{never: 0, polled: -1, cutOff: polled + n.Interval(), n.tick(): -1} {
 		if since, stale := must(n.At("m", at)).Stale(Groups); stale != (want >= 0) || stale && since != want {

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -33,6 +34,8 @@ func (p poll) staleKey() string { return staleKeys + p.mirror + sep + string(p.s
 type inbox struct {
 	mu sync.Mutex
 	polls
+	// contacts are not taken, but stay up to date.
+	contacts map[string]contact
 }
 
 type polls struct {
@@ -100,8 +103,8 @@ func (s *Store) recordPolls(now types.Millis) {
 		})
 	}
 	for mirror, bindings := range taken.acls {
-		s.polled[poll{mirror, ACLs}] = now
 		s.recordACLs(mirror, bindings, now)
+		s.polled[poll{mirror, ACLs}] = now
 	}
 	for mirror := range *s.windows.Load() {
 		for subject, limit := range staleAfter {
@@ -117,6 +120,11 @@ func (s *Store) recordPolls(now types.Millis) {
 			}
 		}
 	}
+}
+
+// lastPolled is when a subject was last read, also if that was before the node started.
+func (s *Store) lastPolled(mirror string, subject Subject) types.Millis {
+	return cmp.Or(s.polled[poll{mirror, subject}], s.staleSince(mirror, subject), s.journal.last)
 }
 
 // staleSince is the last time at which a subject was current, or 0 if it still is.

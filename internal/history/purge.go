@@ -3,7 +3,6 @@ package history
 import (
 	"fmt"
 	"math"
-	"strconv"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -56,6 +55,7 @@ func (s *Store) purge(mirror, topic string, purge meta.Purge, now types.Millis) 
 			s.dropNotice(key)
 		}
 	}
+	_ = s.eraseDeletedLogs(topic) // FinishPurge repeats it, and reports what is left
 }
 
 // erase removes a replica's history up to now. It is repeated while the log still has purged records.
@@ -67,13 +67,4 @@ func (s *Store) erase(r *Replica, now types.Millis) {
 	r.info.Purging = m.Start < point.Start || max(m.Start, m.Cleaned) < point.Cleaned
 	r.info.Since, r.info.Limit, r.info.Truncations = now, LimitPurge, nil
 	s.saveInfo(r)
-}
-
-// Purged applies the purges in the node's metadata, and reports whether one has taken effect here.
-func (s *Store) Purged(mirror, topic string, at types.Millis) bool {
-	s.Record()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	applied, _ := strconv.ParseInt(s.journal.state[purgeKeys+mirror+sep+topic], 10, 64)
-	return types.Millis(applied) >= at && s.failingSince == 0 && s.archive.deleteLeftovers()
 }

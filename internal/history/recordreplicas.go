@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -38,9 +39,18 @@ func (s *Store) recordReplicas(now types.Millis) {
 			if s.recordLog(r, o, now); r.info.Purging {
 				s.erase(r, now)
 			}
-			s.recordSourceStart(r, o)
+			s.recordSourceRange(r, o)
+			s.recordInSync(r, o.open.Record)
 			s.assessDeletions(r.id, o.open, o.deletions, now)
 		}
+	}
+}
+
+func (s *Store) recordInSync(r *Replica, rec *meta.PartitionRecord) {
+	outOfSync := s.extended && len(rec.ISR) > 0 && !rec.InISR(s.o.Config.NodeID)
+	if outOfSync != r.info.OutOfSync {
+		r.info.OutOfSync = outOfSync
+		s.saveInfo(r)
 	}
 }
 
@@ -113,7 +123,7 @@ func (s *Store) recordGone(r *Replica, now types.Millis) {
 
 func (s *Store) dropMark(r *Replica) {
 	s.journal.set(markKeys+partitionKey(r.id), "")
-	s.journal.set(sourceStartKeys+partitionKey(r.id), "")
+	s.journal.set(sourceRangeKeys+partitionKey(r.id), "")
 }
 
 func (s *Store) saveInfo(r *Replica) { s.journal.setJSON(replicaKeys+partitionKey(r.id), r.info) }

@@ -55,6 +55,8 @@ type replicaInfo struct {
 	Gone        types.Millis  `json:"gone,omitempty"`
 	Epochs      []epoch.Entry `json:"epochs,omitempty"`
 	Truncations []truncation  `json:"truncations,omitempty"`
+	// OutOfSync is set while the replica is not in the ISR.
+	OutOfSync bool `json:"outOfSync,omitempty"`
 	// Purged is the last purge's point. Purging is set until the log has reached it.
 	Purged  meta.PurgePoint `json:"purged,omitzero"`
 	Purging bool            `json:"purging,omitempty"`
@@ -70,6 +72,8 @@ type truncation struct {
 const (
 	LimitSpace = "space"
 	LimitPurge = "purge"
+	// LimitError means that removed segments could not be kept.
+	LimitError = "error"
 )
 
 // Log is an open replica, as its partition shows it to the history.
@@ -92,6 +96,8 @@ type Replica struct {
 	// erased is the log start at the last purge. No segment below it is kept.
 	erased  types.Offset
 	isDirty bool
+	// sourceEnd is the source's log end at the previous poll.
+	sourceEnd types.Offset
 
 	// Store.mu guards the following. info.Since is 0 while nothing is recorded.
 	info           replicaInfo
@@ -107,9 +113,8 @@ type observed struct {
 	seen     mark
 	end      types.Offset
 	epochs   *epoch.History
-	// sourceStart has been seen since the replica last became the leader, if hasSourceStart is set.
-	sourceStart    types.Offset
-	hasSourceStart bool
+	// source is what the replica has seen since it last became the leader, or nil.
+	source *SourceRange
 	events
 }
 
@@ -180,7 +185,9 @@ func (s *Store) Attach(topic types.TopicID, l Log) *Replica {
 	r.mu.Lock() // before forget can drop the entry
 	s.replicasMu.Unlock()
 	r.open, r.attached = l, true
-	r.hasSourceStart = r.hasSourceStart && l.Leads
+	if !l.Leads {
+		r.source = nil
+	}
 	r.see(l.View())
 	r.unlockChanged()
 	l.SetArchiver(r)
@@ -233,7 +240,7 @@ func (r *Replica) Detach() {
 func (s *Store) wants(l Log, now types.Millis) bool {
 	window := s.window(l.Record.Mirror.Name, l.TopicPartition().Topic)
 	if n := len(l.Record.Promotions); !l.Record.IsMirror() && n > 0 {
-		return now-l.Record.Promotions[n-1].At < window
+		return window > 0 && l.Record.Promotions[n-1].At > s.cutoff(now, window)
 	}
 	return window > 0
 }
@@ -248,7 +255,7 @@ func mirroredEnd(rec *meta.PartitionRecord) types.Offset {
 
 // Removing implements log.Archiver.
 func (r *Replica) Removing(v log.Version) {
-	now := r.store.o.Now()
+	now := r.store.now()
 	r.mu.Lock()
 	v.Segments = slices.DeleteFunc(v.Segments, func(s log.SegmentFile) bool { return s.End <= r.erased || s.Base >= mirroredEnd(r.open.Record) })
 	if r.open.Log == nil || !r.store.wants(r.open, now) || len(v.Segments) == 0 {
@@ -258,7 +265,7 @@ func (r *Replica) Removing(v log.Version) {
 	r.removal = max(now, r.removal+1)
 	at := r.removal
 	r.mu.Unlock()
-	r.store.archive.add(r.id, at, v)
+	r.store.archive.add(r.id, at, now, v)
 }
 
 // maxDeletions bounds the deletions that one replica keeps for the next Record.

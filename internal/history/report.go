@@ -14,6 +14,10 @@ type Report struct {
 	From     types.Millis `json:"from"`
 	Replicas []Reach      `json:"replicas"`
 	Notices  []Notice     `json:"notices"`
+	Gaps     []Gap        `json:"gaps,omitempty"`
+	// Now is the node's clock. Recorded is later if the clock has been set back.
+	Now      types.Millis `json:"now,omitempty"`
+	Recorded types.Millis `json:"recorded,omitempty"`
 	// Failing is set while the journal cannot be written.
 	Failing bool `json:"failing,omitempty"`
 }
@@ -32,18 +36,18 @@ type Reach struct {
 func (s *Store) Report(mirror string) Report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, start := s.o.Now(), s.journal.start()
-	out := Report{Failing: s.failingSince > 0}
+	out := Report{Now: s.o.Now(), Recorded: types.Millis(s.recorded.Load()), Failing: s.failingSince > 0}
+	now, start := max(out.Now, out.Recorded), s.journal.start()
 	if start == 0 || !s.isOn(mirror) {
 		return out
 	}
-	out.From = max(start, now-(*s.windows.Load())[mirror].Longest())
+	out.From, out.Gaps = max(start, s.cutoff(now, s.longestWindow(mirror))), s.gaps(mirror)
 	for _, r := range s.allReplicas() {
 		if r.info.Mirror != mirror || r.info.Since == 0 {
 			continue
 		}
 		reach := Reach{TopicPartition: types.TopicPartition{Topic: r.info.Topic, Partition: r.id.Number}, From: max(start, r.info.Since), Limit: r.info.Limit}
-		if wanted := now - s.window(mirror, r.info.Topic); wanted >= reach.From {
+		if wanted := s.cutoff(now, s.window(mirror, r.info.Topic)); wanted >= reach.From {
 			reach.From, reach.Limit = wanted, ""
 		}
 		if r.info.Gone == 0 {
@@ -72,7 +76,8 @@ func (s *Store) Stats() (stats []telemetry.HistoryStat) {
 		report, now := s.Report(mirror), s.o.Now()
 		stat, from := telemetry.HistoryStat{Mirror: mirror, LastChange: map[string]types.Millis{}}, report.From
 		for _, r := range report.Replicas {
-			if stat.Bytes += r.Bytes; r.Limit == LimitSpace {
+			stat.Bytes += r.Bytes
+			if r.Limit == LimitSpace || r.Limit == LimitError {
 				stat.Limited, from = true, max(from, r.From)
 			}
 		}

@@ -111,13 +111,14 @@ func (s *Store) recordACLs(mirror string, bindings []acl.Binding, now types.Mill
 		return
 	}
 	s.journal.set(aclKeys+mirror, string(text))
+	ours := s.writerSince(mirror, s.lastPolled(mirror, ACLs))
 	removed := slices.DeleteFunc(decodeACLs(old), func(b acl.Binding) bool {
 		_, found := slices.BinarySearchFunc(bindings, b, acl.Compare)
-		return found
+		return found || removesACL(ours, b)
 	})
-	if len(removed) > 0 {
+	for _, b := range removed {
 		s.notice(Notice{Mirror: mirror, Kind: ACLsRemoved, Before: s.staleSince(mirror, ACLs), Follower: !s.isController(), Detail: "ACLs were removed, such as " + removed[0].String()},
-			removed[0].ID(), int64(len(removed)), now)
+			b.ID(), 1, now)
 	}
 }
 

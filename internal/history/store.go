@@ -22,20 +22,25 @@ const DirName = "history"
 
 // The prefixes of the journal's keys. Their parts are joined by sep.
 const (
-	markKeys    = "m/" // partition
-	replicaKeys = "r/" // partition
-	topicKeys   = "t/" // topic id
-	offsetKeys  = "g/" // mirror, topic, group
-	aclKeys     = "a/" // mirror
-	noticeKeys  = "n/" // time, mirror, kind, subject
-	purgeKeys   = "p/" // mirror, topic
-	gapKeys     = "x/" // time
-	staleKeys   = "s/" // mirror, subject
+	markKeys      = "m/" // partition
+	replicaKeys   = "r/" // partition
+	topicKeys     = "t/" // topic id
+	offsetKeys    = "g/" // mirror, topic, group
+	aclKeys       = "a/" // mirror
+	noticeKeys    = "n/" // time, mirror, kind, subject
+	purgeKeys     = "p/" // mirror, topic
+	unwrittenKeys = "x/" // time
+	staleKeys     = "s/" // mirror, subject
+	skipKeys      = "j/" // time
+	restoreKeys   = "k/" // restore id
 
 	// The following are written from feature level 7 on.
 	offsetByIDKeys  = "i/" // mirror, topic, topic id, group
 	originalKeys    = "o/" // topic id
-	sourceStartKeys = "b/" // partition
+	sourceRangeKeys = "b/" // partition
+	watchedKeys     = "w/" // mirror
+	openGapKeys     = "u/" // mirror
+	closedGapKeys   = "v/" // mirror or nothing, time
 
 	sep = "\x00"
 )
@@ -45,6 +50,8 @@ type Options struct {
 	FS vfs.FS
 	// TotalBytes returns the size of a directory's disk.
 	TotalBytes func(dir string) (int64, error)
+	// Inodes returns the free and all inodes of a directory's disk. Both are 0 if they are not limited.
+	Inodes func(dir string) (free, total int64)
 	// LogDirs are the log directories. The first has the journal.
 	LogDirs []string
 	Config  *config.Broker
@@ -52,7 +59,9 @@ type Options struct {
 	// Window returns a mirror's history settings.
 	Window func(*meta.MirrorRecord) config.HistoryWindow
 	Now    func() types.Millis
-	Logger *slog.Logger
+	// Elapsed is a clock that is never set.
+	Elapsed func() types.Millis
+	Logger  *slog.Logger
 }
 
 // Store is the history of one node. Its methods may be called from any goroutine.
@@ -62,8 +71,10 @@ type Store struct {
 	windows atomic.Pointer[map[string]config.HistoryWindow]
 	// recorded is when Record last ended. Every change seen since is later.
 	recorded atomic.Int64
-	archive  *archive
-	inbox    inbox
+	// skips are the periods that do not age the history, newest first.
+	skips   atomic.Pointer[[]Gap]
+	archive *archive
+	inbox   inbox
 
 	settingsMu      sync.Mutex               // guards the following
 	settings        map[string]meta.Revision // of each mirror's record when windows was made
@@ -90,12 +101,16 @@ type Store struct {
 	mustSync     bool
 	failingSince types.Millis
 	nextExpiry   types.Millis
+	clock        clockWatch
+	// gapCache has the gaps of the mirrors that this Record has looked up.
+	gapCache map[string][]Gap
 }
 
 // Open reads the node's history. It creates no file until there is something to record.
 func Open(o Options) (*Store, error) {
 	s := &Store{o: o, replicas: map[meta.PartitionID]*Replica{}, topics: map[types.TopicID]*seenTopic{}, groups: map[groupID]*seenGroup{}, notices: map[string]*Notice{}, unsaved: map[string]bool{}}
 	s.newest, s.polled = map[string]string{}, map[poll]types.Millis{}
+	s.gapCache, s.inbox.contacts = map[string][]Gap{}, map[string]contact{}
 	s.inbox.take()
 	var err error
 	s.journal, err = openJournal(o.FS, filepath.Join(o.LogDirs[0], DirName, "journal"))
@@ -105,7 +120,8 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.recorded.Store(int64(s.journal.last))
-	s.archive = openArchive(o)
+	s.loadSkips()
+	s.archive = openArchive(o, s.now())
 	s.loadReplicas()
 	s.loadSource()
 	s.loadGroups()
@@ -151,19 +167,23 @@ func (s *Store) Record() types.Millis {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.settingsMu.Lock()
-	image, began := s.readWindows(), s.now()
+	image := s.readWindows()
 	settingsChanged := s.settingsChanged
 	s.settingsChanged = false
 	s.settingsMu.Unlock()
 	if extended := image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans; extended != s.extended {
 		s.extended, settingsChanged = extended, true
 	}
+	began, interruption := s.readClock(types.Millis(s.recorded.Load()))
+	s.recordGaps(image, interruption, began)
+	clear(s.gapCache)
+	if settingsChanged {
+		s.recordRestores(image, began)
+		s.touchAll()
+	}
 	if image.Revision() != s.revision {
 		s.revision = image.Revision()
 		s.recordTopics(image, began)
-	}
-	if settingsChanged {
-		s.touchAll()
 	}
 	s.recordReplicas(began)
 	s.recordPolls(began)
@@ -174,22 +194,33 @@ func (s *Store) Record() types.Millis {
 		s.expire(image, began)
 	}
 	s.makeRoom()
+	s.recordLosses(began)
 	s.saveNotices()
-	at := s.now() // only now, so that the state has nothing from after its time
+	at := s.endRecord(image, began)
 	s.commit(at)
 	s.recorded.Store(int64(at))
 	return at
 }
 
-// now never returns a time that has been recorded, even if the clock was set back.
-func (s *Store) now() types.Millis { return max(s.o.Now(), types.Millis(s.recorded.Load())+1) }
+// endRecord dates a frame only after its contents were taken, so that the state has nothing from after its time.
+func (s *Store) endRecord(image *meta.Image, began types.Millis) types.Millis {
+	if s.o.Now() <= began {
+		return began // the next Record notices a clock that has gone back
+	}
+	at, interruption := s.readClock(began)
+	if interruption.Cause != "" {
+		s.recordGaps(image, interruption, at)
+	}
+	return at
+}
 
 func (s *Store) commit(at types.Millis) {
-	gap := fmt.Sprint(gapKeys, s.failingSince)
+	gap := fmt.Sprint(unwrittenKeys, s.failingSince)
 	if s.failingSince > 0 {
 		s.journal.set(gap, fmt.Sprint(at))
 	}
-	err := s.journal.commit(at)
+	heartbeat := s.extended && len(*s.windows.Load()) > 0 && at-s.journal.last >= s.Interval()/2
+	err := s.journal.commit(at, heartbeat)
 	if removed := s.archive.sync(); err == nil && (removed || s.mustSync) {
 		err, s.mustSync = s.journal.sync(), false
 	}
@@ -229,6 +260,10 @@ func (s *Store) readWindows() *meta.Image {
 // window is how far back a topic's history should reach; 0 if it is off.
 func (s *Store) window(mirror, topic string) types.Millis {
 	return (*s.windows.Load())[mirror].Of(topic)
+}
+
+func (s *Store) longestWindow(mirror string) types.Millis {
+	return (*s.windows.Load())[mirror].Longest()
 }
 
 // IsOn reports whether a mirror has a history. A nil Store has none.

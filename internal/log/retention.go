@@ -48,6 +48,18 @@ func (l *Log) EnforceLimits(now types.Millis, limits Limits) (RetentionResult, e
 	return res, nil
 }
 
+// RemoveDeletedSegments (W) removes the segments that lie wholly below the log start, the active
+// one included, without waiting for the next retention check.
+func (l *Log) RemoveDeletedSegments() error {
+	if l.marks.start == l.marks.end && l.segs[len(l.segs)-1].size > 0 {
+		if err := l.Roll(); err != nil {
+			return err
+		}
+	}
+	_, err := l.EnforceLimits(l.now(), Limits{})
+	return err
+}
+
 // expired counts the segments that go from the front, and gives the log start afterwards.
 func (l *Log) expired(now types.Millis, limits Limits) (n int, start types.Offset) {
 	excess := int64(-1)

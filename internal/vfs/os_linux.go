@@ -56,6 +56,16 @@ func freeBytes(dir string) (int64, error) {
 	return int64(st.Bavail) * st.Bsize, nil
 }
 
+// Inodes returns the free and all inodes of the operating system's file system that has dir.
+// Both are 0 if it has no fixed number, or that is unknown.
+func Inodes(dir string) (free, total int64) {
+	var st unix.Statfs_t
+	if unix.Statfs(dir, &st) != nil {
+		return 0, 0
+	}
+	return int64(st.Ffree), int64(st.Files)
+}
+
 func totalBytes(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {

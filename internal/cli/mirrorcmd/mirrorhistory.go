@@ -65,6 +65,8 @@ func (n named) confirmed(s cmdenv.Streams, dryRun, yes bool, word string, run fu
 
 func span(ms types.Millis) time.Duration { return time.Duration(ms) * time.Millisecond }
 
+const gapsShown = 10
+
 func printReach(s cmdenv.Streams, h status.History) {
 	printLines(s, "", h.Incomplete...)
 	if h.To == 0 {
@@ -72,6 +74,12 @@ func printReach(s cmdenv.Streams, h status.History) {
 	}
 	printLines(s, "", fmt.Sprintf("The history reaches back to %s (%s of %s). Precision: %s. Size: %s.",
 		restore.TimeText(h.From), span(h.To-h.From).Round(time.Second), span(h.WantedMs), span(h.PrecisionMs), cmdenv.BytesText(h.Bytes)))
+	if hidden := len(h.Gaps) - gapsShown; hidden > 0 {
+		printLines(s, "", fmt.Sprintf("Not shown: %s. --output json lists all.", verdict.Count(hidden, "earlier gap")))
+	}
+	for _, g := range h.Gaps[max(len(h.Gaps)-gapsShown, 0):] {
+		printLines(s, "", "Gap "+restore.GapText(g))
+	}
 	for _, r := range h.Restores {
 		printLines(s, "", fmt.Sprintf("Restored to %s (%s): %s", restore.TimeText(r.At), r.State, verdict.Names(r.Topics)))
 	}

@@ -33,6 +33,9 @@ func (syncer *Syncer) discover() {
 		}
 		asked := syncer.configsDue.Swap(false)
 		m, err := syncer.ListTopics(syncer.link.Ctx)
+		if syncer.link.Ctx.Err() == nil {
+			syncer.link.Past.SeeContact(syncer.link.Name, s.MetadataRefreshMs, err == nil)
+		}
 		if err != nil {
 			fails++
 			syncer.sourceFailed(err)
@@ -135,7 +138,7 @@ func (syncer *Syncer) refreshed(m *source.Metadata) {
 	image, recording := syncer.link.Node.Image(), syncer.link.Past.IsOn(syncer.link.Name)
 	for _, c := range syncer.copiers.All() {
 		if recording {
-			syncer.recordSourceStart(image, c)
+			syncer.recordSourceRange(image, c)
 		}
 		if back {
 			c.Send(core.RetryNow{})

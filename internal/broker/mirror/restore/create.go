@@ -80,6 +80,7 @@ func (s *Service) Restore(ctx context.Context, mirror string, r status.RestoreRe
 	if err := s.open(ctx, p, topics); err != nil {
 		return status.Restore{}, fmt.Errorf("the topics were restored, but not their groups: %w; run `%s` and repeat the restore", err, discard)
 	}
+	p.warnOf(s.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied, and serve no client until they are complete: %s.")
 	p.Message = append(p.Message, p.summary("were"), "Retention and compaction are off for the copy. To delete it, run:", discard)
 	s.d.Emit(status.Event{At: record.At, Mirror: mirror, Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset, Message: p.summary("were")})
 	return p.Restore, nil
@@ -171,6 +172,33 @@ func (s *Service) forkOn(ctx context.Context, p *plan, byNode map[types.BrokerID
 	for _, o := range slices.Concat(outcomes...) {
 		if o.fault = errors.Join(o.fault, o.err, interrupted); o.err == nil {
 			o.inSync = append(o.inSync, o.member)
+		}
+	}
+}
+
+// replicasWait is how long a restore waits for the replicas that copy its leaders.
+const replicasWait = 30 * time.Second
+
+// awaitReplicas returns the partitions that still have a replica on a live node outside the ISR.
+func (s *Service) awaitReplicas(ctx context.Context, topics []control.ForkedTopic) (copying []string) {
+	ctx, cancel := clock.WithTimeout(ctx, replicasWait)
+	defer cancel()
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		copying = nil
+		image := s.d.Node.Image()
+		for _, t := range topics {
+			for p := range image.PartitionsOf(t.ID) {
+				isCopying := func(id types.BrokerID) bool {
+					_, up := image.Broker(id)
+					return up && !p.Record.InISR(id)
+				}
+				if p.Record != nil && slices.ContainsFunc(p.Record.Replicas, isCopying) {
+					copying = append(copying, types.TopicPartition{Topic: t.Name, Partition: p.ID.Number}.String())
+				}
+			}
+		}
+		if len(copying) == 0 || !host.Sleep(ctx, pause) {
+			return copying
 		}
 	}
 }

@@ -26,23 +26,14 @@ type planRequest struct {
 	Topics []history.Topic `json:"topics"`
 }
 
-// offer is what one node can restore of a partition.
-type offer struct {
-	Topic     types.TopicID `json:"topic"`
-	Partition int32         `json:"partition"`
-	history.Extent
-	Fault string `json:"fault,omitempty"`
-	// SourceStart is the source's log start, which only the leader knew.
-	SourceStart *types.Offset `json:"sourceStart,omitempty"`
-
-	node types.BrokerID
-}
-
 func (s *Service) planHere(_ context.Context, mirror string, r planRequest) (offers []offer, err error) {
 	past, err := s.d.History.At(mirror, r.At)
-	if errors.Is(err, history.ErrNoHistory) {
+	gap, inGap := errors.AsType[history.GapError](err)
+	switch {
+	case inGap:
+	case errors.Is(err, history.ErrNoHistory):
 		return nil, nil
-	} else if err != nil {
+	case err != nil:
 		return nil, err
 	}
 	for _, t := range r.Topics {
@@ -52,12 +43,12 @@ func (s *Service) planHere(_ context.Context, mirror string, r planRequest) (off
 			if errors.Is(err, history.ErrNotHeld) {
 				continue
 			}
-			o := offer{Topic: t.ID, Partition: n, Extent: extent}
+			o := offer{Topic: t.ID, Partition: n, Extent: extent, Watched: past.Watched(), Source: past.Source(id)}
+			if inGap {
+				o.Gap, err = &gap.Gap, gap
+			}
 			if err != nil {
 				o.Fault = err.Error()
-			}
-			if start, known := past.SourceStart(id); known {
-				o.SourceStart = &start
 			}
 			offers = append(offers, o)
 		}
@@ -74,34 +65,6 @@ type plan struct {
 type plannedTopic struct {
 	history.Topic
 	partitions []plannedPartition
-}
-
-type plannedPartition struct {
-	history.Extent
-	// holders can restore it. The first has the extent itself; the others may have been behind.
-	holders []types.BrokerID
-}
-
-// choose takes the offer that reaches furthest. Start and High are the highest that any replica
-// had, because one that was down had missed both writes and deletions.
-func choose(offers []offer) (p plannedPartition, fault string) {
-	fault = "no node that responded had a replica of it"
-	start, high, transactional := types.Offset(0), types.Offset(0), false
-	for _, o := range offers {
-		start, high, transactional = max(start, o.Start), max(high, o.High), transactional || o.Transactional
-		switch {
-		case o.Fault != "":
-			fault = fmt.Sprintf("broker %d: %s", o.node, o.Fault)
-		case len(p.holders) == 0 || o.End > p.End:
-			p.Extent, p.holders = o.Extent, slices.Insert(p.holders, 0, o.node)
-		default:
-			p.holders = append(p.holders, o.node)
-		}
-	}
-	if p.Start, p.High, p.Transactional = min(start, p.End), high, transactional; len(p.holders) > 0 {
-		fault = ""
-	}
-	return p, fault
 }
 
 func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreRequest) (*plan, error) {
@@ -193,32 +156,26 @@ func (s *Service) addTopic(p *plan, t history.Topic, original *history.Original,
 		shown.Source = &status.SourceTopic{Configs: map[string]string{}, Replicas: original.Replicas}
 		maps.Copy(shown.Source.Configs, original.Configs)
 	}
-	planned := plannedTopic{Topic: t}
+	planned, compacted := plannedTopic{Topic: t}, s.isCompacted(t)
 	for n := range t.Partitions {
-		offered := offers[meta.PartitionID{Topic: t.ID, Number: n}]
-		part, fault := choose(offered)
+		part, fault := choose(offers[meta.PartitionID{Topic: t.ID, Number: n}], compacted)
 		if fault != "" {
 			return fmt.Errorf("cannot restore %s-%d to %s (%s): %w", t.Name, n, TimeText(p.At), fault, errIncomplete)
 		}
 		planned.partitions = append(planned.partitions, part)
 		shown.Partitions = append(shown.Partitions, status.RestoredPartition{Partition: n, Start: part.Start, End: part.End})
 		if shown.Source != nil {
-			shown.Source.Starts = append(shown.Source.Starts, sourceStart(offered))
+			shown.Source.Starts = append(shown.Source.Starts, part.sourceStart())
 		}
 	}
 	p.topics, p.Topics = append(p.topics, planned), append(p.Topics, shown)
 	return nil
 }
 
-// sourceStart returns the highest log start that a leader had seen at the source, or -1.
-func sourceStart(offers []offer) types.Offset {
-	start := types.NoOffset
-	for _, o := range offers {
-		if o.SourceStart != nil {
-			start = max(start, *o.SourceStart)
-		}
-	}
-	return start
+// isCompacted reports whether a topic was compacted at the chosen time, or is now.
+func (s *Service) isCompacted(t history.Topic) bool {
+	present, exists := s.d.Node.Image().Topic(t.ID)
+	return s.d.Config.Topic(t.Configs).Compact || exists && s.d.Config.Topic(present.Record.Configs).Compact
 }
 
 func (s *Service) checkName(name, prefix string) error {
@@ -258,12 +215,17 @@ func (p *plan) addGroups(offsets map[string][]status.PastOffset) {
 
 // warn says how the copy may differ from the source at the chosen time.
 func (p *plan) warn() {
-	var transactional, short, unchecked, deleted []string
+	var transactional, short, unchecked, deleted, behind []string
 	for _, t := range p.topics {
 		for n, part := range t.partitions {
 			name := fmt.Sprintf("%s-%d", t.Name, n)
 			if part.End < part.High {
 				short = append(short, fmt.Sprintf("%s (%d instead of %d)", name, part.End, part.High))
+			}
+			if at := part.source; at != nil && at.End > part.High {
+				behind = append(behind, fmt.Sprintf("%s (%d of %d)", name, part.High, at.End))
+			} else if at != nil && at.Unreachable {
+				behind = append(behind, name+" (its leader was unreachable)")
 			}
 			if part.Unchecked {
 				unchecked = append(unchecked, name)
@@ -278,6 +240,7 @@ func (p *plan) warn() {
 	}
 	p.warnOf(transactional, "Transactions may not be whole across partitions: one that was open in a partition is aborted there, and may be committed in another. Transactional topics: %s.")
 	p.warnOf(short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
+	p.warnOf(behind, "The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
 	p.warnOf(unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
 	p.warnOf(deleted, "The source had already deleted these topics, which are restored as they were before that: %s.")
 }

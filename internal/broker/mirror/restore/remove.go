@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/history"
 )
 
 func restoresOf(image *meta.Image, mirror string) []status.RestoredCopy {
@@ -73,29 +74,31 @@ func (s *Service) Discard(ctx context.Context, mirror, prefix string, dryRun boo
 // ErrNoRestore is matched by the error of a Discard that finds nothing.
 var ErrNoRestore = fmt.Errorf("%w", status.ErrState)
 
-var opPurge = operation[purgeRequest, struct{}]{"history-purge", peer.OperationTimeout}
+var opPurge = operation[purgeRequest, purged]{"history-purge", peer.OperationTimeout}
+
+// purged lists the partitions whose first segment still holds deleted records.
+type purged struct {
+	Partly []int32 `json:"partly,omitempty"`
+}
 
 type purgeRequest struct {
 	Topic string       `json:"topic"`
 	At    types.Millis `json:"at"`
 }
 
-// purgeHere waits until the node's metadata has the purge, and applies it.
-func (s *Service) purgeHere(ctx context.Context, mirror string, r purgeRequest) (struct{}, error) {
-	ctx, cancel := clock.WithTimeout(ctx, peer.QueryTimeout)
+// purgeWait is how long a node waits for its metadata and its replicas to catch up with a purge.
+const purgeWait = peer.OperationTimeout / 2
+
+// purgeHere returns once the erased records have left this node's disks.
+func (s *Service) purgeHere(ctx context.Context, mirror string, r purgeRequest) (purged, error) {
+	waiting, cancel := clock.WithTimeout(ctx, purgeWait)
 	defer cancel()
-	for {
-		if rec, err := s.mirror(mirror); err == nil && rec.Purges[r.Topic].At >= r.At {
-			break
-		}
-		if !host.Sleep(ctx, 20*time.Millisecond) {
-			return struct{}{}, ctx.Err()
+	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+		partly, err := s.d.History.FinishPurge(ctx, mirror, r.Topic, r.At)
+		if !errors.Is(err, history.ErrPurgePending) || !host.Sleep(waiting, pause) {
+			return purged{partly}, err
 		}
 	}
-	if !s.d.History.Purged(mirror, r.Topic, r.At) {
-		return struct{}{}, errors.New("cannot erase the history; see the node's log")
-	}
-	return struct{}{}, nil
 }
 
 // purgeKeptMs is how long a purge stays in the metadata after all that it erases has expired anyway.
@@ -108,6 +111,9 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 		return nil, err
 	}
 	t, ok := all.topic(r.Topic)
+	if rec, err := s.mirror(mirror); err == nil && rec.Purges[r.Topic].At > 0 {
+		ok = true // a purge that did not finish can be repeated
+	}
 	if _, exists := s.d.Node.Image().TopicByName(r.Topic); all.To == 0 || !ok && (!exists && len(all.Incomplete) == 0 || control.ValidTopicName(r.Topic) != nil) {
 		return nil, fmt.Errorf("%w: mirror %s has no history of topic %q", mirrorconfig.ErrSpec, mirror, r.Topic)
 	}
@@ -116,10 +122,15 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 	}
 	lines := []string{fmt.Sprintf("This erases the history of topic %s (%d bytes) on every node. It cannot be undone.", r.Topic, t.Bytes)}
 	if !r.DryRun {
-		if err := s.purge(ctx, mirror, r.Topic, all.purgePoints(r.Topic)); err != nil {
+		partly, err := s.purge(ctx, mirror, r.Topic, all.purgePoints(r.Topic))
+		if err != nil {
 			return nil, err
 		}
 		lines = []string{fmt.Sprintf("Erased the history of topic %s (%d bytes) on every node.", r.Topic, t.Bytes)}
+		if len(partly) > 0 {
+			lines = append(lines, "Deleted records are still on disk in these partitions, because they share a segment with records that remain: "+verdict.Names(partly)+
+				". Purge again after that segment has left the log.")
+		}
 	}
 	var copies []string
 	for _, c := range all.Restores {
@@ -149,9 +160,9 @@ func (all survey) purgePoints(topic string) (points []meta.PurgePoint) {
 	return points
 }
 
-func (s *Service) purge(ctx context.Context, mirror, topic string, points []meta.PurgePoint) error {
+func (s *Service) purge(ctx context.Context, mirror, topic string, points []meta.PurgePoint) (partly []string, err error) {
 	at := s.d.Node.Now()
-	err := s.d.Update(ctx, mirror, func(rec *meta.MirrorRecord) error {
+	err = s.d.Update(ctx, mirror, func(rec *meta.MirrorRecord) error {
 		window := mirrorconfig.HistoryWindow(s.d.Config.Mirror, rec)
 		at = max(at, rec.Purges[topic].At+1)
 		purges := map[string]meta.Purge{}
@@ -161,11 +172,18 @@ func (s *Service) purge(ctx context.Context, mirror, topic string, points []meta
 		return nil
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	s.d.Emit(status.Event{At: at, Mirror: mirror, Kind: "HISTORY_PURGED", Topic: topic, From: types.NoOffset, To: types.NoOffset, Message: "the history of topic " + topic + " was purged"})
-	if _, missing := opPurge.askAll(ctx, s, mirror, purgeRequest{topic, at}); missing != nil {
-		return fmt.Errorf("the history of %s can no longer be restored, but is not erased on every node yet: %w; a node that is down erases it when it starts (%w)", topic, status.ErrState, missing)
+	nodes, missing := opPurge.askAll(ctx, s, mirror, purgeRequest{topic, at})
+	if missing != nil {
+		return nil, fmt.Errorf("the history of %s can no longer be restored, but is not erased on every node yet: %w; a node that is down erases it when it starts, and repeating the command confirms that (%w)", topic, status.ErrState, missing)
 	}
-	return nil
+	for _, n := range nodes {
+		for _, partition := range n.Body.Partly {
+			partly = append(partly, types.TopicPartition{Topic: topic, Partition: partition}.String())
+		}
+	}
+	slices.Sort(partly)
+	return slices.Compact(partly), nil
 }

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -30,7 +29,9 @@ type survey struct {
 	status.History
 	// earliest is how far back any node has groups and ACLs.
 	earliest types.Millis
-	reports  []response[history.Report]
+	// latest is To, or later if a clock has been set back.
+	latest  types.Millis
+	reports []response[history.Report]
 }
 
 // History reports what a mirror can restore. It lists the nodes that do not respond, instead of failing.
@@ -47,7 +48,7 @@ func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
 	image, window := s.d.Node.Image(), mirrorconfig.HistoryWindow(s.d.Config.Mirror, rec)
 	all := survey{History: status.History{
 		Mirror: mirror, Now: s.d.Node.Now(), WantedMs: window.Default, PrecisionMs: s.d.Config.Mirror.HistoryIntervalMs,
-		Topics: []status.HistoryTopic{}, Changes: []status.DestructiveChange{}, Restores: restoresOf(image, mirror), Incomplete: []string{},
+		Topics: []status.HistoryTopic{}, Gaps: []status.HistoryGap{}, Changes: []status.DestructiveChange{}, Restores: restoresOf(image, mirror), Incomplete: []string{},
 	}}
 	switch {
 	case window.Longest() == 0:
@@ -62,25 +63,42 @@ func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
 		all.Incomplete = append(all.Incomplete, leftOut(missing))
 	}
 	all.Now, all.reports = s.d.Node.Now(), reports
+	all.addReports()
+	for _, t := range topicsOf(reports) {
+		if t.WantedMs = window.Of(t.Topic); rec.Purges[t.Topic].At > t.From {
+			t.From, t.Limit = rec.Purges[t.Topic].At, history.LimitPurge
+		}
+		if all.Topics, all.Bytes = append(all.Topics, t), all.Bytes+t.Bytes; t.Limit == history.LimitSpace || t.Limit == history.LimitError {
+			all.From = min(max(all.From, t.From), all.To)
+		}
+	}
+	return all, nil
+}
+
+// clockLimit is how far a node's clock may be behind its own history before that is reported.
+const clockLimit types.Millis = 10_000
+
+// addReports combines what the nodes have of the whole mirror.
+func (all *survey) addReports() {
 	var notices []history.Notice
-	for _, r := range reports {
-		if notices = append(notices, r.Body.Notices...); r.Body.From > 0 && (all.earliest == 0 || r.Body.From < all.earliest) {
+	var bodies []history.Report
+	for _, r := range all.reports {
+		notices, bodies = append(notices, r.Body.Notices...), append(bodies, r.Body)
+		if r.Body.From > 0 && (all.earliest == 0 || r.Body.From < all.earliest) {
 			all.earliest, all.To = r.Body.From, max(all.Now, r.Body.From)
 		}
 		if r.Body.Failing {
 			all.Incomplete = append(all.Incomplete, fmt.Sprintf("Broker %d cannot write its history; see its log.", r.Node))
 		}
-	}
-	all.From, all.Changes = all.earliest, changesOf(notices)
-	for _, t := range topicsOf(reports) {
-		if t.WantedMs = window.Of(t.Topic); rec.Purges[t.Topic].At > t.From {
-			t.From, t.Limit = rec.Purges[t.Topic].At, history.LimitPurge
+		if r.Body.Recorded > r.Body.Now+clockLimit {
+			all.Incomplete = append(all.Incomplete, fmt.Sprintf("The clock of broker %d has been set back. It records no usable history until its clock shows %s.", r.Node, TimeText(r.Body.Recorded)))
 		}
-		if all.Topics, all.Bytes = append(all.Topics, t), all.Bytes+t.Bytes; t.Limit == history.LimitSpace {
-			all.From = min(max(all.From, t.From), all.To)
+		if r.Body.Recorded > r.Body.Now+1000 {
+			all.latest = max(all.latest, r.Body.Recorded)
 		}
 	}
-	return all, nil
+	all.From, all.latest, all.Changes = all.earliest, max(all.latest, all.To), changesOf(notices)
+	all.Gaps = append(all.Gaps, gapsOf(bodies)...)
 }
 
 func leftOut(missing error) string {
@@ -106,34 +124,6 @@ func topicsOf(reports []response[history.Report]) []status.HistoryTopic {
 		}
 	}
 	return slices.SortedFunc(maps.Values(topics), func(a, b status.HistoryTopic) int { return strings.Compare(a.Topic, b.Topic) })
-}
-
-// changesOf joins the notices that several nodes have of one change.
-func changesOf(notices []history.Notice) []status.DestructiveChange {
-	slices.SortFunc(notices, func(a, b history.Notice) int {
-		return cmp.Or(cmp.Compare(a.At, b.At), strings.Compare(a.Subject(), b.Subject()))
-	})
-	var joined []*history.Notice
-	latest := map[string]*history.Notice{}
-	for _, n := range notices {
-		first := latest[n.Subject()]
-		if first == nil || n.At-first.Last > history.JoinWithin {
-			joined, latest[n.Subject()] = append(joined, &n), &n
-			continue
-		}
-		first.Before, first.Last = min(first.Before, n.Before), max(first.Last, n.Last)
-		for part, size := range n.Sizes {
-			first.Sizes[part] = max(first.Sizes[part], size)
-		}
-	}
-	changes := make([]status.DestructiveChange, len(joined))
-	for i, n := range joined {
-		changes[i] = status.DestructiveChange{At: n.At, Before: n.Before, Kind: n.Kind, Topic: n.Topic, Group: n.Group, Detail: n.Detail, Command: command(*n)}
-		for _, size := range n.Sizes {
-			changes[i].Size += size
-		}
-	}
-	return changes
 }
 
 // TimeText writes a time as --at reads it.
@@ -181,37 +171,4 @@ func (s *Service) Announce(n history.Notice) {
 		At: n.At, Mirror: n.Mirror, Kind: "DESTRUCTIVE_CHANGE", Topic: n.Topic, Group: n.Group, From: types.NoOffset, To: types.NoOffset,
 		Message: fmt.Sprintf("destructive change %s: %s; if it was a mistake, `tidemark mirror history %s` shows how to undo it", subject, n.Detail, shellWord(n.Mirror)),
 	})
-}
-
-// Notes returns the history's item of `mirror check`.
-func (s *Service) Notes(ctx context.Context, mirror string) []verdict.Note {
-	if s.d.ForkPast == nil { // the simulator
-		return nil
-	}
-	h, err := s.History(ctx, mirror)
-	note := verdict.Note{Area: verdict.History, Level: verdict.Pass}
-	var short []string
-	for _, t := range h.Topics {
-		if t.Limit == history.LimitSpace {
-			short = append(short, t.Topic)
-		}
-	}
-	switch reach := (time.Duration(h.Now-h.From) * time.Millisecond).Round(time.Second); {
-	case err != nil:
-		return nil
-	case h.From == 0:
-		note.Detail = strings.TrimSuffix(strings.Join(append(h.Incomplete, "Nothing can be restored"), " "), ".")
-		if h.WantedMs > 0 && len(h.Incomplete) > 0 {
-			note.Level = verdict.Warn
-		}
-	case len(short) > 0:
-		note.Level, note.Fix = verdict.Warn, "add disk space, raise mirror.history.max.bytes, or shorten mirror.history.ms"
-		note.Detail = fmt.Sprintf("for lack of space the history reaches back only %s for %s", reach, verdict.Names(short))
-	default:
-		note.Detail = fmt.Sprintf("the history reaches back %s of the configured %s", reach, time.Duration(h.WantedMs)*time.Millisecond)
-		if len(h.Incomplete) > 0 {
-			note.Level, note.Detail = verdict.Warn, note.Detail+". "+strings.TrimSuffix(h.Incomplete[0], ".")
-		}
-	}
-	return []verdict.Note{note}
 }

@@ -42,12 +42,17 @@ func (all survey) resolve(text string, topics []string) (types.Millis, error) {
 		}
 	}
 	at, fault := parseTime(text, all.Now)
+	gap, inGap := all.gapAt(at)
 	switch {
 	case fault != "":
-	case at > all.To:
+	case at > all.latest:
 		fault = "is in the future"
 	case at < from:
 		fault = "is too long ago"
+	case inGap && gap.From < from && gap.To > 0:
+		fault, from = "lies in a gap at the beginning of the history", gap.To
+	case inGap:
+		return 0, fmt.Errorf("%w: the time %q lies in a gap of the history, because %s", mirrorconfig.ErrSpec, text, strings.Join(append([]string{gapAdvice(gap)}, all.Incomplete...), ". "))
 	default:
 		return at, nil
 	}

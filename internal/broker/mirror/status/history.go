@@ -17,12 +17,23 @@ type History struct {
 	// Bytes is the disk space of the removed segments, on all nodes together.
 	Bytes  int64          `json:"bytes"`
 	Topics []HistoryTopic `json:"topics"`
+	// Gaps are the periods that cannot be restored, oldest first.
+	Gaps []HistoryGap `json:"gaps"`
 	// Changes are the destructive changes, oldest first.
 	Changes []DestructiveChange `json:"changes"`
 	// Restores are the restored copies that exist here or are being created.
 	Restores []RestoredCopy `json:"restores"`
 	// Incomplete says why the history is off, or which nodes are left out.
 	Incomplete []string `json:"incomplete"`
+}
+
+// HistoryGap is a period of which no node knows the source's state. From and To themselves are known.
+type HistoryGap struct {
+	From types.Millis `json:"from"`
+	// To is 0 while the gap lasts.
+	To types.Millis `json:"to"`
+	// Cause is STANDBY_DOWN, STANDBY_STALLED, CLOCK_JUMP, SOURCE_UNREACHABLE, MIRROR_PAUSED, WRITE_FAILED or NOT_STARTED.
+	Cause string `json:"cause"`
 }
 
 // HistoryTopic is the history of one topic name.
@@ -32,7 +43,7 @@ type HistoryTopic struct {
 	From     types.Millis `json:"from"`
 	WantedMs types.Millis `json:"wantedMs"`
 	Bytes    int64        `json:"bytes"`
-	// Limit is "space" or "purge" if that has shortened the history.
+	// Limit is "space", "purge" or "error" if that has shortened the history.
 	Limit string `json:"limit,omitempty"`
 }
 

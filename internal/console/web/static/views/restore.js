@@ -9,7 +9,7 @@ import { ended, progressOf } from '../operations/return.js';
 import { usePoll } from '../poll.js';
 import { href } from '../route.js';
 import { previewRows, table } from '../ui/table.js';
-import { changeSubject, timeAxis } from '../ui/timeaxis.js';
+import { changeSubject, gapCause, timeAxis } from '../ui/timeaxis.js';
 import { card, el, facts, link, loaded, notice, page, paragraphs } from '../ui/widgets.js';
 /** @import { DestructiveChange, MirrorHistory, ReturnStatus } from 'api' */
 /** @import { Polled } from '../poll.js' */
@@ -18,15 +18,22 @@ import { card, el, facts, link, loaded, notice, page, paragraphs } from '../ui/w
 /** The restore that undoes a change. @param {DestructiveChange} c */
 const undoing = (c) => ({ at: exactTime(c.before), topic: c.topic, group: c.group, how: c.topic ? 'copy' : c.group ? 'offsets' : 'acls' });
 
+/** A link that chooses a time. @param {number} at @param {URLSearchParams} query */
+const knownTime = (at, query) => link(time(at), 'restore', { ...Object.fromEntries(query), at: exactTime(at) });
+
 /** @param {MirrorHistory} history @param {URLSearchParams} query */
 const reach = (history, query) => [
   history.incomplete.map((text) => notice('warn', paragraphs([text]))),
   history.topics.some((t) => t.limit === 'space') && notice('warn', 'A lack of disk space has shortened the history.'),
+  history.topics.some((t) => t.limit === 'error') && notice('warn', 'Removed segments could not be kept, which has shortened the history. See the nodes’ logs.'),
   history.from > 0 && card('', facts({
     'Reaches back': `${duration(history.now - history.from)} of ${duration(history.wantedMs)}`, 'Oldest time': time(history.from),
     Precision: duration(history.precisionMs), 'Disk space': bytes(history.bytes),
   }), timeAxis(history, Date.parse(query.get('at') ?? ''), (c) => href('restore', undoing(c)),
     (at) => location.assign(href('restore', { ...Object.fromEntries(query), at: exactTime(at) })))),
+  history.gaps.length > 0 && card('Gaps that cannot be restored', table('gaps', history.gaps.toReversed(), '', [
+    ['Last known time', (g) => g.from, (g) => knownTime(g.from, query)], ['Next known time', (g) => g.to, (g) => (g.to ? knownTime(g.to, query) : 'none yet')], ['Cause', gapCause],
+  ], previewRows)),
   card('Destructive changes', table('changes', history.changes.toReversed(), 'None has been seen.', [
     ['Seen', (c) => time(c.at)], ['Of', changeSubject], ['Change', (c) => c.detail], ['Size', (c) => c.size], ['Action', () => '', (c) => link('Undo…', 'restore', undoing(c))],
   ], previewRows)),
