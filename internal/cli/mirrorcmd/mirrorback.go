@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/console"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // The verbs that change sides: preview, failback, switchover, and what takes them back.
@@ -179,7 +180,11 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if c.DryRun {
 		return nil
 	}
-	return c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) })
+	if err := c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) }); err != nil || st.NotSwitched == nil {
+		return err
+	}
+	return fmt.Errorf("%w: the mirrored partitions are writable here, but %s and the offsets of %s were not switched over",
+		cmdenv.ErrUnmet, verdict.Count(st.NotSwitched.Partitions, "partition"), verdict.Count(st.NotSwitched.Groups, "group"))
 }
 
 // onTopics is a verb that says in words what it did.

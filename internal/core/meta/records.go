@@ -260,6 +260,8 @@ type MirrorRecord struct {
 	HeldRemovals []string `json:"heldRemovals,omitempty" level:"6"`
 	// SwitchedOver is the last generation that a switchover promoted as a whole, from any kind of source.
 	SwitchedOver string `json:"switchedOver,omitempty" level:"6"`
+	// NotSwitched is nil unless the newest switchover left something at the source.
+	NotSwitched *NotSwitched `json:"notSwitched,omitempty" level:"7"`
 	// FailedBack is set once a failback has made topics that were written here mirrors.
 	FailedBack bool `json:"failedBack,omitempty" level:"6"`
 	// Route is nil until the route hook has been asked to run.

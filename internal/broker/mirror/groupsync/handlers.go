@@ -23,6 +23,7 @@ func Register(env *host.Env, peers *peer.Router, syncerOf func(mirror string) *S
 	peers.Handle(partGroupsTaken, withoutOutcomes(h.groupsTakenHere))
 	peers.Handle(partGroupsFinal, withoutOutcomes(h.finalSyncHere))
 	peers.Handle(partGroupsCommitted, withoutOutcomes(h.committedSyncHere))
+	peers.Handle(partGroupsUnwritten, h.unwrittenHere)
 	peers.Handle(partGroupsRestore, h.restoreHere)
 	peers.Handle(peer.OpPast, h.pastHere)
 }

@@ -40,6 +40,8 @@ type Status struct {
 	Verified *VerifySummary `json:"verified,omitempty"`
 	// Switchover is the newest one of the present start; nil for none.
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
+	// NotSwitched is set in the result of a switchover that leaves something at the source.
+	NotSwitched *NotSwitched `json:"notSwitched,omitempty"`
 	// Route is the newest run of the route hook; nil for none.
 	Route *Route `json:"route,omitempty"`
 	// Situation is absent in a list of mirrors, and in the result of an operation on selected topics.

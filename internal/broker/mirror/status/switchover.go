@@ -25,6 +25,14 @@ type SwitchoverRequest struct {
 	StartID string `json:"startId,omitempty"`
 }
 
+// NotSwitched counts what a switchover leaves at the source. The result's messages name it.
+type NotSwitched struct {
+	// Partitions were selected by the mirror but never copied.
+	Partitions int `json:"partitions"`
+	// Groups had members in this cluster, so the source's offsets were not written.
+	Groups int `json:"groups"`
+}
+
 // SwitchoverStatus is the newest switchover of a mirror's present start, as its record
 // has it (docs/internals/adr/0032). A cluster below level 4, and a source that is no Tidemark, have none.
 type SwitchoverStatus struct {

@@ -97,6 +97,9 @@ func (s *sides) order(ctx context.Context) error {
 		if adoption.RecordsSwitchover(s.svc.env.Node.Image(), rec) {
 			next.SwitchedOver = rec.StartID
 		}
+		if s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans {
+			next.NotSwitched = s.notSwitched()
+		}
 		*rec = next
 		return nil
 	})

@@ -26,6 +26,9 @@ func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition
 		s.findStranded(ctx)
 		err := s.groups.SyncFinal(ctx, len(s.stranded) == 0)
 		if err == nil {
+			s.groupsInUse, err = s.groups.CheckFinal(ctx, drained)
+		}
+		if err == nil {
 			// In this order: a producer that has begun another transaction has also written markers.
 			err = s.stillStranded(ctx, drained)
 			if grown := s.stillDrained(ctx, drained); grown != nil || err == nil {

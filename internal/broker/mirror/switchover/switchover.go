@@ -93,7 +93,8 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.unmirroredWarning(), s.openAsKnown())
+		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.openAsKnown())
+		reportNotSwitched(&st, s.notSwitched())
 		return st, err
 	}
 	defer s.end()
@@ -111,7 +112,8 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	st.Message = slices.Concat(st.Message, s.cutWarnings(), s.writeLateMarkers(ctx))
 	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
-	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.unmirroredWarning(), s.lookAgain(ctx, ends))
+	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
+	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
 	}
@@ -129,6 +131,9 @@ func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types
 	}
 	if err == nil {
 		err = s.syncGroups(ctx, ends)
+	}
+	if err == nil && s.tidemark { // any other source was listed with its last end offsets
+		err = s.refreshUnmirrored(ctx)
 	}
 	if err == nil {
 		s.markers, s.markersErr = s.lateMarkers(ctx)
@@ -165,6 +170,8 @@ type sides struct {
 	kept map[meta.PartitionID]bool
 	// unmirrored names the selected partitions that stay at the source.
 	unmirrored []string
+	// groupsInUse have members here, and therefore lack the source's offsets.
+	groupsInUse []string
 	// aborted are the transactional ids whose open transaction the source has aborted.
 	aborted []string
 	// aclFence is nil unless the source is to be fenced with ACLs.
@@ -628,6 +635,9 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 	st.Message = append(st.Message, fmt.Sprintf("This mirror has already failed over (generation %s). No switchover was performed by this request.", r.StartID))
 	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
 	st.Message = append(st.Message, svc.repeatCompleted(ctx, e.Record)...)
+	if left := e.Record.NotSwitched; left != nil && left.StartID == r.StartID {
+		reportNotSwitched(&st, left)
+	}
 	if r.Reverse {
 		st.Message = append(st.Message, fmt.Sprintf("To go back to Apache Kafka, use `mirror return %s`. To see whether a Tidemark source mirrors this cluster, run there: mirror status %s-back.", name, name))
 	}

@@ -1,18 +1,14 @@
 package switchover
 
 import (
+	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 )
-
-// unmirroredShown bounds the partitions that a warning names.
-const unmirroredShown = 10
 
 // findUnmirrored returns the source's partitions that the mirror selects but no mirror has copied: those of a
 // topic that it has not found yet or cannot create, and those that a failback rejected.
@@ -42,15 +38,16 @@ func (s *sides) findUnmirrored(image *meta.Image, md *source.Metadata) (names []
 	return names
 }
 
-// unmirroredWarning reports the partitions that the switchover leaves at the source.
-func (s *sides) unmirroredWarning() []string {
-	if len(s.unmirrored) == 0 {
-		return nil
+// refreshUnmirrored finds the topics and partitions that were created at the source during the drain.
+func (s *sides) refreshUnmirrored(ctx context.Context) error {
+	client, err := s.link.Source()
+	if err != nil {
+		return err
 	}
-	names := strings.Join(s.unmirrored[:min(len(s.unmirrored), unmirroredShown)], ", ")
-	if len(s.unmirrored) > unmirroredShown {
-		names += ", …"
+	md, err := client.Metadata(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("cannot list the source's topics: %w", err)
 	}
-	return []string{fmt.Sprintf("NOT_SWITCHED: the switchover skips %s that the mirror selects but has not copied (%s). Their records are only at the source.",
-		verdict.Count(len(s.unmirrored), "partition"), names)}
+	s.unmirrored = s.findUnmirrored(s.svc.env.Node.Image(), md)
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/source"
 	"tidemark/internal/testkit/mirrortest"
@@ -33,7 +34,9 @@ func TestASwitchoverReportsWhatItSkips(t *testing.T) {
 		if err := s.find(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		return strings.Join(s.unmirroredWarning(), "")
+		var st status.Status
+		reportNotSwitched(&st, s.notSwitched())
+		return strings.Join(st.Message, "")
 	}
 
 	src.others = []source.Topic{{Name: "__consumer_offsets", Internal: true, Partitions: two}}
