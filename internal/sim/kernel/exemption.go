@@ -29,9 +29,9 @@ const (
 	TruncatedLikeItsSource Exemption = "a mirror truncates its own records because its source lost them"
 )
 
-// Exemptions for a known defect: an unannounced rollback of the metadata store can go undetected.
+// Exemptions for a known defect: a node that took no part in the lost changes cannot detect a rollback of the metadata.
 const (
-	RollbackUndetected Exemption = "known defect: a node starts on rolled-back metadata"
+	RollbackUndetected Exemption = "known defect: a node that missed the lost changes starts on rolled-back metadata"
 	LeaderEpochReused  Exemption = "known defect: a leader epoch is assigned again after a rollback"
 )
 
