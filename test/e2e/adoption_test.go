@@ -95,8 +95,9 @@ func TestRetriedCommitIsAnsweredFromTheMarkers(t *testing.T) {
 	})
 }
 
-// A switchover from Kafka sets no fence, and so records no attempt.
-func TestRetriedCommitAfterASwitchoverFromKafka(t *testing.T) {
+// The fake source has no __transaction_state. The marker may therefore be that of an earlier transaction,
+// followed by one that had only group offsets.
+func TestRetriedCommitWithoutTheSourcesStateIsInDoubt(t *testing.T) {
 	t.Parallel()
 	src, _ := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, backTopic))
 	c := txnClient(t, src.ListenAddrs(), "p", kgo.MaxVersions(kversion.V3_9_0()))
@@ -113,7 +114,27 @@ func TestRetriedCommitAfterASwitchoverFromKafka(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.moveTo(b)
-	p.want("commit", p.end(true), errcode.None)
+	p.want("commit", p.end(true), errcode.InvalidTxnState)
+}
+
+// Nothing of the transaction has been copied, but the source has committed it and the mirror still has a topic.
+func TestRetriedCommitAfterAFailoverOfOneTopicIsInDoubt(t *testing.T) {
+	t.Parallel()
+	transactionVersions(t, func(t *testing.T, v2 bool) {
+		a, b, _ := adoptionPair(t, 1)
+		a.any().CreateTopic(t, "other", 1, nil)
+		a.any().Produce(t, "other", 0, "x")
+		awaitEnd(t, b.any(), "other", 0, 1)
+		p := startRawProducer(t, a, "p", v2)
+		pauseMirror(t, b)
+		p.writeBoth("one")
+		p.commitUnheard()
+		if _, err := b.any().Mirrors().Failover(harness.Context(t), "m", []string{"other"}); err != nil {
+			t.Fatal(err)
+		}
+		p.moveTo(b)
+		p.want("commit", p.end(true), errcode.InvalidTxnState)
+	})
 }
 
 func TestCommitThatWasNotMirroredIsRepeated(t *testing.T) {

@@ -278,7 +278,7 @@ func (f *Follower) note() {
 	case errors.Is(why, errLevel):
 		n.Detail, n.Fix = "transactional producers must restart after a failover: "+why.Error(), "tidemark cluster upgrade"
 	case why != nil:
-		n.Detail, n.Fix = "an older instance of a transactional id may not stay fenced after a failover: "+why.Error(), f.fixFor(why)
+		n.Detail, n.Fix = "an older instance of a transactional id may not stay fenced after a failover, and no retried commit can succeed: "+why.Error(), f.fixFor(why)
 	default:
 		n = g.coverage()
 		f.link.Health.OK(SyncProducers)
