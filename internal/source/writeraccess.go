@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,6 +32,8 @@ type TopicAccess struct {
 type ReplicaCount struct {
 	Partition        int32
 	InSync, Replicas int
+	// Offline counts the replicas whose broker or log directory is down.
+	Offline int
 }
 
 // TopicAccess asks for the client's permissions on topics.
@@ -53,11 +56,21 @@ func (w Writer) TopicAccess(ctx context.Context, topics []string) (map[string]To
 			a.Replicas = int16(len(t.Partitions[0].Replicas))
 		}
 		for _, p := range t.Partitions {
-			a.InSync = append(a.InSync, ReplicaCount{p.Partition, len(p.ISR), len(p.Replicas)})
+			a.InSync = append(a.InSync, ReplicaCount{p.Partition, len(p.ISR), len(p.Replicas), countOffline(p, resp.Brokers)})
 		}
 		out[text(t.Topic)] = a
 	}
 	return out, nil
+}
+
+func countOffline(p kmsg.MetadataResponseTopicPartition, running []kmsg.MetadataResponseBroker) (offline int) {
+	for _, replica := range p.Replicas {
+		isRunning := slices.ContainsFunc(running, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == replica })
+		if !isRunning || slices.Contains(p.OfflineReplicas, replica) {
+			offline++
+		}
+	}
+	return offline
 }
 
 // ClusterAccess asks for the client's permissions on the cluster.

@@ -20,6 +20,8 @@ type NewTopic struct {
 
 // TopicDefaults is what is in force for a new topic.
 type TopicDefaults struct {
+	// ID is zero unless the topic has been created.
+	ID       types.TopicID
 	Replicas int16
 	Configs  map[string]string
 }
@@ -41,7 +43,7 @@ func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t Ne
 		return d, incomplete("CreateTopics")
 	}
 	r := resp.Topics[0]
-	d.Replicas, d.Configs = r.ReplicationFactor, map[string]string{}
+	d.ID, d.Replicas, d.Configs = r.TopicID, r.ReplicationFactor, map[string]string{}
 	for _, c := range r.Configs {
 		d.Configs[c.Name] = text(c.Value)
 	}

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -72,4 +73,58 @@ func (w Writer) removeConsumerMembers(ctx context.Context, coordinator types.Bro
 		}
 	}
 	return Code(described.Groups[0].ErrorCode), nil
+}
+
+// ShareOffsets returns a share group's start offset on each partition where it has one.
+func (w Writer) ShareOffsets(ctx context.Context, group string) (map[types.TopicPartition]types.Offset, error) {
+	coordinator, err := w.coordinator(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	defer w.forgetCoordinator(group)
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	resp, err := sendWrite[*kmsg.DescribeShareGroupOffsetsResponse](ctx, w, coordinator, req)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Groups) != 1 {
+		return nil, incomplete("DescribeShareGroupOffsets")
+	}
+	offsets, code := map[types.TopicPartition]types.Offset{}, resp.Groups[0].ErrorCode
+	for _, t := range resp.Groups[0].Topics {
+		for _, p := range t.Partitions {
+			code = cmp.Or(code, p.ErrorCode)
+			if p.StartOffset >= 0 {
+				offsets[types.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = types.Offset(p.StartOffset)
+			}
+		}
+	}
+	return offsets, Rejection(fmt.Sprintf("describe share group %q", group), Code(code), resp.Groups[0].ErrorMessage)
+}
+
+// DeleteOffsets removes a group's offsets on partitions.
+func (w Writer) DeleteOffsets(ctx context.Context, group string, partitions []types.TopicPartition) error {
+	coordinator, err := w.coordinator(ctx, group)
+	if err != nil {
+		return err
+	}
+	defer w.forgetCoordinator(group)
+	req := &kmsg.OffsetDeleteRequest{Group: group}
+	grouped(partitions, func(tp types.TopicPartition) types.TopicPartition { return tp },
+		func(name string) { req.Topics = append(req.Topics, kmsg.OffsetDeleteRequestTopic{Topic: name}) },
+		func(tp types.TopicPartition) {
+			t := &req.Topics[len(req.Topics)-1]
+			t.Partitions = append(t.Partitions, kmsg.OffsetDeleteRequestTopicPartition{Partition: tp.Partition})
+		})
+	resp, err := sendWrite[*kmsg.OffsetDeleteResponse](ctx, w, coordinator, req)
+	if err != nil {
+		return err
+	}
+	code := resp.ErrorCode
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			code = cmp.Or(code, p.ErrorCode)
+		}
+	}
+	return Rejection(fmt.Sprintf("OffsetDelete of group %q", group), Code(code), nil)
 }

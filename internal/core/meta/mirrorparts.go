@@ -109,7 +109,10 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 		}
 		fields[path+".topics"], fields[path+".earlier"] = large(&ret.Topics), large(&ret.Earlier)
 		fields[path+".groupEffects"], fields[path+".notes"] = large(&ret.GroupEffects), large(&ret.Notes)
+		fields[path+".oldOffsets"], fields[path+".accepted"] = large(&ret.OldOffsets), large(&ret.Accepted)
+		fields[path+".committing"] = large(&ret.Committing)
 		if to := detach(&ret.ToSource); to != nil {
+			fields[path+".toSource.unfinished"], fields[path+".toSource.finish"] = large(&to.Unfinished), large(&to.Finish)
 			fields[path+".toSource.offsets"] = large(&to.Offsets)
 			fields[path+".toSource.addAcls"], fields[path+".toSource.removeAcls"] = large(&to.AddACLs), large(&to.RemoveACLs)
 			addFence(path+".toSource.fence", &to.Fence)

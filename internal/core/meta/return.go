@@ -21,6 +21,21 @@ const (
 	ReturnAborted   = "aborted"
 )
 
+// Why a return or a restore has halted. The first three are also the reasons of a partition's copy.
+const (
+	HaltInterference = "RETURN_INTERFERENCE" // another client has written to Kafka
+	HaltMismatch     = "RETURN_MISMATCH"     // a record at Kafka differs from the one here
+	HaltUnreadable   = "RETURN_UNREADABLE"   // a batch is damaged
+	HaltReplaced     = "TOPIC_REPLACED"      // the topic that is being written has been deleted at Kafka
+	HaltClients      = "CLIENTS_ACTIVE"      // clients use the topics or groups at Kafka
+	HaltRefused      = "KAFKA_REFUSED"       // Kafka has rejected a request
+	HaltRehearsal    = "REHEARSAL_FAILED"    // Kafka has rejected a replacement before anything was deleted
+	HaltOutcome      = "OUTCOME_MISMATCH"    // at the end, Kafka differs from the plan
+	HaltVaultFull    = "VAULT_FULL"
+	HaltTimeout      = "CUTOVER_TIMEOUT"
+	HaltStale        = "PLAN_OUTDATED" // one of the clusters has changed in another way since the plan was made
+)
+
 // How a topic is returned.
 const (
 	ModeContinue = "continue" // Kafka's log is a prefix of ours
@@ -37,6 +52,8 @@ type Return struct {
 	Phase string `json:"phase"`
 	// Halted says why the return waits for an operator.
 	Halted string `json:"halted,omitempty"`
+	// HaltCode is the kind of that cause.
+	HaltCode string `json:"haltCode,omitempty" level:"7"`
 	// Restore is the cluster's RestoreID when the return began.
 	Restore   string   `json:"restore,omitempty"`
 	ClusterID string   `json:"clusterId"`
@@ -62,6 +79,16 @@ type Return struct {
 	Earlier []ReturnTopic `json:"earlier,omitempty"`
 	// GroupEffects are those of the preview, up to a limit.
 	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
+	// Accepted names the harmful differences that the operator has accepted.
+	Accepted []string `json:"accepted,omitempty" level:"7"`
+	// OldOffsets are the group offsets that the operation deletes or overwrites at Kafka.
+	OldOffsets []RestoredOffset `json:"oldOffsets,omitempty" level:"7"`
+	// Committing lists the groups whose offsets a cutover may have committed at Kafka. It needs OldOffsets.
+	Committing []string `json:"committing,omitempty" level:"7"`
+	// Undo is the state of an abort's work to put back what the operation has changed.
+	Undo string `json:"undo,omitempty" level:"7"`
+	// Checked is set once the result at Kafka has been compared with the plan, or undone.
+	Checked bool `json:"checked,omitempty" level:"7"`
 
 	// Hanging are the transactions that the return aborts at Kafka before anything else.
 	Hanging []HangingTransaction `json:"hanging,omitempty" level:"7"`
@@ -112,6 +139,8 @@ type ReturnTopic struct {
 	MayExpire bool `json:"mayExpire,omitempty" level:"6"`
 	// Replay is set if a rebuild deletes a tail.
 	Replay *TailReplay `json:"replay,omitempty" level:"7"`
+	// LargestBatch is the size of the largest batch that the plan has to write.
+	LargestBatch int64 `json:"largestBatch,omitempty" level:"7"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty" level:"6"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
@@ -119,6 +148,9 @@ type ReturnTopic struct {
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
 	Partitions []ReturnPartition `json:"partitions"`
 }
+
+// Recreates reports whether the plan creates the topic at Kafka.
+func (t *ReturnTopic) Recreates() bool { return t.Mode == ModeCreate || t.Mode == ModeRebuild }
 
 // Lowers reports whether some of a partition's records get lower offsets at Kafka.
 func (t *ReturnTopic) Lowers(partition int32) bool {
@@ -184,6 +216,41 @@ func (m OffsetMap) Shift() types.Offset {
 
 // Active reports whether there is a return that has not ended. r may be nil.
 func (r *Return) Active() bool { return r != nil && r.Phase != ReturnDone && r.Phase != ReturnAborted }
+
+// Clone copies a return and the parts of it that its phases change.
+func (r *Return) Clone() *Return {
+	next := *r
+	next.Topics, next.Notes = slices.Clone(r.Topics), slices.Clone(r.Notes)
+	for i := range next.Topics {
+		t := &next.Topics[i]
+		t.Partitions = slices.Clone(t.Partitions)
+		if detach(&t.Past) != nil {
+			detach(&t.Past.Old)
+		}
+	}
+	if to := detach(&next.ToSource); to != nil {
+		to.Offsets = slices.Clone(to.Offsets)
+	}
+	return &next
+}
+
+// FitLevel removes the fields that a cluster at a feature level cannot store yet.
+func (r *Return) FitLevel(level int16) {
+	if level >= LevelCheckedPlans {
+		return
+	}
+	r.HaltCode, r.Accepted, r.OldOffsets, r.Undo, r.Checked = "", nil, nil, "", false
+	r.Committing = nil
+	for i := range r.Topics {
+		r.Topics[i].LargestBatch = 0
+		if past := r.Topics[i].Past; past != nil {
+			past.Old, past.Final = nil, nil
+		}
+	}
+	if to := r.ToSource; to != nil {
+		to.Unfinished = nil
+	}
+}
 
 // Committed reports whether Kafka has become the primary.
 func (r *Return) Committed() bool {

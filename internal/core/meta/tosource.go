@@ -31,6 +31,28 @@ type ToSource struct {
 	OffsetsSet bool          `json:"offsetsSet,omitempty"`
 	AddACLs    []acl.Binding `json:"addAcls,omitempty"`
 	RemoveACLs []acl.Binding `json:"removeAcls,omitempty"`
+
+	// Unfinished lists the topics of this and earlier restores that wait for their final
+	// settings. Finish lists those to which this operation gives them.
+	Unfinished []UnfinishedTopic `json:"unfinished,omitempty" level:"7"`
+	Finish     []UnfinishedTopic `json:"finish,omitempty" level:"7"`
+}
+
+// The values of Return.Undo.
+const (
+	// UndoPossible means that the plan has recorded what an abort needs.
+	UndoPossible = "possible"
+	// UndoRunning means that the plan has been replaced by one that restores the earlier topics.
+	UndoRunning = "running"
+)
+
+// UnfinishedTopic is a restored topic at the source that does not have its final settings yet.
+type UnfinishedTopic struct {
+	Name    string        `json:"name"`
+	KafkaID types.TopicID `json:"kafkaId,omitzero"`
+	// Settings have the restore's value as Before, and the source's own as After. One without any
+	// value names a key of the replaced topic that Kafka's next restart may bring back.
+	Settings []ReturnSetting `json:"settings,omitempty"`
 }
 
 // RestoredOffset is an offset that a restore commits at the source.
@@ -54,7 +76,21 @@ type PastTopic struct {
 	// Saved is the source's topic that may be deleted. Mirrored is the saved one that the local topic copies.
 	Saved    SavedTopic `json:"saved,omitzero"`
 	Mirrored SavedTopic `json:"mirrored,omitzero"`
+	// Old is the source's topic before the restore, or nil if it had none.
+	Old *OldTopic `json:"old,omitempty" level:"7"`
+	// Final becomes the topic's UnfinishedTopic.Settings.
+	Final []ReturnSetting `json:"final,omitempty" level:"7"`
 }
+
+// OldTopic is what an abort needs to recreate a topic that a restore has deleted.
+type OldTopic struct {
+	Span     SavedTopic      `json:"span"`
+	Replicas int16           `json:"replicas"`
+	Settings []ReturnSetting `json:"settings,omitempty"`
+}
+
+// IsUndoing reports whether an aborted restore is putting the earlier topics back.
+func (r *Return) IsUndoing() bool { return r.Undo == UndoRunning }
 
 // SavedTopic gives the offsets of a topic whose records are in the vault or are restored.
 type SavedTopic struct {

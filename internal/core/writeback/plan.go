@@ -136,6 +136,6 @@ func RequestAbort(r *meta.Return, force bool) error {
 	case r.Committed() && !force:
 		return errors.New("the return cannot be aborted, because Kafka is already the primary; if Kafka has been lost, add --force")
 	}
-	r.Phase, r.Halted, r.Force = meta.ReturnAborting, "", r.Force || force
+	r.Phase, r.Halted, r.HaltCode, r.Force = meta.ReturnAborting, "", "", r.Force || force
 	return nil
 }

@@ -23,6 +23,10 @@ const (
 	Verification   = "transaction.partition.verification.enable"
 )
 
+// FrozenBytes, as max.message.bytes, makes Kafka reject any batch with more than about ten bytes
+// of data. It is the size of a transaction marker, whose coordinator would fail on less.
+const FrozenBytes = "78"
+
 const unlimited = "9223372036854775807"
 
 // Configs are the inputs to a topic's settings.
@@ -34,6 +38,10 @@ type Configs struct {
 	Removed []string
 	// Recreated is set if the return creates the topic.
 	Recreated bool
+	// Pinned are the wanted keys that are set on the topic even if they equal Kafka's default.
+	Pinned []string
+	// Stale are the keys that an earlier topic of this name may have had, besides those in Set.
+	Stale []string
 }
 
 // Needs is what the copy asks of a topic.
@@ -52,12 +60,15 @@ func (c Configs) present(key string) (value string, known bool) {
 	return value, known
 }
 
-// Final returns the value in force after the return. For a removed key, whose default Kafka
-// does not report, it returns the present value.
+// Final returns the value in force after the return. For a removed key whose default is not in
+// Inherited, it returns the present value.
 func (c Configs) Final(key string) string {
 	value, known := c.present(key)
 	if want, ok := c.Wanted[key]; ok && known {
 		return want
+	}
+	if fallback, ok := c.Inherited[key]; ok && slices.Contains(c.Removed, key) {
+		return fallback
 	}
 	return value
 }
@@ -111,14 +122,15 @@ func Settings(c Configs, n Needs) (list []meta.ReturnSetting, unknown []string) 
 		after, removed := before, slices.Contains(c.Removed, key)
 		if removed {
 			after = nil
-		} else if final := c.Final(key); !SameValue(final, present) {
+		} else if final := c.Final(key); !SameValue(final, present) || slices.Contains(c.Pinned, key) {
 			after = &final
 		}
 		during := after
 		if value, ok := needed[key]; ok && (removed || value != c.Final(key)) {
 			during = &value
 		}
-		if s := NewSetting(key, before, during, after); Changes(s) || c.Recreated && before != nil {
+		hadValue := before != nil || slices.Contains(c.Stale, key)
+		if s := NewSetting(key, before, during, after); Changes(s) || c.Recreated && hadValue {
 			list = append(list, s)
 		}
 	}

@@ -63,8 +63,17 @@ type Copy struct {
 	// Records counts the records that were found equal.
 	Records int64
 	// Added is the size of the verified batches beyond the plan's goal.
-	Added  int64
-	inStep bool // Written describes Kafka's log
+	Added   int64
+	inStep  bool // Written describes Kafka's log
+	padding bool // Written has not reached the first record
+}
+
+// Position returns the offsets up to which Kafka's log has been written and verified.
+func (c *Copy) Position() (written, verified types.Offset) {
+	if c.padding {
+		return c.Written.Next, c.Plan.Begin
+	}
+	return max(c.Written.Next, c.Verified.Next), c.Verified.Clean
 }
 
 // Resume finds out where Kafka's log stands. kafka is its present range.
@@ -81,10 +90,12 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 		c.Verified, c.Records, c.Added = writeback.NewLedger(first), 0, 0
 	}
 	if first > c.Plan.Begin && kafka.Start < first {
+		c.padding = true
 		if err := c.pad(k, kafka); err != nil {
 			return err
 		}
 	}
+	c.padding = false
 	if err := c.Verify(k, kafka, local); err != nil {
 		return err
 	}

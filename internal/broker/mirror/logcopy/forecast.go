@@ -30,14 +30,14 @@ type Outlook struct {
 // Brokers delete whole segments, oldest first, and the two clusters roll theirs at different
 // offsets. So the forecast goes by batches, which is the most that either may delete.
 func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
-	here, err := expiredBelow(local, o.Here, o.Now)
+	here, err := ExpiredBelow(local, o.Here, o.Now)
 	if err != nil {
 		return f, err
 	}
 	// Records that Kafka has already may expire there as they would without a return.
 	usual := here
 	if o.Kafka != o.Here {
-		if usual, err = expiredBelow(local, o.Kafka, o.Now); err != nil {
+		if usual, err = ExpiredBelow(local, o.Kafka, o.Now); err != nil {
 			return f, err
 		}
 	}
@@ -51,7 +51,7 @@ func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
 			return f, err
 		}
 	}
-	tooOld, err := expiredBelow(local, writeback.Retention{Ms: o.Kafka.Ms, Bytes: -1}, o.Now)
+	tooOld, err := ExpiredBelow(local, writeback.Retention{Ms: o.Kafka.Ms, Bytes: -1}, o.Now)
 	if err != nil {
 		return f, err
 	}
@@ -87,8 +87,8 @@ func firstRecord(l Log, from types.Offset) (types.Offset, error) {
 	return l.End, s.err
 }
 
-// expiredBelow returns the offset of the first batch of records that a retention keeps.
-func expiredBelow(l Log, r writeback.Retention, now types.Millis) (types.Offset, error) {
+// ExpiredBelow returns the offset of the first batch of records that a retention keeps.
+func ExpiredBelow(l Log, r writeback.Retention, now types.Millis) (types.Offset, error) {
 	var excess int64
 	if r.Bytes >= 0 {
 		all, err := Measure(l, l.Start)

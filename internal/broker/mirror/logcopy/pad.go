@@ -7,22 +7,45 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// paddingBytes is the most that an empty record takes before compression.
-const paddingBytes = 9
+const (
+	// paddingBytes is the most that an empty record takes before compression.
+	paddingBytes = 9
+	// paddingRound is how many offsets are written before they are deleted, about 16 MiB.
+	paddingRound = 20_000_000
+	// Kafka deletes only closed segments. Each round's timestamp is further from the previous one
+	// than a usual segment.ms, so that it starts a segment. The last is long before any real record.
+	roundStepMs = types.Millis(8 * 24 * 3_600_000)
+	lastRound   = 1300
+)
 
 // pad raises Kafka's log start to the local one, by writing empty records and deleting them.
 func (c *Copy) pad(k Kafka, kafka Log) error {
 	if err := c.checkPadding(kafka); err != nil {
 		return err
 	}
+	c.Written.Next = kafka.End
+	for {
+		round := c.Written.Next / paddingRound
+		end := min(c.Plan.Trim, (round+1)*paddingRound)
+		if err := c.writePadding(k, end, 1+types.Millis(min(round, lastRound))*roundStepMs); err != nil {
+			return err
+		}
+		if err := k.DeleteBefore(end); err != nil || end == c.Plan.Trim {
+			return err
+		}
+	}
+}
+
+// writePadding appends empty records up to an offset.
+func (c *Copy) writePadding(k Kafka, end types.Offset, timestamp types.Millis) (err error) {
 	var raw []byte
-	for at, built := kafka.End, types.Offset(0); at < c.Plan.Trim; at += built {
-		if n := min(c.Plan.Trim-at, types.Offset(max(1, c.BatchBytes/paddingBytes))); n != built {
+	for built := types.Offset(0); c.Written.Next < end; {
+		at := c.Written.Next
+		if n := min(end-at, types.Offset(max(1, c.BatchBytes/paddingBytes))); n != built {
 			b := batch.NewBuilder(batch.BuilderOptions{Codec: batch.Zstd})
 			for range n {
-				b.Append(1, []byte{}, nil) // a compacted topic needs a key
+				b.Append(timestamp, []byte{}, nil) // a compacted topic needs a key
 			}
-			var err error
 			if raw, err = b.Build(); err != nil {
 				return err
 			}
@@ -34,7 +57,7 @@ func (c *Copy) pad(k Kafka, kafka Log) error {
 		c.Written.Next = at + built
 		c.Progress()
 	}
-	return k.DeleteBefore(c.Plan.Trim)
+	return nil
 }
 
 // checkPadding makes sure that nobody else's records are deleted with the padding.

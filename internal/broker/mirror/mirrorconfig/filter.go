@@ -58,11 +58,14 @@ func NewFilter(rec *meta.MirrorRecord) (*Filter, error) {
 	return f, nil
 }
 
-// IsBrokersOwn reports whether a topic holds a cluster's own state, which means nothing on another.
+// RehearsalInfix marks the topics on which a return or a restore rehearses. They last for seconds.
+const RehearsalInfix = ".tidemark-rehearsal-"
+
+// IsBrokersOwn reports whether a topic holds a cluster's own state or a rehearsal, which means nothing on another.
 func IsBrokersOwn(name string) bool {
 	switch name {
 	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata", "__mirror_state":
 		return true
 	}
-	return strings.HasPrefix(name, "__vault.")
+	return strings.HasPrefix(name, "__vault.") || strings.Contains(name, RehearsalInfix)
 }

@@ -1,0 +1,123 @@
+package writeback
+
+import (
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/meta"
+)
+
+// Unfinished lists the restored topics that wait for their final settings, by name. last is the
+// newest restore, or nil. One that ended without a check may come from release 0.3.0, whose
+// topics can get the settings of their predecessors at Kafka's next restart.
+func Unfinished(last *meta.Return) []meta.UnfinishedTopic {
+	if last == nil {
+		return nil
+	}
+	list := slices.Clone(last.ToSource.Unfinished)
+	if last.Active() || last.Checked || !last.ToSource.Replace || !last.ToSource.Changed {
+		return list
+	}
+	for _, t := range last.Topics {
+		var stale []meta.ReturnSetting
+		during := Values(t.Settings, During)
+		if during[MaxBytes] == nil {
+			stale = append(stale, meta.ReturnSetting{Key: MaxBytes})
+		}
+		for _, s := range t.Settings {
+			if s.Key != MaxBytes && Value(s, Before) != nil && during[s.Key] == nil {
+				stale = append(stale, meta.ReturnSetting{Key: s.Key})
+			}
+		}
+		list = merge(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: stale})
+	}
+	return list
+}
+
+// UnfinishedAfter returns the list once a restore has written its topics or finished earlier ones.
+func UnfinishedAfter(r *meta.Return) []meta.UnfinishedTopic {
+	list := slices.Clone(r.ToSource.Unfinished)
+	for _, t := range r.ToSource.Finish {
+		list = slices.DeleteFunc(list, func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
+	}
+	for _, t := range r.Topics {
+		list = merge(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: t.Past.Final})
+	}
+	return list
+}
+
+// merge adds a topic to a sorted list. An earlier restore's settings stay for the other keys,
+// because a topic may have been restored to a time at which it was unfinished.
+func merge(list []meta.UnfinishedTopic, t meta.UnfinishedTopic) []meta.UnfinishedTopic {
+	i, listed := search(list, t.Name)
+	if listed {
+		newer := Values(t.Settings, After)
+		t.Settings = append(slices.DeleteFunc(slices.Clone(list[i].Settings), func(s meta.ReturnSetting) bool {
+			_, replaced := newer[s.Key]
+			return replaced || IsStale(s)
+		}), t.Settings...)
+		list = slices.Delete(list, i, i+1)
+	}
+	if len(t.Settings) == 0 {
+		return list
+	}
+	return slices.Insert(list, i, t)
+}
+
+func search(list []meta.UnfinishedTopic, name string) (int, bool) {
+	return slices.BinarySearchFunc(list, name, func(t meta.UnfinishedTopic, name string) int { return strings.Compare(t.Name, name) })
+}
+
+// IsStale reports whether an unfinished topic's setting is one that its predecessor may pass on, or has passed on.
+func IsStale(s meta.ReturnSetting) bool { return !Changes(s) || s.Key == MaxBytes }
+
+// Waiting names the topics whose retention or compaction is still off.
+func Waiting(list []meta.UnfinishedTopic) []string { return namesWith(list, Changes) }
+
+// AtRisk names the topics that a restart of Kafka may give other settings.
+func AtRisk(list []meta.UnfinishedTopic) []string { return namesWith(list, IsStale) }
+
+func namesWith(list []meta.UnfinishedTopic, match func(meta.ReturnSetting) bool) (names []string) {
+	for _, t := range list {
+		if slices.ContainsFunc(t.Settings, match) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+// SelectUnfinished returns the entries of sorted names, or all if there are none. A topic that is
+// not listed may come from an older restore of release 0.3.0, which left no record.
+func SelectUnfinished(list []meta.UnfinishedTopic, names []string) (selected []meta.UnfinishedTopic) {
+	if len(names) == 0 {
+		return list
+	}
+	for _, name := range names {
+		t := meta.UnfinishedTopic{Name: name, Settings: []meta.ReturnSetting{{Key: MaxBytes}}}
+		if i, listed := search(list, name); listed {
+			t = list[i]
+		}
+		selected = append(selected, t)
+	}
+	return selected
+}
+
+// StillPending returns the settings that a topic still has as its restore left them, and the
+// keys that somebody has given another value.
+func StillPending(settings []meta.ReturnSetting, own map[string]string) (pending []meta.ReturnSetting, changed []string) {
+	for _, s := range settings {
+		var present *string
+		if value, set := own[s.Key]; set {
+			present = &value
+		}
+		switch {
+		case IsApplied(present, Value(s, Before)):
+			pending = append(pending, s)
+		case s.Key == MaxBytes && own[s.Key] == FrozenBytes:
+			pending = append(pending, NewSetting(s.Key, present, nil, nil))
+		case !IsApplied(present, Value(s, After)):
+			changed = append(changed, s.Key)
+		}
+	}
+	return pending, changed
+}
