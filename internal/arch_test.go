@@ -109,7 +109,7 @@ func commandDeps(more ...string) []string {
 // earlier layers. "." is the root.
 var mirrorLayers = [][]string{
 	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
-	{"status", "logcopy", "hanging"},
+	{"status", "logcopy", "kafkaadmin", "hanging"},
 	{"eventlog", "situation"},
 	{"host"},
 	{"readahead", "txnlog"},

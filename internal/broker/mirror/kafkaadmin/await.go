@@ -1,0 +1,39 @@
+// Package kafkaadmin changes the settings of Kafka's topics, and rehearses their replacement.
+// It waits until every running broker has applied each change.
+package kafkaadmin
+
+import (
+	"context"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/source"
+)
+
+const (
+	propagationTimeout = 10 * time.Second
+	propagationPoll    = 20 * time.Millisecond
+)
+
+// Await repeats a check until it passes, fails with an error that isFinal accepts, or has had ten seconds.
+func Await(ctx context.Context, isFinal func(error) bool, check func() error) error {
+	for began := clock.Now(ctx); ; {
+		err := check()
+		if err == nil || isFinal(err) || clock.Since(ctx, began) > propagationTimeout || clock.Sleep(ctx, propagationPoll) != nil {
+			return err
+		}
+	}
+}
+
+// IsRefusal reports whether Kafka would reject a request again.
+func IsRefusal(err error) bool {
+	switch source.CodeOf(err) {
+	case errcode.TopicAuthorizationFailed, errcode.GroupAuthorizationFailed, errcode.ClusterAuthorizationFailed,
+		errcode.TransactionalIDAuthorizationFailed, errcode.SaslAuthenticationFailed, errcode.MessageTooLarge,
+		errcode.RecordListTooLarge, errcode.InvalidRecord, errcode.InvalidTimestamp, errcode.InvalidConfig, errcode.PolicyViolation,
+		errcode.InvalidPartitions, errcode.TopicDeletionDisabled, errcode.OffsetMetadataTooLarge, errcode.UnsupportedVersion:
+		return true
+	}
+	return false
+}

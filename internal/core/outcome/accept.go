@@ -1,0 +1,60 @@
+package outcome
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Harm names a kind of difference that blocks an operation until the operator accepts it.
+type Harm string
+
+// The kinds of harm.
+const (
+	// OlderRecords leave Kafka, because this cluster does not have them.
+	OlderRecords Harm = "older-records"
+	// ErasedRecords come back, because this cluster has kept them longer than Kafka.
+	ErasedRecords Harm = "erased-records"
+	// UnreadRecords are deleted by retention before a group has read them.
+	UnreadRecords Harm = "unread-records"
+	// GroupPosition is lost with a deleted topic.
+	GroupPosition Harm = "group-position"
+	// NewReaders may read a copy although they are denied the original.
+	NewReaders Harm = "new-readers"
+	// Unrehearsed means that Kafka has rejected the rehearsal of a topic's replacement.
+	Unrehearsed Harm = "unrehearsed"
+	// Mismatch means that Kafka differs from the plan at the end.
+	Mismatch Harm = "mismatch"
+)
+
+var harms = []Harm{OlderRecords, ErasedRecords, UnreadRecords, GroupPosition, NewReaders, Unrehearsed, Mismatch}
+
+// On returns the name under which the harm is accepted for one topic.
+func (h Harm) On(topic string) string { return string(h) + ":" + topic }
+
+// Accepted lists harms, each alone for all topics or followed by a colon and one topic.
+type Accepted []string
+
+// Has reports whether a harm is accepted for a topic.
+func (a Accepted) Has(h Harm, topic string) bool {
+	return slices.Contains(a, string(h)) || slices.Contains(a, h.On(topic))
+}
+
+// Validate rejects a name that no harm has.
+func (a Accepted) Validate() error {
+	for _, name := range a {
+		harm, topic, hasTopic := strings.Cut(name, ":")
+		if !slices.Contains(harms, Harm(harm)) || hasTopic && (topic == "" || Harm(harm) == Mismatch) {
+			return fmt.Errorf("cannot accept %q: use a name that the preview prints, such as %s", name, OlderRecords.On("orders"))
+		}
+	}
+	return nil
+}
+
+// AffectsRun reports whether one of the harms matters after the plan has been confirmed.
+func (a Accepted) AffectsRun() bool {
+	return slices.ContainsFunc(a, func(name string) bool {
+		harm, _, _ := strings.Cut(name, ":")
+		return Harm(harm) == Unrehearsed || Harm(harm) == Mismatch
+	})
+}

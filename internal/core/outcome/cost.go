@@ -1,0 +1,42 @@
+package outcome
+
+import "tidemark/internal/core/types"
+
+// Cost estimates what an operation takes at Kafka.
+type Cost struct {
+	// Padding counts the empty records that raise log starts. They are deleted as they are written.
+	Padding int64 `json:"padding"`
+	// DiskBytes is what is written, on all replicas together.
+	DiskBytes int64 `json:"diskBytes"`
+	// Ms is a rough time for one broker on a local network.
+	Ms types.Millis `json:"ms"`
+}
+
+// The rates are rounded down from those in docs/performance.md.
+const (
+	paddingPerMs = 1000
+	fillersPerMs = 10
+	bytesPerMs   = 100 << 10
+	fillerBytes  = 78
+	// A padding record takes less than a byte. Kafka removes deleted segments every five minutes by default.
+	paddingBytesMax = 300_000 * paddingPerMs
+)
+
+func costOf(before, after State, facts Facts) (c Cost) {
+	var bytes, fillers int64
+	for name, next := range after.Topics {
+		old := before.Topics[name]
+		for n, start := range next.Starts {
+			log := facts.Logs[types.TopicPartition{Topic: name, Partition: int32(n)}]
+			_, end := old.span(n)
+			if next.ID.IsZero() {
+				end = 0
+			}
+			padding := between(end, start)
+			c.Padding, bytes, fillers = c.Padding+padding, bytes+log.Bytes, fillers+log.Fillers
+			c.DiskBytes += (min(padding, paddingBytesMax) + log.Bytes + log.Fillers*fillerBytes) * int64(max(1, next.Replicas))
+		}
+	}
+	c.Ms = types.Millis(c.Padding/paddingPerMs + fillers/fillersPerMs + bytes/bytesPerMs)
+	return c
+}
