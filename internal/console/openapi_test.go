@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/browse"
 	"tidemark/internal/core/control"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/replay"
@@ -113,6 +114,9 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("HangingTransaction", status.HangingTransaction{})
 	f("SourceRestoreRequest", status.SourceRestoreRequest{})
 	f("SourceRestorePlan", status.SourceRestorePlan{})
+	f("OutcomeDifference", outcome.Difference{})
+	f("OutcomeChange", outcome.Change{})
+	f("OutcomeCost", outcome.Cost{})
 	f("SourceRestoreTopic", status.SourceRestoreTopic{})
 	f("Assignment", browse.Assignment{})
 	f("TopicSetting", browse.TopicSetting{})

@@ -291,8 +291,8 @@ func (r *restoreCase) mistakes() {
 	r.requireKept(recreated, "only-in-the-old-topic", "in-a-new-partition", "at-an-old-offset")
 	r.requireKept(poisoned, "poison")
 	r.requireSettings(typo, "min.insync.replicas=1", "retention.ms=-1")
-	if putBack := "--topic " + typo + " --add-config retention.ms=604800000`"; !strings.Contains(strings.Join(st.Message, " "), putBack) {
-		r.t.Errorf("the result does not say %q: %q", putBack, st.Message)
+	if !slices.Contains(st.Unfinished, typo) {
+		r.t.Errorf("the result does not say that %s is unfinished: %q", typo, st.Unfinished)
 	}
 	r.awaitCommitted(r.kafka, r.name+".later", trimmed, 0)
 	for _, topic := range topics {
@@ -471,7 +471,10 @@ func (r *restoreCase) stray() {
 	}
 	interfere("first-stray")
 	r.restore(1, "with other options", "--to-source", "--acls")
-	r.expect(0, "INCOMPLETE", "mirror", "restore", "standby", "--to-source", "--abort", "--yes")
+	r.expect(0, "back as they were", "mirror", "restore", "standby", "--to-source", "--abort", "--yes")
+	r.requireEqual(want, r.read(r.kafka, topic))
+	r.requireSettings(topic)
+	r.awaitStandby(r.kafka, topic)
 	interfere("second-stray")
 	r.restore(0, "starts the copy over", replace...)
 	r.requireEqual(want, r.read(r.kafka, topic))

@@ -13,9 +13,9 @@ import (
 type mirrorRestoreCmd struct {
 	named
 	At            string   `help:"The time to restore: RFC 3339 with a zone, or a duration before now such as 90m." placeholder:"TIME"`
-	Topic         []string `help:"A topic to restore; repeatable. Default: all." placeholder:"TOPIC"`
+	Topic         []string `help:"A topic to restore, or an RE2 pattern such as 'orders.*'; repeatable. Default: all." placeholder:"TOPIC"`
 	Prefix        string   `help:"The prefix of the restored topics and groups, such as old." placeholder:"PREFIX"`
-	ToSource      bool     `help:"Restore at the source instead of here. Needs one of --prefix, --replace, --group and --acls."`
+	ToSource      bool     `help:"Restore at the source instead of here. Needs one of --prefix, --replace, --group, --acls and --finish."`
 	Discard       bool     `help:"Delete the topics that were restored here under --prefix."`
 	DryRun        bool     `help:"Show what would be done, and change nothing."`
 	Yes           bool     `short:"y" help:"Do not ask for confirmation."`
@@ -27,7 +27,7 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	case c.ToSource:
 		return c.restoreSource(ctx, s)
 	case !reflect.ValueOf(c.toSourceFlags).IsZero():
-		return fmt.Errorf("%w: --replace, --group, --acls and their options change the source, and need --to-source", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: --replace, --group, --acls, --finish and their options change the source, and need --to-source", cmdenv.ErrUsage)
 	case c.Discard && (c.At != "" || len(c.Topic) > 0):
 		return fmt.Errorf("%w: --discard takes only --prefix; use `tidemark topic delete` for a single topic", cmdenv.ErrUsage)
 	case c.Prefix == "":

@@ -13,27 +13,31 @@ import (
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
 )
 
 // toSourceFlags are the options of `mirror restore` that apply only with --to-source.
 type toSourceFlags struct {
 	adminFlag
-	Replace            []string `help:"Delete this topic at the source and recreate it as it was; repeatable. Newer records go to the vault." placeholder:"TOPIC"`
+	acceptFlag
+	Replace            []string `help:"Delete this topic, or those that match an RE2 pattern, at the source and recreate it as it was; repeatable. Newer records go to the vault." placeholder:"TOPIC"`
 	Group              []string `help:"Restore only the offsets of this group at the source; repeatable." sep:"none"`
 	ACLs               bool     `name:"acls" help:"Restore only the source's ACLs: add those removed since, and remove those added."`
+	Finish             bool     `help:"Give restored topics their retention and compaction back. --topic selects some of them."`
 	KeepNewACLs        bool     `name:"keep-new-acls" help:"With --acls: remove nothing."`
 	FenceACL           bool     `name:"fence-acl" help:"With --replace: stop the producers with a DENY ACL meanwhile. Needs a super user."`
 	ReplicationFactor  int16    `help:"Replicas of the topics at the source. Default: the original's." placeholder:"N"`
 	KeepBrokerSettings bool     `help:"Change no broker setting at the source. Transactions are then slower."`
 	Plan               string   `help:"Plan id from --to-source --dry-run. Default: show a preview and use its plan."`
 	Status             bool     `help:"Show the progress or result of the last restore at the source."`
-	Abort              bool     `help:"End the restore at the source. A deleted topic does not come back."`
+	Abort              bool     `help:"End the restore at the source, and put back what it has changed."`
 	Force              bool     `help:"With --abort: do not contact the source, and list what is left changed."`
 }
 
 func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err error) {
 	r = status.SourceRestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, Replace: c.Replace, Groups: c.Group, ACLs: c.ACLs, KeepNewACLs: c.KeepNewACLs,
-		FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor, KeepBrokerSettings: c.KeepBrokerSettings, Plan: c.Plan}
+		FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor, KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
 	switch {
 	case c.Discard:
 		return r, fmt.Errorf("%w: --discard applies only to copies on the standby", cmdenv.ErrUsage)
@@ -41,7 +45,7 @@ func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err e
 		return r, fmt.Errorf("%w: --force applies only with --abort", cmdenv.ErrUsage)
 	case (c.Abort || c.Status) && (!reflect.ValueOf(r).IsZero() || c.DryRun || c.Abort == c.Status):
 		return r, fmt.Errorf("%w: --abort and --status apply to the whole restore and take none of its options", cmdenv.ErrUsage)
-	case !c.Abort && !c.Status && c.At == "":
+	case !c.Abort && !c.Status && !c.Finish && c.At == "":
 		return r, fmt.Errorf("%w: --at is required; `tidemark mirror history %s` shows the available times", cmdenv.ErrUsage, c.Name)
 	}
 	r.AdminConfig, err = c.adminProperties()
@@ -63,7 +67,7 @@ func (c *mirrorRestoreCmd) restoreSource(ctx context.Context, s cmdenv.Streams) 
 		}
 		return c.printSourceRestore(s, st)
 	case c.Abort:
-		err = cmdenv.Confirm(s, c.Yes, "This aborts the restore. A topic that it has deleted at the source stays missing or incomplete.", c.Name)
+		err = cmdenv.Confirm(s, c.Yes, "This aborts the restore, and puts back what it has changed. Topics that it has created at the source are deleted.", c.Name)
 		if err == nil {
 			_, err = cl.AbortSourceRestore(ctx, c.Name, status.ReturnAbort{AdminConfig: r.AdminConfig, Force: c.Force})
 		}
@@ -87,7 +91,9 @@ func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Strea
 	if err != nil {
 		return err
 	}
-	r.At = time.UnixMilli(int64(p.At)).UTC().Format(time.RFC3339Nano)
+	if !c.Finish {
+		r.At = time.UnixMilli(int64(p.At)).UTC().Format(time.RFC3339Nano)
+	}
 	switch err := c.printSourcePlan(s, p, r.At); {
 	case err != nil:
 		return err
@@ -97,8 +103,13 @@ func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Strea
 		return fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
 	}
 	warning := fmt.Sprintf("This writes to cluster %s as plan %s describes.", cmdenv.Escape(p.ClusterID), p.Plan)
-	if r.Plan = p.Plan; len(c.Replace) > 0 {
-		warning += " It deletes and recreates " + strings.Join(c.Replace, ", ") + " there."
+	r.Plan = p.Plan
+	if len(c.Replace) > 0 {
+		var replaced []string
+		for _, t := range p.Topics {
+			replaced = append(replaced, t.Topic)
+		}
+		warning += " It deletes and recreates " + strings.Join(replaced, ", ") + " there."
 	}
 	return cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
 }
@@ -126,30 +137,45 @@ func sourcePlanTables(p status.SourceRestorePlan) (tables []cmdenv.Table) {
 	for _, a := range p.RemoveACLs {
 		acls.Rows = append(acls.Rows, []string{"remove", a})
 	}
-	for _, t := range []cmdenv.Table{topics, returnSettingsTable(settings), offsets, acls} {
+	for _, t := range []cmdenv.Table{topics, offsets, acls, returnSettingsTable(settings)} {
 		if len(t.Rows) > 0 {
 			tables = append(tables, t)
 		}
 	}
-	if len(tables) == 0 {
+	if len(tables) == 0 && p.At > 0 {
 		return []cmdenv.Table{acls}
 	}
 	return tables
 }
 
-// printSourcePlan uses standard output only if the plan is the command's result.
+// printSourcePlan uses standard output only if the plan is the command's result. The difference
+// sums up all tables but the first, so only -o wide shows those.
 func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRestorePlan, at string) (err error) {
-	for i, t := range sourcePlanTables(p) {
-		if i == 0 && (c.DryRun || len(p.Blockers) > 0) {
+	tables, detailed := sourcePlanTables(p), isDetailed(c.Target) || p.Difference == nil
+	if c.Finish {
+		tables = []cmdenv.Table{changesTable(p.Difference)}
+	}
+	for i, t := range tables {
+		switch {
+		case i == 0 && (c.DryRun || len(p.Blockers) > 0):
 			err = c.Print(s.Out, p, func() cmdenv.Table { return t })
-		} else {
-			err = cmp.Or(err, t.Write(s.Err, false))
+		case i == 0 || detailed:
+			err = cmp.Or(err, t.Write(s.Err, c.Output == "wide"))
+		default:
+			continue
 		}
 		fmt.Fprintln(s.Err)
 	}
+	if len(p.Topics) > 0 { // otherwise the first table is the difference
+		printDifference(s, p.Difference, detailed)
+	}
 	printLines(s, "- ", p.Message...)
 	printLines(s, "BLOCKED: ", p.Blockers...)
-	if p.Plan != "" {
+	printGrants(s, p.Grants)
+	switch {
+	case p.Plan != "" && c.Finish:
+		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
+	case p.Plan != "":
 		fmt.Fprintf(s.Err, "plan %s, with --at %s\n", p.Plan, at)
 	}
 	return err
@@ -157,32 +183,30 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 
 // followSourceRestore reports progress until the restore ends or needs the operator.
 func (c *mirrorRestoreCmd) followSourceRestore(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
-	var st, printed status.ReturnStatus
-	var printedAt time.Time
-	err := cmdenv.Watch(ctx, 100*time.Millisecond, func() (done bool, err error) {
-		if st, err = cl.SourceRestoreStatus(ctx, c.Name); err != nil {
-			return false, err
-		} else if st.Halted != "" || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted {
-			return true, nil
-		}
-		if st.Phase != printed.Phase || st.Waiting != printed.Waiting || time.Since(printedAt) > 10*time.Second {
-			printed, printedAt = st, time.Now()
-			printLines(s, "", sourceRestoreHeadline(st))
-		}
-		return false, nil
-	})
-	if err = cmp.Or(ctx.Err(), err); err != nil {
-		return fmt.Errorf("%w; the restore continues on the cluster: see `tidemark mirror restore %s --to-source --status`", err, c.Name)
+	st, err := followOperation(ctx, s, func() (status.ReturnStatus, error) { return cl.SourceRestoreStatus(ctx, c.Name) }, sourceRestoreHeadline)
+	if err != nil {
+		return fmt.Errorf("%w; the restore continues on the cluster: see `%s`", err, c.command("--status"))
 	}
 	switch err := c.printSourceRestore(s, st); {
 	case err != nil:
 		return err
+	case st.Halted != "" && st.Phase == meta.ReturnAborting:
+		return errors.New("the abort has halted; fix the cause and repeat the command, or add --force to leave the topics incomplete")
 	case st.Halted != "":
-		return fmt.Errorf("the restore has halted; fix the cause and repeat the command, or run `tidemark mirror restore %s --to-source --abort`", c.Name)
+		return fmt.Errorf("the restore has halted; fix the cause and repeat the command, or run `%s`", c.command("--abort"))
 	case st.Phase == meta.ReturnAborted && !c.Abort:
 		return errors.New("the restore was aborted")
 	}
 	return nil
+}
+
+// command returns another action on the restore, with this command's addresses and credentials.
+func (c *mirrorRestoreCmd) command(action string) string {
+	command := fmt.Sprintf("tidemark mirror restore %s --to-source %s", source.ShellWord(c.Name), action)
+	if c.AdminConfig != "" && action != "--status" {
+		command += " --admin-config " + source.ShellWord(c.AdminConfig)
+	}
+	return withTarget(command, c.Target)
 }
 
 func sourceRestoreHeadline(st status.ReturnStatus) string {
@@ -199,7 +223,13 @@ func sourceRestoreHeadline(st status.ReturnStatus) string {
 }
 
 func (c *mirrorRestoreCmd) printSourceRestore(s cmdenv.Streams, st status.ReturnStatus) error {
-	defer printLines(s, "", append([]string{sourceRestoreHeadline(st)}, st.Message...)...)
+	defer func() {
+		printLines(s, "", append([]string{sourceRestoreHeadline(st)}, st.Message...)...)
+		if len(st.Unfinished) > 0 && (st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted) {
+			printLines(s, "", "Retention and compaction are still off for "+verdict.Names(st.Unfinished)+". Once the applications have read the restored records, run:")
+			printCommand(s.Err, c.command("--finish"))
+		}
+	}()
 	return c.Print(s.Out, st, func() cmdenv.Table {
 		if len(st.Partitions) == 0 {
 			return cmdenv.Table{Columns: []string{"PLAN", "PHASE", "GROUPS"}, Rows: [][]string{{st.Plan, st.Phase, fmt.Sprint(st.Groups)}}}

@@ -44,6 +44,7 @@ func optionalProperties(flag, path string) (map[string]string, error) {
 type mirrorReturnCmd struct {
 	named
 	adminFlag
+	acceptFlag
 	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
 	Append             []string       `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
@@ -65,7 +66,7 @@ type mirrorReturnCmd struct {
 }
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
-	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, To: c.To, ReplicationFactor: c.ReplicationFactor,
+	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, ReplicationFactor: c.ReplicationFactor,
 		KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
@@ -205,22 +206,7 @@ func (c *mirrorReturnCmd) abort(ctx context.Context, s cmdenv.Streams, cl *conso
 
 // follow reports progress until the return ends or needs the operator.
 func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
-	var st, printed status.ReturnStatus
-	var printedAt time.Time
-	err := cmdenv.Watch(ctx, 250*time.Millisecond, func() (done bool, err error) {
-		if st, err = cl.ReturnStatus(ctx, c.Name); err != nil {
-			return false, err
-		}
-		halted := st.Halted != "" && (st.Phase != meta.ReturnDraining || printed.Halted != "" && time.Since(printedAt) > 5*time.Second) // the fence is lifted first
-		if halted || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || c.CopyOnly && st.CaughtUp {
-			return true, nil
-		}
-		if st.Phase != printed.Phase || st.Waiting != printed.Waiting || st.Halted != printed.Halted || time.Since(printedAt) > 10*time.Second {
-			printed, printedAt = st, time.Now()
-			printLines(s, "", returnHeadline(st))
-		}
-		return false, nil
-	})
+	st, err := followOperation(ctx, s, func() (status.ReturnStatus, error) { return cl.ReturnStatus(ctx, c.Name) }, returnHeadline)
 	if err == nil && ctx.Err() == nil {
 		st, err = c.awaitDeparture(ctx, s, cl, st)
 	}

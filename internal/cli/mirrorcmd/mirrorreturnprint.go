@@ -43,7 +43,11 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (
 	for _, d := range p.Differences {
 		differences.Rows = append(differences.Rows, []string{d.Kind, d.OnlyAt, d.Name, d.Effect})
 	}
-	for _, t := range []cmdenv.Table{returnSettingsTable(p), differences, restarts} {
+	tables, notes, detailed := []cmdenv.Table{returnSettingsTable(p), differences, restarts}, p.Message, isDetailed(c.Target) || p.Difference == nil
+	if !detailed {
+		tables, notes = tables[1:], notes[:len(notes)-p.Routine]
+	}
+	for _, t := range tables {
 		if len(t.Rows) > 0 {
 			fmt.Fprintln(s.Err)
 			err = cmp.Or(err, t.Write(s.Err, wide))
@@ -51,15 +55,14 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (
 	}
 	err = cmp.Or(err, printHanging(s, p.Hanging, wide))
 	fmt.Fprintln(s.Err)
-	printLines(s, "- ", p.Message...)
+	printDifference(s, p.Difference, detailed)
+	printLines(s, "- ", notes...)
+	if !detailed {
+		printLines(s, "- ", "-o wide also shows the temporary settings and explains the modes.")
+	}
 	blockers := slices.Concat(whole.Blockers, slices.DeleteFunc(slices.Clone(p.Blockers), func(b string) bool { return slices.Contains(whole.Blockers, b) }))
 	printLines(s, "BLOCKED: ", blockers...)
-	if len(p.Grants) > 0 {
-		fmt.Fprintln(s.Err, "A Kafka administrator grants the missing permissions with:")
-		for _, command := range p.Grants {
-			fmt.Fprintln(s.Err, "  "+cmdenv.Escape(command))
-		}
-	}
+	printGrants(s, p.Grants)
 	c.printPlanID(s, whole)
 	return err
 }

@@ -27,6 +27,11 @@ func (c *mirrorReturnCmd) runnable(command string) string {
 	if rest, found := strings.CutSuffix(command, situation.ClientFilePlaceholder); found && c.AdminConfig != "" {
 		command = rest + source.ShellWord(c.AdminConfig)
 	}
+	return withTarget(command, c.Target)
+}
+
+// withTarget adds the options with which this command reached the admin API.
+func withTarget(command string, c cmdenv.Target) string {
 	for _, f := range []struct{ flag, value, variable, preset string }{
 		{"--api", c.API, "TIDEMARK_API", "http://127.0.0.1:9644"}, {"--token-file", c.TokenFile, "TIDEMARK_TOKEN_FILE", ""}, {"--ca-file", c.CAFile, "TIDEMARK_CA_FILE", ""},
 	} {

@@ -75,7 +75,7 @@ func (d *driver) cutOver(ctx context.Context) error {
 	if err = cmp.Or(err, groups.idle()); err != nil {
 		return err
 	}
-	if err := groups.commit(ctx, d.kafka, d.ret); err != nil {
+	if err := commitOffsets(ctx, d.kafka, groups.translated(d.ret)); err != nil {
 		return err
 	}
 	final, err := d.run(ctx, taskDrain, d.parts) // writes nothing; confirms that Kafka's logs end where ours do

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
@@ -28,13 +29,14 @@ const (
 // driver carries out one phase of one version of a return.
 type driver struct {
 	*Service
-	rec      *meta.MirrorRecord
-	revision meta.Revision
-	ret      *meta.Return
-	parts    []part
-	kafka    source.Writer
-	shown    *progress
-	aborted  []string // transactional ids
+	rec       *meta.MirrorRecord
+	revision  meta.Revision
+	ret       *meta.Return
+	parts     []part
+	kafka     source.Writer
+	shown     *progress
+	aborted   []string // transactional ids
+	rehearsed bool
 
 	compared *meta.Return // the last stored return that was equal to ret
 	checked  *meta.Image  // the last image that had the topics of the plan
@@ -58,7 +60,7 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	}
 	if running && (d.ret.Phase == meta.ReturnDraining || isHandingOver(d.ret)) {
 		var cancel context.CancelFunc
-		phase, cancel = context.WithTimeout(ctx, limit)
+		phase, cancel = clock.WithTimeout(ctx, limit)
 		defer cancel()
 	}
 	for previous := error(nil); ctx.Err() == nil; host.Sleep(ctx, retryPause) {
@@ -67,12 +69,13 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 			return
 		}
 		if phase.Err() != nil {
-			err = permanentf("the cutover did not finish within %s: %w", limit, cmp.Or(d.awaited, previous, err))
+			err = haltf(meta.HaltTimeout, "the cutover did not finish within %s: %w", limit, cmp.Or(d.awaited, previous, err))
 		}
 		if running && isPermanent(err) && d.update(ctx, func(r *meta.Return) { halt(r, err) }) == nil {
 			return
 		}
-		if previous = err; d.shown.wait(err, false) {
+		previous = err
+		if d.shown.wait(err, false) {
 			svc.env.Logger.Warn("retrying a step of the "+d.operation(), "mirror", e.ID, "phase", d.ret.Phase, "err", err)
 		}
 	}
@@ -101,12 +104,6 @@ func (d *driver) operation() string {
 	return "return to Kafka"
 }
 
-func halt(r *meta.Return, cause error) {
-	if r.Halted = cause.Error(); isHandingOver(r) {
-		cancelHandover(r)
-	}
-}
-
 func (d *driver) attempt(ctx context.Context) (err error) {
 	// No broker may still be writing when a partition is given to its new leader.
 	if _, err := d.run(ctx, taskQuiesce, nil); err != nil {
@@ -132,8 +129,8 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 	}
 	defer d.kafka.Close()
 	step := map[string]func(context.Context) error{
-		meta.ReturnSaving: d.save, meta.ReturnPreparing: d.prepare, meta.ReturnCopying: d.copy, meta.ReturnVerifying: d.follow,
-		meta.ReturnDraining: d.cutOver, meta.ReturnRestoring: d.restore, meta.ReturnMirroring: d.becomeStandby,
+		meta.ReturnSaving: d.rehearseAndSave, meta.ReturnPreparing: d.prepare, meta.ReturnCopying: d.copy, meta.ReturnVerifying: d.follow,
+		meta.ReturnDraining: d.cutOver, meta.ReturnRestoring: d.restore, meta.ReturnMirroring: d.afterCheck(d.becomeStandby),
 	}[d.ret.Phase]
 	if d.ret.ToSource != nil {
 		step = d.restoreStep()
@@ -145,10 +142,10 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 }
 
 func (d *driver) run(ctx context.Context, kind string, parts []part) (report, error) {
-	began := time.Now()
+	began := clock.Now(ctx)
 	r, err := d.dispatch(ctx, d.rec.Name, task{Kind: kind, Revision: d.revision, Parts: parts}, d.shown.observe)
 	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
-		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", time.Since(began).Round(time.Millisecond))
+		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", clock.Since(ctx, began).Round(time.Millisecond))
 	}
 	return r, cmp.Or(err, r.failure())
 }
@@ -161,25 +158,9 @@ func (d *driver) update(ctx context.Context, change func(*meta.Return)) error {
 // slot returns the field of a mirror's record that holds the driver's return.
 func (d *driver) slot(rec *meta.MirrorRecord) **meta.Return {
 	if d.ret.ToSource != nil {
-		return &rec.SourceRestore
+		return restoring.slot(rec)
 	}
-	return &rec.Return
-}
-
-// cloneReturn copies the parts of a return that its phases change.
-func cloneReturn(r *meta.Return) *meta.Return {
-	next := *r
-	next.Topics, next.Notes = slices.Clone(r.Topics), slices.Clone(r.Notes)
-	for i, t := range next.Topics {
-		if next.Topics[i].Partitions = slices.Clone(t.Partitions); t.Past != nil {
-			next.Topics[i].Past = new(*t.Past)
-		}
-	}
-	if r.ToSource != nil {
-		next.ToSource = new(*r.ToSource)
-		next.ToSource.Offsets = slices.Clone(r.ToSource.Offsets)
-	}
-	return &next
+	return returning.slot(rec)
 }
 
 func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecord)) error {
@@ -191,9 +172,11 @@ func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 		if !sameReturn(*d.slot(rec), d.ret) {
 			return errors.New("the return has changed")
 		}
-		next = cloneReturn(d.ret)
+		next = d.ret.Clone()
 		*d.slot(rec) = next
-		if change(rec); !next.Active() {
+		change(rec)
+		next.FitLevel(d.featureLevel())
+		if !next.Active() {
 			next.ClientConfig, next.MirrorConfig = nil, nil
 		}
 		return nil
@@ -234,20 +217,25 @@ func (d *driver) copy(ctx context.Context) error {
 	if _, err := d.run(ctx, taskCopy, d.parts); err != nil {
 		return err
 	}
-	return d.update(ctx, func(r *meta.Return) { r.Phase = meta.ReturnVerifying })
+	notes, err := d.keepOldOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) { r.Phase, r.Notes = meta.ReturnVerifying, append(r.Notes, notes...) })
 }
 
 // follow copies and verifies in rounds, until the rounds stop shrinking and the clients are ready to leave.
 func (d *driver) follow(ctx context.Context) error {
 	for previous := time.Duration(0); ; {
-		began := time.Now()
+		began := clock.Now(ctx)
 		verified, err := d.run(ctx, taskVerify, d.parts)
 		if err = cmp.Or(err, checkRoom(d.ret, verified)); err != nil {
 			return err
 		}
-		took := time.Since(began)
+		took := clock.Since(ctx, began)
 		caughtUp := took < shortRound || previous > 0 && took > previous*3/4 && took < mirrorconfig.Duration(d.ret.TimeoutMs)/2
-		if previous = took; !caughtUp {
+		previous = took
+		if !caughtUp {
 			d.shown.wait(nil, false)
 			continue
 		}
@@ -279,7 +267,8 @@ func (d *driver) nextStep(ctx context.Context, groups groupSet) (next func(*meta
 	} else if d.ret.MoveClients {
 		waiting = nil
 	}
-	if d.shown.wait(waiting, true); waiting != nil || d.ret.CopyOnly {
+	d.shown.wait(waiting, true)
+	if waiting != nil || d.ret.CopyOnly {
 		return nil, nil
 	}
 	// A new Kafka creates its offsets topic now, instead of during the pause.
@@ -288,5 +277,10 @@ func (d *driver) nextStep(ctx context.Context, groups groupSet) (next func(*meta
 			return nil, g.Err
 		}
 	}
-	return func(r *meta.Return) { r.Phase, r.FencedAt = meta.ReturnDraining, now }, nil
+	return func(r *meta.Return) {
+		r.Phase, r.FencedAt = meta.ReturnDraining, now
+		if r.Undo == meta.UndoPossible {
+			r.Committing = slices.Compact(sorted(slices.Concat(r.Committing, groups.names)))
+		}
+	}, nil
 }

@@ -2,6 +2,7 @@ package kafkareturn
 
 import (
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -15,8 +16,7 @@ const (
 		"those past the failover point skip the tail, and the others read it. Offsets stored outside Kafka need the map, and exactly-once applications may miss the tail or count it twice"
 	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, and a key whose tombstone has expired here comes back"
 	noteRebuild         = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
-		"The topic gets a new id and new replica assignments, groups unknown here lose their offsets, and an abort does not bring the old topic back"
-	noteOlderRecords    = "Kafka has records below this cluster's log start. They are saved in the vault and DELETED at Kafka, unless you choose --append"
+		"The topic gets a new id and new replica assignments, and an abort does not bring the old topic back"
 	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
 	noteOlderAtKafka    = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
 	noteDue             = "The oldest records are already due to expire under retention.ms or retention.bytes. Kafka may delete them as soon as its settings are restored"
@@ -57,6 +57,19 @@ func (f *findings) about(sentence string, names ...string) {
 		f.add(sentence)
 		f.names[sentence] = append(f.names[sentence], names...)
 	}
+}
+
+// isRoutine reports whether a note explains what every such return does, or what the difference shows.
+func isRoutine(note string) bool {
+	return slices.Contains([]string{noteAppend, noteRebuild, noteDue, noteRecopy, noteGaps, noteAppendTime, noteHandover, noteUncompared}, note)
+}
+
+// moveLast puts the matching sentences after the others, and counts them.
+func (f *findings) moveLast(matches func(string) bool) int {
+	others := slices.DeleteFunc(slices.Clone(f.order), matches)
+	last := slices.DeleteFunc(f.order, func(s string) bool { return !matches(s) })
+	f.order = append(others, last...)
+	return len(last)
 }
 
 func (f *findings) lines() (lines []string) {

@@ -10,7 +10,6 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
@@ -116,18 +115,16 @@ func (set groupSet) idle() error {
 	return nil
 }
 
-// commit writes the groups' offsets to Kafka, translated by the offset maps.
-func (set groupSet) commit(ctx context.Context, kafka source.Writer, ret *meta.Return) error {
-	errs := make([]error, len(set.moving))
-	err := clock.Each(ctx, len(set.moving), lanes, func(i int) {
-		var offsets []source.GroupPosition
-		for _, o := range set.moving[i].Offsets {
+// translated returns the groups' offsets as Kafka is to have them, in order.
+func (set groupSet) translated(ret *meta.Return) (offsets []meta.RestoredOffset) {
+	for _, g := range set.moving {
+		for _, o := range g.Offsets {
 			if partitions := ret.Topic(o.Topic).Partitions; int(o.Partition) < len(partitions) {
-				o.Offset = partitions[o.Partition].Map.Position(o.Offset)
-				offsets = append(offsets, o)
+				offsets = append(offsets, meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition,
+					Offset: partitions[o.Partition].Map.Position(o.Offset), Metadata: o.Metadata})
 			}
 		}
-		errs[i] = kafka.CommitOffsets(ctx, set.moving[i].Name, offsets)
-	})
-	return cmp.Or(append(errs, err)...)
+	}
+	slices.SortFunc(offsets, compareOffsets)
+	return offsets
 }

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -43,7 +44,7 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	case gone && ret.ToSource != nil && v.isStale(topic.KafkaID):
 		return errors.New("the source's brokers do not agree on the topic yet")
 	case gone && ret.ToSource != nil:
-		return permanentError{errTopicReplaced}
+		return errTopicReplaced
 	case v.bounds == nil:
 		return errors.New("the partition is missing at Kafka")
 	case gone:
@@ -53,8 +54,8 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	c.Attempt = int32(min(max(0, v.env.Node.Now()-ret.StartedAt)/attemptMs, math.MaxInt32))
 	c.Progress = func() {
 		r := &v.result
-		r.Copied, r.Verified, r.End, r.Records = max(c.Written.Next, c.Verified.Next), c.Verified.Clean, v.marks.HighWatermark+c.Plan.Map.Shift(), c.Records
-		r.Added = c.Added
+		r.Copied, r.Verified = c.Position()
+		r.End, r.Records, r.Added = v.marks.HighWatermark+c.Plan.Map.Shift(), c.Records, c.Added
 		v.publish()
 	}
 	if kind == taskDrain {
@@ -125,7 +126,7 @@ func (v *visit) awaitFinal(ret *meta.Return) error {
 	if _, err := v.openLocal(); err != nil {
 		return err
 	}
-	for began := time.Now(); ; {
+	for began := clock.Now(v.ctx); ; {
 		err := v.partition.Do(v.ctx, func(o host.Owned) error {
 			if rec, _ := o.Record(); !isFenced(rec, ret) || o.Log() == nil || !o.Leading() {
 				return errors.New("it is not fenced here yet")
@@ -135,7 +136,7 @@ func (v *visit) awaitFinal(ret *meta.Return) error {
 			}
 			return nil
 		})
-		if err == nil || time.Since(began) > servingTimeout || !host.Sleep(v.ctx, 10*time.Millisecond) {
+		if err == nil || clock.Since(v.ctx, began) > servingTimeout || !host.Sleep(v.ctx, 10*time.Millisecond) {
 			return err
 		}
 	}

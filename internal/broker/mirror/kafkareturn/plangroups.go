@@ -36,8 +36,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 	if err := p.requireGroups(ctx, groups.names); err != nil {
 		return err
 	}
-	p.shown.Groups = groups.names
-	p.notes.about("Offsets at Kafka are replaced for these groups", groups.names...)
+	p.shown.Groups, p.moving = groups.names, groups
 	if p.ret.MoveClients {
 		p.explainMemberships(groups)
 	} else {
@@ -207,12 +206,8 @@ func (p *planner) findMoves(ctx context.Context, groups groupSet) (moves []move,
 		}
 	}
 	for _, name := range asked {
-		if _, moving := slices.BinarySearch(groups.names, name); !moving && old[name].Err != nil {
-			p.notes.about("Cannot read the offsets at Kafka, which a rebuild deletes, of these groups", name)
-		}
 		for tp, at := range old[name].Offsets {
 			if t := p.ret.Topic(tp.Topic); t != nil && t.Mode == meta.ModeRebuild {
-				p.notes.about("The rebuild deletes offsets that these groups have only at Kafka, so auto.offset.reset applies", name)
 				moves = append(moves, move{TopicPartition: tp, group: name, old: at.Offset})
 			}
 		}

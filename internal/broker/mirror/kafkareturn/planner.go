@@ -42,6 +42,7 @@ type planner struct {
 	undecided []string                            // topics with transactions or writes that Kafka may still end
 	written   map[types.TopicID]*meta.ReturnTopic // ret.Earlier by Kafka's id
 	backlog   writeback.Backlog
+	moving    groupSet
 	vaultNeed map[types.BrokerID]int64
 	// offsetsUnsearched is set if the user may not look for hanging transactions in Kafka's offsets topic.
 	offsetsUnsearched bool
@@ -89,7 +90,7 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
 		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelSourceState, status.ErrState)
 	}
-	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig), p.selectTopics())
+	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.checkAccepted(r.Accept), svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig), p.selectTopics())
 	if err == nil && len(r.To) > 0 { // the mirror's credentials would go to a new address
 		err = svc.env.CheckProperties(p.mirrorConfig())
 	}
@@ -97,7 +98,7 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 		return nil, err
 	}
 	p.ret = &meta.Return{ID: svc.env.IDs.Fresh(), Phase: meta.ReturnSaving, Restore: host.RestoreOf(p.image), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
-		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, defaultTimeout)}
+		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, Accepted: r.Accept, Undo: meta.UndoPossible, CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, defaultTimeout)}
 	if p.ret.MoveClients, err = svc.movesClients(rec, r); err != nil {
 		return nil, err
 	}
@@ -243,7 +244,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	if err == nil && !readable {
 		err = p.anticipateGrants(ctx)
 	}
-	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror, p.planDifferences} {
+	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror, p.planDifferences, p.planOutcome} {
 		if err == nil && readable {
 			err = step(ctx)
 		}
@@ -253,6 +254,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	}
 	p.checkSize()
 	p.showGrants()
+	p.shown.Routine = p.notes.moveLast(isRoutine)
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
 	if len(p.shown.Blockers) == 0 {
 		p.ret.Plan = withHanging(writeback.PlanID(p.ret), p.ret.Hanging)

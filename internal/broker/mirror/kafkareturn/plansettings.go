@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/config"
@@ -35,20 +36,8 @@ func (p *planner) blockIfRejected(err error) error {
 	return nil
 }
 
-// topicConfigs describes topics in requests whose responses stay small.
-func topicConfigs(ctx context.Context, kafka source.Writer, topics []string) (map[string]source.TopicConfigs, error) {
-	all := map[string]source.TopicConfigs{}
-	for names := range slices.Chunk(topics, topicsPerRequest) {
-		configs, err := kafka.TopicConfigs(ctx, names)
-		if maps.Copy(all, configs); err != nil {
-			return all, err
-		}
-	}
-	return all, nil
-}
-
 func (p *planner) draftSettings(ctx context.Context) error {
-	configs, err := topicConfigs(ctx, p.kafka, p.topics)
+	configs, err := kafkaadmin.Describe(ctx, p.kafka, p.topics)
 	if err != nil {
 		return err
 	}
@@ -153,6 +142,9 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 		}
 	}
 	c := writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
+	if creates && p.ret.ClusterID == p.rec.SourceClusterID && p.promotions(local.ID) > 0 { // Kafka had a topic of this name
+		c.Stale = slices.Collect(maps.Keys(own))
+	}
 	for key, value := range at.Set {
 		if _, kept := wanted[key]; !kept && config.IsTopicValue(key, value) && !slices.Contains(stays, key) {
 			c.Removed = append(c.Removed, key)
@@ -166,7 +158,8 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 	here := p.env.Config.Topic(local.Record.Configs)
 	needs := writeback.Needs{BatchBytes: max(f.LargestBatch, int64(min(here.MaxMessageBytes, here.SegmentBytes))), Replicas: d.replicas, Keyless: f.Keyless > 0,
 		Trims: slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Trim > p.Begin })}
-	if t.Replicas = d.replicas; !recreates(t.Mode) {
+	t.Replicas, t.LargestBatch = d.replicas, f.LargestBatch
+	if !recreates(t.Mode) {
 		needs.Replicas = p.checkISR(t.Name, d.configs.Number(writeback.MinISR))
 	}
 	var unknown []string

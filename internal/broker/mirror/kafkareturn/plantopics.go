@@ -118,9 +118,6 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		if deletes(t.Mode, plan) {
 			p.require(t.Name, acl.Delete)
 			older := s.KafkaStart < min(s.Start, s.Tail)
-			if older {
-				p.notes.about(noteOlderRecords, t.Name)
-			}
 			_, down := followers(p.image, part{TopicPartition: types.TopicPartition{Partition: int32(len(t.Partitions) - 1)}, ID: t.ID})
 			if len(down) > 0 && (older || s.TailBytes > 0) {
 				p.blockers.about(fmt.Sprintf("Start broker %d or move its replicas, because every replica must save what is deleted at Kafka; or choose --append", *down[0].Follower), t.Name)

@@ -71,7 +71,7 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 				v := &visit{ctx: ctx, env: p.env, lane: &p.lanes[n], part: j.Parts[i], view: view, bounds: bounds[tp], result: result{TopicPartition: tp}}
 				v.publish = func() { j.update(func(r *report) { r.Results[i] = v.result }) }
 				if err := guarded(v, f); err != nil {
-					v.result.Error, v.result.Permanent = err.Error(), isPermanent(err)
+					v.result.Error, v.result.Permanent, v.result.Code = err.Error(), isPermanent(err), haltCode(err)
 				}
 				v.publish()
 			}

@@ -4,27 +4,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
 
-const (
-	propagationTimeout = 10 * time.Second
-	propagationPoll    = 20 * time.Millisecond
-	// applyPause covers the moment between a broker reporting a config and its logs obeying it.
-	applyPause       = 500 * time.Millisecond
-	topicsPerRequest = 500
-	// configsPerRequest stays below the 10,000 metadata records that Kafka's controller accepts.
-	configsPerRequest = 9000
-)
+// applyPause covers the moment between a broker reporting a config and its logs obeying it.
+const applyPause = 500 * time.Millisecond
 
 // prepare gives Kafka the topics, partitions and settings that the copy needs.
 func (d *driver) prepare(ctx context.Context) error {
@@ -48,6 +40,10 @@ func (d *driver) prepare(ctx context.Context) error {
 		}
 		return err
 	})
+	var notes []string
+	if err == nil {
+		notes, err = d.clearStale(ctx, view, d.ret.Topics, writeback.During)
+	}
 	if err == nil {
 		err = d.configure(ctx, view, values)
 	}
@@ -59,7 +55,7 @@ func (d *driver) prepare(ctx context.Context) error {
 	}
 	host.Sleep(ctx, applyPause)
 	return d.update(ctx, func(r *meta.Return) {
-		r.Phase, r.Prepared = meta.ReturnCopying, true
+		r.Phase, r.Prepared, r.Notes = meta.ReturnCopying, true, append(r.Notes, notes...)
 		for i, t := range r.Topics {
 			r.Topics[i].KafkaID = view.topics[t.Name].ID
 		}
@@ -94,6 +90,9 @@ func (d *driver) deleteSaved(ctx context.Context, view kafkaView, t meta.ReturnT
 			return fmt.Errorf("%s: %w", tp, cmp.Or(b.Err, movedSincePlan(planned, b.End)))
 		}
 	}
+	if err := d.checkReplicasOnline(ctx, []string{t.Name}); err != nil {
+		return err
+	}
 	return d.kafka.DeleteTopic(ctx, view.Controller, t.KafkaID)
 }
 
@@ -107,46 +106,32 @@ func (d *driver) createTopic(ctx context.Context, view kafkaView, t meta.ReturnT
 
 // configure sets configs and waits until every live broker reports them.
 func (d *driver) configure(ctx context.Context, view kafkaView, values source.ConfigValues) error {
-	maps.DeleteFunc(values, func(_ string, configs map[string]*string) bool { return len(configs) == 0 })
-	perRequest := topicsPerRequest
-	for _, configs := range values {
-		perRequest = min(perRequest, configsPerRequest/len(configs))
-	}
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(values)), perRequest) {
-		chunk := source.ConfigValues{}
-		for _, name := range names {
-			chunk[name] = values[name]
+	return kafkaadmin.Configure(ctx, d.kafka, view.Brokers, values)
+}
+
+// clearStale keeps a restart of Kafka from giving created topics the settings of their
+// predecessors, for the keys that they do not have at a stage. It returns a note if Kafka refuses.
+func (d *driver) clearStale(ctx context.Context, view kafkaView, topics []meta.ReturnTopic, at writeback.Stage) ([]string, error) {
+	keys := map[string][]string{}
+	for _, t := range topics {
+		if !t.Recreates() || view.Tidemark {
+			continue
 		}
-		if err := d.kafka.AlterConfigs(ctx, chunk, false); err != nil {
-			return err
-		}
-	}
-	for _, b := range view.Brokers {
-		err := propagated(ctx, func() error {
-			have, err := d.kafka.ConfigsAt(ctx, b.ID, values)
-			for name, configs := range values {
-				for key, value := range configs {
-					if !writeback.IsApplied(have[name][key], value) {
-						return cmp.Or(err, fmt.Errorf("broker %d of Kafka has not applied the new %s to %s", b.ID, key, cmp.Or(name, "itself")))
-					}
-				}
-			}
-			return err
-		})
-		if err != nil {
-			return err
+		keys[t.Name] = kafkaadmin.UnsetKeys(t.Settings, at)
+		_, planned := writeback.Values(t.Settings, at)[writeback.MaxBytes]
+		if t.Past != nil && d.ret.ToSource.Replace && !planned { // a plan of release 0.3.0 does not list the key
+			keys[t.Name] = append(keys[t.Name], writeback.MaxBytes)
 		}
 	}
-	return nil
+	refused, err := kafkaadmin.ClearStale(ctx, d.kafka, view.Brokers, keys)
+	var notes findings
+	notes.about("Kafka's next restart may give these topics settings of the deleted ones, because it refused the change that prevents that. Check their settings then", refused...)
+	return notes.lines(), err
 }
 
 // propagated polls until a change shows.
 func propagated(ctx context.Context, check func() error) error {
-	for began := time.Now(); ; {
-		if err := check(); err == nil || isPermanent(err) || time.Since(began) > propagationTimeout || !host.Sleep(ctx, propagationPoll) {
-			return err
-		}
-	}
+	return kafkaadmin.Await(ctx, isPermanent, check)
 }
 
 // sourceFence is the part of a switchover's ACL fence that covers the returned topics, or nil.

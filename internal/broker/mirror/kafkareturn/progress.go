@@ -110,7 +110,7 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 }
 
 func (svc *Service) statusOf(name string, ret *meta.Return, message []string) status.ReturnStatus {
-	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, CopyOnly: ret.CopyOnly,
+	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, HaltCode: storedCode(ret.HaltCode, ret.Halted), CopyOnly: ret.CopyOnly,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
 		Message: slices.Concat(message, ret.Notes)}
 	p := svc.progressOf(name, ret)

@@ -3,8 +3,10 @@ package kafkareturn
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
@@ -31,39 +33,27 @@ func (d *driver) restore(ctx context.Context) error {
 }
 
 // restoreSettings removes the temporary settings. On an abort, topics that Kafka had before get
-// their old values back.
+// their old values back, also if a rebuild has deleted them.
 func (d *driver) restoreSettings(ctx context.Context) error {
 	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
 	if err != nil {
 		return err
 	}
-	policies, values := source.ConfigValues{}, source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)}
+	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)}
 	for _, t := range d.ret.Topics {
 		at, stage := view.topics[t.Name], writeback.Before
-		if at == nil && t.Mode == meta.ModeRebuild && !d.ret.Prepared {
-			if err := d.createTopic(ctx, view, t, writeback.After); err != nil {
-				return err
-			}
-		}
 		if at == nil || d.ret.Prepared && at.ID != t.KafkaID {
 			continue
 		}
-		if d.ret.Committed() || recreates(t.Mode) && (d.ret.Prepared || at.ID != t.KafkaID) {
+		if d.ret.Committed() || t.Mode == meta.ModeCreate {
 			stage = writeback.After
 		}
 		values[t.Name] = writeback.Values(t.Settings, stage)
-		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && stage == writeback.After && recreates(t.Mode) && d.hasEmptyPolicy(t) {
+		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID) && d.hasEmptyPolicy(t) {
 			values[t.Name][writeback.CleanupPolicy] = new("")
 		}
-		if policy, ok := values[t.Name][writeback.CleanupPolicy]; ok {
-			policies[t.Name] = map[string]*string{writeback.CleanupPolicy: policy}
-		}
 	}
-	// Retention must not come back while a compacted topic still has the policy delete.
-	if err := d.configure(ctx, view, policies); err != nil {
-		return err
-	}
-	return d.configure(ctx, view, values)
+	return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
 }
 
 // hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which plans made
@@ -88,8 +78,22 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 	var closed report
 	var unclosed error
 	if d.ret.Prepared && !restored {
-		if closed, unclosed = d.run(ctx, taskClose, d.parts); unclosed != nil && !isPermanent(unclosed) {
-			return unclosed
+		closed, unclosed = d.run(ctx, taskClose, d.parts)
+	}
+	if unclosed != nil && !isPermanent(unclosed) {
+		return unclosed
+	}
+	if err := d.removeRehearsal(ctx); err != nil {
+		return err
+	}
+	notes, err := d.putBackRebuilt(ctx, restored)
+	if err != nil {
+		return err
+	}
+	var kept findings
+	if !restored {
+		if err := d.undoCutover(ctx, &kept); err != nil {
+			return err
 		}
 	}
 	if err := d.restoreSettings(ctx); err != nil {
@@ -106,8 +110,9 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 		}
 	}
 	return d.update(ctx, func(r *meta.Return) {
-		r.Phase = meta.ReturnAborted
-		if recordResults(r, closed); unclosed != nil {
+		r.Phase, r.Notes = meta.ReturnAborted, slices.Concat(r.Notes, notes, kept.lines())
+		recordResults(r, closed)
+		if unclosed != nil {
 			r.Notes = append(r.Notes, fmt.Sprintf("Padding or an open transaction may remain at Kafka: %v.", unclosed))
 		}
 	})
@@ -129,7 +134,7 @@ func leftovers(ret *meta.Return) []string {
 	}
 	add("all brokers", ret.Settings, false)
 	for _, t := range ret.Topics {
-		add("topic "+t.Name, t.Settings, recreates(t.Mode))
+		add("topic "+t.Name, t.Settings, t.Mode == meta.ModeCreate)
 	}
 	if ret.LiftFence {
 		lines = append(lines, "the ACL fence: DENY Write for User:* on the returned topics")

@@ -18,7 +18,6 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
-	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/writeback"
 )
 
@@ -96,21 +95,17 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 
 // Start records a confirmed plan, or resumes the one in progress. The return continues in the background.
 func (svc *Service) Start(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
-	rec, err := svc.mirror(name)
-	switch {
-	case err != nil:
-	case r.Plan == "":
-		err = fmt.Errorf("mirror %s: %s: preview the return and pass its plan: %w", name, core.PlanRequired, status.ErrPlan)
-	case rec.Return.Active():
-		err = svc.resume(ctx, rec, r)
-	case svc.isFinished(rec, r) && rec.Return.Plan == r.Plan:
-	default:
-		err = svc.begin(ctx, rec, r)
-	}
-	if err != nil {
-		return status.ReturnStatus{}, err
-	}
-	return svc.statusHere(name)
+	return svc.start(ctx, returning, name, confirmation{plan: r.Plan, adminConfig: r.AdminConfig, accept: r.Accept,
+		isFinished: func(rec *meta.MirrorRecord) bool { return svc.isFinished(rec, r) },
+		planAgain: func(rec *meta.MirrorRecord) (*planner, error) {
+			r, err := svc.recall(ctx, name, r)
+			if err != nil {
+				return nil, err
+			}
+			return svc.plan(ctx, rec, r)
+		},
+		resume: func(rec *meta.MirrorRecord) (amendment, error) { return svc.resume(ctx, rec, r) },
+	})
 }
 
 // isFinished reports whether a request repeats a return that has completed.
@@ -121,52 +116,19 @@ func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) b
 		!slices.ContainsFunc(partly, func(t string) bool { return rec.Return.Topic(t) != nil })
 }
 
-func (svc *Service) begin(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
-	r, err := svc.recall(ctx, rec.Name, r)
-	if err != nil {
-		return err
-	}
-	p, err := svc.plan(ctx, rec, r)
-	switch {
-	case err != nil:
-		return err
-	case len(p.shown.Blockers) > 0:
-		return fmt.Errorf("mirror %s: %s: %w", rec.Name, p.shown.Blockers[0], status.ErrRefusedParts)
-	case r.Plan != p.ret.Plan:
-		return stalePlan(rec.Name, r.Plan)
-	}
-	p.ret.StartedAt = svc.env.Node.Now()
-	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
-		if now.StartID != rec.StartID || now.SourceRestore.Active() || !sameReturn(now.Return, rec.Return) {
-			return stalePlan(rec.Name, r.Plan)
-		}
-		now.Return = p.ret
-		return nil
-	})
-}
-
-func stalePlan(name, plan string) error {
-	return fmt.Errorf("mirror %s: %s: plan %q is out of date; preview the return again: %w", name, core.PlanStale, plan, status.ErrPlan)
-}
-
-func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) error {
+// resume applies the options that can change while a return is in progress.
+func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (amendment, error) {
 	moves, err := svc.resumesWithClients(ctx, rec, r)
-	if err != nil {
-		return err
-	}
-	return svc.amend(ctx, rec, r.AdminConfig, func(now *meta.MirrorRecord) error {
+	return func(now *meta.MirrorRecord) error {
 		ret := now.Return
-		if r.Plan != ret.Plan {
-			return stalePlan(rec.Name, r.Plan)
-		}
-		ret.Halted, ret.CopyOnly, ret.TimeoutMs = "", r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
+		ret.CopyOnly, ret.TimeoutMs = r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
 		ret.MoveClients = ret.MoveClients || moves && isBeforeCutover(ret)
 		if r.CopyOnly && isHandingOver(ret) {
 			cancelHandover(ret)
 		}
 		ret.Topics = allowExpiry(ret.Topics, r.AllowExpiry)
 		return checkResume(now, r)
-	})
+	}, err
 }
 
 // checkResume rejects a request for something other than the return in progress.
@@ -196,50 +158,14 @@ func checkNumbers(r status.ReturnRequest) error {
 	return nil
 }
 
-// checkCredentials validates client properties without connecting.
-func (svc *Service) checkCredentials(rec *meta.MirrorRecord, props map[string]string) error {
-	if err := svc.env.CheckProperties(props); err != nil {
-		return err
-	}
-	w, err := svc.env.DialWriter(rec.Bootstrap, props, "")
-	if err == nil {
-		w.Close()
-	}
-	return err
-}
-
-// amend changes a copy of the return in progress, and replaces its credentials if there are new ones.
-func (svc *Service) amend(ctx context.Context, rec *meta.MirrorRecord, props map[string]string, change func(*meta.MirrorRecord) error) error {
-	if err := svc.checkCredentials(rec, props); err != nil {
-		return err
-	}
-	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
-		if !now.Return.Active() {
-			return fmt.Errorf("mirror %s: no return is in progress: %w", rec.Name, status.ErrState)
-		}
-		next := *now.Return
-		if now.Return = &next; len(props) > 0 {
-			next.ClientConfig = props
-		}
-		return change(now)
-	})
-}
-
 // Abort reopens this cluster and restores Kafka's settings, in the background.
 func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
-	rec, err := svc.mirror(name)
-	if err == nil {
-		err = svc.amend(ctx, rec, r.AdminConfig, func(now *meta.MirrorRecord) error {
-			if err := writeback.RequestAbort(now.Return, r.Force); err != nil {
-				return fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
-			}
-			return nil
-		})
-	}
-	if err != nil {
-		return status.ReturnStatus{}, err
-	}
-	return svc.statusHere(name)
+	return svc.amend(ctx, returning, name, r.AdminConfig, func(now *meta.MirrorRecord) error {
+		if err := writeback.RequestAbort(now.Return, r.Force); err != nil {
+			return fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
+		}
+		return nil
+	})
 }
 
 // Fence denies writes at Kafka to the topics that have been promoted here.

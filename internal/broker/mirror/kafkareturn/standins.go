@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
@@ -46,11 +47,11 @@ func (t *target) standIn(id types.ProducerID) (*source.Transactor, error) {
 
 // awaitMarker updates s once its coordinator has no marker left to write.
 func (t *target) awaitMarker(s *source.Transactor) error {
-	for began := time.Now(); ; {
+	for began := clock.Now(t.ctx); ; {
 		if err := t.client.DescribeTransactor(t.ctx, s); err != nil || !strings.HasPrefix(s.State, "Prepare") {
 			return err
 		}
-		if waited := time.Since(began); waited > markerTimeout || !host.Sleep(t.ctx, time.Millisecond+waited/10) {
+		if waited := clock.Since(t.ctx, began); waited > markerTimeout || !host.Sleep(t.ctx, time.Millisecond+waited/10) {
 			return fmt.Errorf("transaction %s is still in state %s at Kafka", s.Name, s.State)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -13,14 +12,11 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/broker/mirror/peer"
-	"tidemark/internal/core/errcode"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/source"
-	"tidemark/internal/vault"
 )
 
 // Operations between brokers. A task is started and then polled, because a long request would
@@ -42,6 +38,8 @@ const (
 	taskMeasure   = "measure"
 	taskSaveNewer = "save-newer"
 	taskSaveCopy  = "save-copy"
+	// taskExpiry finds out which of Kafka's records a retention would delete.
+	taskExpiry = "expiry"
 )
 
 // Tasks of a driver. Each first ends the broker's previous one.
@@ -113,27 +111,13 @@ type result struct {
 	Counts                []writeback.Count `json:",omitempty"`
 	Error                 string            `json:",omitempty"`
 	Permanent             bool              `json:",omitempty"`
+	Code                  string            `json:",omitempty"` // of a permanent error
+	Expired               types.Offset      `json:",omitempty"`
 	Survey                *writeback.Survey `json:",omitempty"`
 	Entries               []string          `json:",omitempty"`
 	Copied, Verified, End types.Offset
 	Records               int64
 	Added                 int64 `json:",omitempty"`
-}
-
-// permanentError needs an operator. Every other error is retried.
-type permanentError struct{ error }
-
-func permanentf(format string, args ...any) error { return permanentError{fmt.Errorf(format, args...)} }
-
-func isPermanent(err error) bool {
-	switch source.CodeOf(err) {
-	case errcode.TopicAuthorizationFailed, errcode.GroupAuthorizationFailed, errcode.ClusterAuthorizationFailed,
-		errcode.TransactionalIDAuthorizationFailed, errcode.SaslAuthenticationFailed, errcode.MessageTooLarge,
-		errcode.RecordListTooLarge, errcode.InvalidRecord, errcode.InvalidConfig, errcode.PolicyViolation,
-		errcode.TopicDeletionDisabled, errcode.OffsetMetadataTooLarge, errcode.UnsupportedVersion:
-		return true
-	}
-	return errors.As(err, &permanentError{}) || errors.As(err, new(*logcopy.Stop)) || errors.As(err, new(*vault.ErrFull))
 }
 
 // failure sums up the partitions' errors. It is permanent once no partition can get further.
@@ -142,13 +126,18 @@ func (r report) failure() error {
 	if len(failed) == 0 {
 		return nil
 	}
-	first := failed[max(0, slices.IndexFunc(failed, func(r result) bool { return !r.Permanent }))]
+	first := failed[0]
+	if i := slices.IndexFunc(failed, func(r result) bool { return !r.Permanent }); i >= 0 {
+		first = failed[i]
+	} else if i := slices.IndexFunc(failed, func(r result) bool { return spoils(r.Code) }); i >= 0 {
+		first = failed[i]
+	}
 	err := fmt.Errorf("%s: %s", first.TopicPartition, first.Error)
 	if len(failed) > 1 {
 		err = fmt.Errorf("%w (%d partitions in all)", err, len(failed))
 	}
 	if first.Permanent {
-		return permanentError{err}
+		return permanentError{err, storedCode(first.Code, first.Error)}
 	}
 	return err
 }
@@ -203,11 +192,12 @@ const (
 )
 
 func (svc *Service) runAt(ctx context.Context, broker types.BrokerID, mirror string, t *task, observe func([]result)) (report, error) {
-	q, began := poll{ID: svc.env.IDs.Fresh(), Start: t}, time.Now()
+	q, began := poll{ID: svc.env.IDs.Fresh(), Start: t}, clock.Now(ctx)
 	interval := max(progressInterval, time.Duration(len(t.Parts))*progressPerPart)
 	for observed := began; ; q.Start = nil {
-		if q.Progress = observe != nil && time.Since(observed) >= interval; q.Progress {
-			observed = time.Now()
+		q.Progress = observe != nil && clock.Since(ctx, observed) >= interval
+		if q.Progress {
+			observed = clock.Now(ctx)
 		}
 		var r report
 		if err := svc.ask(ctx, broker, opTask, mirror, q, &r); err != nil {
@@ -221,7 +211,7 @@ func (svc *Service) runAt(ctx context.Context, broker types.BrokerID, mirror str
 			return r, fmt.Errorf("broker %d: %s", broker, r.Error)
 		case r.Done:
 			return r, nil
-		case !host.Sleep(ctx, min(time.Millisecond+time.Since(began)/50, progressInterval)):
+		case !host.Sleep(ctx, min(time.Millisecond+clock.Since(ctx, began)/50, progressInterval)):
 			return r, ctx.Err()
 		}
 	}

@@ -15,9 +15,9 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
 )
 
 // A restore at the source is a return of topics that were taken from the history, while the
@@ -61,22 +61,24 @@ func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, erro
 	if len(q.Topics) == 0 {
 		q.Topics = q.Replace
 	}
-	forms := slices.DeleteFunc([]bool{q.Prefix != "", len(q.Replace) > 0, len(q.Groups) > 0, q.ACLs}, func(chosen bool) bool { return !chosen })
+	forms := slices.DeleteFunc([]bool{q.Prefix != "", len(q.Replace) > 0, len(q.Groups) > 0, q.ACLs, q.Finish}, func(chosen bool) bool { return !chosen })
 	var problem string
 	switch {
 	case len(forms) != 1:
-		problem = "a restore at the source needs exactly one of --prefix, --replace, --group and --acls"
+		problem = "a restore at the source needs exactly one of --prefix, --replace, --group, --acls and --finish"
 	case len(q.Replace) > 0 && !slices.Equal(q.Topics, q.Replace):
 		problem = "--topic and --replace must name the same topics"
 	case q.ACLs && len(q.Topics) > 0:
 		problem = "--topic does not apply to --acls"
+	case q.Finish && q.At != "":
+		problem = "--at does not apply to --finish"
 	case q.KeepNewACLs && !q.ACLs:
 		problem = "--keep-new-acls applies only with --acls"
 	case q.FenceACL && len(q.Replace) == 0:
 		problem = "--fence-acl applies only with --replace"
 	case q.ReplicationFactor < 0:
 		problem = "the replication factor cannot be negative"
-	case (q.ReplicationFactor > 0 || q.KeepBrokerSettings) && (q.ACLs || len(q.Groups) > 0):
+	case (q.ReplicationFactor > 0 || q.KeepBrokerSettings) && (q.ACLs || q.Finish || len(q.Groups) > 0):
 		problem = "--replication-factor and --keep-broker-settings apply only to topics"
 	default:
 		return q, nil
@@ -87,7 +89,7 @@ func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, erro
 // fingerprint identifies a normalized request, apart from its time and credentials.
 func fingerprint(q status.SourceRestoreRequest) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t %t %t %d %t", q.Topics, q.Prefix, q.Replace, q.Groups, q.ACLs, q.KeepNewACLs, q.FenceACL, q.ReplicationFactor, q.KeepBrokerSettings))
-	return fmt.Sprintf("%x", sum[:8])
+	return fmt.Sprintf("%x", sum[:8]) // --finish is the one form without any of the other four
 }
 
 func timeText(at types.Millis) string {
@@ -100,8 +102,8 @@ func checkSameRestore(rec *meta.MirrorRecord, q status.SourceRestoreRequest) err
 	ret := rec.SourceRestore
 	at, notAbsolute := time.Parse(time.RFC3339, strings.Replace(strings.ToUpper(strings.TrimSpace(q.At)), " ", "T", 1))
 	switch {
-	case ret.Phase == meta.ReturnAborting:
-		return fmt.Errorf("mirror %s: the previous restore is still being aborted: %w", rec.Name, status.ErrState)
+	case ret.Phase == meta.ReturnAborting || ret.IsUndoing():
+		return fmt.Errorf("mirror %s: the previous restore is still being aborted: %w; follow it with `tidemark mirror restore %s --to-source --abort`", rec.Name, status.ErrState, rec.Name)
 	case fingerprint(q) != ret.ToSource.Request || notAbsolute == nil && types.Millis(at.UnixMilli()) != ret.ToSource.At:
 		return fmt.Errorf("mirror %s is restoring its source to %s with other options (plan %s): %w; repeat that command, or run `tidemark mirror restore %s --to-source --abort`",
 			rec.Name, timeText(ret.ToSource.At), ret.Plan, status.ErrState, rec.Name)
@@ -141,112 +143,54 @@ func begunRestore(rec *meta.MirrorRecord) status.SourceRestorePlan {
 	return plan
 }
 
-// startsOver reports whether resuming must recreate the topics.
-func startsOver(ret *meta.Return) bool {
-	return ret.Halted != "" && (ret.Phase == meta.ReturnCopying || ret.Phase == meta.ReturnVerifying) && isSpoiled(ret.Halted)
-}
-
 // Start records a confirmed plan, or resumes the one in progress. The restore continues in the background.
 func (r *Restorer) Start(ctx context.Context, name string, q status.SourceRestoreRequest) (status.ReturnStatus, error) {
 	q, invalid := normalize(q)
-	rec, err := r.svc.mirror(name)
-	switch err = cmp.Or(err, invalid); {
-	case err != nil:
-	case q.Plan == "":
-		err = fmt.Errorf("mirror %s: %s: preview the restore and pass its plan: %w", name, core.PlanRequired, status.ErrPlan)
-	case rec.SourceRestore.Active():
-		err = r.amend(ctx, rec, q.AdminConfig, func(now *meta.MirrorRecord) error {
-			ret := now.SourceRestore
-			if q.Plan != ret.Plan {
-				return staleRestore(name, q.Plan)
-			}
-			if startsOver(ret) {
-				ret.Phase = meta.ReturnSaving
-			}
-			ret.Halted, ret.ToSource.Repeats = "", 0
-			return checkSameRestore(now, q)
-		})
-	case rec.SourceRestore != nil && rec.SourceRestore.Phase == meta.ReturnDone && rec.SourceRestore.Plan == q.Plan:
-	default:
-		err = r.begin(ctx, rec, q)
+	if _, err := r.svc.mirror(name); err != nil || invalid != nil {
+		return status.ReturnStatus{}, cmp.Or(err, invalid)
 	}
-	if err != nil {
-		return status.ReturnStatus{}, err
-	}
-	return r.statusHere(name)
+	return r.svc.start(ctx, restoring, name, confirmation{plan: q.Plan, adminConfig: q.AdminConfig, accept: q.Accept,
+		isFinished: func(*meta.MirrorRecord) bool { return true },
+		planAgain: func(rec *meta.MirrorRecord) (*planner, error) {
+			p, err := r.plan(ctx, rec, q)
+			if err != nil {
+				return nil, err
+			}
+			return p.planner, nil
+		},
+		resume: func(*meta.MirrorRecord) (amendment, error) {
+			return func(now *meta.MirrorRecord) error { return checkSameRestore(now, q) }, nil
+		},
+	})
 }
 
-func staleRestore(name, plan string) error {
-	return fmt.Errorf("mirror %s: %s: plan %q is out of date; preview the restore again, and pass the exact time that it prints: %w", name, core.PlanStale, plan, status.ErrPlan)
-}
-
-func (r *Restorer) begin(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) error {
-	p, err := r.plan(ctx, rec, q)
-	switch {
-	case err != nil:
-		return err
-	case len(p.preview.Blockers) > 0:
-		return fmt.Errorf("mirror %s: %s: %w", rec.Name, p.preview.Blockers[0], status.ErrRefusedParts)
-	case q.Plan != p.ret.Plan:
-		return staleRestore(rec.Name, q.Plan)
-	}
-	p.ret.StartedAt = r.svc.env.Node.Now()
-	return r.svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
-		if now.StartID != rec.StartID || now.Want == meta.WantStopped || now.Writing() != nil || !sameReturn(now.SourceRestore, rec.SourceRestore) {
-			return staleRestore(rec.Name, q.Plan)
+// Abort ends a restore in the background, and puts back what it has changed. Repeating it
+// resumes that work after a halt.
+func (r *Restorer) Abort(ctx context.Context, name string, q status.ReturnAbort) (status.ReturnStatus, error) {
+	return r.svc.amend(ctx, restoring, name, q.AdminConfig, func(now *meta.MirrorRecord) error {
+		ret := now.SourceRestore
+		if ret.IsUndoing() && !q.Force {
+			clearHalt(ret)
+			return nil
 		}
-		now.SourceRestore = p.ret
+		if ret.Phase == meta.ReturnMirroring || q.Force { // the restore is complete, or the source is out of reach
+			ret.Undo = ""
+		}
+		if ret.Phase != meta.ReturnAborting && ret.Undo == "" {
+			ret.Notes = append(ret.Notes, abortedState(name, ret))
+		}
+		ret.Phase, ret.Halted, ret.HaltCode, ret.Force = meta.ReturnAborting, "", "", ret.Force || q.Force
 		return nil
 	})
 }
 
-// amend changes a copy of the restore in progress, and replaces its credentials if there are new ones.
-func (r *Restorer) amend(ctx context.Context, rec *meta.MirrorRecord, props map[string]string, change func(*meta.MirrorRecord) error) error {
-	if err := r.svc.checkCredentials(rec, props); err != nil {
-		return err
-	}
-	return r.svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
-		if now.Writing() == nil && now.RestoreFence() != nil { // a forced abort is completed
-			now.SourceRestore = cloneReturn(now.SourceRestore)
-			ret := now.SourceRestore
-			ret.Phase, ret.Force, ret.ClientConfig = meta.ReturnAborting, false, now.ClientConfig
-		}
-		if !now.SourceRestore.Active() {
-			return fmt.Errorf("mirror %s: no restore at the source is in progress: %w", rec.Name, status.ErrState)
-		}
-		if now.SourceRestore = cloneReturn(now.SourceRestore); len(props) > 0 {
-			now.SourceRestore.ClientConfig = props
-		}
-		return change(now)
-	})
-}
-
-// Abort ends a restore in the background. It does not bring back a topic that has been deleted.
-func (r *Restorer) Abort(ctx context.Context, name string, q status.ReturnAbort) (status.ReturnStatus, error) {
-	rec, err := r.svc.mirror(name)
-	if err == nil {
-		err = r.amend(ctx, rec, q.AdminConfig, func(now *meta.MirrorRecord) error {
-			ret := now.SourceRestore
-			if ret.Phase != meta.ReturnAborting {
-				ret.Notes = append(ret.Notes, abortedState(name, ret))
-			}
-			ret.Phase, ret.Halted, ret.Force = meta.ReturnAborting, "", ret.Force || q.Force
-			return nil
-		})
-	}
-	if err != nil {
-		return status.ReturnStatus{}, err
-	}
-	return r.statusHere(name)
-}
-
-// abortedState says what an abort in the present phase leaves at the source.
+// abortedState says what an abort leaves at the source if it does not undo the present phase.
 func abortedState(name string, ret *meta.Return) string {
 	switch {
 	case len(ret.Topics) == 0:
-		return "Some of the offsets or ACLs may have been restored."
+		return "Some or all of the planned changes may have been made."
 	case !ret.ToSource.Changed:
-		return "No topic was changed at the source."
+		return noteUnchanged
 	case ret.Committed():
 		return fmt.Sprintf("The topics are complete at the source. If `tidemark mirror status %s` shows TOPIC_ID_MISMATCH, drop the old copies with `tidemark mirror drop-kept %s --topic T`.", name, name)
 	}
@@ -272,6 +216,10 @@ func (r *Restorer) statusHere(name string) (status.ReturnStatus, error) {
 		return status.ReturnStatus{}, fmt.Errorf("restore at the source of mirror %s: %w", name, status.ErrNone)
 	}
 	st := r.svc.statusOf(name, ret, restoreAdvice(ret))
+	if ret.IsUndoing() && ret.Active() {
+		st.Phase = meta.ReturnAborting
+	}
+	st.Unfinished = writeback.Waiting(writeback.Unfinished(ret))
 	for i := range st.Partitions {
 		st.Partitions[i].Mode = restoreMode(ret)
 	}
@@ -289,10 +237,16 @@ func restoreMode(ret *meta.Return) string {
 func restoreAdvice(ret *meta.Return) []string {
 	to := ret.ToSource
 	switch {
+	case ret.Phase == meta.ReturnDone && len(to.Finish) > 0:
+		return []string{fmt.Sprintf("Finished the restore of %s.", verdict.Count(len(to.Finish), "topic"))}
+	case ret.IsUndoing() && ret.Active():
+		return []string{"The restore is being aborted, and the earlier topics are being put back. Keep clients away from them. If that halts, fix the cause and repeat --abort, or add --force to leave them incomplete."}
 	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0:
 		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s. Start the clients.", timeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && len(to.Offsets) > 0:
 		return []string{fmt.Sprintf("Restored to %s: %s of %s. Start the consumers.", timeText(to.At), verdict.Count(len(to.Offsets), "offset"), verdict.Count(ret.Groups, "group"))}
+	case ret.Phase == meta.ReturnDone && to.At == 0:
+		return []string{"No restored topic needed a change."}
 	case ret.Phase == meta.ReturnDone:
 		return []string{fmt.Sprintf("Restored to %s: %s added and %d removed.", timeText(to.At), verdict.Count(len(to.AddACLs), "ACL"), len(to.RemoveACLs))}
 	case ret.Phase == meta.ReturnAborting:
@@ -301,7 +255,7 @@ func restoreAdvice(ret *meta.Return) []string {
 		lines := []string{"The restore was aborted."}
 		if to.Changed {
 			lines = append(lines, leftovers(ret)...)
-			lines = append(lines, "any of the topics that has max.message.bytes="+frozenBytes+": its earlier value")
+			lines = append(lines, "any of the topics that has max.message.bytes="+writeback.FrozenBytes+": its earlier value")
 		}
 		if to.Fence != nil {
 			lines = append(lines, "The ACL fence may still deny writes at the source. When the source is back, repeat --abort without --force to remove it.")

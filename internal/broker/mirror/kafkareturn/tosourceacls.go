@@ -2,22 +2,28 @@ package kafkareturn
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/source"
 )
 
 // planACLs compares the source's ACLs with those of the chosen time.
 func (p *restorePlanner) planACLs(ctx context.Context) error {
 	at, past, err := p.history.ACLsAt(ctx, p.rec.Name, p.query.At)
-	if p.to.At = at; err != nil {
+	if err != nil {
 		return err
 	}
+	p.to.At = at
 	if len(past) == 0 {
 		return fmt.Errorf("%w: the history has no ACLs at %s; the source had none, or the mirror was not copying them", mirrorconfig.ErrSpec, timeText(at))
 	}
@@ -31,6 +37,7 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
+	before := snapshot{State: outcome.State{ACLs: maps.Clone(present)}}
 	for _, b := range past {
 		if !present[b] {
 			p.to.AddACLs = append(p.to.AddACLs, b)
@@ -38,7 +45,9 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 		delete(present, b)
 	}
 	slices.SortFunc(p.to.AddACLs, acl.Compare)
-	return p.planACLRemovals(present)
+	err = p.planACLRemovals(present)
+	p.compared = p.difference(before, nil, outcome.Facts{})
+	return err
 }
 
 // planACLRemovals picks those ACLs that the history would have if they had existed. Grants to
@@ -91,24 +100,29 @@ func sourceACLs(ctx context.Context, kafka source.Writer, fences ...*meta.Source
 	return present, err
 }
 
-// restoreACLs adds denials first and removes them last, and confirms the result.
-func (d *driver) restoreACLs(ctx context.Context) error {
-	add, remove := d.ret.ToSource.AddACLs, d.ret.ToSource.RemoveACLs
+// changeACLs adds denials first and removes them last, and confirms the result. New ACLs on the
+// cluster go last of all, in one request: under allow.everyone.if.no.acl.found, the first of them
+// takes the right to change ACLs from everyone whom it does not name.
+func (d *driver) changeACLs(ctx context.Context, add, remove []acl.Binding) error {
 	if len(add)+len(remove) == 0 {
 		return nil
 	}
+	isAllow := func(b acl.Binding) bool { return b.Permission == acl.Allow }
+	isDeny := func(b acl.Binding) bool { return b.Permission == acl.Deny }
+	onCluster := func(b acl.Binding) bool { return b.Resource == acl.Cluster }
+	others := slices.DeleteFunc(slices.Clone(add), onCluster)
 	for _, step := range []struct {
-		send       func(context.Context, []source.ACL) error
-		list       []acl.Binding
-		permission acl.Permission
-	}{{d.kafka.CreateACLs, add, acl.Deny}, {d.kafka.CreateACLs, add, acl.Allow}, {d.kafka.DeleteACLs, remove, acl.Allow}, {d.kafka.DeleteACLs, remove, acl.Deny}} {
+		send    func(context.Context, []source.ACL) error
+		list    []acl.Binding
+		selects func(acl.Binding) bool
+	}{{d.kafka.CreateACLs, others, isDeny}, {d.kafka.CreateACLs, others, isAllow}, {d.kafka.DeleteACLs, remove, isAllow}, {d.kafka.DeleteACLs, remove, isDeny}, {d.kafka.CreateACLs, add, onCluster}} {
 		var list []source.ACL
 		for _, b := range step.list {
-			if b.Permission == step.permission {
+			if step.selects(b) {
 				list = append(list, aclfence.SourceACL(b))
 			}
 		}
-		for chunk := range slices.Chunk(list, topicsPerRequest) {
+		for chunk := range slices.Chunk(list, kafkaadmin.TopicsPerRequest) {
 			if err := step.send(ctx, chunk); err != nil {
 				return err
 			}
@@ -116,9 +130,14 @@ func (d *driver) restoreACLs(ctx context.Context) error {
 	}
 	return propagated(ctx, func() error {
 		present, err := sourceACLs(ctx, d.kafka)
-		if err == nil && (slices.ContainsFunc(add, func(b acl.Binding) bool { return !present[b] }) || slices.ContainsFunc(remove, func(b acl.Binding) bool { return present[b] })) {
-			err = fmt.Errorf("the source has not applied the change of its ACLs yet")
+		switch {
+		case source.CodeOf(err) == errcode.ClusterAuthorizationFailed && len(others) < len(add):
+			return nil // Kafka has acknowledged every change, and is enforcing the last
+		case err != nil:
+			return err
+		case slices.ContainsFunc(add, func(b acl.Binding) bool { return !present[b] }), slices.ContainsFunc(remove, func(b acl.Binding) bool { return present[b] }):
+			return errors.New("the source has not applied the change of its ACLs yet")
 		}
-		return err
+		return nil
 	})
 }

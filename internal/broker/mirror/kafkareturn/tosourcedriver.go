@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -28,17 +28,10 @@ func (d *driver) restoreStep() func(context.Context) error {
 		return func(context.Context) error { return permanentf("%w; abort the restore", err) }
 	}
 	return map[string]func(context.Context) error{
-		meta.RestoreStaging: d.stage, meta.ReturnSaving: d.saveReplaced, meta.ReturnPreparing: d.recreate, meta.ReturnCopying: d.copy,
-		meta.ReturnVerifying: d.verifyRestored, meta.ReturnRestoring: d.openRestored, meta.ReturnMirroring: d.mirrorRestored,
+		meta.RestoreStaging: d.stage, meta.ReturnSaving: d.saveReplaced, meta.ReturnPreparing: d.recreateOrSimplify, meta.ReturnCopying: d.copy,
+		meta.ReturnVerifying: d.verifyRestored, meta.ReturnRestoring: d.openRestored, meta.ReturnMirroring: d.afterCheck(d.mirrorRestored),
 	}[d.ret.Phase]
 }
-
-// isSpoiled reports whether a halt means that a topic at the source can no longer be completed.
-func isSpoiled(halted string) bool {
-	return strings.Contains(halted, logcopy.Interference) || strings.Contains(halted, logcopy.Mismatch) || strings.Contains(halted, errTopicReplaced.Error())
-}
-
-var errTopicReplaced = errors.New("somebody has deleted the topic at the source")
 
 // discardStaged deletes the staged topics, if there are any.
 func (d *driver) discardStaged(ctx context.Context) error {
@@ -63,7 +56,7 @@ func (d *driver) stage(ctx context.Context) error {
 	}
 	staged, err := d.restorer.history.Restore(ctx, d.rec.Name, request)
 	if errors.Is(err, mirrorconfig.ErrSpec) {
-		return permanentError{err}
+		return permanentError{err, meta.HaltStale}
 	} else if err != nil {
 		return err
 	}
@@ -81,6 +74,7 @@ func (d *driver) stage(ctx context.Context) error {
 			return permanentf("the history no longer has topic %s as the plan describes it", t.Past.Of)
 		}
 		place(t, past)
+		t.Past.Old, t.Past.Final = planned.Past.Old, planned.Past.Final
 		t.ID = local.ID
 		for n, p := range t.Partitions {
 			tp, start, end := types.TopicPartition{Topic: t.Name, Partition: int32(n)}, planned.Partitions[n].Trim, planned.Past.Ends[n]
@@ -98,11 +92,16 @@ func (d *driver) stage(ctx context.Context) error {
 	}
 	if backlog.Transactional || backlog.Gaps > 0 && !d.ret.Markers {
 		if allowed, err := d.kafka.MayTransact(ctx, transactionalPrefix+d.ret.ID); err != nil || !allowed {
-			return cmp.Or(err, permanentf("%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed", d.kafka.Config().Principal(), transactionalPrefix))
+			return cmp.Or(err, haltf(meta.HaltRefused, "%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed", d.kafka.Config().Principal(), transactionalPrefix))
 		}
 	}
+	unproven, err := d.rehearse(ctx, topics)
+	if err != nil {
+		return err
+	}
 	return d.update(ctx, func(r *meta.Return) {
-		if r.Phase, r.Topics, r.Notes = meta.ReturnSaving, topics, append(r.Notes, moved.lines()...); !backlog.Transactional {
+		r.Phase, r.Topics, r.Notes = meta.ReturnSaving, topics, slices.Concat(r.Notes, moved.lines(), unproven)
+		if !backlog.Transactional {
 			r.Settings = nil
 		}
 	})
@@ -125,6 +124,7 @@ func (d *driver) measureStaged(ctx context.Context, topics []meta.ReturnTopic, p
 		if !ok {
 			return all, errDeletedHere
 		}
+		topics[i].LargestBatch = largest[t.Name]
 		topics[i].Settings = admitBatch(t.Settings, d.env.Config.Topic(local.Record.Configs), largest[t.Name])
 	}
 	return all, nil
@@ -190,10 +190,6 @@ func (d *driver) recreate(ctx context.Context) error {
 	return d.prepare(ctx)
 }
 
-// frozenBytes, as max.message.bytes, makes the source reject any batch with more than about ten
-// bytes of data. It is the size of a transaction marker, whose coordinator would fail on less.
-const frozenBytes = "78"
-
 // replaceSaved stops writes to the saved topics, and replaces them unless one has grown, which it returns.
 func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
 	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
@@ -203,10 +199,13 @@ func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
 	frozen := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
 		if at := view.topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID {
-			frozen[t.Name] = map[string]*string{writeback.MaxBytes: new(frozenBytes)}
+			frozen[t.Name] = map[string]*string{writeback.MaxBytes: new(writeback.FrozenBytes)}
 		}
 	}
 	if len(frozen) > 0 {
+		if err := d.checkReplicasOnline(ctx, slices.Sorted(maps.Keys(frozen))); err != nil {
+			return "", err
+		}
 		if err := d.configure(ctx, view, frozen); err != nil {
 			return "", err
 		}
@@ -239,10 +238,10 @@ func (d *driver) thaw(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	configs, err := topicConfigs(ctx, d.kafka, view.existing(topicsOf(d.parts)))
+	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.existing(topicsOf(d.parts)))
 	values := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
-		if configs[t.Name].Set[writeback.MaxBytes] == frozenBytes {
+		if configs[t.Name].Set[writeback.MaxBytes] == writeback.FrozenBytes {
 			values[t.Name] = map[string]*string{writeback.MaxBytes: writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]}
 		}
 	}
@@ -254,8 +253,9 @@ func (d *driver) saveAgain(ctx context.Context, why string) error {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
-		if r.Phase, r.ToSource.Repeats = meta.ReturnSaving, r.ToSource.Repeats+1; r.ToSource.Repeats > repeatsMax {
-			r.Halted = why + " at the source; stop the clients and repeat the command"
+		r.Phase, r.ToSource.Repeats = meta.ReturnSaving, r.ToSource.Repeats+1
+		if r.ToSource.Repeats > repeatsMax {
+			halt(r, haltf(meta.HaltClients, "%s at the source; stop the clients and repeat the command", why))
 		}
 	})
 }
@@ -280,10 +280,9 @@ func (d *driver) verifyRestored(ctx context.Context) error {
 // openRestored sets the offsets, the final settings and the ACLs, and lifts the fence.
 func (d *driver) openRestored(ctx context.Context) error {
 	to := d.ret.ToSource
-	if len(d.ret.Topics) > 0 {
-		if err := d.restoreSettings(ctx); err != nil {
-			return err
-		}
+	notes, err := d.applyFinalSettings(ctx)
+	if err != nil {
+		return err
 	}
 	if len(to.Offsets) > 0 && !to.OffsetsSet {
 		groups, err := affectedGroups(ctx, d.kafka, d.ret)
@@ -291,62 +290,36 @@ func (d *driver) openRestored(ctx context.Context) error {
 			return err
 		}
 		if err := groups.checkIdle(to.Offsets); err != nil {
-			return permanentError{err} // waiting would rewind them whenever they next stop
+			return permanentError{err, meta.HaltClients} // waiting would rewind them whenever they next stop
 		}
 		if err := d.checkOffsetsFit(ctx); err != nil {
 			return err
 		}
-		if err := commitRestored(ctx, d.kafka, to.Offsets); err != nil {
+		if err := commitOffsets(ctx, d.kafka, to.Offsets); err != nil {
 			return err
 		}
 		return d.update(ctx, func(r *meta.Return) { r.ToSource.OffsetsSet, r.Groups = true, len(groupsOf(to.Offsets)) })
 	}
-	if err := cmp.Or(d.restoreACLs(ctx), aclfence.Remove(ctx, d.kafka, to.Fence)); err != nil {
-		return err
-	}
-	return d.update(ctx, func(r *meta.Return) { r.Phase, r.ToSource.Fence = meta.ReturnMirroring, nil })
-}
-
-// abortRestore removes what a restore has set temporarily.
-func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
-	var notes []string
-	if !d.ret.Force {
-		if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
-			return err
-		}
-		defer d.kafka.Close()
-		if notes, err = d.closeRestored(ctx, restored); err != nil {
-			return err
-		}
-	}
-	if err := d.discardStaged(ctx); err != nil {
+	if err := cmp.Or(d.changeACLs(ctx, to.AddACLs, to.RemoveACLs), aclfence.Remove(ctx, d.kafka, to.Fence)); err != nil {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
-		if r.Phase, r.Notes = meta.ReturnAborted, append(r.Notes, notes...); !r.Force {
-			r.ToSource.Fence = nil
-		}
+		r.Phase, r.ToSource.Fence, r.Notes = meta.ReturnMirroring, nil, append(r.Notes, notes...)
+		r.ToSource.Unfinished = writeback.UnfinishedAfter(r)
 	})
 }
 
-func (d *driver) closeRestored(ctx context.Context, restored bool) (notes []string, err error) {
-	to := d.ret.ToSource
-	if d.ret.Prepared && !restored {
-		if _, err := d.run(ctx, taskClose, d.parts); isPermanent(err) {
-			notes = append(notes, fmt.Sprintf("Padding or an open transaction may remain at the source: %v.", err))
-		} else if err != nil {
-			return nil, err
-		}
+// applyFinalSettings ends the temporary settings of restored topics, or finishes earlier restores.
+func (d *driver) applyFinalSettings(ctx context.Context) (notes []string, err error) {
+	if len(d.ret.Topics) == 0 {
+		return nil, d.finish(ctx, writeback.After)
 	}
-	if to.Changed {
-		written, ret := *d, *d.ret
-		written.ret, ret.Prepared = &ret, true // touches only the topics that this restore has created
-		if err := cmp.Or(d.thaw(ctx), written.restoreSettings(ctx)); err != nil {
-			return nil, err
-		}
-		if len(to.Offsets) > 0 && !to.OffsetsSet {
-			notes = append(notes, "The groups' offsets were not set, so auto.offset.reset would apply to the restored topics.")
-		}
+	if err := d.restoreSettings(ctx); err != nil || d.ret.Undo != "" {
+		return nil, err
 	}
-	return notes, aclfence.Remove(ctx, d.kafka, to.Fence)
+	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts)) // release 0.3.0 may have created them
+	if err != nil {
+		return nil, err
+	}
+	return d.clearStale(ctx, view, d.ret.Topics, writeback.After)
 }

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/clock"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
@@ -25,7 +26,7 @@ type sourceGroups struct {
 	active  map[string]bool
 	// denied are those whose offsets the user may not read.
 	denied []string
-	// share groups have positions that cannot be restored.
+	// share are the share groups, whose positions are not in offsets.
 	share []string
 }
 
@@ -83,6 +84,19 @@ func partitionOf(o meta.RestoredOffset) types.TopicPartition {
 	return types.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 }
 
+// on returns the groups' present offsets on sorted topics, in order.
+func (g sourceGroups) on(topics []string) (offsets []meta.RestoredOffset) {
+	for group, committed := range g.offsets {
+		for tp, o := range committed.Offsets {
+			if lists(topics, tp.Topic) {
+				offsets = append(offsets, meta.RestoredOffset{Group: group, Topic: tp.Topic, Partition: tp.Partition, Before: o.Offset, Offset: o.Offset, Metadata: o.Metadata})
+			}
+		}
+	}
+	slices.SortFunc(offsets, compareOffsets)
+	return offsets
+}
+
 // running returns the groups of the offsets that have members.
 func (g sourceGroups) running(offsets []meta.RestoredOffset) []string {
 	return slices.DeleteFunc(groupsOf(offsets), func(name string) bool { return !g.active[name] })
@@ -103,7 +117,7 @@ func (g sourceGroups) withLaterGroups(ret *meta.Return) (all []meta.RestoredOffs
 	for _, group := range slices.Sorted(maps.Keys(g.offsets)) {
 		for tp := range g.offsets[group].Offsets {
 			t := ret.Topic(tp.Topic)
-			if t == nil || !ret.ToSource.Replace || int(tp.Partition) >= len(t.Partitions) {
+			if t == nil || !ret.ToSource.Replace || ret.IsUndoing() || int(tp.Partition) >= len(t.Partitions) {
 				continue
 			}
 			o := meta.RestoredOffset{Group: group, Topic: t.Name, Partition: tp.Partition, Before: types.NoOffset, Offset: t.Partitions[tp.Partition].Trim}
@@ -133,22 +147,14 @@ func pastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup)
 }
 
 // planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
-func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup) error {
+func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup, present sourceGroups) (err error) {
 	p.to.Offsets = pastOffsets(p.ret, p.query.Prefix, groups)
-	present, err := affectedGroups(ctx, p.kafka, p.ret)
-	if err != nil {
-		return p.blockIfRejected(err)
-	}
 	var later []string
 	p.to.Offsets, later = present.withLaterGroups(p.ret)
 	p.notes.about(noteLaterGroups, later...)
 	if p.to.Replace {
-		p.notes.about("Share groups get no position. If these read the topics, stop them and reset their offsets afterwards, or they may skip the restored records", present.share...)
-		p.notes.about(p.lacks(acl.Describe, "these groups. If they read the topics, they lose their offsets, and auto.offset.reset applies"), present.denied...)
 		if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
 			return err
-		} else if !p.cluster.Allows(int8(acl.Describe)) {
-			p.notes.add(p.lacks(acl.Describe, "the cluster. Groups that it cannot see lose their offsets on the topics, and auto.offset.reset applies."))
 		}
 	}
 	return p.checkGroups(ctx, present)
@@ -161,30 +167,25 @@ func (p *restorePlanner) checkGroups(ctx context.Context, present sourceGroups) 
 			p.to.Offsets[i].Before = now.Offset
 		}
 	}
+	p.ret.OldOffsets = present.on(p.topics)
 	p.blockers.about("Stop the consumers of these groups at the source, or wait for their sessions to time out", present.running(p.to.Offsets)...)
-	for _, name := range groupsOf(p.to.Offsets) {
-		allowed, err := p.kafka.MayCommit(ctx, name)
-		if err != nil {
-			return err
-		} else if !allowed {
-			p.blockers.about(p.lacks(acl.Read, "groups"), name)
-		}
-	}
-	return nil
+	return p.requireGroups(ctx, groupsOf(p.to.Offsets))
 }
 
 // planOffsets plans a restore of group offsets alone.
 func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	at, past, err := p.history.OffsetsAt(ctx, p.rec.Name, p.query.At)
-	if p.to.At = at; err != nil {
+	if err != nil {
 		return err
 	}
+	p.to.At = at
+	ids := map[string]types.TopicID{}
 	for _, group := range p.query.Groups {
 		before := len(p.to.Offsets)
 		for _, o := range past[group] {
 			if len(p.query.Topics) == 0 || slices.Contains(p.query.Topics, o.Topic) {
 				p.to.Offsets = append(p.to.Offsets, meta.RestoredOffset{Group: group, Topic: o.Topic, Partition: o.Partition, Before: types.NoOffset, Offset: o.Offset, Metadata: o.Metadata})
-				p.topics = append(p.topics, o.Topic)
+				p.topics, ids[o.Topic] = append(p.topics, o.Topic), o.TopicID
 			}
 		}
 		if len(p.to.Offsets) == before {
@@ -205,13 +206,15 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	if len(p.blockers.order) > 0 {
 		return nil
 	}
-	if err := p.fitOffsets(ctx); err != nil {
-		return err
-	}
-	present, err := affectedGroups(ctx, p.kafka, p.ret)
+	before, err := readState(ctx, p.kafka, scope{topics: p.topics, groups: func(name string) bool { return lists(p.query.Groups, name) }})
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
+	if err := p.fitOffsets(ctx, before.Topics, ids); err != nil {
+		return err
+	}
+	present := before.groups
+	p.compared = p.difference(before, p.to.Offsets, outcome.Facts{})
 	for _, group := range p.query.Groups {
 		if len(p.query.Topics) == 0 && len(present.offsets[group].Offsets) > len(past[group]) {
 			p.notes.about("These groups keep their present offsets on the partitions for which the history has none", group)
@@ -222,17 +225,17 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 
 // fitOffsets checks that the offsets still mean the same records at the source. One that is out
 // of range would let auto.offset.reset skip records.
-func (p *restorePlanner) fitOffsets(ctx context.Context) (err error) {
-	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
-		return err
-	}
-	spans, err := p.view.spans(ctx, p.kafka, p.topics)
-	if err != nil {
-		return err
-	}
+// ids are those that the topics had at the source, where the history has them.
+func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcome.Topic, ids map[string]types.TopicID) error {
 	const otherLog = "The source has deleted, recreated or truncated these topics since, so the offsets would mean other records. Restore the topics with --replace, or choose the others with --topic"
 	var others []string
-	for _, name := range p.view.existing(p.topics) {
+	for _, name := range slices.Sorted(maps.Keys(spans)) {
+		if id := ids[name]; !id.IsZero() {
+			if id != spans[name].ID {
+				others = append(others, name)
+			}
+			continue
+		}
 		past, _, err := p.pastTopics(ctx, timeText(p.to.At), []string{name})
 		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
 			p.notes.about("Cannot tell whether the source has recreated these topics, because they have no history at that time", name)
@@ -260,11 +263,7 @@ func (d *driver) checkOffsetsFit(ctx context.Context) error {
 	if len(d.ret.Topics) > 0 {
 		return nil
 	}
-	var topics []string
-	for _, o := range d.ret.ToSource.Offsets {
-		topics = append(topics, o.Topic)
-	}
-	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	topics := offsetTopics(d.ret.ToSource.Offsets)
 	view, err := viewKafka(ctx, d.kafka, topics)
 	if err != nil {
 		return err
@@ -284,8 +283,8 @@ func (d *driver) checkOffsetsFit(ctx context.Context) error {
 	return nil
 }
 
-// commitRestored sets the offsets at the source, and reads them back.
-func commitRestored(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) error {
+// commitOffsets sets sorted offsets at Kafka, and reads them back.
+func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) error {
 	names, byGroup := groupsOf(offsets), map[string][]source.GroupPosition{}
 	for _, o := range offsets {
 		byGroup[o.Group] = append(byGroup[o.Group], source.GroupPosition{TopicPartition: partitionOf(o), Offset: o.Offset, Metadata: o.Metadata})

@@ -10,26 +10,31 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror/aclfence"
+	"tidemark/internal/broker/mirror/hanging"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
 
 // restorePlanner builds the plan of a restore at the source. It changes nothing.
 type restorePlanner struct {
 	*planner
-	history History
-	query   status.SourceRestoreRequest
-	to      *meta.ToSource
-	newer   map[string]int64
-	preview status.SourceRestorePlan
+	history  History
+	query    status.SourceRestoreRequest
+	to       *meta.ToSource
+	compared *outcome.Difference
+	commands []string // for Kafka's administrator
+	preview  status.SourceRestorePlan
 }
 
 func (r *Restorer) plan(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) (*restorePlanner, error) {
@@ -39,10 +44,13 @@ func (r *Restorer) plan(ctx context.Context, rec *meta.MirrorRecord, q status.So
 	}
 	defer p.kafka.Close()
 	step := p.planRestoredTopics
-	if q.ACLs {
+	switch {
+	case q.ACLs:
 		step = p.planACLs
-	} else if len(q.Groups) > 0 {
+	case len(q.Groups) > 0:
 		step = p.planOffsets
+	case q.Finish:
+		step = p.planFinish
 	}
 	if err = p.kafka.CheckVersion(ctx); err == nil {
 		err = step(ctx)
@@ -61,11 +69,26 @@ func (r *Restorer) plan(ctx context.Context, rec *meta.MirrorRecord, q status.So
 		p.ret.Plan = p.planID()
 	}
 	p.preview = describeRestore(rec.Name, p.ret)
-	for i, t := range p.preview.Topics {
-		p.preview.Topics[i].Newer = p.newer[t.Topic]
-	}
+	p.preview.Difference, p.preview.Grants = p.compared, append(p.needed.commands(p.kafka.Config()), p.commands...)
+	countNewer(&p.preview)
 	p.preview.Blockers, p.preview.Message = p.blockers.lines(), append(p.notes.lines(), p.ret.Notes...)
 	return p, nil
+}
+
+// countNewer copies the offsets that go to the vault from the difference to the topics.
+func countNewer(plan *status.SourceRestorePlan) {
+	if plan.Difference == nil {
+		return
+	}
+	leaving := map[string]int64{}
+	for _, c := range plan.Difference.Changes {
+		if c.Kind == outcome.KindNewerLeave {
+			leaving[c.Topic] += c.Offsets
+		}
+	}
+	for i, t := range plan.Topics {
+		plan.Topics[i].Newer = leaving[t.Topic]
+	}
 }
 
 func (r *Restorer) newPlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequest) (p *restorePlanner, err error) {
@@ -77,14 +100,14 @@ func (r *Restorer) newPlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequ
 	if err := checkFollows(image, rec.Name, nil, false); err != nil {
 		return nil, fmt.Errorf("%w: %w; restore a copy here, without --to-source", err, status.ErrState)
 	}
-	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig)); err != nil {
+	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig), r.svc.checkAccepted(q.Accept)); err != nil {
 		return nil, err
 	}
-	to := &meta.ToSource{Request: fingerprint(q), Replace: len(q.Replace) > 0}
-	p = &restorePlanner{history: r.history, query: q, to: to, newer: map[string]int64{}, planner: &planner{Service: r.svc, image: image, rec: rec,
+	to := &meta.ToSource{Request: fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore)}
+	p = &restorePlanner{history: r.history, query: q, to: to, planner: &planner{Service: r.svc, image: image, rec: rec,
 		request: status.ReturnRequest{KeepBrokerSettings: q.KeepBrokerSettings, ReplicationFactor: q.ReplicationFactor},
 		ret: &meta.Return{ID: env.IDs.Fresh(), Phase: meta.ReturnRestoring, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
-			ClientConfig: q.AdminConfig, ToSource: to},
+			ClientConfig: q.AdminConfig, Accepted: q.Accept, Undo: meta.UndoPossible, ToSource: to},
 	}}
 	if len(q.AdminConfig) == 0 {
 		p.ret.ClientConfig = rec.ClientConfig
@@ -106,6 +129,9 @@ func (p *restorePlanner) planID() string {
 			fmt.Fprintln(h, at.ID)
 		}
 		fmt.Fprintf(h, "%q %s %d %v %#v\n", t.Name, t.Past.OfID, t.Replicas, t.Partitions, t.Settings)
+	}
+	for _, t := range p.to.Finish {
+		fmt.Fprintf(h, "%#v\n", t)
 	}
 	for _, o := range p.to.Offsets {
 		fmt.Fprintf(h, "%q %q %d %d\n", o.Group, o.Topic, o.Partition, o.Offset)
@@ -149,13 +175,23 @@ func (p *restorePlanner) pastTopics(ctx context.Context, at string, topics []str
 	return past, staging, err
 }
 
-// place plans the partitions of a topic as the history has them.
+// place plans the partitions of a topic as the history has them, without the records that the
+// source had already deleted.
 func place(t *meta.ReturnTopic, past status.RestoredTopic) {
 	t.Past = &meta.PastTopic{Of: past.Of, OfID: past.TopicID, Ends: make([]types.Offset, len(past.Partitions))}
 	t.Partitions = make([]meta.ReturnPartition, len(past.Partitions))
 	for _, part := range past.Partitions {
-		t.Past.Ends[part.Partition], t.Partitions[part.Partition] = part.End, meta.ReturnPartition{Trim: part.Start, Goal: part.End}
+		start := min(max(part.Start, sourceStart(past, int(part.Partition))), part.End)
+		t.Past.Ends[part.Partition], t.Partitions[part.Partition] = part.End, meta.ReturnPartition{Trim: start, Goal: part.End}
 	}
+}
+
+// sourceStart returns the source's log start at the chosen time, or -1 if the history does not have it.
+func sourceStart(past status.RestoredTopic, partition int) types.Offset {
+	if past.Source == nil || partition >= len(past.Source.Starts) {
+		return types.NoOffset
+	}
+	return past.Source.Starts[partition]
 }
 
 func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
@@ -183,7 +219,8 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	if p.access, err = p.kafka.TopicAccess(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.topics, originals))))); err != nil {
 		return err
 	}
-	if p.checkTopicAccess(); len(p.blockers.order) > 0 {
+	p.checkTopicAccess()
+	if len(p.blockers.order) > 0 {
 		return nil
 	}
 	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
@@ -193,14 +230,71 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		p.blockers.about("Choose another --prefix, or delete these topics at the source", existing...)
 		return nil
 	}
+	return p.planCopy(ctx, past)
+}
+
+// planCopy plans topics whose names are free or may be taken.
+func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) error {
+	before, err := readState(ctx, p.kafka, scope{topics: p.topics, configs: true, groups: p.affects(past.Groups), shares: p.to.Replace, acls: !p.to.Replace})
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
 	for i, t := range past.Topics {
 		p.checkNewPartitions(&p.ret.Topics[i])
-		if err := p.blockIfRejected(p.planRestoredSettings(ctx, &p.ret.Topics[i], t)); err != nil {
+		if err := p.blockIfRejected(p.planRestoredSettings(ctx, &p.ret.Topics[i], t, before)); err != nil {
 			return err
 		}
 	}
 	p.explainMirroring()
-	return cmp.Or(p.planMarkers(ctx), p.planRestoredGroups(ctx, past.Groups), p.planReplacement(ctx))
+	err = cmp.Or(p.planMarkers(ctx), p.planRestoredGroups(ctx, past.Groups, before.groups), p.planReplacement(ctx))
+	if err != nil {
+		return err
+	}
+	grants, err := p.planRehearsal(ctx)
+	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, p.relateLogs(past, before))
+	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
+		p.notes.add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
+	}
+	return err
+}
+
+// affects selects the groups that a restore of topics changes. A deletion affects any.
+func (p *restorePlanner) affects(groups []status.RestoredGroup) func(string) bool {
+	restored := map[string]bool{}
+	for _, g := range groups {
+		restored[p.query.Prefix+g.Of] = true
+	}
+	return func(name string) bool { return p.to.Replace || restored[name] }
+}
+
+// relateLogs says which records the restored topics share with the present ones, and which the source had deleted.
+func (p *restorePlanner) relateLogs(past status.Restore, before snapshot) outcome.Facts {
+	facts := outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, CopyOf: map[string]string{}}
+	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	keepsLonger := topicconfig.Policy{Node: p.env.Config, Mirror: settings}.KeepsHistory()
+	for i, t := range p.ret.Topics {
+		at := before.Topics[t.Name]
+		same := !at.ID.IsZero() && isSameTopic(p.image, t.Past.OfID, at.ID)
+		if !p.to.Replace {
+			facts.CopyOf[t.Name] = t.Past.Of
+		}
+		for n, plan := range t.Partitions {
+			log, present := outcome.Log{Deleted: sourceStart(past.Topics[i], n)}, same && n < len(at.Ends)
+			if present {
+				log.Shared = plan.Goal
+			}
+			switch {
+			case log.Deleted < 0 && keepsLonger && present:
+				log.Deleted = at.Starts[n]
+			case log.Deleted < 0 && keepsLonger:
+				p.notes.about("The standby has its own retention, and the history lacks the source's log start, so records that the source had deleted may come back in", t.Name)
+			case log.Deleted >= 0 && log.Deleted < plan.Trim && (!present || at.Starts[n] > log.Deleted):
+				p.notes.about("The source had older records than the standby at that time, and they do not come back, in", t.Name)
+			}
+			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
+		}
+	}
+	return facts
 }
 
 func (p *restorePlanner) checkTopicAccess() {
@@ -233,7 +327,8 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 	direct := *p.planner
 	direct.notes = findings{}
 	obstacle, err := direct.planDirect(ctx)
-	if p.ret.Direct = obstacle == ""; !p.ret.Direct {
+	p.ret.Direct = obstacle == ""
+	if !p.ret.Direct {
 		p.notes.add("Any transactions are replayed through Kafka's coordinators, which is slower, and an election there can make the copy start over. The reason is that " + obstacle + ".")
 	} else if len(p.ret.Settings) > 0 {
 		p.notes.add("If the records have transactions, " + p.ret.Settings[0].Key + " is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
@@ -241,40 +336,41 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 	return err
 }
 
-// planReplacement checks that nobody writes to the topics that are deleted, and counts what they lose.
+// planReplacement checks that nobody writes to the topics that are deleted.
 func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if !p.to.Replace {
 		return nil
 	}
-	p.notes.about("The restore DELETES and recreates these topics at the source. Newer records are saved in the vault first. An abort does not bring the old topics back", p.topics...)
-	p.notes.add("For about a second before the deletion, max.message.bytes is " + frozenBytes + ", so that a late write fails instead of being lost.")
-	p.notes.add("Stop every consumer of the topics, also those without a group, and start them afterwards: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
-	spans, err := p.view.spans(ctx, p.kafka, p.topics)
-	if err != nil {
+	p.notes.about("The restore DELETES and recreates these topics at the source", p.view.existing(p.topics)...)
+	p.notes.add("Stop every consumer of the topics, also those without a group: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
+	if err := p.blockOnHanging(ctx); err != nil {
 		return err
-	}
-	for _, t := range p.ret.Topics {
-		span := spans[t.Name]
-		same := p.view.topics[t.Name] != nil && isSameTopic(p.image, t.Past.OfID, span.ID)
-		for n, end := range span.Ends {
-			from := span.Starts[n]
-			if same && n < len(t.Past.Ends) {
-				from = max(from, t.Past.Ends[n])
-			}
-			p.newer[t.Name] += int64(max(0, end-from))
-		}
-		if len(span.Ends) > 0 && len(span.Ends) != len(t.Partitions) {
-			p.notes.add(fmt.Sprintf("Topic %s has %d partitions now, and gets its earlier %d.", t.Name, len(span.Ends), len(t.Partitions)))
-		}
 	}
 	if p.query.FenceACL {
 		return p.planFence(ctx)
 	}
-	if _, err = awaitQuiet(ctx, p.kafka, p.view, p.topics); errors.As(err, new(busyError)) {
-		p.blockers.add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(err.(busyError))))
+	_, err := awaitQuiet(ctx, p.kafka, p.view, p.topics)
+	if busy, ok := errors.AsType[busyError](err); ok {
+		p.blockers.add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(busy)))
 		return nil
 	}
-	p.notes.add("Producers must stay stopped until the restore ends. A stray record halts it, and one of ten bytes or less that arrives just before the deletion can be lost.")
+	p.notes.add("Keep the producers stopped. A stray record halts the restore, and one of ten bytes or less that arrives just before the deletion can be lost.")
+	return err
+}
+
+// blockOnHanging names the transactions that would keep the topics from ever being quiet.
+func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
+	_, unstable, err := p.view.spansAndOpen(ctx, p.kafka, p.topics)
+	if err != nil || p.view.Tidemark {
+		return err
+	}
+	open, err := findOpen(ctx, p.kafka, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
+	for _, t := range open {
+		if t.Verdict == hanging.Hanging {
+			p.blockers.about("Transactions are hanging at the source, and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
+			p.commands = append(p.commands, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
+		}
+	}
 	return err
 }
 
@@ -306,7 +402,7 @@ func (p *restorePlanner) explainMirroring() {
 		case here && !isReadOnlyCopy(p.image, p.rec.Name, name):
 			p.notes.about(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)", p.rec.Name, p.query.Prefix), name)
 		case here:
-			p.notes.about("The standby stops with TOPIC_ID_MISMATCH meanwhile, then saves the newer records of its old copies in the vault and mirrors these topics again in full", name)
+			p.notes.about("The standby shows TOPIC_ID_MISMATCH meanwhile, and then mirrors these topics again in full", name)
 		}
 	}
 }

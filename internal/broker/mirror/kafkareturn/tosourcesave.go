@@ -31,8 +31,8 @@ const quietPeriod = time.Second
 type newer struct {
 	// Topic is the id of the source's topic.
 	Topic types.TopicID
-	// From is where the restored log ends. Below it, only what that log does not have is saved.
-	From types.Offset
+	// Start and From are where the restored log starts and ends. Below From, only what it does not have is saved.
+	Start, From types.Offset
 	// Saved is a range of the log that needs no saving.
 	Saved writeback.Range
 	End   types.Offset
@@ -128,6 +128,7 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
 		r.ID, r.Phase, r.Prepared, r.Notes = d.env.IDs.Fresh(), meta.ReturnPreparing, false, append(r.Notes, notes.lines()...)
+		recordOld(r, spans, groups)
 		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
 		for _, t := range r.Topics {
 			t.Past.Saved = spans[t.Name]
@@ -144,7 +145,7 @@ func (d *driver) fenceWriters(ctx context.Context) error {
 		return nil
 	}
 	if exempt, err := aclfence.IsExempt(ctx, d.kafka, f); err != nil || !exempt {
-		return cmp.Or(err, permanentf("--fence-acl would also deny %s; repeat the command with a super user's --admin-config, or abort and stop the producers instead", d.kafka.Config().Principal()))
+		return cmp.Or(err, haltf(meta.HaltRefused, "--fence-acl would also deny %s; repeat the command with a super user's --admin-config, or abort and stop the producers instead", d.kafka.Config().Principal()))
 	}
 	reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
 	if err != nil {
@@ -164,12 +165,12 @@ func (d *driver) newerAtSource(spans map[string]meta.SavedTopic) (parts []part, 
 	for _, t := range d.ret.Topics {
 		span, before := spans[t.Name], t.Past.Saved
 		if len(span.Ends) > 0 && !d.ret.ToSource.Replace && span.ID != t.KafkaID && (!d.ret.ToSource.Changed || slices.Max(span.Ends) > 0) {
-			return nil, permanentf("somebody else has created topic %s at the source; delete it, or abort the restore", t.Name)
+			return nil, haltf(meta.HaltClients, "somebody else has created topic %s at the source; delete it, or abort the restore", t.Name)
 		}
 		for n, end := range span.Ends {
 			what := &newer{Topic: span.ID, End: end, Own: writeback.ProducersOf(d.ret.ID)}
 			if n < len(t.Past.Ends) {
-				what.From = min(t.Past.Ends[n], end)
+				what.Start, what.From = t.Partitions[n].Trim, min(t.Past.Ends[n], end)
 			}
 			if before.ID == span.ID && n < len(before.Ends) && before.Ends[n] <= end {
 				what.Saved = writeback.Range{From: before.Starts[n], To: before.Ends[n]}
@@ -226,7 +227,7 @@ func (v *visit) saveNewerAtSource() (err error) {
 			return err
 		}
 	}
-	v.ID = v.Newer.Topic
+	v.ID, staged.Start = v.Newer.Topic, max(staged.Start, v.Newer.Start)
 	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged)
 }
 
@@ -324,7 +325,12 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 		}
 		return nil
 	})
-	return d.update(ctx, func(r *meta.Return) { r.Phase, r.Notes = meta.ReturnDone, append(r.Notes, unmirrored.lines()...) })
+	return d.update(ctx, func(r *meta.Return) {
+		r.Phase, r.Notes = meta.ReturnDone, append(r.Notes, unmirrored.lines()...)
+		if r.IsUndoing() {
+			r.Phase, r.Notes = meta.ReturnAborted, append(r.Notes, notePutBack+": "+verdict.Names(topicsOf(d.parts))+".")
+		}
+	})
 }
 
 // dropOldCopy deletes a local topic, after saving the records that are neither restored nor saved

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,49 +17,48 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
 
-// planRestoredSettings decides a restored topic's settings and replicas, and has the source validate them.
-func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic) error {
+// planRestoredSettings decides a restored topic's settings and replicas, and has the source
+// validate them. It adds the source's defaults to the state before the restore.
+func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic, before snapshot) error {
 	fresh := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: -1}
 	defaults, err := p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
-	exists, at := p.view.topics[t.Name] != nil, source.TopicConfigs{Inherited: defaults.Configs}
+	at, exists := before.Topics[t.Name]
 	switch code := source.CodeOf(err); {
 	case code == errcode.TopicAuthorizationFailed:
 		p.blockers.about(p.lacks(acl.Create, "topics"), t.Name)
+		p.needed.add(onTopic(t.Name), acl.Create)
 		return nil
 	case err != nil && !(exists && code == errcode.TopicAlreadyExists):
 		return err
 	}
-	configs, err := p.kafka.TopicConfigs(ctx, []string{past.Of})
-	if err != nil {
-		return err
-	}
-	original := configs[past.Of] // it may be deleted or denied
-	if exists {
-		at = original
-	}
-	if len(at.Inherited) == 0 {
-		return cmp.Or(source.Rejection("describe configs of "+t.Name, at.Code, nil), fmt.Errorf("no default configs came from the source for topic %s", t.Name))
-	}
-	if !p.env.Config.Topic(past.Configs).Delete { // retention limits have no effect
-		past.Overrides = maps.Clone(past.Overrides)
-		maps.DeleteFunc(past.Overrides, func(key, _ string) bool { return topicconfig.IsRetention(key) })
-	}
 	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
-	final, here := p.restoredConfigs(past, at, original), p.env.Config.Topic(past.Configs)
-	var unknown []string
-	t.Settings, unknown = writeback.Settings(final, writeback.Needs{BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), Replicas: t.Replicas, Trims: true, Keyless: true})
-	p.notes.about("The source does not know these topic settings, so they are left out", unknown...)
-	p.explainOverrides(t.Name, past)
 	if int(t.Replicas) > len(p.view.Brokers) {
 		p.blockers.about(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
 		return nil
 	}
+	if exists {
+		maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(t.Partitions), t.Replicas))
+		p.planOld(t, at)
+	} else {
+		at.Defaults = defaults.Configs
+		before.Topics[t.Name] = at
+	}
+	if len(at.Defaults) == 0 {
+		return fmt.Errorf("no default configs came from the source for topic %s", t.Name)
+	}
+	original, err := p.kafka.TopicConfigs(ctx, []string{past.Of}) // it may be deleted or denied
+	if err != nil {
+		return err
+	}
+	p.decideSettings(t, past, at, original[past.Of].Set)
 	for _, stage := range []writeback.Stage{writeback.During, writeback.After} {
-		if fresh.Replicas, fresh.Configs = t.Replicas, writeback.Values(t.Settings, stage); exists {
+		fresh.Replicas, fresh.Configs = t.Replicas, writeback.Values(t.Settings, stage)
+		if exists {
 			err = p.kafka.AlterConfigs(ctx, source.ConfigValues{t.Name: fresh.Configs}, true)
 		} else {
 			_, err = p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
@@ -70,90 +70,135 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 	return nil
 }
 
+func (p *restorePlanner) copyNeeds(local map[string]string, replicas int16) writeback.Needs {
+	here := p.env.Config.Topic(local)
+	return writeback.Needs{BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), Replicas: replicas, Trims: true, Keyless: true}
+}
+
+// presentCopy returns the settings of the standby's topic of a name, or nil.
+func (p *restorePlanner) presentCopy(name string) map[string]string {
+	if local, here := p.image.TopicByName(name); here {
+		return local.Record.Configs
+	}
+	return nil
+}
+
+// planOld records how an abort would recreate the topic that the restore deletes.
+func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
+	configs := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Recreated: true}
+	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas))
+	t.Past.Old = &meta.OldTopic{Span: meta.SavedTopic{ID: at.ID, Starts: at.Starts, Ends: at.Ends}, Replicas: at.Replicas, Settings: settings}
+}
+
+// decideSettings gives a topic the source's own settings of the chosen time, with retention and
+// compaction turned off until the restore is finished.
+func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.RestoredTopic, at outcome.Topic, original map[string]string) {
+	own, unknown := p.sourceSettings(past, at.Defaults, original)
+	c := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Wanted: maps.Clone(own), Recreated: true}
+	var overridden []string
+	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
+		c.Wanted[key] = value
+		if slices.Contains(unknown, key) {
+			p.notes.about("The history does not have the source's "+key+", so it stays unlimited on", t.Name)
+			continue
+		}
+		var final *string
+		if earlier, set := own[key]; set {
+			final = &earlier
+		}
+		s := writeback.NewSetting(key, &value, &value, final)
+		t.Past.Final, overridden = append(t.Past.Final, s), append(overridden, key+"="+writeback.Text(s, writeback.After))
+	}
+	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
+	if len(overridden) > 0 && p.featureLevel() < meta.LevelCheckedPlans && len(p.ret.Notes) < linesShown {
+		p.ret.Notes = append(p.ret.Notes, fmt.Sprintf("Topic %s keeps every record until you set %s at the source. --finish needs feature level %d at the time of the restore.",
+			t.Name, strings.Join(sorted(overridden), ", "), meta.LevelCheckedPlans))
+	}
+	c.Pinned = slices.Collect(maps.Keys(c.Wanted))
+	c.Removed = slices.DeleteFunc(slices.Collect(maps.Keys(at.Own)), func(key string) bool { return slices.Contains(c.Pinned, key) })
+	if p.to.Replace {
+		c.Stale = slices.AppendSeq([]string{writeback.MaxBytes}, maps.Keys(p.presentCopy(t.Name)))
+	}
+	var unsupported []string
+	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas))
+	p.notes.about("The source does not know these topic settings, so they are left out", unsupported...)
+}
+
+// keepEverything returns the settings that stop retention and compaction of a topic.
+func keepEverything(t outcome.Topic, unknown []string) map[string]string {
+	policy, known := t.Setting(writeback.CleanupPolicy)
+	values := map[string]string{}
+	if !known || strings.Contains(policy, "delete") {
+		values[writeback.RetentionMs], values[writeback.RetentionBytes] = "-1", "-1"
+	}
+	if !known || strings.Contains(policy, "compact") {
+		never := strconv.FormatInt(math.MaxInt64, 10)
+		values[writeback.CompactionLag], values["max.compaction.lag.ms"] = never, never
+	}
+	maps.DeleteFunc(values, func(key, value string) bool {
+		present, _ := t.Setting(key)
+		return present == value && !slices.Contains(unknown, key)
+	})
+	return values
+}
+
+// sourceSettings returns the settings that the source's topic had, and the retention limits that
+// are unknown. A history from release 0.3.0 has only the standby's settings; the keys for which
+// those say nothing about the source are then taken from the original topic as it is now.
+func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, original map[string]string) (own map[string]string, unknown []string) {
+	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
+	isCopied := func(key string) bool {
+		_, stored := past.Configs[key]
+		ownRetention := topicconfig.IsRetention(key) && (policy.Overrides(key, past.Configs, nil) || !stored && p.env.Config.SetsTopicDefault(key))
+		return !ownRetention && !slices.Contains(mirror.ConfigExclude, key)
+	}
+	own, copiedKeys := map[string]string{}, lifetimeKeys
+	if past.Source != nil {
+		maps.Copy(own, past.Source.Configs)
+	} else {
+		copiedKeys = slices.AppendSeq(slices.Clone(lifetimeKeys), maps.Keys(past.Configs))
+		for key, value := range original {
+			if !topicconfig.IsRetention(key) && (!isCopied(key) || !config.IsTopicValue(key, value)) {
+				own[key] = value
+			}
+		}
+		unknown = slices.DeleteFunc([]string{writeback.RetentionMs, writeback.RetentionBytes}, isCopied)
+	}
+	// A broker default that has changed since must not decide what the topic keeps.
+	for _, key := range copiedKeys {
+		_, set := own[key]
+		earlier := p.env.Config.TopicText(past.Configs, key)
+		if fallback, known := defaults[key]; !set && isCopied(key) && !(known && writeback.SameValue(fallback, earlier)) {
+			own[key] = earlier
+		}
+	}
+	maps.DeleteFunc(own, func(key, value string) bool {
+		return strings.HasSuffix(key, ".throttled.replicas") || key == writeback.MaxBytes && value == writeback.FrozenBytes
+	})
+	return own, unknown
+}
+
 // restoredReplicas returns the original's replication factor. A recreated topic may have got
 // the default by accident, so it counts only as a minimum.
 func (p *restorePlanner) restoredReplicas(past status.RestoredTopic, byDefault int16) int16 {
 	present := p.access[past.Of].Replicas
 	local, here := p.image.TopicByName(past.Of)
+	isOriginal := here && present > 0 && local.ID == past.TopicID && !isOrphaned(p.image, local.ID)
 	switch {
 	case p.query.ReplicationFactor > 0:
 		return p.query.ReplicationFactor
-	case !here || present > 0 && local.ID == past.TopicID && !isOrphaned(p.image, local.ID):
+	case isOriginal:
+		return present
+	case past.Source != nil && past.Source.Replicas > 0:
+		return max(present, past.Source.Replicas)
+	case !here:
 		return cmp.Or(present, byDefault)
 	}
 	if rec, _ := p.image.Partition(local.ID, 0); rec != nil {
 		present = max(present, int16(min(len(rec.Target()), len(p.view.Brokers))))
 	}
 	return max(present, byDefault)
-}
-
-// restoredConfigs gives a topic its settings of the chosen time. Those that the mirror does not
-// copy are unknown for that time, and are taken from the original at the source.
-func (p *restorePlanner) restoredConfigs(past status.RestoredTopic, at, original source.TopicConfigs) writeback.Configs {
-	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
-	wanted := map[string]string{}
-	maps.Copy(wanted, past.Configs)
-	for _, key := range mirror.ConfigExclude {
-		delete(wanted, key)
-		if value, set := original.Set[key]; set && !strings.HasSuffix(key, ".throttled.replicas") {
-			wanted[key] = value
-		}
-	}
-	// Neither a damaging setting nor a changed broker default may decide what is kept.
-	for _, key := range lifetimeKeys {
-		if _, set := at.Set[key]; key == writeback.CleanupPolicy || set && key == writeback.CompactionLag {
-			wanted[key] = p.env.Config.TopicText(past.Configs, key)
-		}
-	}
-	maps.Copy(wanted, past.Overrides)
-	c := writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: true}
-	for key, value := range at.Set {
-		if _, kept := wanted[key]; !kept && config.IsTopicValue(key, value) {
-			c.Removed = append(c.Removed, key)
-		}
-	}
-	return c
-}
-
-// explainOverrides names the settings that keep the restored records, and how to undo them.
-func (p *restorePlanner) explainOverrides(name string, past status.RestoredTopic) {
-	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
-	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
-	var overridden, add, remove, unknown []string
-	for _, key := range slices.Sorted(maps.Keys(past.Overrides)) {
-		switch value, set := past.Configs[key]; {
-		case topicconfig.IsRetention(key) && (policy.Overrides(key, past.Configs, nil) || !set && p.env.Config.SetsTopicDefault(key)):
-			unknown = append(unknown, key)
-		case writeback.SameValue(past.Overrides[key], p.env.Config.TopicText(past.Configs, key)):
-			continue
-		case set:
-			add = append(add, key+"="+value)
-		default:
-			remove = append(remove, key)
-		}
-		overridden = append(overridden, key+"="+past.Overrides[key])
-	}
-	if len(overridden) == 0 || len(p.ret.Notes) > linesShown {
-		return
-	}
-	note := fmt.Sprintf("Topic %s gets %s, so that nothing removes the restored records. It grows until you put its earlier settings back.", name, strings.Join(overridden, ", "))
-	options := ""
-	if len(add) > 0 {
-		options += " --add-config " + strings.Join(add, ",")
-	}
-	if len(remove) > 0 {
-		options += " --delete-config " + strings.Join(remove, ",")
-	}
-	if options != "" {
-		note += " To do so, run `kafka-configs.sh --bootstrap-server BROKER --alter --topic " + name + options + "`."
-	}
-	if len(unknown) > 0 {
-		note += " The standby has its own " + strings.Join(unknown, " and ") + ", so it does not know the source's earlier value."
-	}
-	if len(p.ret.Notes) == linesShown {
-		note = "The other topics are overridden likewise. `tidemark mirror restore --dry-run -o json` without --to-source lists their earlier settings."
-	}
-	p.ret.Notes = append(p.ret.Notes, note)
 }
 
 // admitBatch raises the limits that a staged batch exceeds, for the copy only.
@@ -167,7 +212,8 @@ func admitBatch(settings []meta.ReturnSetting, limits config.Topic, largest int6
 		if i < 0 {
 			i, settings = len(settings), append(settings, meta.ReturnSetting{Key: key})
 		}
-		settings[i].During = strconv.FormatInt(largest, 10)
+		planned, _ := strconv.ParseInt(settings[i].During, 10, 64) // zero if it is not set
+		settings[i].During = strconv.FormatInt(max(planned, largest), 10)
 	}
 	raise(writeback.MaxBytes, int64(limits.MaxMessageBytes))
 	raise(writeback.SegmentBytes, int64(limits.SegmentBytes))

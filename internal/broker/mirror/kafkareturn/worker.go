@@ -162,6 +162,8 @@ func (w *worker) inspect(ctx context.Context, j *job) error {
 		switch {
 		case j.Kind == taskCount:
 			return v.count()
+		case j.Kind == taskExpiry:
+			return v.findExpired()
 		case j.Kind == taskMeasure:
 			return v.measure()
 		case j.Kind == taskSaveNewer && v.Newer != nil:

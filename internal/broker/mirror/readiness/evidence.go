@@ -152,6 +152,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), verdict.Count(v.Different, "partition"))})
 	}
 	e.Notes = append(e.Notes, replicationNotes(image, st.Partitions)...)
+	e.Notes = append(e.Notes, restoreNotes(image, st)...)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
 }

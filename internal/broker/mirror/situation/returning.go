@@ -49,7 +49,7 @@ func (f Facts) returning() status.Situation {
 			s.Command += " --copy-only"
 		}
 		s.Operations, s.Suggested = append([]string{opResume}, s.Operations...), opResume
-		if strings.Contains(r.Halted, "RETURN_INTERFERENCE") && slices.Contains(s.Operations, opAbort) { // resuming would halt again
+		if r.HaltCode == meta.HaltInterference && slices.Contains(s.Operations, opAbort) { // resuming would halt again
 			s.Next, s.Command = "Stop the client that uses Kafka, abort this return, and preview a new one.", f.command("return", "--abort")
 			s.Operations, s.Suggested = []string{opAbort}, opAbort
 		}

@@ -2,6 +2,7 @@ package status
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 )
 
@@ -15,6 +16,8 @@ type ReturnRequest struct {
 	Rebuild []string `json:"rebuild,omitempty"`
 	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.
 	AllowExpiry []string `json:"allowExpiry,omitempty"`
+	// Accept names the harmful differences that do not block the return.
+	Accept []string `json:"accept,omitempty"`
 	// To holds the bootstrap addresses of a Kafka cluster that replaces the mirror's source.
 	To []string `json:"to,omitempty"`
 	// AdminConfig holds client properties for writing. Empty: the mirror's.
@@ -61,9 +64,13 @@ type ReturnPlan struct {
 	Waits []ReturnWait `json:"waits,omitempty"`
 	// Message states the consequences.
 	Message []string `json:"message,omitempty"`
+	// Routine counts the last elements of Message that only explain how a return works.
+	Routine int `json:"routine,omitempty"`
 	// Grants are the kafka-acls.sh commands for the missing permissions.
 	Grants      []string     `json:"grants,omitempty"`
 	Differences []Difference `json:"differences,omitempty"`
+	// Difference is what the return changes at Kafka. It is absent while a topic has no mode.
+	Difference *outcome.Difference `json:"difference,omitempty"`
 	// Recommendation is present if topics need a choice. It is the plan with the recommended modes.
 	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
 }
@@ -153,6 +160,10 @@ type ReturnStatus struct {
 	Phase string `json:"phase"`
 	// Halted says why the return stopped. Start it again to resume, or abort it.
 	Halted string `json:"halted,omitempty"`
+	// HaltCode is the kind of that cause.
+	HaltCode string `json:"haltCode,omitempty"`
+	// Unfinished lists the restored topics whose retention and compaction are still off.
+	Unfinished []string `json:"unfinished,omitempty"`
 	// Waiting says what the return is waiting for or retrying.
 	Waiting string `json:"waiting,omitempty"`
 	// CaughtUp is set while the copy keeps up with the clients.

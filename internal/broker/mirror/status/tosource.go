@@ -2,11 +2,12 @@ package status
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 )
 
 // SourceRestoreRequest previews, starts or resumes a restore at the source. Exactly one of
-// Prefix, Replace, Groups and ACLs must be set.
+// Prefix, Replace, Groups, ACLs and Finish must be set.
 type SourceRestoreRequest struct {
 	// At is an RFC 3339 time, or a duration before now such as 90m.
 	At string `json:"at"`
@@ -21,6 +22,10 @@ type SourceRestoreRequest struct {
 	// ACLs adds the ACLs that were removed since, and removes those added unless KeepNewACLs is set.
 	ACLs        bool `json:"acls,omitempty"`
 	KeepNewACLs bool `json:"keepNewAcls,omitempty"`
+	// Finish gives restored topics their retention and compaction back. It takes no time.
+	Finish bool `json:"finish,omitempty"`
+	// Accept names the harmful differences that do not block the restore.
+	Accept []string `json:"accept,omitempty"`
 	// FenceACL denies writes to the replaced topics meanwhile. The writing user must be a super user.
 	FenceACL bool `json:"fenceAcl,omitempty"`
 	// AdminConfig holds client properties for writing. Empty: the mirror's.
@@ -49,7 +54,11 @@ type SourceRestorePlan struct {
 	// AddACLs and RemoveACLs describe one ACL each.
 	AddACLs    []string `json:"addAcls,omitempty"`
 	RemoveACLs []string `json:"removeAcls,omitempty"`
-	Blockers   []string `json:"blockers,omitempty"`
+	// Difference is what the restore changes at the source. It is absent if a blocker keeps it from being computed.
+	Difference *outcome.Difference `json:"difference,omitempty"`
+	Blockers   []string            `json:"blockers,omitempty"`
+	// Grants are the kafka-acls.sh commands for the missing permissions.
+	Grants []string `json:"grants,omitempty"`
 	// Message states the consequences.
 	Message []string `json:"message,omitempty"`
 }

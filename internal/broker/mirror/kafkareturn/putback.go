@@ -1,0 +1,159 @@
+package kafkareturn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/mirror/kafkaadmin"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, unless
+// the cutover sets them. It returns a note about the groups that Kafka would reject.
+func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
+	deleted := d.oldOffsetsOf(d.replacing(d.ret.Topics))
+	if d.ret.ToSource != nil || len(deleted) == 0 {
+		return nil, nil
+	}
+	groups, err := d.findGroups(ctx, d.rec, d.kafka, topicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	moving := groups.translated(d.ret)
+	return commitWherePossible(ctx, d.kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
+		_, moves := slices.BinarySearchFunc(moving, o, compareOffsets)
+		return moves
+	}))
+}
+
+func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
+	names := namesOf(topics)
+	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool { return !lists(names, o.Topic) })
+}
+
+// undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
+func (d *driver) undoCutover(ctx context.Context, notes *findings) error {
+	if len(d.ret.Committing) == 0 {
+		return nil
+	}
+	present, err := readGroups(ctx, d.kafka, func(group string) bool { return lists(d.ret.Committing, group) })
+	if err != nil {
+		return err
+	}
+	return d.undoOffsets(ctx, present.on(topicsOf(d.parts)), notes)
+}
+
+// undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
+func (d *driver) undoOffsets(ctx context.Context, committed []meta.RestoredOffset, notes *findings) error {
+	if len(committed) == 0 {
+		return nil
+	}
+	names := groupsOf(committed)
+	present, err := readGroups(ctx, d.kafka, func(group string) bool { return lists(names, group) })
+	if err != nil {
+		return err
+	}
+	var earlier []meta.RestoredOffset
+	added := map[string][]types.TopicPartition{}
+	for _, o := range committed {
+		now, has := present.offsets[o.Group].Offsets[partitionOf(o)]
+		i, had := slices.BinarySearchFunc(d.ret.OldOffsets, o, compareOffsets)
+		switch {
+		case !has || now.Offset != o.Offset || now.Epoch != types.NoLeaderEpoch: // a consumer has committed it
+		case !had:
+			added[o.Group] = append(added[o.Group], partitionOf(o))
+		case d.ret.OldOffsets[i].Offset != o.Offset:
+			earlier = append(earlier, d.ret.OldOffsets[i])
+		}
+	}
+	for group, partitions := range added {
+		err := d.kafka.DeleteOffsets(ctx, group, partitions)
+		if kafkaadmin.IsRefusal(err) || err != nil && present.active[group] {
+			notes.about("These groups keep offsets at Kafka where they had none, because they have members or the user lacks Delete on them", group)
+		} else if err != nil {
+			return err
+		}
+	}
+	skipped, err := commitWherePossible(ctx, d.kafka, earlier)
+	notes.add(skipped...)
+	return err
+}
+
+// commitWherePossible commits sorted offsets, apart from those of groups that have members or that the user may not change.
+func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) ([]string, error) {
+	if len(offsets) == 0 {
+		return nil, nil
+	}
+	names := groupsOf(offsets)
+	present, err := readGroups(ctx, kafka, func(group string) bool { return lists(names, group) })
+	if err != nil {
+		return nil, err
+	}
+	skipped := present.running(offsets)
+	for _, name := range names {
+		allowed, err := kafka.MayCommit(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if !allowed {
+			skipped = append(skipped, name)
+		}
+	}
+	offsets = slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return slices.Contains(skipped, o.Group) })
+	var notes findings
+	notes.about("These groups did not get their earlier offsets at Kafka back, because they have members or the user lacks Read on them", skipped...)
+	return notes.lines(), commitOffsets(ctx, kafka, offsets)
+}
+
+// putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
+// records are here and in the vault, and only another return can complete them.
+func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
+	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	var notes findings
+	var created []meta.ReturnTopic
+	for _, t := range d.ret.Topics {
+		at := view.topics[t.Name]
+		if t.Mode == meta.ModeRebuild && at == nil && !d.ret.Prepared {
+			err := d.createTopic(ctx, view, t, writeback.Before)
+			if kafkaadmin.IsRefusal(err) && source.CodeOf(err) != errcode.SaslAuthenticationFailed {
+				notes.add(fmt.Sprintf("Topic %s is MISSING at Kafka, which refuses to create it: %v. Once it allows that, run the return again.", t.Name, err))
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			return nil, fmt.Errorf("topic %s has been created again, and needs its settings and groups", t.Name)
+		}
+		if at != nil && t.Recreates() && (at.ID == t.KafkaID) == d.ret.Prepared {
+			created = append(created, t)
+		}
+	}
+	if len(created) == 0 || restored {
+		return notes.lines(), nil
+	}
+	rebuilt := d.replacing(created)
+	notes.about("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. They may be INCOMPLETE there, and their tails are in the vault. "+
+		"To complete them, run the return again", namesOf(rebuilt)...)
+	stale, err := d.clearUnprepared(ctx, view, created)
+	if err != nil {
+		return nil, err
+	}
+	skipped, err := commitWherePossible(ctx, d.kafka, d.oldOffsetsOf(rebuilt))
+	return slices.Concat(notes.lines(), stale, skipped), err
+}
+
+// clearUnprepared does the part of an interrupted preparation that created topics need even after an abort.
+func (d *driver) clearUnprepared(ctx context.Context, view kafkaView, created []meta.ReturnTopic) ([]string, error) {
+	if d.ret.Prepared {
+		return nil, nil
+	}
+	return d.clearStale(ctx, view, created, writeback.During)
+}

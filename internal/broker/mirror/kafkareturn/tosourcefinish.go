@@ -1,0 +1,164 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/kafkaadmin"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// A restored topic keeps every record until the operator finishes the restore. That is a restore
+// of its own, which changes only settings.
+
+func unfinishedNames(topics []meta.UnfinishedTopic) []string {
+	names := make([]string, len(topics))
+	for i, t := range topics {
+		names[i] = t.Name
+	}
+	return names
+}
+
+// planFinish plans the final settings of restored topics, and finds the records that retention will then delete.
+func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
+	if p.featureLevel() < meta.LevelCheckedPlans {
+		return fmt.Errorf("mirror %s: --finish needs feature level %d: %w; run `tidemark cluster upgrade`", p.rec.Name, meta.LevelCheckedPlans, status.ErrState)
+	}
+	selected := writeback.SelectUnfinished(p.to.Unfinished, p.query.Topics)
+	if len(selected) == 0 {
+		return fmt.Errorf("mirror %s: no restored topic is waiting to be finished: %w", p.rec.Name, status.ErrState)
+	}
+	p.topics = unfinishedNames(selected)
+	if p.access, err = p.kafka.TopicAccess(ctx, p.topics); err != nil {
+		return err
+	}
+	for _, name := range p.topics {
+		for _, operation := range []acl.Operation{acl.Read, acl.DescribeConfigs, acl.AlterConfigs} {
+			p.require(name, operation)
+		}
+	}
+	if len(p.blockers.order) > 0 {
+		return nil
+	}
+	if p.view, err = viewKafka(ctx, p.kafka, p.topics); err != nil {
+		return err
+	}
+	before, err := readState(ctx, p.kafka, scope{topics: p.topics, configs: true, groups: allGroups, shares: true})
+	if err != nil {
+		return err
+	}
+	for _, t := range selected {
+		if err := p.addFinish(ctx, t, before); err != nil {
+			return p.blockIfRejected(err)
+		}
+	}
+	facts, err := p.findExpiring(ctx, outcome.After(before.State, p.ret, nil))
+	p.compared = p.difference(before, nil, facts)
+	return err
+}
+
+func allGroups(string) bool { return true }
+
+// addFinish plans the settings of one topic that nobody has changed since its restore.
+func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, before snapshot) error {
+	at, exists := before.Topics[t.Name]
+	switch {
+	case !exists && t.KafkaID.IsZero() && len(p.query.Topics) > 0:
+		return fmt.Errorf("%w: the source has no topic %s", mirrorconfig.ErrSpec, t.Name)
+	case !exists || !t.KafkaID.IsZero() && at.ID != t.KafkaID:
+		p.notes.about("These topics have been deleted since their restore, and need nothing more", t.Name)
+		p.to.Unfinished = slices.DeleteFunc(slices.Clone(p.to.Unfinished), func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
+		return nil
+	}
+	var changed []string
+	t.KafkaID = at.ID
+	t.Settings, changed = writeback.StillPending(t.Settings, at.Own)
+	p.notes.about("These settings of "+t.Name+" have been changed since its restore, and stay", changed...)
+	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
+	p.to.Finish = append(p.to.Finish, t)
+	if len(t.Settings) == 0 {
+		return nil
+	}
+	return p.kafka.AlterConfigs(ctx, source.ConfigValues{t.Name: writeback.Values(t.Settings, writeback.After)}, true)
+}
+
+// findExpiring reads the source's logs up to the first record that the final retention keeps.
+func (p *restorePlanner) findExpiring(ctx context.Context, after outcome.State) (facts outcome.Facts, err error) {
+	expiry := task{Kind: taskExpiry, Kafka: p.connection()}
+	facts.Logs = map[types.TopicPartition]outcome.Log{}
+	for _, t := range p.to.Finish {
+		at := after.Topics[t.Name]
+		final := writeback.Configs{Set: at.Own, Inherited: at.Defaults}.Retention()
+		for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
+			if _, known := at.Setting(key); !known {
+				p.notes.about("The source does not tell this user its default retention, so the preview cannot count what it deletes from", t.Name)
+			}
+		}
+		if !final.Limited() || !slices.ContainsFunc(t.Settings, writeback.Changes) {
+			continue
+		}
+		for n := range at.Ends {
+			expiry.Parts = append(expiry.Parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, Final: &final})
+		}
+	}
+	found, err := p.dispatch(ctx, p.rec.Name, expiry, nil)
+	for _, r := range found.Results {
+		facts.Logs[r.TopicPartition] = outcome.Log{Expired: r.Expired}
+	}
+	return facts, cmp.Or(err, found.failure())
+}
+
+func (v *visit) findExpired() (err error) {
+	if v.bounds == nil || v.Final == nil {
+		return errors.New("the partition is missing at the source")
+	}
+	v.result.Expired, err = logcopy.ExpiredBelow(v.kafkaLog(v.bounds.Start, v.bounds.High), *v.Final, v.env.Node.Now())
+	return err
+}
+
+// finish gives the topics their final settings or, for an abort, the earlier ones.
+func (d *driver) finish(ctx context.Context, stage writeback.Stage) error {
+	topics := d.ret.ToSource.Finish
+	if len(topics) == 0 {
+		return nil
+	}
+	view, err := viewKafka(ctx, d.kafka, unfinishedNames(topics))
+	if err != nil {
+		return err
+	}
+	values, stale := source.ConfigValues{}, map[string][]string{}
+	for _, t := range topics {
+		if at := view.topics[t.Name]; at == nil || at.ID != t.KafkaID {
+			return permanentf("topic %s has been deleted at the source; abort, and preview again", t.Name)
+		}
+		values[t.Name] = map[string]*string{}
+		for _, s := range t.Settings {
+			if writeback.IsStale(s) {
+				stale[t.Name] = append(stale[t.Name], s.Key)
+			} else {
+				values[t.Name][s.Key] = writeback.Value(s, stage)
+			}
+		}
+	}
+	refused, err := kafkaadmin.ClearStale(ctx, d.kafka, view.Brokers, stale)
+	if len(refused) > 0 {
+		return haltf(meta.HaltRefused, "the source refuses to change the settings of %s", verdict.Names(refused))
+	}
+	if err != nil {
+		return err
+	}
+	return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
+}

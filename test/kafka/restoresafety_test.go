@@ -1,0 +1,284 @@
+//go:build kafka
+
+package kafka_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/test/kafka/cluster"
+)
+
+// TestKafkaIsNoWorseOff runs restores and returns that could harm Kafka, and then restarts it.
+func TestKafkaIsNoWorseOff(t *testing.T) {
+	kafka := cluster.Start(t, cluster.Options{Authorizer: true, Users: map[string]string{"admin": "admin-pw", "mirror": "mirror-pw", "writer": "writer-pw"},
+		Props: map[string]string{"allow.everyone.if.no.acl.found": "true", "broker.session.timeout.ms": "60000", "log.retention.check.interval.ms": "500",
+			"log.initial.task.delay.ms": "500", "create.topic.policy.class.name": "TopicPolicy", "alter.config.policy.class.name": "TopicPolicy",
+			"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1", "share.coordinator.state.topic.num.partitions": "1"}})
+	settings := make(chan [2][]string, 10) // topics, and the settings that they must have after the restart
+	t.Run("cases", func(t *testing.T) {
+		for name, run := range map[string]func(*harmCase){
+			"settings": (*harmCase).settings, "policy": (*harmCase).policy, "older": (*harmCase).older, "erased": (*harmCase).erased,
+			"finish": (*harmCase).finish, "rights": (*harmCase).rights, "rebuild": (*harmCase).rebuild, "padding": (*harmCase).padding,
+		} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1), name, kafka.Bootstrap()}}, settings}
+				r.progress = r.api.SourceRestoreStatus
+				run(r)
+			})
+		}
+	})
+	close(settings)
+	kafka.Stop(1)
+	kafka.Restart(1)
+	r := &roundTrip{t: t, ctx: testContext(t, time.Minute), kafka: kafka.AdminBootstrap()}
+	for s := range settings {
+		r.requireSettings(s[0][0], s[1]...)
+		r.write(r.kafka, s[0][0], 0, 1, strings.Repeat("an ordinary record ", 10))
+	}
+}
+
+type harmCase struct {
+	restoreCase
+	afterRestart chan<- [2][]string
+}
+
+func (r *harmCase) follow(topic string, options ...string) {
+	r.mirror("create", append([]string{"--source", r.secured, "--source-config", r.properties("admin"), "--topics", r.name + `\..*`, "--groups", r.name + `\..*`}, options...)...)
+	r.awaitStandby(r.kafka, topic)
+}
+
+// keepsSettings requires a topic's own settings, now and after Kafka's restart.
+func (r *harmCase) keepsSettings(topic string, want ...string) {
+	r.t.Helper()
+	r.requireSettings(topic, want...)
+	r.afterRestart <- [2][]string{{topic}, want}
+}
+
+func (r *harmCase) finishRestore(code int, text string, args ...string) {
+	r.t.Helper()
+	r.expect(code, text, append([]string{"mirror", "restore", "standby", "--to-source", "--finish", "--yes"}, args...)...)
+}
+
+func (r *harmCase) writeAged(topic string, n int, age time.Duration) {
+	cl := client(r.t, r.kafka, partitioned())
+	defer cl.Close()
+	for i := range n {
+		cl.Produce(r.ctx, &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: []byte("old"), Timestamp: time.Now().Add(-age)}, nil)
+	}
+	r.must(cl.Flush(r.ctx))
+}
+
+func (r *harmCase) start(topic string) int64 {
+	starts, err := r.admin(r.kafka).ListStartOffsets(r.ctx, topic)
+	r.must(err, starts.Error())
+	return starts[topic][0].Offset
+}
+
+func (r *harmCase) topicID(topic string) kadm.TopicID {
+	topics, err := r.admin(r.kafka).ListTopics(r.ctx, topic)
+	r.must(err, topics.Error())
+	return topics[topic].ID
+}
+
+// settings restores what the mirror excludes, and removes a mistaken setting permanently.
+func (r *harmCase) settings() {
+	topic := r.seed(r.kafka, ".table", "cleanup.policy", "compact", "min.insync.replicas", "1")
+	r.writeAged(topic, 100, 30*24*time.Hour)
+	deleted := r.seed(r.kafka, ".deleted", "unclean.leader.election.enable", "true")
+	r.follow(topic, "--set", "mirror.config.exclude=cleanup.policy,min.insync.replicas,unclean.leader.election.enable")
+	r.awaitSync("configs")
+	r.chooseMoment(topic, deleted)
+	want := r.read(r.kafka, topic, deleted)
+	r.alter(topic, "segment.jitter.ms", "7")
+	_, err := r.admin(r.kafka).DeleteTopic(r.ctx, deleted)
+	r.must(err)
+
+	r.restore(0, "segment.jitter.ms: 7 -> 0", "--to-source", "--replace", r.name+`\..*`)
+	r.expect(0, "off since a restore", "mirror", "status", "standby", "-o", "json")
+	r.finishRestore(0, "Finished the restore of 2 topics")
+	r.finishRestore(1, "no restored topic is waiting")
+	r.requireEqual(want, r.read(r.kafka, topic, deleted))
+	r.keepsSettings(topic, "cleanup.policy=compact", "min.insync.replicas=1")
+	r.keepsSettings(deleted, "unclean.leader.election.enable=true")
+}
+
+// policy has Kafka reject the replacement: the preview blocks, and an abort puts the topic back.
+func (r *harmCase) policy() {
+	topic, named, group := r.seed(r.kafka, ".createlimited", "retention.ms", "86400000"), r.seed(r.kafka, ".strictname"), r.name+".group"
+	r.follow(topic)
+	r.chooseMoment(topic, named)
+	r.transact(r.kafka, topic, 3)
+	r.commit(r.kafka, group, topic, 7)
+	r.awaitStandby(r.kafka, topic)
+	before, id := r.read(r.kafka, topic), r.topicID(topic)
+
+	replace := []string{"--to-source", "--keep-broker-settings", "--replace"}
+	r.restore(1, "retention must be limited", append(replace, topic)...)
+	if r.topicID(topic) != id {
+		r.t.Fatal("a blocked restore has deleted the topic")
+	}
+	r.restore(1, "HALTED", append(replace, topic, "--accept", "unrehearsed:"+topic)...)
+	r.expect(0, "back as they were", "mirror", "restore", "standby", "--to-source", "--abort", "--yes")
+	r.requireEqual(before, r.read(r.kafka, topic))
+	r.awaitCommitted(r.kafka, group, topic, 7)
+	r.keepsSettings(topic, "retention.ms=86400000")
+	r.awaitStandby(r.kafka, topic)
+
+	r.restore(1, "--accept unrehearsed:"+named, append(replace, named)...)
+	r.restore(0, "Start the clients", append(replace, named, "--accept", "unrehearsed:"+named)...)
+	r.keepsSettings(named, "retention.ms=-1")
+}
+
+// older has a standby that lacks Kafka's oldest records.
+func (r *harmCase) older() {
+	topic, group := r.seed(r.kafka, ".orders"), r.name+".group"
+	r.commit(r.kafka, group, topic, 4)
+	r.follow(topic, "--set", "mirror.start.position=latest")
+	r.write(r.kafka, topic, 0, 5, "good")
+	r.chooseMoment(topic)
+	r.write(r.kafka, topic, 0, 2, "bad")
+	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}
+	r.restore(1, "loses 10 offsets of older records", replace...)
+	r.restore(1, "skips 6 offsets", replace...)
+	r.restore(2, "cannot accept", append(replace, "--accept", "everything")...)
+	if start := r.start(topic); start != 0 {
+		r.t.Fatalf("after a blocked restore the log starts at %d", start)
+	}
+	r.restore(0, "loses 2 offsets of newer records", append(replace, "--accept", "older-records:"+topic)...)
+	r.requireKept(topic, "seed", "good", "bad")
+}
+
+// erased has a standby that keeps what Kafka has deleted.
+func (r *harmCase) erased() {
+	topic := r.seed(r.kafka, ".orders")
+	r.follow(topic, "--set", "mirror.retention.ms=-1")
+	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 6}}})
+	r.must(err, results.Error())
+	r.write(r.kafka, topic, 0, 1, "good")
+	r.chooseMoment(topic)
+	want := r.read(r.kafka, topic)
+	r.restore(0, "", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.requireEqual(want, r.read(r.kafka, topic))
+	r.finishRestore(0, "retention.ms: -1 -> 604800000")
+	r.keepsSettings(topic)
+
+	// A rebuild has no earlier log start to go by, and asks.
+	kept := r.seed(r.kafka, ".kept")
+	r.awaitStandby(r.kafka, kept, topic)
+	results, err = r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{kept: {0: {Topic: kept, At: 6}}})
+	r.must(err, results.Error())
+	r.write(r.kafka, kept, 0, 1, "good")
+	r.awaitStandby(r.kafka, kept)
+	r.mirror("failover", "--yes")
+	r.goBack(1, "gets back 6 offsets", "--rebuild", kept, "--keep-broker-settings")
+	r.goBack(0, "", "--rebuild", kept, "--keep-broker-settings", "--accept", "erased-records:"+kept)
+}
+
+// finish puts back a retention that has passed records which a group has not read.
+func (r *harmCase) finish() {
+	topic, group := r.name+".orders", r.name+".group"
+	createTopic(r.ctx, r.t, client(r.t, r.kafka), topic, 1, 1, "retention.ms", "3600000")
+	r.writeAged(topic, 1, 0) // keeps the segment
+	r.writeAged(topic, 20, 2*time.Hour)
+	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 1}}})
+	r.must(err, results.Error())
+	r.commit(r.kafka, group, topic, 6)
+	r.follow(topic)
+	r.awaitOffset(r.here, group, topic, 6)
+	r.chooseMoment(topic)
+	r.restore(0, "--to-source --finish", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.finishRestore(1, `has not read 15 offsets that retention deletes`)
+	r.requireSettings(topic, "retention.ms=-1")
+	r.commit(r.kafka, group, topic, 21)
+	r.finishRestore(0, "retention deletes up to 20 offsets")
+	r.keepsSettings(topic, "retention.ms=3600000")
+	eventually(r.t, time.Minute, "retention has run", func() error {
+		if r.start(topic) != 21 {
+			return errors.New("the records are still there")
+		}
+		return nil
+	})
+}
+
+// rights has a user who may replace the topic but use no other name, and a copy that escapes a denial.
+func (r *harmCase) rights() {
+	topic := r.seed(r.kafka, ".orders")
+	r.grant(kadm.NewACLs().Allow("User:nobody").Topics(r.name + ".").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpDescribe))
+	r.grant(kadm.NewACLs().Allow("User:writer").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll))
+	r.grant(kadm.NewACLs().Deny("User:intern").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
+	r.grant(kadm.NewACLs().Allow("User:*").Topics("public-" + r.name).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead))
+	r.follow(topic)
+	r.chooseMoment(topic)
+	r.restore(1, "may be read by User:intern", "--to-source", "--topic", topic, "--prefix", "public-")
+
+	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic, r.as("writer")}
+	var plan status.SourceRestorePlan
+	r.must(json.Unmarshal([]byte(r.restore(0, "is not rehearsed", append(replace, "--dry-run", "-o", "json")...)), &plan))
+	if len(plan.Grants) != 1 || !strings.Contains(plan.Grants[0], "--topic "+topic+".tidemark-rehearsal- --resource-pattern-type prefixed") {
+		r.t.Errorf("the grants are %q", plan.Grants)
+	}
+	r.restore(0, "Start the clients", replace...)
+	r.keepsSettings(topic, "retention.ms=-1")
+}
+
+// rebuild removes a setting, and keeps the position of a group that only Kafka has.
+func (r *harmCase) rebuild() {
+	topic, limited := r.seed(r.kafka, ".orders", "segment.jitter.ms", "7"), r.seed(r.kafka, ".createlimited")
+	r.follow(topic)
+	r.awaitStandby(r.kafka, limited)
+	r.mirror("failover", "--yes")
+	r.write(r.kafka, topic, 0, 3, "tail")
+	r.commit(r.kafka, "unmirrored.early", topic, 4)
+	r.commit(r.kafka, "unmirrored.late", topic, 12)
+	r.write(r.here, topic, 0, 5, "new")
+	results, err := r.admin(r.here).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "segment.jitter.ms"}}, topic)
+	r.must(err, results[0].Err)
+	r.goBack(1, "retention must be limited", "--rebuild", topic, "--rebuild", limited, "--keep-broker-settings")
+
+	shared := client(r.t, r.kafka, kgo.ShareGroup("unmirrored.share"), kgo.ConsumeTopics(topic))
+	eventually(r.t, time.Minute, "the share group has a position", func() error {
+		r.pollBriefly(shared)
+		plan, err := r.api.PreviewReturn(r.ctx, "standby", status.ReturnRequest{Rebuild: []string{topic}, KeepBrokerSettings: true})
+		if err != nil || !slices.ContainsFunc(plan.Blockers, func(b string) bool { return strings.Contains(b, `"unmirrored.share" loses its position`) }) {
+			return fmt.Errorf("%v %q", err, plan.Blockers)
+		}
+		return nil
+	})
+	shared.Close()
+	r.goBack(0, "", "--rebuild", topic, "--keep-broker-settings", "--accept", "group-position:"+topic)
+	r.awaitCommitted(r.kafka, "unmirrored.early", topic, 4)
+	r.awaitCommitted(r.kafka, "unmirrored.late", topic, 10)
+	r.keepsSettings(topic)
+}
+
+func (r *harmCase) pollBriefly(cl *kgo.Client) {
+	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
+	defer cancel()
+	cl.PollFetches(ctx)
+}
+
+// padding restores a log that does not start at zero.
+func (r *harmCase) padding() {
+	topic := r.seed(r.kafka, ".orders")
+	r.write(r.kafka, topic, 0, 5000, "deleted")
+	r.write(r.kafka, topic, 0, 5, "good")
+	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 5010}}})
+	r.must(err, results.Error())
+	r.follow(topic)
+	r.chooseMoment(topic)
+	want := r.read(r.kafka, topic)
+	r.restore(0, "including 5010 empty records", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.requireEqual(want, r.read(r.kafka, topic))
+}
