@@ -4,9 +4,7 @@ package scenarios
 
 import (
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -158,12 +156,10 @@ func (m *restoring) checkRestored(s *site, prefix string) *judge.Topic {
 	return want
 }
 
-var putBackOption = regexp.MustCompile("--(add|delete)-config ([^ `]+)")
-
 func (m *restoring) replace() {
-	var result struct{ Message []string }
 	damaged := m.source.ledger[m.topic]
 	m.source.closeProducers()
+	var result struct{ Unfinished []string }
 	m.restore(&result, "--topic", m.topic, "--to-source", "--replace", m.topic)
 	restored := m.checkRestored(m.source, "")
 	m.source.ledger[m.topic] = restored
@@ -173,20 +169,23 @@ func (m *restoring) replace() {
 		m.checkSaved(m.topic, damaged, successor)
 	}
 	m.awaitReady() // before the earlier settings can remove anything
-	var changes []kadm.AlterConfig
-	for _, option := range putBackOption.FindAllStringSubmatch(strings.Join(result.Message, " "), -1) {
-		for setting := range strings.SplitSeq(option[2], ",") {
-			if key, value, _ := strings.Cut(setting, "="); option[1] == "add" {
-				changes = append(changes, kadm.AlterConfig{Name: key, Value: &value})
-			} else {
-				changes = append(changes, kadm.AlterConfig{Name: key, Op: kadm.DeleteConfig})
-			}
-		}
+	if slices.Contains(result.Unfinished, m.topic) {
+		m.finish()
 	}
-	results, err := m.source.client.Admin().AlterTopicConfigs(m.ctx, changes, m.topic)
-	m.must(err)
-	m.must(results[0].Err)
 	m.awaitSettings(m.source, m.topic, (&judge.Topic{Settings: maps.Clone(m.before.Settings)}).CheckSettings)
 	m.confirmStandby()
 	m.cover("restore: replace")
+}
+
+// finish puts retention and compaction back. That may delete unread records only if the earlier settings could.
+func (m *restoring) finish() {
+	args := []string{"--to-source", "--finish", "--yes", "--admin-config", m.properties(m.name(operatorUser))}
+	later := judge.Ledger{"": m.before}.Clone()[""]
+	for n := range later.Partitions {
+		if later.MayHaveTrimmed(int32(n), time.Now().Add(waitLimit)) {
+			args = append(args, "--accept", "unread-records:"+m.topic)
+			break
+		}
+	}
+	m.must(m.mirror(nil, "restore", args...).err())
 }
