@@ -113,8 +113,8 @@ export async function openConsole(t, url) {
 }
 
 // Takes the operation on the page from its options to its result.
-export async function perform(page, { word = 'standby', preview, result, shot }) {
-  await page.push('Preview');
+export async function perform(page, { word = 'standby', button = 'Preview', preview, result, shot }) {
+  await page.push(button);
   await page.see(preview);
   const field = page.getByLabel('to confirm');
   await field.fill(word.slice(1));

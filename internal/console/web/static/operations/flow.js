@@ -3,13 +3,14 @@ import { h } from '../lib/preact.js';
 import { useEffect, useState } from '../lib/hooks.js';
 import { ApiError, messageOf } from '../api.js';
 import { visible } from '../format.js';
-import { Ago, bound, button, card, el, focus, form, notice } from '../ui/widgets.js';
+import { Ago, bound, button, card, el, focus, folded, form, notice } from '../ui/widgets.js';
 /** @import { ComponentChildren as Children } from 'preact' */
 
 /** @typedef {{ name: string, label: string, kind?: 'checkbox' | 'textarea' | 'number', initial?: string, more?: boolean }} Field A checkbox's value is "on" or "". `more` folds a field away. */
 /** @typedef {{ ok: boolean, headline: string, details?: Children }} Result */
 /** @typedef {(text: string, fraction?: number) => void} Report */
-/** @typedef {{ details: Children, blocked?: string | false, confirm: string, warning: string, run: (report: Report) => Promise<Result> }} Plan */
+/** @typedef {{ label: string, names: string[] }} Harm It blocks a plan until the value `accept` has its names. */
+/** @typedef {{ details: Children, blocked?: string | false, harms?: Harm[], confirm: string, warning: string, run: (report: Report) => Promise<Result> }} Plan */
 /** @typedef {{ values: Record<string, string>, reason: string }} Proposal Field values that suit the mirror's state. */
 /** @typedef {{ title: string, about: string, action: string, fields: Field[], propose?: () => Promise<Proposal | undefined>, preview: (values: Record<string, string>) => Promise<Plan> }} Operation */
 
@@ -22,12 +23,21 @@ function input({ label, kind }, value, set) {
   return el('label', label, kind === 'textarea' ? h('textarea', { rows: 3, ...bound(value, set) }) : h('input', bound(value, set)));
 }
 
-/** @param {{ plan: Plan, action: string, onRun: () => void, onBack: () => void }} props */
-function Confirmation({ plan, action, onRun, onBack }) {
+/** @param {{ text: string, harms: Harm[], onAccept: (names: string[]) => void, onBack: () => void }} props */
+function Blocked({ text, harms, onAccept, onBack }) {
+  const [chosen, setChosen] = useState(/** @type {Harm[]} */ ([]));
+  return form(() => onAccept(chosen.flatMap((harm) => harm.names)), notice('fail', text),
+    harms.map((harm) => input({ name: '', kind: 'checkbox', label: harm.label }, chosen.includes(harm) ? 'on' : '',
+      (on) => setChosen(on ? [...chosen, harm] : chosen.filter((other) => other !== harm)))),
+    el('.row', harms.length > 0 && h('button', { disabled: chosen.length === 0 }, 'Preview again'), button('Back', onBack)));
+}
+
+/** @param {{ plan: Plan, action: string, onRun: () => void, onAccept: (names: string[]) => void, onBack: () => void }} props */
+function Confirmation({ plan, action, onRun, onAccept, onBack }) {
   const [typed, setTyped] = useState('');
   const [at] = useState(Date.now);
   return el('.stack', el('small.muted', 'Previewed ', h(Ago, { at }), '. Nothing has been changed.'), plan.details,
-    plan.blocked ? [notice('fail', plan.blocked), el('.row', button('Back', onBack))] : form(() => typed === plan.confirm && onRun(),
+    plan.blocked ? h(Blocked, { text: plan.blocked, harms: plan.harms ?? [], onAccept, onBack }) : form(() => typed === plan.confirm && onRun(),
       notice('warn', plan.warning),
       el('label', el('span', 'Type ', el('code', plan.confirm), ' to confirm'), h('input', { ref: focus, ...bound(typed, setTyped) })),
       el('.row', h('button', { class: 'danger', disabled: typed !== plan.confirm }, action), button('Back', onBack))));
@@ -54,8 +64,8 @@ function failure(error) {
 /** @param {{ operation: Operation, onEnd?: () => void }} props */
 export function Flow({ operation, onEnd }) {
   const [values, setValues] = useState(() => Object.fromEntries(operation.fields.map((f) => [f.name, f.initial ?? ''])));
-  const [{ busy, error, plan, progress, result }, setState] = useState(
-    /** @type {{ busy?: boolean, error?: string, plan?: Plan, progress?: { text: string, fraction?: number }, result?: Result }} */ ({}));
+  const [{ busy, error, plan, accepted = [], progress, result }, setState] = useState(
+    /** @type {{ busy?: boolean, error?: string, plan?: Plan, accepted?: string[], progress?: { text: string, fraction?: number }, result?: Result }} */ ({}));
   const [{ proposing, reason }, setProposal] = useState(/** @type {{ proposing?: boolean, reason?: string }} */ ({ proposing: Boolean(operation.propose) }));
   useEffect(() => {
     operation.propose?.().then((proposal) => {
@@ -63,9 +73,10 @@ export function Flow({ operation, onEnd }) {
       setProposal({ reason: proposal?.reason });
     }, (e) => setProposal({ reason: `No options could be proposed: ${visible(messageOf(e))}` }));
   }, []);
-  const preview = () => {
+  // Harms that are accepted in a preview are forgotten with it, so they never apply to other options.
+  const preview = (/** @type {string[]} */ names = []) => {
     setState({ busy: true });
-    operation.preview(values).then((plan) => setState({ plan }), (e) => setState({ error: messageOf(e) }));
+    operation.preview({ ...values, accept: [values.accept ?? '', ...names].join(',') }).then((plan) => setState({ plan, accepted: names }), (e) => setState({ error: messageOf(e) }));
   };
   const run = async (/** @type {Plan} */ confirmed) => {
     setState({ progress: { text: 'Starting…' } });
@@ -79,9 +90,9 @@ export function Flow({ operation, onEnd }) {
     el('ol.steps', steps.map((name, i) => h('li', { 'aria-current': i === step ? 'step' : undefined }, name))),
     step === 0 && form(preview,
       h('fieldset', { class: 'stack', disabled: busy || proposing }, reason && notice('warn', reason),
-        inputs(false), operation.fields.some((f) => f.more) && el('details', el('summary', 'More options'), el('.stack', inputs(true))),
+        inputs(false), operation.fields.some((f) => f.more) && folded('More options', inputs(true)),
         error && notice('fail', visible(error)), el('.row', el('button.primary', busy ? 'Previewing…' : 'Preview')))),
-    plan && h(Confirmation, { plan, action: operation.action, onRun: () => run(plan), onBack: () => setState({}) }),
+    plan && h(Confirmation, { plan, action: operation.action, onRun: () => run(plan), onAccept: (names) => preview([...accepted, ...names]), onBack: () => setState({}) }),
     progress && h(Progress, progress),
     result && h('div', { class: 'stack result', tabIndex: -1, ref: focus },
       notice(result.ok ? 'pass' : 'fail', el('strong', result.headline)), result.details, el('.row', button('Close', () => setState({})))));

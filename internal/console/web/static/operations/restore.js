@@ -3,10 +3,11 @@ import { get, send, url } from '../api.js';
 import { count, time } from '../format.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
-import { link, notice, paragraphs } from '../ui/widgets.js';
+import { el, folded, link, notice, paragraphs } from '../ui/widgets.js';
+import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
 import { adminField, follow, list, notes, progressOf, properties } from './return.js';
-/** @import { Done, Restore, SourceRestorePlan, SourceRestoreRequest } from 'api' */
-/** @import { Field, Operation } from './flow.js' */
+/** @import { Done, Restore, ReturnStatus, SourceRestorePlan, SourceRestoreRequest } from 'api' */
+/** @import { Field, Operation, Plan } from './flow.js' */
 
 /** @typedef {(mirror: string, query: URLSearchParams) => Operation} Kind The query has the initial values. */
 
@@ -14,7 +15,7 @@ import { adminField, follow, list, notes, progressOf, properties } from './retur
 const timeField = (query) => ({ name: 'at', label: 'Time (RFC 3339 with a zone, or how long ago, such as 90m)', initial: query.get('at') ?? '' });
 
 /** @param {URLSearchParams} query @param {string} [empty] @returns {Field} */
-const topicsField = (query, empty = '; empty for all') => ({ name: 'topics', label: `Topics (comma-separated${empty})`, initial: query.get('topic') ?? '' });
+const topicsField = (query, empty = '; empty for all') => ({ name: 'topics', label: `Topics (names or RE2 patterns, comma-separated${empty})`, initial: query.get('topic') ?? '' });
 
 /** @type {Field} */
 const prefixField = { name: 'prefix', label: 'Prefix of the restored topics and groups', initial: 'old.' };
@@ -51,43 +52,60 @@ const copyHere = (mirror, query) => ({
   },
 });
 
-/** @param {SourceRestorePlan} plan */
-const sourceDetails = (plan) => [
-  plan.blockers?.map((text) => notice('warn', paragraphs([text]))),
-  plan.topics.length > 0 && table('restored', plan.topics, '', [
-    ['Topic', (t) => t.topic], ['Mode', (t) => t.mode], ['Partitions', (t) => t.partitions], ['Offsets restored', (t) => t.offsets], ['Newer, to the vault', (t) => t.newer],
-  ], previewRows),
-  plan.offsets.length > 0 && table('offsets', plan.offsets, '', [
+/** The difference sums up a plan, except one of offsets or ACLs alone. @param {SourceRestorePlan} plan @param {string[]} accepted */
+function sourceDetails(plan, accepted) {
+  const offsets = plan.offsets.length > 0 && table('offsets', plan.offsets, '', [
     ['Group', (o) => o.group], ['Partition', partitionName], ['Now', (o) => o.before, (o) => (o.before < 0 ? 'none' : o.before)], ['Restored', (o) => o.offset],
-  ], previewRows),
-  (plan.addAcls || plan.removeAcls) && table('acls', [...plan.addAcls?.map((acl) => ['Add', acl]) ?? [], ...plan.removeAcls?.map((acl) => ['Remove', acl]) ?? []], '', [
+  ], previewRows);
+  const acls = (plan.addAcls || plan.removeAcls) && table('acls', [...plan.addAcls?.map((acl) => ['Add', acl]) ?? [], ...plan.removeAcls?.map((acl) => ['Remove', acl]) ?? []], '', [
     ['Change', ([change]) => change], ['ACL', ([, acl]) => acl],
-  ], previewRows),
-  notes(plan.message),
-];
+  ], previewRows);
+  const topics = plan.topics.length > 0 && table('restored', plan.topics, '', [
+    ['Topic', (t) => t.topic], ['Mode', (t) => t.mode], ['Partitions', (t) => t.partitions], ['Offsets restored', (t) => t.offsets], ['Newer, to the vault', (t) => t.newer],
+  ], previewRows);
+  const difference = differenceDetails(plan.difference, accepted);
+  return [obstacles(plan), topics ? [topics, difference] : offsets || acls || difference, notes(plan.message), topics && offsets && folded('Group offsets by partition', offsets)];
+}
+
+/** Offers the last step of the restores that still need it. @param {ReturnStatus} st @param {boolean} mayOperate */
+export const unfinishedNotice = ({ unfinished }, mayOperate) => unfinished && notice('warn', el('strong', `Retention and compaction are still off for ${names(unfinished)}`),
+  el('p', 'Finish the restore once the applications have read the restored records.'), mayOperate && link('Finish…', 'restore', { how: 'finish' }));
+
+const sourceFields = [adminField('of a user that may make the changes (empty for the mirror’s)'), acceptField];
+
+/** @param {string} mirror @param {Record<string, string>} values @param {SourceRestoreRequest} options @returns {Promise<Plan>} */
+async function previewAtSource(mirror, values, options) {
+  const admin = await properties(values.admin);
+  const order = { ...options, adminConfig: admin.properties, accept: list(values.accept) };
+  /** @type {SourceRestorePlan} */
+  const plan = await send(url`mirrors/${mirror}/source-restore/preview`, order);
+  const replaced = plan.topics.filter((t) => t.mode === 'replace').map((t) => t.topic);
+  return {
+    details: [admin.warnings && notice('warn', paragraphs(admin.warnings)), sourceDetails(plan, order.accept)],
+    blocked: (!plan.plan || Boolean(plan.blockers)) && 'The restore is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
+    warning: [order.finish ? `Plan ${plan.plan} turns retention and compaction back on in cluster ${plan.clusterId}.` : `Plan ${plan.plan} writes to cluster ${plan.clusterId}, as of ${time(plan.at)}.`,
+      replaced.length > 0 && `It deletes and recreates ${replaced.join(', ')} there.`, acceptance(order.accept)].filter(Boolean).join(' '),
+    async run(report) {
+      await send(url`mirrors/${mirror}/source-restore`, { ...order, at: order.finish ? '' : exactTime(plan.at), plan: plan.plan });
+      return follow(mirror, report, (st) => st.phase === 'done', order.finish ? 'The restore is finished.' : 'The source is restored.', 'restore');
+    },
+  };
+}
 
 /**
  * @param {string} title @param {string} about @param {(query: URLSearchParams) => Field[]} fields
  * @param {(values: Record<string, string>) => Partial<SourceRestoreRequest>} options @returns {Kind}
  */
 const atSource = (title, about, fields, options) => (mirror, query) => ({
-  title, about, action: 'Restore at the source', fields: [timeField(query), ...fields(query), adminField('of a user that may make the changes (empty for the mirror’s)')],
-  async preview(values) {
-    const admin = await properties(values.admin);
-    const order = { at: values.at, adminConfig: admin.properties, ...options(values) };
-    /** @type {SourceRestorePlan} */
-    const plan = await send(url`mirrors/${mirror}/source-restore/preview`, order);
-    const replaced = plan.topics.filter((t) => t.mode === 'replace').map((t) => t.topic);
-    return {
-      details: [admin.warnings && notice('warn', paragraphs(admin.warnings)), sourceDetails(plan)],
-      blocked: (!plan.plan || Boolean(plan.blockers)) && 'The restore is blocked.', confirm: mirror,
-      warning: `Plan ${plan.plan} writes to cluster ${plan.clusterId}, as of ${time(plan.at)}.${replaced.length > 0 ? ` It deletes and recreates ${replaced.join(', ')} there.` : ''}`,
-      async run(report) {
-        await send(url`mirrors/${mirror}/source-restore`, { ...order, at: exactTime(plan.at), plan: plan.plan });
-        return follow(mirror, report, (st) => st.phase === 'done', 'The source is restored.', 'restore');
-      },
-    };
-  },
+  title, about, action: 'Restore at the source', fields: [timeField(query), ...fields(query), ...sourceFields],
+  preview: (values) => previewAtSource(mirror, values, { at: values.at, ...options(values) }),
+});
+
+/** @type {Kind} */
+const finish = (mirror) => ({
+  title: 'Finish', action: 'Finish the restore', about: 'Give the topics that were restored at the source their retention and compaction back.',
+  fields: [{ name: 'topics', label: 'Topics (comma-separated; empty for all that are waiting)' }, ...sourceFields],
+  preview: (values) => previewAtSource(mirror, values, { at: '', finish: true, topics: list(values.topics) }),
 });
 
 /** @type {Record<string, Kind>} */
@@ -102,13 +120,15 @@ export const restores = {
     (query) => [{ name: 'group', label: 'Group', initial: query.get('group') ?? '' }], (v) => ({ groups: [v.group] })),
   acls: atSource('ACLs', 'Add the ACLs that were removed at the source since, and remove those that were added.',
     () => [{ name: 'keep', kind: 'checkbox', label: 'Remove nothing' }], (v) => ({ acls: true, keepNewAcls: Boolean(v.keep) })),
+  finish,
 };
 
 /** @param {string} mirror @returns {Operation} */
 export const abortRestore = (mirror) => ({
-  title: 'Abort the restore', action: 'Abort', about: 'End the restore at the source.', fields: [],
+  title: 'Abort the restore', action: 'Abort', about: 'End the restore at the source, and put back what it has changed.', fields: [],
   preview: async () => ({
-    details: paragraphs([progressOf(await get(url`mirrors/${mirror}/source-restore`))]), confirm: mirror, warning: 'A topic that the restore has deleted does not come back.',
+    details: paragraphs([progressOf(await get(url`mirrors/${mirror}/source-restore`))]), confirm: mirror,
+    warning: 'Topics that the restore has created are deleted, and those that it has deleted are put back where that is possible. The result names any that are not.',
     async run(report) {
       await send(url`mirrors/${mirror}/source-restore/abort`, {});
       return follow(mirror, report, (st) => st.phase === 'aborted', 'The restore is aborted.', 'restore');

@@ -4,7 +4,8 @@ import { bytes, count, number, visible } from '../format.js';
 import { usePoll } from '../poll.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
-import { badge, card, el, link, loaded, notice, paragraphs } from '../ui/widgets.js';
+import { badge, card, el, folded, link, loaded, notice, paragraphs } from '../ui/widgets.js';
+import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
 /** @import { ReturnPlan, ReturnStatus } from 'api' */
 /** @import { Operation, Report } from './flow.js' */
 
@@ -26,6 +27,17 @@ export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number
 /** @param {string[] | undefined} texts */
 export const notes = (texts) => el('ul.notes', texts?.map((text) => el('li', visible(text))));
 
+/** @param {ReturnStatus} st @param {string} what */
+function haltHeadline({ phase, haltCode }, what) {
+  if (phase === 'aborting') return 'The abort has halted. Fix the cause and abort again.';
+  if (haltCode === 'OUTCOME_MISMATCH') return `Kafka differs from the plan. Correct that, or accept “mismatch” under More options, and start the ${what} again.`;
+  return `The ${what} has halted. Fix the cause and start it again, or abort it.`;
+}
+
+/** @param {ReturnStatus} st */
+const restoreResult = ({ message, unfinished }) => [paragraphs(message),
+  unfinished && el('p', `Retention and compaction are still off for ${names(unfinished)}. `, link('Finish the restore…', 'restore', { how: 'finish' }))];
+
 /**
  * Reports the progress of a return, or of a restore at the source, until it reaches a goal or stops.
  * @param {string} mirror @param {Report} report @param {(st: ReturnStatus) => boolean | undefined} reached @param {string} headline @param {'return' | 'restore'} [what]
@@ -34,10 +46,10 @@ export async function follow(mirror, report, reached, headline, what = 'return')
   for (;;) {
     /** @type {ReturnStatus} */
     const st = await get(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`);
-    if (st.halted) return { ok: false, headline: `The ${what} has halted. Fix the cause and start it again, or abort it.`, details: paragraphs([st.halted]) };
+    if (st.halted) return { ok: false, headline: haltHeadline(st, what), details: paragraphs([st.halted]) };
     if (st.routeError) return { ok: false, headline: 'Kafka is the primary again, but the route hook has not moved the clients.', details: paragraphs([st.routeError]) };
     if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is the primary again, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
-    if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : paragraphs(st.message) };
+    if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : restoreResult(st) };
     if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
     await new Promise((resolve) => setTimeout(resolve, 500));
@@ -47,25 +59,23 @@ export async function follow(mirror, report, reached, headline, what = 'return')
 /** @param {string | undefined} value @param {boolean | undefined} empty */
 const settingText = (value, empty) => value ?? (empty ? '""' : 'default');
 
-/** @param {ReturnPlan} plan */
-function planDetails(plan) {
+/** @param {ReturnPlan} plan @param {string[]} accepted */
+function planDetails(plan, accepted) {
   const settings = [{ topic: 'All brokers', settings: plan.settings }, ...plan.topics].flatMap((t) => t.settings?.map((s) => ({
     key: s.key, on: t.topic, before: settingText(s.before, s.emptyBefore), during: settingText(s.during, s.emptyDuring), after: settingText(s.after, s.emptyAfter),
   })) ?? []);
   const changed = [...Map.groupBy(settings.filter((s) => s.before !== s.during || s.before !== s.after), (s) => [s.key, s.before, s.during, s.after].join('\n')).values()];
   const chosen = (/** @type {{ mode: string }} */ t) => Number(t.mode === 'append' || t.mode === 'rebuild');
+  const message = plan.message ?? [];
+  const specific = message.length - (plan.routine ?? 0);
   return [
-    plan.blockers?.map((text) => notice('warn', paragraphs([text]))),
-    plan.grants && el('', 'A Kafka administrator grants the missing permissions with:', plan.grants.map((command) => el('code.command', visible(command)))),
+    obstacles(plan),
     !plan.resumes && table('topics', plan.topics.toSorted((a, b) => chosen(b) - chosen(a)), 'No topic can return yet.', [
       ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(t.mode === 'rebuild' ? 'warn' : 'plain', t.mode)],
       ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only at Kafka', (t) => t.tailRecords],
       ['Due to expire', (t) => t.dueRecords ?? 0], ['Replay afterwards', (t) => t.replay ?? ''], ['Recommended because', (t) => t.why ?? ''],
     ], previewRows),
-    changed.length > 0 && table('settings', changed, '', [
-      ['Kafka setting', ([s]) => s.key], ['On', (all) => (all.length > 3 ? count(all.length, 'topic') : all.map((s) => s.on).join(', '))],
-      ['Now', ([s]) => s.before], ['During', ([s]) => s.during], ['After', ([s]) => s.after],
-    ], previewRows),
+    differenceDetails(plan.difference, accepted),
     plan.differences && table('differences', plan.differences, '', [
       ['Differs', (d) => d.kind], ['Only at', (d) => (d.onlyAt === 'here' ? 'This cluster' : 'Kafka')], ['Name', (d) => d.name], ['Afterwards', (d) => d.effect],
     ], previewRows),
@@ -76,7 +86,13 @@ function planDetails(plan) {
       ['Hanging transaction in', partitionName], ['First offset', (t) => t.firstOffset], ['Producer id', (t) => String(t.producerId)],
       ['Transactional id', (t) => t.transactionalId ?? ''], ['At its coordinator', (t) => t.state ?? ''], ['Action', (t) => t.action], ['Command to abort it', (t) => t.command ?? ''],
     ], previewRows),
-    notes(plan.message),
+    notes(message.slice(0, specific)),
+    (changed.length > 0 || specific < message.length) && folded('Temporary settings, and how a return works',
+      changed.length > 0 && table('settings', changed, '', [
+        ['Kafka setting', ([s]) => s.key], ['On', (all) => (all.length > 3 ? count(all.length, 'topic') : all.map((s) => s.on).join(', '))],
+        ['Now', ([s]) => s.before], ['During', ([s]) => s.during], ['After', ([s]) => s.after],
+      ], previewRows),
+      notes(message.slice(specific))),
   ];
 }
 
@@ -86,16 +102,17 @@ function planDetails(plan) {
  */
 async function previewReturn(mirror, values, options) {
   const admin = await properties(values.admin);
-  const order = { ...options, adminConfig: admin.properties, copyOnly: Boolean(values.copyOnly), moveClients: Boolean(values.move) };
+  const order = { ...options, adminConfig: admin.properties, accept: list(values.accept), copyOnly: Boolean(values.copyOnly), moveClients: Boolean(values.move) };
   /** @type {ReturnPlan} */
   const whole = await send(url`mirrors/${mirror}/return/preview`, order);
   const plan = whole.recommendation ?? whole;
   const rebuilt = plan.resumes ? [] : plan.topics.filter((t) => t.mode === 'rebuild').map((t) => t.topic);
   return {
     details: [admin.warnings && notice('warn', paragraphs(admin.warnings)),
-      whole.recommendation && notice('info', 'Some topics need a choice between append and rebuild. This plan has the recommended modes; go back to choose others.'), planDetails(plan)],
-    blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', confirm: mirror,
+      whole.recommendation && notice('info', 'Some topics need a choice between append and rebuild. This plan has the recommended modes; go back to choose others.'), planDetails(plan, order.accept)],
+    blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
     warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${rebuilt.join(', ')} there.`,
+      acceptance(order.accept),
       plan.hanging?.some((t) => t.action === 'abort') && 'It aborts the listed hanging transactions, which cannot be undone.',
       !order.copyOnly && 'The topics then become read-only here.',
       !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
@@ -126,6 +143,7 @@ export const returnToKafka = (mirror) => ({
     { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' },
     { name: 'to', more: true, label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
     { name: 'keep', more: true, kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
+    acceptField,
   ],
   preview: (values) => previewReturn(mirror, values, {
     topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to), keepBrokerSettings: Boolean(values.keep),
@@ -136,7 +154,7 @@ export const returnToKafka = (mirror) => ({
 export const resumeReturn = (mirror) => ({
   title: 'Continue the return', action: 'Continue', about: 'Cut over to Kafka, or resume a return that has halted.',
   fields: [...cutoverFields, { ...adminField('to replace those of the return'), more: true },
-    { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' }],
+    { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' }, acceptField],
   async propose() {
     /** @type {ReturnStatus} */
     const st = await get(url`mirrors/${mirror}/return`);
@@ -149,7 +167,8 @@ export const resumeReturn = (mirror) => ({
 export const abortReturn = (mirror) => ({
   title: 'Abort the return', action: 'Abort', about: 'Stay on this cluster.', fields: [],
   preview: async () => ({
-    details: paragraphs([progressOf(await get(url`mirrors/${mirror}/return`))]), confirm: mirror, warning: 'This restores Kafka’s settings and lets clients write here.',
+    details: paragraphs([progressOf(await get(url`mirrors/${mirror}/return`))]), confirm: mirror,
+    warning: 'This restores Kafka’s settings and group offsets, and lets clients write here. Copied records and rebuilt topics stay at Kafka.',
     async run(report) {
       await send(url`mirrors/${mirror}/return/abort`, {});
       return follow(mirror, report, (st) => st.phase === 'aborted', 'The return is aborted.');

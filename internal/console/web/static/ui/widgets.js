@@ -34,6 +34,9 @@ export const card = (title, ...children) => el('section.card', title && el('h2',
 /** @param {string} title @param {Children} subtitle @param {...Children} children */
 export const page = (title, subtitle, ...children) => el('.stack', el('header', el('h1', visible(title)), el('p.muted', subtitle)), ...children);
 
+/** @param {string} summary @param {...Children} children */
+export const folded = (summary, ...children) => el('details', el('summary', summary), el('.stack', ...children));
+
 /** @param {Record<string, Children>} values */
 export const facts = (values) => el('dl.facts', Object.entries(values).map(([name, value]) => el('', el('dt', name), el('dd', value))));
 

@@ -4,7 +4,7 @@ import { useState } from '../lib/hooks.js';
 import { ApiError, get, url } from '../api.js';
 import { bytes, duration, time } from '../format.js';
 import { Flow } from '../operations/flow.js';
-import { abortRestore, discard, exactTime, restores } from '../operations/restore.js';
+import { abortRestore, discard, exactTime, restores, unfinishedNotice } from '../operations/restore.js';
 import { ended, progressOf } from '../operations/return.js';
 import { usePoll } from '../poll.js';
 import { href } from '../route.js';
@@ -52,11 +52,12 @@ const inventory = (history, readOnly) => [
 ];
 
 /** @param {ViewProps} props */
-function RestoreInProgress({ mirror, session }) {
+function LatestRestore({ mirror, session }) {
   /** @type {Polled<ReturnStatus | null>} */
   const polled = usePoll(() => get(url`mirrors/${mirror}/source-restore`).catch((e) => (e instanceof ApiError && e.status === 404 ? null : Promise.reject(e))), 2000);
-  return loaded(polled, (st) => st && !ended(st) && notice(st.halted ? 'fail' : 'warn', el('strong', st.halted ? 'A restore at the source has halted' : 'A restore at the source is in progress'),
-    paragraphs([st.halted, progressOf(st), ...st.message ?? []]), !session.readOnly && link('Abort…', 'restore', { abort: 'yes' })));
+  return loaded(polled, (st) => st && (ended(st) ? unfinishedNotice(st, !session.readOnly)
+    : notice(st.halted ? 'fail' : 'warn', el('strong', st.halted ? 'A restore at the source has halted' : 'A restore at the source is in progress'),
+      paragraphs([st.halted, progressOf(st), ...st.message ?? []]), !session.readOnly && link('Abort…', 'restore', { abort: 'yes' }))));
 }
 
 /** @param {ViewProps} props */
@@ -70,7 +71,7 @@ export function Restore(props) {
   const other = prefix ? discard(mirror, prefix) : query.has('abort') && abortRestore(mirror);
   const kept = Object.fromEntries(['at', 'topic', 'group'].map((name) => [name, query.get(name) ?? undefined]));
   return page('History', `Restore the topics, group offsets or ACLs of mirror ${mirror} to an earlier time`,
-    h(RestoreInProgress, { ...props, key: finished }),
+    h(LatestRestore, { ...props, key: finished }),
     loaded(polled, (history) => reach(history, query)),
     el('.tabs', Object.entries(restores).map(([name, make]) =>
       h('a', { href: href('restore', { ...kept, how: name }), 'aria-current': name === how && !other ? 'page' : undefined }, make(mirror, query).title))),

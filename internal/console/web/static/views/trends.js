@@ -49,7 +49,7 @@ export function Trends({ session, mirror, summary: { status } }) {
     const points = combine(items, session.nodes.length - missing.length);
     /** @param {string} label @param {string} now @param {'loss' | 'lag' | 'rate' | 'written' | 'read'} field @param {(n: number) => string} format */
     const chart = (label, now, field, format) => card(label, el('p.figure', now), points.length === 0 ? el('p.empty', 'The first sample is on its way.')
-      : h(Chart, { label, format, times: points.map((p) => p.at), values: points.map((p) => p[field]) }));
+      : h(Chart, { key: label, label, format, times: points.map((p) => p.at), values: points.map((p) => p[field]) }));
     /** @param {string} label @param {'rate' | 'written' | 'read'} field */
     const traffic = (label, field) => chart(label, rate(points.at(-1)?.[field] ?? points.at(-2)?.[field] ?? undefined), field, rate);
     return [partial(missing), el('.thirds', status.state.startsWith('STOP')
