@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/test/kafka/cluster"
@@ -97,7 +99,7 @@ func (r *harmCase) settings() {
 	topic := r.seed(r.kafka, ".table", "cleanup.policy", "compact", "min.insync.replicas", "1")
 	r.writeAged(topic, 100, 30*24*time.Hour)
 	deleted := r.seed(r.kafka, ".deleted", "unclean.leader.election.enable", "true")
-	r.follow(topic, "--set", "mirror.config.exclude=cleanup.policy,min.insync.replicas,unclean.leader.election.enable")
+	r.follow(topic, "-c", "mirror.config.exclude=cleanup.policy,min.insync.replicas,unclean.leader.election.enable")
 	r.awaitSync("configs")
 	r.chooseMoment(topic, deleted)
 	want := r.read(r.kafka, topic, deleted)
@@ -145,14 +147,14 @@ func (r *harmCase) policy() {
 func (r *harmCase) older() {
 	topic, group := r.seed(r.kafka, ".orders"), r.name+".group"
 	r.commit(r.kafka, group, topic, 4)
-	r.follow(topic, "--set", "mirror.start.position=latest")
+	r.follow(topic, "--start-from", "latest")
 	r.write(r.kafka, topic, 0, 5, "good")
 	r.chooseMoment(topic)
 	r.write(r.kafka, topic, 0, 2, "bad")
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}
 	r.restore(1, "loses 10 offsets of older records", replace...)
 	r.restore(1, "skips 6 offsets", replace...)
-	r.restore(2, "cannot accept", append(replace, "--accept", "everything")...)
+	r.restore(1, "cannot accept", append(replace, "--accept", "everything")...)
 	if start := r.start(topic); start != 0 {
 		r.t.Fatalf("after a blocked restore the log starts at %d", start)
 	}
@@ -163,7 +165,7 @@ func (r *harmCase) older() {
 // erased has a standby that keeps what Kafka has deleted.
 func (r *harmCase) erased() {
 	topic := r.seed(r.kafka, ".orders")
-	r.follow(topic, "--set", "mirror.retention.ms=-1")
+	r.follow(topic, "-c", "mirror.retention.ms=-1")
 	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 6}}})
 	r.must(err, results.Error())
 	r.write(r.kafka, topic, 0, 1, "good")
@@ -247,6 +249,11 @@ func (r *harmCase) rebuild() {
 	r.must(err, results[0].Err)
 	r.goBack(1, "retention must be limited", "--rebuild", topic, "--rebuild", limited, "--keep-broker-settings")
 
+	fromStart := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
+		ResourceName: "unmirrored.share", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}}
+	altered, err := fromStart.RequestWith(r.ctx, client(r.t, r.kafka))
+	r.must(err)
+	r.must(kerr.ErrorForCode(altered.Resources[0].ErrorCode))
 	shared := client(r.t, r.kafka, kgo.ShareGroup("unmirrored.share"), kgo.ConsumeTopics(topic))
 	eventually(r.t, time.Minute, "the share group has a position", func() error {
 		r.pollBriefly(shared)

@@ -35,6 +35,7 @@ type Relay struct {
 	holding bool
 	renamed bool
 	lies    map[uint16]func(body []byte) []byte // by API key
+	decide  Interceptor
 	held    int
 	pending int // Produce requests passed on that have no answer yet
 	open    map[net.Conn]bool
@@ -228,6 +229,8 @@ type passage struct {
 type request struct {
 	key  uint16
 	hold bool // its answer is held back
+	// lose is called in place of passing the answer on.
+	lose func()
 }
 
 // requests passes requests on and remembers what they ask.
@@ -239,6 +242,15 @@ func (p *passage) requests(client, broker net.Conn) {
 		}
 		if len(frame) >= 12 {
 			q := request{key: binary.BigEndian.Uint16(frame[4:])}
+			treatment := p.relay.treat(frame)
+			if treatment.Drop {
+				return
+			}
+			if treatment.Response != nil {
+				_, _ = client.Write(treatment.responseFrame(frame)) // the next read notices a closed connection
+				continue
+			}
+			q.lose = treatment.LoseResponse
 			if q.key == produceKey {
 				p.relay.mu.Lock()
 				q.hold = p.relay.holding
@@ -282,6 +294,10 @@ func (p *passage) answers(client, broker net.Conn) (held bool) {
 			p.relay.mu.Lock()
 			p.relay.pending--
 			p.relay.mu.Unlock()
+		}
+		if q.lose != nil {
+			q.lose()
+			return false
 		}
 		if known {
 			frame = p.relay.altered(q.key, frame)

@@ -1,0 +1,53 @@
+package writeback
+
+import (
+	"slices"
+	"testing"
+
+	"tidemark/internal/core/meta"
+)
+
+var retentionOff = meta.ReturnSetting{Key: RetentionMs, Before: "-1", During: "-1", After: "1000"}
+
+func restoreOf(unfinished []meta.UnfinishedTopic, name string, final ...meta.ReturnSetting) *meta.Return {
+	return &meta.Return{Phase: meta.ReturnDone, Checked: true, ToSource: &meta.ToSource{Replace: true, Changed: true, Unfinished: unfinished},
+		Topics: []meta.ReturnTopic{{Name: name, Past: &meta.PastTopic{Final: final}}}}
+}
+
+func TestTopicsStayUnfinishedAcrossRestores(t *testing.T) {
+	list := UnfinishedAfter(restoreOf(nil, "b", retentionOff))
+	list = UnfinishedAfter(restoreOf(list, "a", retentionOff))
+	list = UnfinishedAfter(restoreOf(list, "b")) // restored to a time at which its retention was off
+	list = UnfinishedAfter(restoreOf(list, "c"))
+	if got := Waiting(list); !slices.Equal(got, []string{"a", "b"}) || len(AtRisk(list)) > 0 {
+		t.Fatalf("waiting %q, at risk %q", got, AtRisk(list))
+	}
+	finish := &meta.Return{ToSource: &meta.ToSource{Unfinished: list, Finish: SelectUnfinished(list, []string{"b"})}}
+	if got := Waiting(UnfinishedAfter(finish)); !slices.Equal(got, []string{"a"}) {
+		t.Errorf("after finishing b, %q are waiting", got)
+	}
+}
+
+func TestAnUncheckedReplacementIsAtRisk(t *testing.T) {
+	last := restoreOf(nil, "t")
+	if got := AtRisk(Unfinished(last)); len(got) > 0 {
+		t.Errorf("a checked restore leaves %q at risk", got)
+	}
+	last.Checked = false
+	if got := AtRisk(Unfinished(last)); !slices.Equal(got, []string{"t"}) {
+		t.Errorf("a restore of release 0.3.0 leaves %q at risk", got)
+	}
+	last.Topics[0].Settings = []meta.ReturnSetting{{Key: MaxBytes, During: "5000", After: "5000"}}
+	if got := AtRisk(Unfinished(last)); len(got) > 0 {
+		t.Errorf("a topic that was created with its own limit is at risk: %q", got)
+	}
+}
+
+func TestFinishingKeepsLaterChanges(t *testing.T) {
+	for present, want := range map[string][2]int{"-1": {1, 0}, "1000": {0, 0}, "77": {0, 1}} {
+		pending, changed := StillPending([]meta.ReturnSetting{retentionOff}, map[string]string{RetentionMs: present})
+		if got := [2]int{len(pending), len(changed)}; got != want {
+			t.Errorf("retention.ms=%s: pending %v, changed %v", present, pending, changed)
+		}
+	}
+}

@@ -1,0 +1,144 @@
+//go:build kafka
+
+package sweep
+
+import (
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+)
+
+// mode is one kind of operation. Each starts from a mirrored topic "t" with the log " 1=b 2=c",
+// in which c is a transaction, and a group "g" at offset 2.
+type mode struct {
+	name string
+	// prepare creates the situation, and returns the operation that deals with it.
+	prepare func(*run) operation
+	// changes is what the complete operation changes at Kafka.
+	changes state
+	// holdAt makes the mode a sweep over an abort just before that phase.
+	holdAt string
+	// keepsCopy is set for returns, whose abort leaves the records that have been copied.
+	keepsCopy bool
+	// recreates is set if the topic gets a new id. Its settings are checked again after a restart of Kafka.
+	recreates bool
+	// alone is set if the operation reads or changes something that belongs to the whole cluster.
+	alone bool
+}
+
+const (
+	copyPrefix       = "copy."
+	originalSettings = "retention.ms=86400000 segment.jitter.ms=7"
+	restoredSettings = "retention.ms=-1 segment.jitter.ms=7"
+)
+
+var (
+	continued = state{"t": "log: 1=b 2=c 4=d", "g on t": "6"}
+	rebuilt   = continued.with(state{"t settings": "retention.ms=86400000"})
+	restored  = state{"t": "log: 1=b 2=c", "t settings": restoredSettings, "g on t": "2"}
+)
+
+// Modes that leave topics behind come last, because every topic slows down all mirrors.
+var modes = []mode{
+	{name: "continue", prepare: prepareContinue(true), changes: continued, keepsCopy: true},
+	{name: "append", prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "7"}, keepsCopy: true},
+	{name: "abort-cutover", prepare: prepareContinue(true), changes: continued, keepsCopy: true, holdAt: meta.ReturnRestoring},
+	{name: "prefix", prepare: preparePrefix, changes: state{"copy.t": "log: 1=b 2=c", "copy.t settings": restoredSettings, "copy.g on copy.t": "2"}},
+	{name: "group", prepare: prepareGroup, changes: state{"g on t": "2"}},
+	{name: "finish", prepare: prepareFinish, changes: state{"t settings": originalSettings}},
+	{name: "acls", prepare: prepareACLs, changes: state{"acl ALLOW User:reader READ": "yes", "acl DENY User:writer WRITE": ""}, alone: true},
+	{name: "broker-settings", prepare: prepareContinue(false), changes: continued, keepsCopy: true, alone: true},
+	{name: "create", prepare: prepareCreate, changes: continued.with(state{"t settings": originalSettings}), keepsCopy: true, recreates: true},
+	{name: "rebuild", prepare: prepareRebuild, changes: rebuilt, keepsCopy: true, recreates: true},
+	{name: "undelete", prepare: prepareUndelete, changes: restored, recreates: true},
+	{name: "replace", prepare: prepareReplace(true), changes: restored, recreates: true},
+	{name: "abort-replace", prepare: prepareReplace(false), changes: restored, recreates: true, holdAt: meta.ReturnMirroring},
+}
+
+// failOver promotes the standby, where a transaction is then written and read.
+func (r *run) failOver() {
+	_, err := r.node.Mirrors().Failover(r.ctx, mirror, nil)
+	r.must(err)
+	r.transact(r.node.Addr, "d")
+	r.commit(r.node.Admin(r.t), "g", 6)
+}
+
+func prepareContinue(keepBrokerSettings bool) func(*run) operation {
+	return func(r *run) operation {
+		r.failOver()
+		return r.returning(status.ReturnRequest{KeepBrokerSettings: keepBrokerSettings})
+	}
+}
+
+func prepareAppend(r *run) operation {
+	r.failOver()
+	r.write("tail")
+	return r.returning(status.ReturnRequest{Append: []string{r.topic}, KeepBrokerSettings: true})
+}
+
+func prepareRebuild(r *run) operation {
+	r.failOver()
+	r.write("tail")
+	r.commit(r.admin, "other", 2)
+	results, err := r.node.Admin(r.t).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "segment.jitter.ms"}}, r.topic)
+	r.must(err)
+	r.must(results[0].Err)
+	r.saved = "tail"
+	return r.returning(status.ReturnRequest{Rebuild: []string{r.topic}, KeepBrokerSettings: true})
+}
+
+func prepareCreate(r *run) operation {
+	r.failOver()
+	r.deleteTopic()
+	return r.returning(status.ReturnRequest{KeepBrokerSettings: true})
+}
+
+// spoil chooses the time to restore, and then writes a record that the group reads.
+func (r *run) spoil() string {
+	at := r.moment()
+	r.write("bad")
+	r.commit(r.admin, "g", 5)
+	r.awaitStandby(5, 5)
+	return at
+}
+
+func preparePrefix(r *run) operation {
+	return r.restoring(status.SourceRestoreRequest{At: r.spoil(), Topics: []string{r.topic}, Prefix: copyPrefix, KeepBrokerSettings: true})
+}
+
+func prepareReplace(fence bool) func(*run) operation {
+	return func(r *run) operation {
+		r.saved = "bad"
+		return r.restoring(status.SourceRestoreRequest{At: r.spoil(), Replace: []string{r.topic}, FenceACL: fence, KeepBrokerSettings: true})
+	}
+}
+
+func prepareUndelete(r *run) operation {
+	at := r.moment()
+	r.deleteTopic()
+	return r.restoring(status.SourceRestoreRequest{At: at, Replace: []string{r.topic}, KeepBrokerSettings: true})
+}
+
+func prepareGroup(r *run) operation {
+	return r.restoring(status.SourceRestoreRequest{At: r.spoil(), Groups: []string{r.name + "g"}})
+}
+
+func prepareFinish(r *run) operation {
+	r.complete(prepareReplace(false)(r))
+	return r.restoring(status.SourceRestoreRequest{Finish: true})
+}
+
+func prepareACLs(r *run) operation {
+	reader := r.acls().Allow("User:reader").AllowHosts("*").Operations(kadm.OpRead)
+	_, err := r.admin.CreateACLs(r.ctx, reader)
+	r.must(err)
+	r.awaitACL("acl ALLOW User:reader READ")
+	at := r.moment()
+	_, err = r.admin.DeleteACLs(r.ctx, reader)
+	r.must(err)
+	_, err = r.admin.CreateACLs(r.ctx, r.acls().Deny("User:writer").DenyHosts("*").Operations(kadm.OpWrite))
+	r.must(err)
+	r.awaitACL("acl DENY User:writer WRITE")
+	return r.restoring(status.SourceRestoreRequest{At: at, ACLs: true})
+}

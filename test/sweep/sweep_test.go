@@ -1,0 +1,212 @@
+//go:build kafka
+
+package sweep
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/vault"
+	"tidemark/test/kafka/cluster"
+	"tidemark/test/relay"
+)
+
+const (
+	// lanes is the number of runs at a time. Each has its own listener at Kafka, behind a relay.
+	lanes = 16
+	// shortStride selects the trials of a short sweep. It has no factor in common with the trials per step.
+	shortStride = 37
+)
+
+type sweep struct {
+	site
+	relays chan *relay.Relay
+	stride int
+
+	mu       sync.Mutex
+	runs     int
+	settings map[string]string // of the recreated topics
+}
+
+func TestSweep(t *testing.T) {
+	s := &sweep{relays: make(chan *relay.Relay, lanes), stride: shortStride, settings: map[string]string{}}
+	if os.Getenv("TIDEMARK_SWEEP") == "full" {
+		s.stride = 1
+	}
+	kafka := s.startKafka(t)
+	for i, m := range modes {
+		t.Run(m.name, func(t *testing.T) { s.sweepMode(t, m, i) })
+	}
+	t.Logf("%d runs", s.runs)
+
+	kafka.Stop(1)
+	kafka.Restart(1)
+	r := &run{site: s.site, t: t, ctx: t.Context()}
+	for topic, want := range s.settings {
+		got := state{}
+		r.await("the settings can be read", func() error { return r.readSettings(got, kmsg.ConfigResourceTypeTopic, topic) })
+		if got[topic+" settings"] != want {
+			t.Errorf("after a restart of Kafka, %s has the settings %q, want %q", topic, got[topic+" settings"], want)
+		}
+	}
+}
+
+func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
+	options := cluster.Options{Authorizer: true, Users: map[string]string{"admin": "admin-pw"},
+		Props: map[string]string{"num.network.threads": "1", "broker.session.timeout.ms": "60000", "log.segment.delete.delay.ms": "1000", "log.index.size.max.bytes": "4096"}}
+	var relays []*relay.Relay
+	for i := range lanes {
+		relays = append(relays, relay.Start(t))
+		options.Relayed = append(options.Relayed, relays[i].Addr())
+	}
+	kafka := cluster.Start(t, options)
+	for i, via := range relays {
+		via.Point(kafka.Node(1).Relayed[i])
+		s.relays <- via
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(kafka.AdminBootstrap()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	s.site = site{kafka.AdminBootstrap(), cl, kadm.NewClient(cl)}
+	return kafka
+}
+
+// sweepMode finds the steps of a mode in a run without a fault, and then fails each of them.
+func (s *sweep) sweepMode(t *testing.T, m mode, skew int) {
+	steps := s.try(t, m, trial{abort: m.holdAt != ""})
+	t.Logf("%d steps: %s", len(steps), strings.Join(steps, ", "))
+	var trials []trial
+	for step := range steps {
+		for _, f := range []fault{crash, lost, refusal} {
+			trials = append(trials, trial{step + 1, f, true})
+			if m.holdAt == "" {
+				trials = append(trials, trial{step + 1, f, false})
+			}
+		}
+	}
+	var running sync.WaitGroup
+	slots := make(chan struct{}, map[bool]int{false: lanes, true: 1}[m.alone])
+	for i := skew % s.stride; i < len(trials); i += s.stride {
+		tr := trials[i]
+		name := fmt.Sprintf("%d-%s-%s-%s", tr.step, steps[tr.step-1], tr.fault, map[bool]string{false: "resume", true: "abort"}[tr.abort])
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, func(t *testing.T) {
+				if taken := s.try(t, m, tr); len(taken) < tr.step {
+					t.Skipf("this run had only %d steps", len(taken))
+				}
+			})
+		})
+	}
+	running.Wait()
+}
+
+// try carries out one trial and judges Kafka's state. It returns the steps that were taken.
+func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
+	via := <-s.relays
+	t.Cleanup(func() { s.relays <- via })
+	s.mu.Lock()
+	s.runs++
+	name := fmt.Sprintf("r%d-", s.runs)
+	s.mu.Unlock()
+	in := &injector{trial: tr}
+	r := newRun(t, s.site, via, name, in)
+	defer r.clean(m.recreates)
+	op := m.prepare(r)
+	before, plan := r.read(), r.preview(op)
+	after := before.with(m.changes)
+
+	in.locked(func() { in.holdAt, in.counting = m.holdAt, m.holdAt == "" })
+	st := r.operate(op, plan)
+	in.locked(func() { steps, in.counting, in.holdAt, in.held = in.steps, false, "", false })
+	defer func() {
+		if t.Failed() {
+			t.Logf("steps: %s\nresult: %s %q", strings.Join(steps, ", "), st.Phase, st.Message)
+		}
+	}()
+	var got state
+	switch {
+	case st.Phase == meta.ReturnDone:
+		got = r.awaitState("Kafka is as the plan says", after)
+	case !tr.abort:
+		t.Fatal("the operation has ended without being complete")
+	case !m.keepsCopy:
+		got = r.awaitState("Kafka is as before, or as after an abort that came too late", before, after)
+	default:
+		got = r.awaitAbortedReturn(before, after, m.recreates)
+	}
+	if st.Phase != meta.ReturnDone && m.keepsCopy && m.recreates {
+		r.complete(r.returningAgain())
+		got = r.awaitState("another return completes the topic", after)
+	}
+	r.requireSaved(got)
+	if m.recreates && got["t"] != "" {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.settings[r.topic] = got["t settings"]
+	}
+	return steps
+}
+
+// awaitState waits for one of several states, because Kafka writes markers and deletes offsets in the background.
+func (r *run) awaitState(what string, wanted ...state) (got state) {
+	r.t.Helper()
+	r.awaitBriefly(what, func() error {
+		got = r.read()
+		for _, want := range wanted {
+			if maps.Equal(got, want) {
+				return nil
+			}
+		}
+		return fmt.Errorf("\n got %q\nwant %q", got, wanted)
+	})
+	return got
+}
+
+// awaitAbortedReturn waits for the earlier state, apart from the records that the return has copied.
+func (r *run) awaitAbortedReturn(before, after state, recreates bool) (got state) {
+	r.t.Helper()
+	r.awaitBriefly("Kafka is as before, apart from copied records", func() error {
+		got = r.read()
+		want := before
+		if log := got["t"]; log != "" && strings.HasPrefix(after["t"], log) && (recreates || strings.HasPrefix(log, before["t"])) {
+			want = before.with(state{"t": log})
+			if before["t"] == "" {
+				want["t settings"] = after["t settings"]
+			}
+		}
+		if !maps.Equal(got, want) {
+			return fmt.Errorf("\n got %q\nwant %q", got, want)
+		}
+		return nil
+	})
+	return got
+}
+
+// requireSaved checks that a record which the operation removes is still at Kafka, or in the vault.
+func (r *run) requireSaved(got state) {
+	if r.saved == "" || strings.Contains(got["t"], "="+r.saved) {
+		return
+	}
+	entries, err := r.node.Vault().List()
+	r.must(err)
+	var kept strings.Builder
+	for _, e := range entries {
+		r.must(r.node.Vault().Export(e.ID, vault.Segments, &kept))
+	}
+	if !strings.Contains(kept.String(), r.saved) {
+		r.t.Errorf("the record %q is neither at Kafka nor in the %d vault entries", r.saved, len(entries))
+	}
+}
