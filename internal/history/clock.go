@@ -16,7 +16,13 @@ type clockWatch struct {
 	started bool
 	// repeating is the period that the clock shows for a second time, because it was set back.
 	repeating Gap
+	// behindSince is the elapsed time at which that began.
+	behindSince types.Millis
 }
+
+// clockSettlesMs is how long a clock must stay behind before history is discarded for it. A node
+// can start with a stale clock, which is soon corrected.
+const clockSettlesMs types.Millis = 5 * 60_000
 
 // tolerance is how late a Record may be, and how far the clock may be set back, without a gap.
 func (s *Store) tolerance() types.Millis { return max(2*s.Interval(), 3000) }
@@ -59,22 +65,25 @@ func (s *Store) readClock(last types.Millis) (now types.Millis, gap Gap) {
 	return now, gap
 }
 
-// clockWentBack handles a clock that is behind the journal. If it shows a time that the journal
-// has jumped over, it had been ahead, and the history continues from here. Otherwise the times
+// clockWentBack handles a clock that is behind the journal. If it keeps showing times that the
+// journal has jumped over, it had been ahead, and the history continues from here. Otherwise the times
 // that it shows have two meanings, and nothing is known until it has passed the journal again.
 func (s *Store) clockWentBack(last, wall types.Millis) Gap {
 	if !s.extended {
 		return Gap{}
 	}
 	if s.clock.repeating.Cause == "" {
+		s.o.Logger.Warn("the clock is behind the history, which has a gap until the clock has caught up", "behindMs", last-wall)
+		s.clock.repeating, s.clock.behindSince = Gap{From: wall - s.Interval(), To: last, Cause: GapClockJump}, s.clock.elapsed
+	}
+	if s.clock.elapsed-s.clock.behindSince >= clockSettlesMs {
+		s.clock.behindSince = s.clock.elapsed // the journal is read once in such a period
 		state, known, err := s.journal.reader().stateAt(wall + s.Interval() + s.tolerance())
 		if err == nil && known < wall && isWatched(state) {
 			s.o.Logger.Warn("the clock had been ahead; the history of that period is discarded", "aheadMs", last-wall)
 			s.rewind(known, wall)
 			return Gap{From: known, Cause: GapClockJump}
 		}
-		s.o.Logger.Warn("the clock is behind the history, which has a gap until the clock has caught up", "behindMs", last-wall)
-		s.clock.repeating = Gap{From: wall - s.Interval(), To: last, Cause: GapClockJump}
 	}
 	s.clock.repeating.From = min(s.clock.repeating.From, wall-1)
 	shown := s.clock.repeating

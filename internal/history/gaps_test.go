@@ -119,6 +119,8 @@ func TestAClockThatWasAheadLeavesNoStaleStateAndExpiresNothing(t *testing.T) {
 			wantRecords(t, l, old, 200)
 			setClock(-jump)
 			wrong := n.clock - 10_000
+			n.tick()
+			idleFor(n, clockSettlesMs)
 			n.resume()
 			idleFor(n, 2*JoinWithin)
 			recent := fillAndEmpty(l)
@@ -138,6 +140,22 @@ func TestAClockThatWasAheadLeavesNoStaleStateAndExpiresNothing(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAStartWithAStaleClockDiscardsNothing(t *testing.T) {
+	n := newNode(t)
+	l := n.newLog("orders", nil)
+	n.tick()
+	n.clock += 2 * hour
+	n.restart(l)
+	n.resume()
+	recent := fillAndEmpty(l)
+	n.setClock(-hour) // into the outage
+	n.restart(l)
+	idleFor(n, 60_000)
+	n.setClock(hour)
+	n.resume()
+	wantRecords(t, l, recent, 200)
 }
 
 func TestAClockThatIsSetBackNeverGivesATimeTwoMeanings(t *testing.T) {

@@ -98,6 +98,8 @@ type Extent struct {
 	OutOfSync     bool              `json:"outOfSync,omitempty"`
 	// Compacted is set if the log has been compacted, then or since.
 	Compacted bool `json:"compacted,omitempty"`
+	// Bytes estimates the size of the records from Start to End.
+	Bytes int64 `json:"bytes,omitempty"`
 }
 
 // pastReplica is a replica's earlier state, and what has happened to it since.
@@ -197,7 +199,12 @@ func (p *Past) Extent(id meta.PartitionID) (Extent, error) {
 	versions := r.versions()
 	e.Transactional = slices.ContainsFunc(versions, func(v log.Version) bool { return v.Transactional })
 	e.Compacted = r.Cleaned > 0 || slices.ContainsFunc(versions, func(v log.Version) bool { return v.Cleaned > 0 })
-	_, e.End, err = r.cover(versions, r.Start, r.High)
+	var parts []log.PastSegment
+	parts, e.End, err = r.cover(versions, r.Start, r.High)
+	for _, s := range parts {
+		share := float64(min(s.End, e.End)-max(s.Base, e.Start)) / float64(s.End-s.Base)
+		e.Bytes += int64(share * float64(s.Size))
+	}
 	return e, err
 }
 

@@ -194,6 +194,8 @@ func (c *mirrorRestoreCmd) followSourceRestore(ctx context.Context, s cmdenv.Str
 		return errors.New("the abort has halted; fix the cause and repeat the command, or add --force to leave the topics incomplete")
 	case st.Halted != "":
 		return fmt.Errorf("the restore has halted; fix the cause and repeat the command, or run `%s`", c.command("--abort"))
+	case len(st.Incomplete) > 0:
+		return fmt.Errorf("the restore was aborted, but these topics are not as they were before: %s", verdict.Names(st.Incomplete))
 	case st.Phase == meta.ReturnAborted && !c.Abort:
 		return errors.New("the restore was aborted")
 	}

@@ -71,7 +71,7 @@ func (m *groupMove) changes(at Position, expireAnyway bool) (changes []Change) {
 	}
 	add(unread, m.unread, "offset", "has not read %s that retention deletes")
 	add("", m.back, "offset", "moves back by %s")
-	add("", m.forward-m.skipped, "offset", "moves forward by %s")
+	add("", max(0, m.forward-m.skipped), "offset", "moves forward by %s")
 	add("", int64(m.gained), "partition", "gets a position on %s")
 	return changes
 }

@@ -22,6 +22,9 @@ type TailWriters struct {
 	FirstCommitAt types.Millis `json:",omitempty"`
 }
 
+// Any reports whether the tail has records that a consumer of committed data may read.
+func (w TailWriters) Any() bool { return w.Plain || len(w.Producers) > 0 }
+
 // Add includes the writers of another partition.
 func (w *TailWriters) Add(o TailWriters) {
 	w.Producers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.Producers, o.Producers))))
@@ -81,6 +84,9 @@ type applications struct {
 	// commits are by producer, and readers are groups by topic. Both cover only returned topics.
 	commits map[types.ProducerID][]OffsetCommit
 	readers map[string][]string
+	// unrepeated are the producers with input that the return does not give them again: it is not
+	// returned, or its tail stays at Kafka.
+	unrepeated map[types.ProducerID]bool
 	// suspects are the topics that a producer without known commits may have read.
 	suspects []string
 }
@@ -95,16 +101,25 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 		if t.Mode == "" {
 			advice.Mode, advice.Why = a.recommend(t, spoiled[t.Name], mayHideApplication)
 		}
-		if advice.Mode == meta.ModeRebuild && (t.Writers.Plain || len(t.Writers.Producers) > 0) {
-			advice.Replay, advice.Rewritten = a.replay(t, spoiled[t.Name])
-		}
 		out[t.Name] = advice
+	}
+	for _, c := range commits.List {
+		if input := a.topics[c.Topic]; input == nil || out[c.Topic].Mode == meta.ModeAppend && input.Writers.Any() {
+			a.unrepeated[c.Producer] = true
+		}
+	}
+	for _, t := range topics {
+		if advice := out[t.Name]; advice.Mode == meta.ModeRebuild && t.Writers.Any() {
+			advice.Replay, advice.Rewritten = a.replay(t, spoiled[t.Name])
+			out[t.Name] = advice
+		}
 	}
 	return out
 }
 
 func link(topics []TopicFacts, commits Commits) applications {
-	a := applications{topics: map[string]*TopicFacts{}, commits: map[types.ProducerID][]OffsetCommit{}, readers: map[string][]string{}}
+	a := applications{topics: map[string]*TopicFacts{}, commits: map[types.ProducerID][]OffsetCommit{}, readers: map[string][]string{},
+		unrepeated: map[types.ProducerID]bool{}}
 	for i, t := range topics {
 		a.topics[t.Name] = &topics[i]
 		if commits.Incomplete && t.Consumed {
@@ -194,7 +209,7 @@ func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritte
 		switch {
 		case len(commits) == 0 && len(a.suspects) == 0:
 			original = true
-		case len(commits) == 0, slices.ContainsFunc(commits, func(c OffsetCommit) bool { return !c.Moves }), len(rewritten) == rewrittenMax:
+		case len(commits) == 0, a.unrepeated[producer], slices.ContainsFunc(commits, func(c OffsetCommit) bool { return !c.Moves }), len(rewritten) == rewrittenMax:
 			doubtful = true
 		default:
 			rewritten = append(rewritten, producer)

@@ -23,12 +23,16 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 		"without applications":             {nil, Commits{}, "append  [], rebuild all [], rebuild all [], append  []"},
 		"input from outside the return": {nil, Commits{List: []OffsetCommit{{1, "copier", "elsewhere", true}}},
 			"append  [], rebuild all [], rebuild all [], append  []"},
+		"one of two inputs is not returned": {nil, Commits{List: append(chain[:2:2], OffsetCommit{1, "copier", "elsewhere", true})},
+			"rebuild all [], rebuild review [], rebuild none [2], append  []"},
+		"the input's tail stays": {func(orders, _, _ *TopicFacts) { orders.Mode = meta.ModeAppend },
+			Commits{List: chain}, "append  [], rebuild review [], rebuild none [2], append  []"},
 		"output with other writers": {func(_, ledger, totals *TopicFacts) {
 			ledger.Writers.Plain = true
 			totals.Writers.Add(TailWriters{Producers: []types.ProducerID{3}})
 		}, Commits{List: chain}, "rebuild all [], rebuild part [1], rebuild part [2], append  []"},
 		"the last output stays": {func(_, _, totals *TopicFacts) { totals.Mode = meta.ModeAppend },
-			Commits{List: chain}, "append  [], rebuild none [1], append  [], append  []"},
+			Commits{List: chain}, "append  [], rebuild review [], append  [], append  []"},
 		"a replay would double it": {func(orders, _, totals *TopicFacts) { orders.Mode, totals.ExtraPartitions = meta.ModeRebuild, true },
 			Commits{List: chain}, "rebuild review [], rebuild none [1], append  [], append  []"},
 		"output without a tail does no harm": {func(_, ledger, totals *TopicFacts) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 )
 
 // Unfinished lists the restored topics that wait for their final settings, by name. last is the
@@ -26,10 +27,10 @@ func Unfinished(last *meta.Return) []meta.UnfinishedTopic {
 		}
 		for _, s := range t.Settings {
 			if s.Key != MaxBytes && Value(s, Before) != nil && during[s.Key] == nil {
-				stale = append(stale, meta.ReturnSetting{Key: s.Key})
+				stale = append(stale, meta.ReturnSetting{Key: s.Key, During: s.Before})
 			}
 		}
-		list = merge(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: stale})
+		list = put(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: append(PendingOf(list, t.Name, t.KafkaID), stale...)})
 	}
 	return list
 }
@@ -41,21 +42,15 @@ func UnfinishedAfter(r *meta.Return) []meta.UnfinishedTopic {
 		list = slices.DeleteFunc(list, func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
 	}
 	for _, t := range r.Topics {
-		list = merge(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: t.Past.Final})
+		list = put(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: t.Past.Final})
 	}
 	return list
 }
 
-// merge adds a topic to a sorted list. An earlier restore's settings stay for the other keys,
-// because a topic may have been restored to a time at which it was unfinished.
-func merge(list []meta.UnfinishedTopic, t meta.UnfinishedTopic) []meta.UnfinishedTopic {
+// put replaces a topic in a sorted list, or removes it if it has no settings.
+func put(list []meta.UnfinishedTopic, t meta.UnfinishedTopic) []meta.UnfinishedTopic {
 	i, listed := search(list, t.Name)
 	if listed {
-		newer := Values(t.Settings, After)
-		t.Settings = append(slices.DeleteFunc(slices.Clone(list[i].Settings), func(s meta.ReturnSetting) bool {
-			_, replaced := newer[s.Key]
-			return replaced || IsStale(s)
-		}), t.Settings...)
 		list = slices.Delete(list, i, i+1)
 	}
 	if len(t.Settings) == 0 {
@@ -64,15 +59,27 @@ func merge(list []meta.UnfinishedTopic, t meta.UnfinishedTopic) []meta.Unfinishe
 	return slices.Insert(list, i, t)
 }
 
+// PendingOf returns the final settings that the topic with an id is waiting for.
+func PendingOf(list []meta.UnfinishedTopic, name string, id types.TopicID) []meta.ReturnSetting {
+	i, listed := search(list, name)
+	if !listed || list[i].KafkaID != id {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(list[i].Settings), IsStale)
+}
+
 func search(list []meta.UnfinishedTopic, name string) (int, bool) {
 	return slices.BinarySearchFunc(list, name, func(t meta.UnfinishedTopic, name string) int { return strings.Compare(t.Name, name) })
 }
 
-// IsStale reports whether an unfinished topic's setting is one that its predecessor may pass on, or has passed on.
-func IsStale(s meta.ReturnSetting) bool { return !Changes(s) || s.Key == MaxBytes }
+// IsStale reports whether an unfinished topic's setting is one that its predecessor may pass on, or
+// has passed on. The restore has not set such a key, and During is the predecessor's value.
+func IsStale(s meta.ReturnSetting) bool { return s.Before == "" && !s.EmptyBefore || s.Key == MaxBytes }
 
 // Waiting names the topics whose retention or compaction is still off.
-func Waiting(list []meta.UnfinishedTopic) []string { return namesWith(list, Changes) }
+func Waiting(list []meta.UnfinishedTopic) []string {
+	return namesWith(list, func(s meta.ReturnSetting) bool { return !IsStale(s) })
+}
 
 // AtRisk names the topics that a restart of Kafka may give other settings.
 func AtRisk(list []meta.UnfinishedTopic) []string { return namesWith(list, IsStale) }
@@ -113,8 +120,8 @@ func StillPending(settings []meta.ReturnSetting, own map[string]string) (pending
 		switch {
 		case IsApplied(present, Value(s, Before)):
 			pending = append(pending, s)
-		case s.Key == MaxBytes && own[s.Key] == FrozenBytes:
-			pending = append(pending, NewSetting(s.Key, present, nil, nil))
+		case s.Key == MaxBytes && own[s.Key] == FrozenBytes, IsStale(s) && IsApplied(present, Value(s, During)): // a restart has brought it back
+			pending = append(pending, s)
 		case !IsApplied(present, Value(s, After)):
 			changed = append(changed, s.Key)
 		}

@@ -17,8 +17,8 @@ func restoreOf(unfinished []meta.UnfinishedTopic, name string, final ...meta.Ret
 func TestTopicsStayUnfinishedAcrossRestores(t *testing.T) {
 	list := UnfinishedAfter(restoreOf(nil, "b", retentionOff))
 	list = UnfinishedAfter(restoreOf(list, "a", retentionOff))
-	list = UnfinishedAfter(restoreOf(list, "b")) // restored to a time at which its retention was off
-	list = UnfinishedAfter(restoreOf(list, "c"))
+	list = UnfinishedAfter(restoreOf(list, "c", retentionOff))
+	list = UnfinishedAfter(restoreOf(list, "c")) // restored again, to a time before that retention was set
 	if got := Waiting(list); !slices.Equal(got, []string{"a", "b"}) || len(AtRisk(list)) > 0 {
 		t.Fatalf("waiting %q, at risk %q", got, AtRisk(list))
 	}
@@ -48,6 +48,18 @@ func TestFinishingKeepsLaterChanges(t *testing.T) {
 		pending, changed := StillPending([]meta.ReturnSetting{retentionOff}, map[string]string{RetentionMs: present})
 		if got := [2]int{len(pending), len(changed)}; got != want {
 			t.Errorf("retention.ms=%s: pending %v, changed %v", present, pending, changed)
+		}
+	}
+}
+
+func TestFinishingRemovesWhatARestartHasBroughtBack(t *testing.T) {
+	last := restoreOf(nil, "t")
+	last.Checked, last.Topics[0].Settings = false, []meta.ReturnSetting{{Key: CleanupPolicy, Before: "compact"}}
+	list := Unfinished(last)
+	for policy, want := range map[string]int{"compact": 2, "compact,delete": 1} {
+		pending, _ := StillPending(list[0].Settings, map[string]string{CleanupPolicy: policy, MaxBytes: FrozenBytes})
+		if len(pending) != want || len(Waiting(list)) > 0 {
+			t.Errorf("with the policy %s, %v is pending", policy, pending)
 		}
 	}
 }

@@ -10,14 +10,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"tidemark/internal/batch"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
 
-const stateTopic = "__transaction_state"
+const (
+	stateTopic = "__transaction_state"
+	// electionPause precedes a second look at a producer that no coordinator lists. A broker announces
+	// that it leads a partition of the state topic before it loads it, and lists nothing meanwhile.
+	electionPause = 3 * time.Second
+)
 
 // Kafka is the part of source.Writer that the package uses.
 type Kafka interface {
@@ -60,7 +67,15 @@ var ErrNotHanging = errors.New("its coordinator may still end it, so it is not a
 // Find lists the open transactions of topics in order, and skips topics that Kafka does not have.
 // It needs Read on the topics, and Describe on a transactional id to give a verdict for it.
 func Find(ctx context.Context, k Kafka, topics []string) ([]Transaction, error) {
-	return find(ctx, k, topics, func(types.TopicPartition) bool { return true })
+	all := func(types.TopicPartition) bool { return true }
+	first, err := find(ctx, k, topics, all)
+	if err != nil || !slices.ContainsFunc(first, func(t Transaction) bool { return t.Verdict == Hanging && t.Name == "" }) {
+		return first, err
+	}
+	if err := clock.Sleep(ctx, electionPause); err != nil {
+		return nil, err
+	}
+	return find(ctx, k, topics, all)
 }
 
 // find reads the partitions before and after the coordinators. A transaction that is open both

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
@@ -54,23 +55,26 @@ func (k *fakeKafka) AppendMarkers(_ context.Context, _ types.BrokerID, _ types.T
 	return nil
 }
 
-func TestOnlyProvenTransactionsAreAborted(t *testing.T) {
+func TestOnlyProvenTransactionsAreAborted(t *testing.T) { synctest.Test(t, abortOnlyProven) }
+
+func abortOnlyProven(t *testing.T) {
 	for name, c := range map[string]struct {
 		kafka fakeKafka
 		want  Verdict
 	}{
-		"completed":                   {fakeKafka{states: [2]string{"CompleteCommit"}, authorizer: true}, Hanging},
-		"initialized again":           {fakeKafka{states: [2]string{"", "Empty"}}, Hanging},
-		"expired":                     {fakeKafka{}, Hanging},
-		"ongoing":                     {fakeKafka{states: [2]string{"Ongoing"}}, Alive},
-		"committing":                  {fakeKafka{states: [2]string{"PrepareCommit"}}, Alive},
-		"an unknown state":            {fakeKafka{states: [2]string{"Future"}}, Alive},
-		"a former coordinator first":  {fakeKafka{states: [2]string{"CompleteAbort", "Ongoing"}}, Alive},
-		"a former coordinator second": {fakeKafka{states: [2]string{"Ongoing", "CompleteAbort"}}, Alive},
-		"written to meanwhile":        {fakeKafka{states: [2]string{"Empty"}, listed: func(k *fakeKafka) { k.open[0].LastAt++ }}, Alive},
-		"hidden by ACLs":              {fakeKafka{authorizer: true}, Unproven},
-		"a coordinator is down":       {fakeKafka{coordinator: source.Partition{Leader: types.NoBroker}}, Unproven},
-		"a coordinator moves":         {fakeKafka{listed: func(k *fakeKafka) { k.coordinator.LeaderEpoch++ }}, Unproven},
+		"completed":                      {fakeKafka{states: [2]string{"CompleteCommit"}, authorizer: true}, Hanging},
+		"initialized again":              {fakeKafka{states: [2]string{"", "Empty"}}, Hanging},
+		"expired":                        {fakeKafka{}, Hanging},
+		"ongoing":                        {fakeKafka{states: [2]string{"Ongoing"}}, Alive},
+		"committing":                     {fakeKafka{states: [2]string{"PrepareCommit"}}, Alive},
+		"an unknown state":               {fakeKafka{states: [2]string{"Future"}}, Alive},
+		"a former coordinator first":     {fakeKafka{states: [2]string{"CompleteAbort", "Ongoing"}}, Alive},
+		"a former coordinator second":    {fakeKafka{states: [2]string{"Ongoing", "CompleteAbort"}}, Alive},
+		"written to meanwhile":           {fakeKafka{states: [2]string{"Empty"}, listed: func(k *fakeKafka) { k.open[0].LastAt++ }}, Alive},
+		"a coordinator is being elected": {fakeKafka{listed: func(k *fakeKafka) { k.states[0] = "Ongoing" }}, Alive},
+		"hidden by ACLs":                 {fakeKafka{authorizer: true}, Unproven},
+		"a coordinator is down":          {fakeKafka{coordinator: source.Partition{Leader: types.NoBroker}}, Unproven},
+		"a coordinator moves":            {fakeKafka{listed: func(k *fakeKafka) { k.coordinator.LeaderEpoch++ }}, Unproven},
 	} {
 		k := &c.kafka
 		k.open = []source.PartitionTransaction{{TopicPartition: types.TopicPartition{Topic: "t"}, Producer: 7, Epoch: 3, FirstOffset: 10, CoordinatorEpoch: 5}}

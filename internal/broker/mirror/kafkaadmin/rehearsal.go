@@ -177,7 +177,26 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 			return fmt.Errorf("%s: %w", r.name(t.Name), err)
 		}
 	}
-	return ApplyFinal(ctx, r.Kafka, md.Brokers, final)
+	if err := ApplyFinal(ctx, r.Kafka, md.Brokers, final); err != nil {
+		return err
+	}
+	return r.tryFreeze(ctx, md.Brokers, topics)
+}
+
+// tryFreeze sets the limit with which a restore stops late writes, and then the topic's earlier one.
+// Kafka shows its policy only the values that change, so a validation proves nothing about the second.
+func (r Rehearsal) tryFreeze(ctx context.Context, brokers []source.Broker, topics []meta.ReturnTopic) error {
+	frozen, earlier := source.ConfigValues{}, source.ConfigValues{}
+	for _, t := range topics {
+		if t.Past != nil {
+			frozen[r.name(t.Name)] = map[string]*string{writeback.MaxBytes: new(writeback.FrozenBytes)}
+			earlier[r.name(t.Name)] = map[string]*string{writeback.MaxBytes: writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]}
+		}
+	}
+	if err := Configure(ctx, r.Kafka, brokers, frozen); err != nil {
+		return err
+	}
+	return Configure(ctx, r.Kafka, brokers, earlier)
 }
 
 // Remove deletes those of the rehearsal's topics that exist.

@@ -121,7 +121,7 @@ func (set groupSet) translated(ret *meta.Return) (offsets []meta.RestoredOffset)
 		for _, o := range g.Offsets {
 			if partitions := ret.Topic(o.Topic).Partitions; int(o.Partition) < len(partitions) {
 				offsets = append(offsets, meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition,
-					Offset: partitions[o.Partition].Map.Position(o.Offset), Metadata: o.Metadata})
+					Offset: max(partitions[o.Partition].Map.Position(o.Offset), partitions[o.Partition].Trim), Metadata: o.Metadata})
 			}
 		}
 	}

@@ -161,6 +161,8 @@ func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
 	switch {
 	case len(mismatches) == 0:
 		return notes, err
+	case d.ret.IsUndoing():
+		return nil, haltf(meta.HaltOutcome, "%w. Correct that and repeat --abort, or add --force", err)
 	case outcome.Accepted(d.ret.Accepted).Has(outcome.Mismatch, ""):
 		return append(notes, fmt.Sprintf("You accepted that %v.", err)), nil
 	}

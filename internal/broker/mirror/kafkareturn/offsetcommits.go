@@ -26,11 +26,11 @@ func offsetsPartition(group string, offsets *source.Topic) types.TopicPartition 
 
 // readCommits reads the transactional offset commits from the partitions of Kafka's offsets topic
 // that hold the groups. It reads the newest of each partition, and back to since at least.
-func readCommits(ctx context.Context, kafka source.Writer, groups []string, since types.Millis) ([]writeback.OffsetCommit, error) {
+func readCommits(ctx context.Context, kafka source.Writer, groups []string, since types.Millis) (commits writeback.Commits, err error) {
 	view, err := viewKafka(ctx, kafka, []string{txnhistory.OffsetsTopic})
 	offsets := view.topics[txnhistory.OffsetsTopic]
 	if err != nil || offsets == nil {
-		return nil, err
+		return commits, err
 	}
 	var parts []part
 	for _, g := range groups {
@@ -42,20 +42,27 @@ func readCommits(ctx context.Context, kafka source.Writer, groups []string, sinc
 	for tp, b := range view.bounds(ctx, kafka, parts) {
 		v := &visit{ctx: ctx, lane: reader, view: view, part: part{TopicPartition: tp}}
 		if b.Err != nil {
-			return nil, b.Err
+			return commits, b.Err
 		}
-		if err := collectCommits(v.kafkaLog(b.Start, b.High), since, found); err != nil {
-			return nil, fmt.Errorf("%s: %w", tp, err)
+		compacted, err := collectCommits(v.kafkaLog(b.Start, b.High), since, found)
+		if err != nil {
+			return commits, fmt.Errorf("%s: %w", tp, err)
 		}
+		commits.Incomplete = commits.Incomplete || compacted
 	}
-	return slices.Collect(maps.Keys(found)), nil
+	commits.List = slices.Collect(maps.Keys(found))
+	return commits, nil
 }
 
-func collectCommits(l logcopy.Log, since types.Millis, found map[writeback.OffsetCommit]bool) error {
+// collectCommits reports whether compaction may have removed commits that were made after since.
+func collectCommits(l logcopy.Log, since types.Millis, found map[writeback.OffsetCommit]bool) (compacted bool, err error) {
 	var scratch batch.Scratch
 	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; l.End -= commitsPerStep {
-		err := eachBatch(l, l.End-commitsPerStep, func(h *batch.Header, raw []byte) error {
-			oldest = min(oldest, h.MaxTimestamp)
+		next := max(l.Start, l.End-commitsPerStep)
+		err := eachBatch(l, next, func(h *batch.Header, raw []byte) error {
+			hasGap := h.BaseOffset > next || types.Offset(h.RecordsCount) < h.NextOffset()-h.BaseOffset
+			compacted = compacted || hasGap && h.MaxTimestamp >= since
+			oldest, next = min(oldest, h.MaxTimestamp), h.NextOffset()
 			if !h.IsTransactional() || h.IsControl() {
 				return nil
 			}
@@ -72,8 +79,8 @@ func collectCommits(l logcopy.Log, since types.Millis, found map[writeback.Offse
 			return it.Err()
 		})
 		if err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return compacted, nil
 }

@@ -17,7 +17,7 @@ var replayNotes = map[string]string{
 	meta.ReplayAll:    "Afterwards, `vault replay --return` writes these tails to Kafka again",
 	meta.ReplayPart:   "Afterwards, `vault replay --return` writes these tails to Kafka again, without the output of exactly-once applications",
 	meta.ReplayNone:   "These tails are output of exactly-once applications, which derive it from their input again. A replay would double records, so `vault replay --return` leaves out",
-	meta.ReplayReview: "These tails may be output of exactly-once applications, or have output that stays at Kafka. A replay might double records, so `vault replay --return` leaves out",
+	meta.ReplayReview: "These tails may be output of exactly-once applications, or have input or output that stays at Kafka. Review them: a replay might double records, so `vault replay --return` leaves out",
 }
 
 // storesAdvice reports whether the fields of feature level 7 may be written.
@@ -29,9 +29,7 @@ func storesAdvice(image *meta.Image) bool {
 func (p *planner) planReplays(ctx context.Context, groups groupSet) {
 	facts := p.topicFacts(groups)
 	var commits writeback.Commits
-	if slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool {
-		return t.Mode == "" || t.Writers.Plain || len(t.Writers.Producers) > 0
-	}) {
+	if slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Mode == "" || t.Writers.Any() }) {
 		commits = p.findCommits(ctx, facts, groups)
 	}
 	advice := writeback.Advise(facts, commits)
@@ -131,11 +129,11 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 		tails.Add(writeback.TailWriters{FirstCommitAt: t.Writers.FirstCommitAt})
 	}
 	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
-	list, err := readCommits(ctx, p.kafka, groups.atKafka, since)
+	commits, err := readCommits(ctx, p.kafka, groups.atKafka, since)
 	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
 		if reader, failed := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID); failed == nil {
 			defer reader.Close()
-			list, err = readCommits(ctx, reader, groups.atKafka, since)
+			commits, err = readCommits(ctx, reader, groups.atKafka, since)
 		}
 	}
 	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
@@ -144,8 +142,9 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
 		}
 	}
-	for i, c := range list {
-		list[i].Moves = lists(groups.names, c.Group)
+	for i, c := range commits.List {
+		commits.List[i].Moves = lists(groups.names, c.Group)
 	}
-	return writeback.Commits{List: list, Incomplete: err != nil}
+	commits.Incomplete = commits.Incomplete || err != nil
+	return commits
 }

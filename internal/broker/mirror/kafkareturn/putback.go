@@ -45,7 +45,16 @@ func (d *driver) undoCutover(ctx context.Context, notes *findings) error {
 	if err != nil {
 		return err
 	}
-	return d.undoOffsets(ctx, present.on(topicsOf(d.parts)), notes)
+	here, err := d.findGroups(ctx, d.rec, d.kafka, topicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	moved := here.translated(d.ret)
+	committed := slices.DeleteFunc(present.on(topicsOf(d.parts)), func(o meta.RestoredOffset) bool {
+		i, moves := slices.BinarySearchFunc(moved, o, compareOffsets)
+		return moves && o.Offset > moved[i].Offset // only a consumer at Kafka gets further than the group is here
+	})
+	return d.undoOffsets(ctx, committed, notes)
 }
 
 // undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
@@ -146,8 +155,24 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 	if err != nil {
 		return nil, err
 	}
-	skipped, err := commitWherePossible(ctx, d.kafka, d.oldOffsetsOf(rebuilt))
+	skipped, err := d.commitMissing(ctx, d.oldOffsetsOf(rebuilt))
 	return slices.Concat(notes.lines(), stale, skipped), err
+}
+
+// commitMissing commits those of the sorted offsets for which the group has none, because it may have consumed since.
+func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffset) ([]string, error) {
+	if len(offsets) == 0 {
+		return nil, nil
+	}
+	names := groupsOf(offsets)
+	present, err := readGroups(ctx, d.kafka, func(group string) bool { return lists(names, group) })
+	if err != nil {
+		return nil, err
+	}
+	return commitWherePossible(ctx, d.kafka, slices.DeleteFunc(offsets, func(o meta.RestoredOffset) bool {
+		_, has := present.offsets[o.Group].Offsets[partitionOf(o)]
+		return has
+	}))
 }
 
 // clearUnprepared does the part of an interrupted preparation that created topics need even after an abort.

@@ -173,10 +173,11 @@ func (r *Restorer) Abort(ctx context.Context, name string, q status.ReturnAbort)
 			clearHalt(ret)
 			return nil
 		}
+		described := ret.Phase == meta.ReturnAborting && ret.Undo == ""
 		if ret.Phase == meta.ReturnMirroring || q.Force { // the restore is complete, or the source is out of reach
 			ret.Undo = ""
 		}
-		if ret.Phase != meta.ReturnAborting && ret.Undo == "" {
+		if !described && ret.Undo == "" {
 			ret.Notes = append(ret.Notes, abortedState(name, ret))
 		}
 		ret.Phase, ret.Halted, ret.HaltCode, ret.Force = meta.ReturnAborting, "", "", ret.Force || q.Force
@@ -187,6 +188,8 @@ func (r *Restorer) Abort(ctx context.Context, name string, q status.ReturnAbort)
 // abortedState says what an abort leaves at the source if it does not undo the present phase.
 func abortedState(name string, ret *meta.Return) string {
 	switch {
+	case ret.HaltCode == meta.HaltOutcome:
+		return "Nothing was undone, and the source still differs from the plan. The standby keeps its old copies of the topics. The restore had halted with: " + ret.Halted
 	case len(ret.Topics) == 0:
 		return "Some or all of the planned changes may have been made."
 	case !ret.ToSource.Changed:
@@ -220,6 +223,9 @@ func (r *Restorer) statusHere(name string) (status.ReturnStatus, error) {
 		st.Phase = meta.ReturnAborting
 	}
 	st.Unfinished = writeback.Waiting(writeback.Unfinished(ret))
+	if len(ret.Earlier) > 0 {
+		st.Incomplete = namesOf(ret.Earlier)
+	}
 	for i := range st.Partitions {
 		st.Partitions[i].Mode = restoreMode(ret)
 	}

@@ -23,7 +23,7 @@ import (
 const (
 	noteUnchanged  = "No topic was changed at the source."
 	notePutBack    = "These topics are back as they were before the restore, with their settings and groups, under new topic ids"
-	noteIncomplete = "These topics are INCOMPLETE or missing at the source, and cannot be put back, because %s. Keep clients away from them, and run the restore again. Their newer records are in the vault"
+	noteIncomplete = "These topics are INCOMPLETE or missing at the source, and cannot be put back, because %s. Keep clients away from them, and run the restore again. Their records are in the vault"
 )
 
 // recordOld notes the present offsets of the topics that have not been deleted yet, and of their groups.
@@ -44,12 +44,13 @@ func recordOld(r *meta.Return, spans map[string]meta.SavedTopic, groups sourceGr
 // abortRestore ends a restore, or begins to put the earlier topics back.
 func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 	var notes findings
+	var earlier meta.Return
 	if !d.ret.Force {
 		if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
 			return err
 		}
 		defer d.kafka.Close()
-		earlier, err := d.takeBack(ctx, restored, &notes)
+		earlier, err = d.takeBack(ctx, restored, &notes)
 		if err != nil {
 			return err
 		}
@@ -66,7 +67,7 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 	return d.update(ctx, func(r *meta.Return) {
 		r.Phase, r.Notes = meta.ReturnAborted, append(r.Notes, notes.lines()...)
 		if !r.Force {
-			r.ToSource.Fence, r.Checked = nil, true
+			r.ToSource.Fence, r.Checked, r.Earlier = nil, true, earlier.Earlier
 		}
 	})
 }
@@ -74,13 +75,14 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 // beginUndo replaces the plan. The id stays until the next save, which leaves out the restore's own batches by it.
 func beginUndo(r *meta.Return, earlier meta.Return, notes []string) {
 	r.Phase, r.Prepared, r.Records, r.Groups = meta.ReturnSaving, false, 0, 0
-	r.Topics, r.Direct, r.Notes = earlier.Topics, earlier.Direct, notes
+	r.Topics, r.Earlier, r.Direct, r.Notes = earlier.Topics, earlier.Earlier, earlier.Direct, notes
 	to := r.ToSource
 	r.Undo, to.Repeats, to.OffsetsSet = meta.UndoRunning, 0, false
 	to.Offsets = slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool { return r.Topic(o.Topic) == nil })
 }
 
-// takeBack undoes what needs no copy, and returns the plan for the topics that do.
+// takeBack undoes what needs no copy, and returns the plan for the topics that do. That plan's
+// Earlier lists the topics that stay incomplete.
 func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings) (earlier meta.Return, err error) {
 	to := d.ret.ToSource
 	undoes := d.ret.Undo == meta.UndoPossible && !restored
@@ -105,6 +107,7 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings) (
 		if earlier, left, err = d.sortOut(ctx, view, notes); err != nil {
 			return earlier, err
 		}
+		earlier.Earlier = left
 	} else if len(to.Offsets) > 0 && !to.OffsetsSet {
 		notes.add("The groups' offsets were not set, so auto.offset.reset would apply to the restored topics.")
 	}
@@ -217,13 +220,19 @@ func (d *driver) planUndo(ctx context.Context, deleted []meta.ReturnTopic, notes
 		if isPermanent(err) {
 			lost = append(lost, t)
 			notes.about(fmt.Sprintf(noteIncomplete, err), t.Name)
+			if err := d.saveStaged(ctx, t, func(n int) types.Offset { return t.Partitions[n].Goal }); err != nil {
+				return earlier, nil, err
+			}
 			continue
 		}
 		if err != nil {
 			return earlier, nil, err
 		}
 		if !slices.EqualFunc(undo.Partitions, t.Past.Old.Span.Starts, func(p meta.ReturnPartition, start types.Offset) bool { return p.Trim == start }) {
-			notes.about("The standby does not have the oldest records of these topics, which stay in the vault", t.Name)
+			notes.about("The standby does not have the oldest records of these topics, which are only in the vault", t.Name)
+			if err := d.saveStaged(ctx, t, func(n int) types.Offset { return undo.Partitions[min(n, len(undo.Partitions)-1)].Trim }); err != nil {
+				return earlier, nil, err
+			}
 		}
 		earlier.Topics = append(earlier.Topics, undo)
 		if transactional && len(d.ret.Settings) == 0 { // Kafka may verify transactions, and only a preview may announce a change of that
@@ -231,6 +240,29 @@ func (d *driver) planUndo(ctx context.Context, deleted []meta.ReturnTopic, notes
 		}
 	}
 	return earlier, lost, nil
+}
+
+// saveStaged puts the beginning of a staged topic's partitions in the vault. The save before the
+// deletion has left those records out, and the staged topic is about to be discarded.
+func (d *driver) saveStaged(ctx context.Context, t meta.ReturnTopic, end func(partition int) types.Offset) error {
+	image := d.env.Node.Image()
+	if _, staged := image.Topic(t.ID); !staged { // an earlier attempt has saved and discarded it
+		return nil
+	}
+	var parts []part
+	for n, p := range partsOf(t) {
+		if end(n) <= t.Partitions[n].Trim {
+			continue
+		}
+		p.Newer = &newer{From: t.Partitions[n].Trim, End: end(n)}
+		replicas, err := savers(image, p, p.Partition)
+		if err != nil {
+			return err
+		}
+		parts = append(parts, replicas...)
+	}
+	_, err := d.inspect(ctx, taskSaveCopy, parts)
+	return err
 }
 
 func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo meta.ReturnTopic, transactional bool, err error) {
@@ -241,16 +273,18 @@ func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo met
 	}
 	undo = meta.ReturnTopic{Name: t.Name, ID: local.ID, KafkaID: t.KafkaID, Mode: meta.ModeCreate, Replicas: old.Replicas,
 		Partitions: make([]meta.ReturnPartition, len(old.Span.Ends)),
-		Past:       &meta.PastTopic{Of: t.Name, OfID: local.ID, Ends: old.Span.Ends, Saved: t.Past.Saved, Mirrored: t.Past.Mirrored}}
-	found, err := d.inspect(ctx, taskMeasure, partsOf(undo))
+		Past: &meta.PastTopic{Of: t.Name, OfID: local.ID, Ends: old.Span.Ends, Saved: t.Past.Saved, Mirrored: t.Past.Mirrored,
+			Final: writeback.PendingOf(d.ret.ToSource.Unfinished, t.Name, old.Span.ID)}}
+	parts := partsOf(undo)
+	for n := range parts {
+		parts[n].Newer = &newer{End: old.Span.Ends[n]}
+	}
+	found, err := d.inspect(ctx, taskMeasure, parts)
 	if err != nil {
 		return undo, false, err
 	}
 	for _, r := range found.Results {
 		start, end := old.Span.Starts[r.Partition], old.Span.Ends[r.Partition]
-		if r.Survey.End < end {
-			return undo, false, permanentf("the standby had not copied all of the deleted topic")
-		}
 		undo.Partitions[r.Partition] = meta.ReturnPartition{Trim: min(end, max(start, r.Survey.Start)), Goal: end}
 		undo.LargestBatch, transactional = max(undo.LargestBatch, r.Survey.Forecast.LargestBatch), transactional || r.Survey.Backlog.Transactional
 	}
@@ -282,29 +316,42 @@ func (d *driver) leave(ctx context.Context, view kafkaView, topics []meta.Return
 	return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
 }
 
-// recreateOrSimplify is recreate, except that an undo does without its temporary settings if
+// dispensable lists, in order, which temporary settings an undo gives up if Kafka's policy rejects them.
+var dispensable = []func(key string) bool{
+	func(key string) bool { return key == writeback.RetentionMs || key == writeback.RetentionBytes },
+	func(key string) bool { return key != writeback.CleanupPolicy && key != "message.timestamp.type" },
+	func(string) bool { return true },
+}
+
+// recreateOrSimplify is recreate, except that an undo does with fewer temporary settings if
 // Kafka's policy rejects them. The topic's earlier settings have passed that policy once.
 func (d *driver) recreateOrSimplify(ctx context.Context) error {
 	err := d.recreate(ctx)
-	hasTemporary := slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool {
-		return slices.ContainsFunc(t.Settings, func(s meta.ReturnSetting) bool { return s != withoutTemporary(s) })
-	})
-	if !d.ret.IsUndoing() || source.CodeOf(err) != errcode.PolicyViolation || !hasTemporary {
+	if !d.ret.IsUndoing() || source.CodeOf(err) != errcode.PolicyViolation {
 		return err
 	}
-	return d.update(ctx, func(r *meta.Return) {
-		for i, t := range r.Topics {
-			r.Topics[i].Settings = slices.Clone(t.Settings)
-			for k, s := range t.Settings {
-				r.Topics[i].Settings[k] = withoutTemporary(s)
-			}
+	for _, gives := range dispensable {
+		topics, changed := withoutTemporary(d.ret.Topics, gives)
+		if changed {
+			return d.update(ctx, func(r *meta.Return) { r.Topics = topics })
 		}
-	})
+	}
+	return err
 }
 
-func withoutTemporary(s meta.ReturnSetting) meta.ReturnSetting {
-	s.During, s.EmptyDuring = s.After, s.EmptyAfter
-	return s
+// withoutTemporary returns a copy of the topics in which the selected keys have their final values during the copy.
+func withoutTemporary(topics []meta.ReturnTopic, selects func(key string) bool) (next []meta.ReturnTopic, changed bool) {
+	for _, t := range topics {
+		t.Settings = slices.Clone(t.Settings)
+		for i, s := range t.Settings {
+			if selects(s.Key) {
+				t.Settings[i].During, t.Settings[i].EmptyDuring = s.After, s.EmptyAfter
+				changed = changed || t.Settings[i] != s
+			}
+		}
+		next = append(next, t)
+	}
+	return next, changed
 }
 
 // undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.
@@ -314,6 +361,9 @@ func (d *driver) undoChanges(ctx context.Context, notes *findings) error {
 	if isPermanent(err) {
 		notes.add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, run the restore again.", verdict.Brief(err.Error())))
 		return nil
+	}
+	if len(to.Finish) > 0 {
+		notes.add("The topics have their earlier settings. If retention was on for a moment, the records that it deleted stay deleted.")
 	}
 	if len(notes.order) == 0 {
 		notes.add("The source is as it was before the restore.")

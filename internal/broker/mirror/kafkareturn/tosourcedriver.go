@@ -136,9 +136,12 @@ func (d *driver) inspect(ctx context.Context, kind string, parts []part) (report
 	return r, cmp.Or(err, r.failure())
 }
 
-// measure surveys a staged log alone.
+// measure surveys a local log alone. For an undo, it must reach the end of the deleted topic.
 func (v *visit) measure() error {
 	local, err := v.openLocal()
+	if err == nil && v.Newer != nil && local.End < v.Newer.End {
+		return permanentf("the standby had not copied all of the deleted topic")
+	}
 	if err == nil && v.marks.LastStable < local.End {
 		err = errors.New("its staged copy is not yet replicated, or has an open transaction")
 	}

@@ -102,16 +102,19 @@ func (p *restorePlanner) findExpiring(ctx context.Context, after outcome.State) 
 	for _, t := range p.to.Finish {
 		at := after.Topics[t.Name]
 		final := writeback.Configs{Set: at.Own, Inherited: at.Defaults}.Retention()
-		for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
-			if _, known := at.Setting(key); !known {
-				p.notes.about("The source does not tell this user its default retention, so the preview cannot count what it deletes from", t.Name)
-			}
-		}
-		if !final.Limited() || !slices.ContainsFunc(t.Settings, writeback.Changes) {
+		_, knowsAge := at.Setting(writeback.RetentionMs)
+		_, knowsSize := at.Setting(writeback.RetentionBytes)
+		if len(writeback.Waiting([]meta.UnfinishedTopic{t})) == 0 {
 			continue
 		}
-		for n := range at.Ends {
-			expiry.Parts = append(expiry.Parts, part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, Final: &final})
+		for n, end := range at.Ends {
+			switch tp := (types.TopicPartition{Topic: t.Name, Partition: int32(n)}); {
+			case !knowsAge || !knowsSize:
+				facts.Logs[tp] = outcome.Log{Expired: end}
+				p.notes.about("The source does not tell this user its default retention, so the preview assumes that it deletes every record of", t.Name)
+			case final.Limited():
+				expiry.Parts = append(expiry.Parts, part{TopicPartition: tp, Final: &final})
+			}
 		}
 	}
 	found, err := p.dispatch(ctx, p.rec.Name, expiry, nil)

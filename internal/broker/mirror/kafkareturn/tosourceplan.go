@@ -279,7 +279,7 @@ func (p *restorePlanner) relateLogs(past status.Restore, before snapshot) outcom
 			facts.CopyOf[t.Name] = t.Past.Of
 		}
 		for n, plan := range t.Partitions {
-			log, present := outcome.Log{Deleted: sourceStart(past.Topics[i], n)}, same && n < len(at.Ends)
+			log, present := outcome.Log{Deleted: sourceStart(past.Topics[i], n), Bytes: past.Topics[i].Partitions[n].Bytes}, same && n < len(at.Ends)
 			if present {
 				log.Shared = plan.Goal
 			}

@@ -115,6 +115,9 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := d.checkPlanned(spans); err != nil {
+		return err
+	}
 	parts, err := d.newerAtSource(spans)
 	if err != nil {
 		return err
@@ -137,6 +140,16 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 			}
 		}
 	})
+}
+
+// checkPlanned fails if somebody has replaced a topic between the preview and the restore's first change.
+func (d *driver) checkPlanned(spans map[string]meta.SavedTopic) error {
+	for _, t := range d.ret.Topics {
+		if old := t.Past.Old; old != nil && !d.ret.ToSource.Changed && old.Span.ID != spans[t.Name].ID {
+			return permanentf("topic %s has been deleted at the source since the preview; abort the restore, and preview it again", t.Name)
+		}
+	}
+	return nil
 }
 
 func (d *driver) fenceWriters(ctx context.Context) error {
@@ -209,7 +222,7 @@ func vaultNotes(saved report) (notes findings) {
 	}
 	for _, r := range saved.Results {
 		if entries := byTopic[r.Topic]; len(entries) > 0 && len(notes.order) < linesShown {
-			notes.about("Newer records of "+r.Topic+" are only in the vault. Review them, and `tidemark vault replay` those that you want back", slices.Compact(slices.Sorted(slices.Values(entries)))...)
+			notes.about("Some records of "+r.Topic+" are only in the vault. Review them, and `tidemark vault replay` those that you want back", slices.Compact(slices.Sorted(slices.Values(entries)))...)
 			delete(byTopic, r.Topic)
 		}
 	}
@@ -231,13 +244,14 @@ func (v *visit) saveNewerAtSource() (err error) {
 	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged)
 }
 
-// saveNewerHere saves what the standby's old copy has beyond the restored records.
+// saveNewerHere saves a local log from Newer.From on, up to Newer.End if that is set.
 func (v *visit) saveNewerHere() error {
 	local, err := v.openLocal()
 	if err != nil {
 		return err
 	}
 	held := local // a read replaces the bytes of the previous one
+	held.End = min(held.End, cmp.Or(v.Newer.End, held.End))
 	held.Read = func(from types.Offset) ([]byte, error) {
 		raw, err := local.Read(from)
 		v.localBytes = nil
@@ -287,7 +301,7 @@ func isOrphaned(image *meta.Image, id types.TopicID) bool {
 // notesMax bounds the notes about single topics, each of which restarts the driver.
 const notesMax = 3 * linesShown
 
-const noteMoreNewer = "Newer records of more topics are only in the vault. `tidemark vault list` shows their entries."
+const noteMoreNewer = "Some records of more topics are only in the vault. `tidemark vault list` shows their entries."
 
 // mirrorRestored replaces the standby's old copies with the restored topics.
 func (d *driver) mirrorRestored(ctx context.Context) error {

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
@@ -88,6 +89,10 @@ func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	configs := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Recreated: true}
 	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas))
 	t.Past.Old = &meta.OldTopic{Span: meta.SavedTopic{ID: at.ID, Starts: at.Starts, Ends: at.Ends}, Replicas: at.Replicas, Settings: settings}
+	local, here := p.image.TopicByName(t.Name)
+	if !here || !isSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
+		p.notes.about("The standby is not copying these topics, so --abort may be unable to put them back once they are deleted", t.Name)
+	}
 }
 
 // decideSettings gives a topic the source's own settings of the chosen time, with retention and
@@ -98,6 +103,10 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	var overridden []string
 	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
 		c.Wanted[key] = value
+		if slices.Contains(unknown, writeback.CleanupPolicy) {
+			p.notes.about("The history does not have the source's cleanup.policy, so retention and compaction stay off until you set all three yourself, on", t.Name)
+			continue
+		}
 		if slices.Contains(unknown, key) {
 			p.notes.about("The history does not have the source's "+key+", so it stays unlimited on", t.Name)
 			continue
@@ -108,6 +117,13 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 		}
 		s := writeback.NewSetting(key, &value, &value, final)
 		t.Past.Final, overridden = append(t.Past.Final, s), append(overridden, key+"="+writeback.Text(s, writeback.After))
+	}
+	// At the chosen time, the topic may have been waiting for an earlier restore to be finished.
+	waiting, _ := writeback.StillPending(writeback.PendingOf(p.to.Unfinished, past.Of, p.sourceID(past)), own)
+	for _, s := range waiting {
+		if !slices.ContainsFunc(t.Past.Final, func(other meta.ReturnSetting) bool { return other.Key == s.Key }) {
+			t.Past.Final = append(t.Past.Final, s)
+		}
 	}
 	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
 	if len(overridden) > 0 && p.featureLevel() < meta.LevelCheckedPlans && len(p.ret.Notes) < linesShown {
@@ -124,9 +140,20 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	p.notes.about("The source does not know these topic settings, so they are left out", unsupported...)
 }
 
+// sourceID returns the id that a restored topic had at the source, if an earlier restore created it.
+func (p *restorePlanner) sourceID(past status.RestoredTopic) types.TopicID {
+	for _, t := range p.to.Unfinished {
+		if t.Name == past.Of && isSameTopic(p.image, past.TopicID, t.KafkaID) {
+			return t.KafkaID
+		}
+	}
+	return past.TopicID
+}
+
 // keepEverything returns the settings that stop retention and compaction of a topic.
 func keepEverything(t outcome.Topic, unknown []string) map[string]string {
 	policy, known := t.Setting(writeback.CleanupPolicy)
+	known = known && !slices.Contains(unknown, writeback.CleanupPolicy)
 	values := map[string]string{}
 	if !known || strings.Contains(policy, "delete") {
 		values[writeback.RetentionMs], values[writeback.RetentionBytes] = "-1", "-1"
@@ -142,7 +169,7 @@ func keepEverything(t outcome.Topic, unknown []string) map[string]string {
 	return values
 }
 
-// sourceSettings returns the settings that the source's topic had, and the retention limits that
+// sourceSettings returns the settings that the source's topic had, and the keys for retention that
 // are unknown. A history from release 0.3.0 has only the standby's settings; the keys for which
 // those say nothing about the source are then taken from the original topic as it is now.
 func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, original map[string]string) (own map[string]string, unknown []string) {
@@ -164,6 +191,9 @@ func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, ori
 			}
 		}
 		unknown = slices.DeleteFunc([]string{writeback.RetentionMs, writeback.RetentionBytes}, isCopied)
+		if !isCopied(writeback.CleanupPolicy) && !p.isOriginal(past) {
+			unknown = append(unknown, writeback.CleanupPolicy)
+		}
 	}
 	// A broker default that has changed since must not decide what the topic keeps.
 	for _, key := range copiedKeys {
@@ -179,16 +209,21 @@ func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, ori
 	return own, unknown
 }
 
+// isOriginal reports whether the source still has the topic of the chosen time.
+func (p *restorePlanner) isOriginal(past status.RestoredTopic) bool {
+	local, here := p.image.TopicByName(past.Of)
+	return here && p.access[past.Of].Replicas > 0 && local.ID == past.TopicID && !isOrphaned(p.image, local.ID)
+}
+
 // restoredReplicas returns the original's replication factor. A recreated topic may have got
 // the default by accident, so it counts only as a minimum.
 func (p *restorePlanner) restoredReplicas(past status.RestoredTopic, byDefault int16) int16 {
 	present := p.access[past.Of].Replicas
 	local, here := p.image.TopicByName(past.Of)
-	isOriginal := here && present > 0 && local.ID == past.TopicID && !isOrphaned(p.image, local.ID)
 	switch {
 	case p.query.ReplicationFactor > 0:
 		return p.query.ReplicationFactor
-	case isOriginal:
+	case p.isOriginal(past):
 		return present
 	case past.Source != nil && past.Source.Replicas > 0:
 		return max(present, past.Source.Replicas)

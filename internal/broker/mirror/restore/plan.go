@@ -163,7 +163,7 @@ func (s *Service) addTopic(p *plan, t history.Topic, original *history.Original,
 			return fmt.Errorf("cannot restore %s-%d to %s (%s): %w", t.Name, n, TimeText(p.At), fault, errIncomplete)
 		}
 		planned.partitions = append(planned.partitions, part)
-		shown.Partitions = append(shown.Partitions, status.RestoredPartition{Partition: n, Start: part.Start, End: part.End})
+		shown.Partitions = append(shown.Partitions, status.RestoredPartition{Partition: n, Start: part.Start, End: part.End, Bytes: part.Bytes})
 		if shown.Source != nil {
 			shown.Source.Starts = append(shown.Source.Starts, part.sourceStart())
 		}

@@ -122,7 +122,7 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 	}
 	lines := []string{fmt.Sprintf("This erases the history of topic %s (%d bytes) on every node. It cannot be undone.", r.Topic, t.Bytes)}
 	if !r.DryRun {
-		partly, err := s.purge(ctx, mirror, r.Topic, all.purgePoints(r.Topic))
+		partly, err := s.purge(ctx, mirror, r.Topic, all.purgePoints(r.Topic), len(all.Incomplete) == 0)
 		if err != nil {
 			return nil, err
 		}
@@ -160,14 +160,15 @@ func (all survey) purgePoints(topic string) (points []meta.PurgePoint) {
 	return points
 }
 
-func (s *Service) purge(ctx context.Context, mirror, topic string, points []meta.PurgePoint) (partly []string, err error) {
+// purge records a purge and waits for it. Old purges are forgotten only if allRespond, because a node that is down may have missed them.
+func (s *Service) purge(ctx context.Context, mirror, topic string, points []meta.PurgePoint, allRespond bool) (partly []string, err error) {
 	at := s.d.Node.Now()
 	err = s.d.Update(ctx, mirror, func(rec *meta.MirrorRecord) error {
 		window := mirrorconfig.HistoryWindow(s.d.Config.Mirror, rec)
 		at = max(at, rec.Purges[topic].At+1)
 		purges := map[string]meta.Purge{}
 		maps.Copy(purges, rec.Purges)
-		maps.DeleteFunc(purges, func(name string, then meta.Purge) bool { return at-then.At-purgeKeptMs > window.Of(name) })
+		maps.DeleteFunc(purges, func(name string, then meta.Purge) bool { return allRespond && at-then.At-purgeKeptMs > window.Of(name) })
 		purges[topic], rec.Purges = meta.Purge{At: at, Points: points}, purges
 		return nil
 	})

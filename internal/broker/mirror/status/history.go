@@ -130,6 +130,8 @@ type RestoredPartition struct {
 	Partition int32        `json:"partition"`
 	Start     types.Offset `json:"start"`
 	End       types.Offset `json:"end"`
+	// Bytes is the approximate size of its records.
+	Bytes int64 `json:"bytes,omitempty"`
 }
 
 // RestoredGroup is one group of a restore. Its offsets name the original topics.

@@ -164,6 +164,8 @@ type ReturnStatus struct {
 	HaltCode string `json:"haltCode,omitempty"`
 	// Unfinished lists the restored topics whose retention and compaction are still off.
 	Unfinished []string `json:"unfinished,omitempty"`
+	// Incomplete lists the topics that an aborted restore could neither put back nor delete.
+	Incomplete []string `json:"incomplete,omitempty"`
 	// Waiting says what the return is waiting for or retrying.
 	Waiting string `json:"waiting,omitempty"`
 	// CaughtUp is set while the copy keeps up with the clients.
