@@ -142,8 +142,11 @@ chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again w
 	$(if $(JAVA)$(KAFKA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_JAVA=$(JAVA) TIDEMARK_CHAOS_KAFKA=$(KAFKA) \
 	  $(CHAOS) -tags 'chaos$(if $(KAFKA), kafka)' ./test/chaosmirror/
 
-kafka: $(BIN) $(RELEASE_BIN) $(WEB_TOOLS) jars ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium, Prometheus and an MIT KDC; jars are cached in .cache)
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(KAFKA_TEST) 45m ./test/kafka/...
+kafka: $(BIN) $(RELEASE_BINS) $(WEB_TOOLS) jars ## tests against a real Apache Kafka (needs JDK 17, Maven, Node, kcat, Chromium, Prometheus and an MIT KDC; jars are cached in .cache)
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_FREEZING_BIN=$(abspath .cache/tidemark-ccd05f5f) $(KAFKA_TEST) 45m ./test/kafka/...
+
+sweep: jars ## a crash, a lost response and a refusal at steps of returns and restores at Kafka; SWEEP=full takes every step (long), F selects modes
+	TIDEMARK_SWEEP=$(SWEEP) $(KAFKA_TEST) 3h -v -run '^TestSweep$$/$(F)' ./test/sweep/
 
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
 	TIDEMARK_SCENARIOS=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
@@ -206,8 +209,8 @@ bench-history: $(BIN) jars ## the history: F=CatchUp (against the history off), 
 bench-cpu: $(BIN) jars ## broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
 	$(BENCH) 30m -bench 'BrokerCPU/$(F)'
 
-bench-return: $(BIN) jars ## speed, memory and write pause of a return to Kafka
-	$(BENCH) 30m -bench '^BenchmarkReturn$$'
+bench-return: $(BIN) jars ## speed, memory and write pause of a return to Kafka, and the time that a rehearsal adds
+	$(BENCH) 30m -bench '^Benchmark(Return|Rehearsal)$$'
 
 OLD ?= $(FIRST_RELEASE_BIN)
 bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the first release)

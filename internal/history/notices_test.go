@@ -78,3 +78,23 @@ func TestNotices(t *testing.T) {
 		}
 	}
 }
+
+func TestADeletionIsDatedBeforeTheSourceMadeIt(t *testing.T) {
+	n := newNode(t)
+	l := n.newLog("orders", nil)
+	l.write(1, 2, 3)
+	n.SeeSource(l.id, 0, 3)
+	n.tick()
+	n.SeeSource(l.id, 3, 3)
+	n.tick()
+	n.tick()
+	l.deleteBefore(3)
+	n.tick()
+	notices := n.Report("m").Notices
+	if len(notices) != 1 {
+		t.Fatalf("%+v", notices)
+	}
+	if seen := must(n.At("m", notices[0].Before)).Source(l.id); seen == nil || seen.Start != 0 {
+		t.Errorf("at the suggested time the source had %+v", seen)
+	}
+}

@@ -3,9 +3,11 @@ package history
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/log"
 )
 
 // Original is a topic as the source has it. The copy can have other settings and replicas.
@@ -69,8 +71,39 @@ func (s *Store) SeeSource(id meta.PartitionID, start, end types.Offset) {
 		r.mu.Unlock()
 		return
 	}
+	if r.source != nil && next.Start > r.source.Start {
+		r.noteSourceMove(next.Start)
+	}
 	r.source = new(next)
 	r.unlockChanged()
+}
+
+// sourceMove is a rise of the source's log start. before is the last recorded time without it.
+type sourceMove struct {
+	start  types.Offset
+	before types.Millis
+}
+
+func (r *Replica) noteSourceMove(start types.Offset) {
+	if start <= r.seen.Start {
+		return
+	}
+	if len(r.ahead) == maxDeletions {
+		r.ahead[maxDeletions-1].start = start
+		return
+	}
+	r.ahead = append(r.ahead, sourceMove{start, types.Millis(r.store.recorded.Load())})
+}
+
+// followSource returns the last recorded time at which both clusters had the records of a deletion.
+// A restore at the source leaves out what the source had deleted, although this log still had it.
+func (r *Replica) followSource(d log.Deletion) types.Millis {
+	before := types.Millis(r.store.recorded.Load())
+	if i := slices.IndexFunc(r.ahead, func(m sourceMove) bool { return m.start > d.From }); i >= 0 {
+		before = r.ahead[i].before
+	}
+	r.ahead = slices.DeleteFunc(r.ahead, func(m sourceMove) bool { return m.start <= d.To })
+	return before
 }
 
 // recordSourceRange keeps the source's range only while the replica leads, because a follower does not see it change.

@@ -115,6 +115,8 @@ type observed struct {
 	epochs   *epoch.History
 	// source is what the replica has seen since it last became the leader, or nil.
 	source *SourceRange
+	// ahead lists the moves of the source's log start that this log has not followed yet, oldest first.
+	ahead []sourceMove
 	events
 }
 
@@ -274,11 +276,12 @@ const maxDeletions = 64
 // Deleting implements log.Archiver.
 func (r *Replica) Deleting(d log.Deletion) {
 	r.mu.Lock()
+	before := r.followSource(d)
 	if n := len(r.deletions); n == maxDeletions {
 		d.From = r.deletions[n-1].From
 		r.deletions[n-1].Deletion = d
 	} else {
-		r.deletions = append(r.deletions, deletion{d, types.Millis(r.store.recorded.Load())})
+		r.deletions = append(r.deletions, deletion{d, before})
 	}
 	r.unlockChanged()
 }

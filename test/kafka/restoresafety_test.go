@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -27,11 +28,12 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 		Props: map[string]string{"allow.everyone.if.no.acl.found": "true", "broker.session.timeout.ms": "60000", "log.retention.check.interval.ms": "500",
 			"log.initial.task.delay.ms": "500", "create.topic.policy.class.name": "TopicPolicy", "alter.config.policy.class.name": "TopicPolicy",
 			"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1", "share.coordinator.state.topic.num.partitions": "1"}})
-	settings := make(chan [2][]string, 10) // topics, and the settings that they must have after the restart
+	settings := make(chan [2][]string, 20) // topics, and the settings that they must have after the restart
 	t.Run("cases", func(t *testing.T) {
 		for name, run := range map[string]func(*harmCase){
 			"settings": (*harmCase).settings, "policy": (*harmCase).policy, "older": (*harmCase).older, "erased": (*harmCase).erased,
 			"finish": (*harmCase).finish, "rights": (*harmCase).rights, "rebuild": (*harmCase).rebuild, "padding": (*harmCase).padding,
+			"undo": (*harmCase).undo, "twice": (*harmCase).twice,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -42,12 +44,48 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 		}
 	})
 	close(settings)
+	afterUpgrade := replaceWithRelease(t, kafka)
 	kafka.Stop(1)
 	kafka.Restart(1)
+	afterUpgrade()
 	r := &roundTrip{t: t, ctx: testContext(t, time.Minute), kafka: kafka.AdminBootstrap()}
 	for s := range settings {
 		r.requireSettings(s[0][0], s[1]...)
 		r.write(r.kafka, s[0][0], 0, 1, strings.Repeat("an ordinary record ", 10))
+	}
+}
+
+// replaceWithRelease replaces two topics with release 0.3.0, upgrades it, and repairs one of them.
+// The function that it returns checks both after a restart of Kafka.
+func replaceWithRelease(t *testing.T, kafka *cluster.Cluster) (afterRestart func()) {
+	old := os.Getenv("TIDEMARK_FREEZING_BIN")
+	if old == "" {
+		t.Log("TIDEMARK_FREEZING_BIN does not name release 0.3.0, so its topics are not tested")
+		return func() {}
+	}
+	r := &harmCase{restoreCase: restoreCase{returnCase: returnCase{newRoundTripOf(t, old, kafka.AdminBootstrap(), 1), "released", kafka.Bootstrap()}}}
+	early, late := r.seed(r.kafka, ".early"), r.seed(r.kafka, ".late")
+	r.follow(early)
+	r.chooseMoment(early, late)
+	r.restore(0, "", "--to-source", "--keep-broker-settings", "--replace", early, "--replace", late)
+	r.nodes[0].stop()
+	r.nodes[0].Bin = binary(t)
+	r.nodes[0].start()
+	r.nodes[0].waitReady()
+	r.expect(0, "", "cluster", "upgrade")
+	r.expect(0, early+", "+late+": Kafka's next restart may bring back settings", "mirror", "status", "standby", "-o", "json")
+	r.finishRestore(0, "", "--topic", early)
+	return func() {
+		r.requireSettings(early, "retention.ms=-1")
+		r.requireSettings(late, "max.message.bytes=78", "retention.ms=-1")
+		eventually(t, time.Minute, "the check finds the topic", func() error {
+			if _, out, said := r.nodes[0].tidemark("mirror", "check", "standby", "-o", "json"); !strings.Contains(out, "--finish --topic="+late) {
+				return errors.New(out + said)
+			}
+			return nil
+		})
+		r.finishRestore(0, "max.message.bytes: 78 ->", "--topic", late)
+		r.write(r.kafka, late, 0, 1, strings.Repeat("an ordinary record ", 10))
 	}
 }
 
@@ -141,6 +179,49 @@ func (r *harmCase) policy() {
 	r.restore(1, "--accept unrehearsed:"+named, append(replace, named)...)
 	r.restore(0, "Start the clients", append(replace, named, "--accept", "unrehearsed:"+named)...)
 	r.keepsSettings(named, "retention.ms=-1")
+}
+
+// undo aborts a restore after retention on the standby has deleted the oldest records of its old copy.
+func (r *harmCase) undo() {
+	topic := r.name + ".createlimited"
+	createTopic(r.ctx, r.t, client(r.t, r.kafka), topic, 1, 1, "retention.ms", "86400000", "segment.ms", "1000")
+	r.writeAged(topic, 3, time.Hour)
+	r.follow(topic)
+	r.chooseMoment(topic)
+	r.write(r.kafka, topic, 0, 2, "new")
+	r.mirror("alter", "-c", "mirror.retention.ms=600000")
+	eventually(r.t, time.Minute, "the standby's retention has run", func() error {
+		starts, err := r.admin(r.here).ListStartOffsets(r.ctx, topic)
+		if starts[topic][0].Offset != 3 {
+			return fmt.Errorf("%v %v", starts, err)
+		}
+		return nil
+	})
+	r.restore(1, "HALTED", "--to-source", "--keep-broker-settings", "--replace", topic, "--accept", "unrehearsed")
+	r.expect(0, "oldest records", "mirror", "restore", "standby", "--to-source", "--abort", "--yes")
+	r.requireKept(topic, `"old"`, "new")
+}
+
+// twice restores a topic to a time after a mistaken retention, and then to one before it.
+func (r *harmCase) twice() {
+	topic := r.seed(r.kafka, ".orders", "retention.ms", "-1")
+	r.follow(topic)
+	r.chooseMoment(topic)
+	right := r.at
+	r.alter(topic, "retention.ms", "3600000")
+	r.awaitSync("configs")
+	r.chooseMoment(topic)
+	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}
+	r.restore(0, "--finish", replace...)
+	r.awaitStandby(r.kafka, topic)
+	r.awaitSync("configs")
+	r.chooseMoment(topic)
+	r.restore(0, "retention.ms: -1 -> 3600000", replace...) // it was unfinished at that time
+	r.awaitStandby(r.kafka, topic)
+	r.at = right
+	r.restore(0, "", replace...)
+	r.finishRestore(1, "no restored topic is waiting")
+	r.keepsSettings(topic, "retention.ms=-1")
 }
 
 // older has a standby that lacks Kafka's oldest records.

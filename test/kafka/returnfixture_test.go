@@ -42,7 +42,7 @@ func newRoundTripOf(t testing.TB, bin, kafka string, nodes int) *roundTrip {
 	for id := 1; id <= nodes; id++ {
 		args := []string{"--node-id", fmt.Sprint(id)}
 		for _, s := range []string{"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
-			"mirror.metadata.refresh.ms=1000", "mirror.retry.backoff.max.ms=500", "mirror.acl.sync.ms=500", "log.cleaner.backoff.ms=200"} {
+			"mirror.metadata.refresh.ms=1000", "mirror.retry.backoff.max.ms=500", "mirror.acl.sync.ms=500", "log.cleaner.backoff.ms=200", "log.retention.check.interval.ms=1000"} {
 			args = append(args, "--set", s)
 		}
 		if id > 1 {

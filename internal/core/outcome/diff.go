@@ -79,7 +79,7 @@ func Diff(before, after State, facts Facts) Difference {
 			d.Changes = append(d.Changes, c)
 		}
 	}
-	d.Changes = slices.Concat(d.Changes, groupChanges(before, after, facts), aclChanges(before.ACLs, after.ACLs))
+	d.Changes = append(d.Changes, slices.Concat(groupChanges(before, after, facts), aclChanges(before.ACLs, after.ACLs))...)
 	slices.SortStableFunc(d.Changes, func(a, b Change) int { return cmp.Compare(min(len(b.Harm), 1), min(len(a.Harm), 1)) })
 	d.Cost = costOf(before, after, facts)
 	return d
