@@ -76,7 +76,8 @@ export function Flow({ operation, onEnd }) {
   // Harms that are accepted in a preview are forgotten with it, so they never apply to other options.
   const preview = (/** @type {string[]} */ names = []) => {
     setState({ busy: true });
-    operation.preview({ ...values, accept: [values.accept ?? '', ...names].join(',') }).then((plan) => setState({ plan, accepted: names }), (e) => setState({ error: messageOf(e) }));
+    const options = names.length > 0 ? { ...values, accept: [values.accept, ...names].join(',') } : values;
+    operation.preview(options).then((plan) => setState({ plan, accepted: names }), (e) => setState({ error: messageOf(e) }));
   };
   const run = async (/** @type {Plan} */ confirmed) => {
     setState({ progress: { text: 'Starting…' } });
