@@ -282,6 +282,11 @@ func gates() []gate {
 				})
 			})
 		}},
+		{level: meta.LevelCheckedPlans, below: func(u *upgrade) {
+			u.command(u.nodes[0], 1, "--finish needs feature level 7", "mirror", "restore", "m", "--to-source", "--finish", "--yes")
+		}, within: func(u *upgrade) {
+			u.command(u.nodes[0], 1, "no restored topic is waiting", "mirror", "restore", "m", "--to-source", "--finish", "--yes")
+		}},
 	}
 }
 
