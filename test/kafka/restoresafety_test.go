@@ -189,7 +189,7 @@ func (r *harmCase) undo() {
 	r.follow(topic)
 	r.chooseMoment(topic)
 	r.write(r.kafka, topic, 0, 2, "new")
-	r.mirror("alter", "-c", "mirror.retention.ms=600000")
+	r.mirror("alter", "-c", "mirror.retention.ms=600000", "--yes")
 	eventually(r.t, time.Minute, "the standby's retention has run", func() error {
 		starts, err := r.admin(r.here).ListStartOffsets(r.ctx, topic)
 		if starts[topic][0].Offset != 3 {
