@@ -69,6 +69,12 @@ test('a harmful restore is accepted by name, and finished', async (t) => {
   await page.push('Close');
   await page.push('Preview');
   await page.see('no restored topic is waiting');
+
+  const aborted = { phase: 'aborted', copied: 0, verified: 0, total: 5, partitions: [], incomplete: ['orders'] };
+  await page.route(/source-restore(\/abort)?$/, (route) => route.fulfill({ json: aborted }));
+  await page.view('restore?abort=yes');
+  await perform(page, { preview: 'are put back where that is possible', result: /not as they were before: orders/, shot: 'harm-abort' });
+  assert.equal(await page.locator('.result .notice.fail').count(), 1);
   assert.deepEqual(page.faults, []);
 });
 

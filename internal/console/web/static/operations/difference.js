@@ -10,9 +10,6 @@ const namesShown = 3;
 /** @param {string[]} all */
 export const names = (all) => (all.length > namesShown ? `${all.slice(0, namesShown).join(', ')} and ${number(all.length - namesShown)} more` : all.join(', '));
 
-/** A plan without changes may have null for them. @param {OutcomeDifference | undefined} difference */
-const changesOf = (difference) => difference?.changes ?? [];
-
 /** @param {OutcomeChange[]} changes */
 const topicsOf = (changes) => [...new Set(changes.flatMap((c) => c.topic ?? []))];
 
@@ -26,7 +23,7 @@ export const acceptField = { name: 'accept', more: true, label: 'Accept: the nam
  * The harms that block a plan. Each is accepted only for the topics that the preview shows.
  * @param {OutcomeDifference | undefined} difference @param {string[]} accepted @returns {Harm[]}
  */
-export const harmsOf = (difference, accepted) => [...Map.groupBy(changesOf(difference).filter((c) => blocks(c, accepted)), (c) => c.harm)].map(([harm, changes]) => ({
+export const harmsOf = (difference, accepted) => [...Map.groupBy(difference?.changes.filter((c) => blocks(c, accepted)) ?? [], (c) => c.harm)].map(([harm, changes]) => ({
   label: `Accept ${harm} for ${names(topicsOf(changes))}`, names: topicsOf(changes).map((topic) => `${harm}:${topic}`),
 }));
 
@@ -42,7 +39,7 @@ function costText({ ms, diskBytes, padding }) {
 /** Shows a change that several topics share once. @param {OutcomeDifference | undefined} difference @param {string[]} accepted */
 export function differenceDetails(difference, accepted) {
   if (!difference) return undefined;
-  const rows = [...Map.groupBy(changesOf(difference), (c) => `${blocks(c, accepted)} ${c.text}`).values()];
+  const rows = [...Map.groupBy(difference.changes, (c) => `${blocks(c, accepted)} ${c.text}`).values()];
   /** @param {OutcomeChange[]} changes */
   const harm = ([c]) => c.harm && (blocks(c, accepted) ? badge('fail', c.harm) : badge('warn', `${c.harm}, accepted`));
   return [

@@ -49,6 +49,7 @@ export async function follow(mirror, report, reached, headline, what = 'return')
     if (st.halted) return { ok: false, headline: haltHeadline(st, what), details: paragraphs([st.halted]) };
     if (st.routeError) return { ok: false, headline: 'Kafka is the primary again, but the route hook has not moved the clients.', details: paragraphs([st.routeError]) };
     if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is the primary again, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
+    if (reached(st) && st.incomplete) return { ok: false, headline: `The restore is aborted, but these topics are not as they were before: ${visible(names(st.incomplete))}.`, details: restoreResult(st) };
     if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : restoreResult(st) };
     if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
