@@ -54,6 +54,7 @@ type syncedGroup struct {
 	targets    map[types.TopicPartition]meta.Revision // see targetsOf; as of when source was offered
 	lowerings  uint64                                 // counts the offsets that awaitAgain has seen
 	hasMembers bool
+	emptied    bool   // the source has since deleted all of the offsets in source
 	round      uint64 // the newest that read source
 	err        string
 }
@@ -129,6 +130,7 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 	targets := g.targetsOf(offsets)
 	g.note(name, func(s *syncedGroup) {
 		now := clock.Now(g.link.Ctx)
+		s.emptied = len(offsets) == 0
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
 			s.at, s.err, s.round = now, "", max(s.round, round)
 		}

@@ -21,13 +21,15 @@ import (
 
 // Collector gathers what this node knows about one running mirror's readiness.
 type Collector struct {
-	link     *host.Link
-	metadata *metasync.Syncer
+	link           *host.Link
+	metadata       *metasync.Syncer
+	waitingOffsets func() []verdict.Note
 }
 
 // NewCollector returns a collector that reads link's health and may trigger metadata's syncs.
-func NewCollector(link *host.Link, metadata *metasync.Syncer) *Collector {
-	return &Collector{link: link, metadata: metadata}
+// waitingOffsets reports the group offsets that this node has read and not stored.
+func NewCollector(link *host.Link, metadata *metasync.Syncer, waitingOffsets func() []verdict.Note) *Collector {
+	return &Collector{link: link, metadata: metadata, waitingOffsets: waitingOffsets}
 }
 
 // evidenceSlack is how long past twice its interval a sync or a fetch still counts as current.
@@ -52,6 +54,7 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 			e.Notes = append(e.Notes, verdict.Note{Area: verdict.Listeners, Level: verdict.Warn, Detail: problem})
 		}
 	}
+	e.Notes = append(e.Notes, c.waitingOffsets()...)
 	e.Notes = append(e.Notes, uncheckedFollowers(o.Node, c.link.Name)...)
 	if o.Storage != nil {
 		e.Notes = append(e.Notes, inspect.Disks(o.Node.NodeID(), o.Storage.Disks(), backlog)...)
