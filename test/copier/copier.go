@@ -17,6 +17,8 @@ type Copier struct {
 	Group, Input, Output string
 	// PerTransaction bounds the records of a transaction; ValueBytes is the size of each output.
 	PerTransaction, ValueBytes int
+	// KeepValues gives each output the value of its input instead.
+	KeepValues bool
 }
 
 // Key is the key of an input record's output.
@@ -57,7 +59,11 @@ func (c Copier) Start(t testing.TB, seeds []string, opts ...kgo.Opt) (stop func(
 func (c Copier) transact(ctx context.Context, session *kgo.GroupTransactSession) error {
 	var output []*kgo.Record
 	for _, r := range session.PollRecords(ctx, c.PerTransaction).Records() {
-		output = append(output, &kgo.Record{Topic: c.Output, Key: []byte(Key(r)), Value: make([]byte, c.ValueBytes)})
+		value := make([]byte, c.ValueBytes)
+		if c.KeepValues {
+			value = r.Value
+		}
+		output = append(output, &kgo.Record{Topic: c.Output, Key: []byte(Key(r)), Value: value})
 	}
 	if len(output) == 0 {
 		return ctx.Err()

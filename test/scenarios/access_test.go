@@ -55,7 +55,7 @@ type access struct {
 	decisions map[string]string
 }
 
-func (g *generator) changeAccess() bool {
+func (g *generator) changeRules() {
 	g.repeat(1, 3, func() {
 		acl := rule{deny: g.percent(30), resource: oneOf(g, "", g.anyTopic()), operation: oneOf(g, kadm.OpRead, kadm.OpWrite, kadm.OpAll, kadm.OpDescribe, kadm.OpAlterConfigs)}
 		if g.percent(25) {
@@ -63,6 +63,10 @@ func (g *generator) changeAccess() bool {
 		}
 		g.add(func(r *run) { r.toggleRule(acl) }, "add or remove the ACL: %v", acl)
 	})
+}
+
+func (g *generator) changeAccess() bool {
+	g.changeRules()
 	if g.percent(40) {
 		key, value := oneOf(g, "producer_byte_rate", "consumer_byte_rate"), float64(oneOf(g, 0, 1e6, 5e6))
 		g.add(func(r *run) {

@@ -25,8 +25,8 @@ var fixedSeeds = []uint64{5, 71, 87, 157, 184, 191, 352, 463, 547, 591}
 const (
 	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting.
 	concurrency = 12
-	// batchSize is the number of scenarios per Kafka start.
-	batchSize = 200
+	// batchSize is the number of scenarios that share a Kafka and its restart.
+	batchSize = 50
 	// fullCoverageFrom is the number of fresh scenarios that must cover every feature.
 	fullCoverageFrom = 200
 )
@@ -92,6 +92,8 @@ type batch struct {
 	version  cluster.Version
 	kafka    map[kafkaRole]*sharedKafka
 	javaAddr string
+	// restarted is closed when all scenarios have run their steps and Kafka has restarted.
+	restarted chan struct{}
 }
 
 // lane is a running scenario's own way to Kafka. Kafka advertises the relay's address on the lane's listener.
@@ -112,16 +114,21 @@ func runBatch(t *testing.T, bin string, v cluster.Version, seeds []uint64, total
 		relayed = append(relayed, l.relay.Addr())
 		free <- l
 	}
-	b := &batch{bin: bin, version: v, javaAddr: startJava(t)}
+	b := &batch{bin: bin, version: v, javaAddr: startJava(t), restarted: make(chan struct{})}
 	b.startKafka(t, scenarios, relayed)
 	var running sync.WaitGroup
 	for _, s := range scenarios {
 		l := <-free
 		running.Go(func() {
-			defer func() { free <- l }()
-			t.Run(fmt.Sprint(s.seed), func(t *testing.T) { b.run(t, s, l, total) })
+			release := sync.OnceFunc(func() { free <- l })
+			defer release()
+			t.Run(fmt.Sprint(s.seed), func(t *testing.T) { b.run(t, s, l, release, total) })
 		})
 	}
+	for range cap(free) {
+		<-free
+	}
+	b.restartKafka()
 	running.Wait()
 }
 
@@ -160,5 +167,6 @@ var kafkaSettings = map[string]string{
 	"log.retention.check.interval.ms": "300", "log.cleaner.backoff.ms": "200", "log.segment.delete.delay.ms": "2000",
 	// The cleaner clears its whole buffer for each partition.
 	"log.cleaner.dedupe.buffer.size": "2097152", "log.index.size.max.bytes": "65536",
+	"create.topic.policy.class.name": "TopicPolicy", "alter.config.policy.class.name": "TopicPolicy",
 	"quota.window.num": fmt.Sprint(quotaWindowSeconds + 1),
 }

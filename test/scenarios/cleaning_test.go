@@ -50,7 +50,7 @@ func (r *run) cleanUp() {
 	for pass := range 2 {
 		probes := r.writeProbes(pass > 0)
 		r.awaitCompaction(r.target, probes)
-		if r.following && len(probes) > 0 {
+		if r.following && len(probes) > 0 && !slices.Contains(r.excluded, "cleanup.policy") {
 			r.awaitReady()
 			r.awaitCompaction(r.tidemark, probes)
 			r.history[markersExpired] = r.history[markersExpired] || pass > 0

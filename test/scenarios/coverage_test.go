@@ -18,6 +18,9 @@ var features = []string{
 	"setting: cleanup.policy=delete", "setting: cleanup.policy=compact", "setting: cleanup.policy=compact,delete", "setting: cleanup.policy=",
 	"setting: policy changed", "setting: tight retention.ms", "setting: tight retention.bytes", "setting: short delete.retention.ms",
 	"setting: CreateTime", "setting: LogAppendTime", "setting: quota", "setting: allow ACL", "setting: deny ACL",
+	"setting: create policy", "setting: alter policy",
+
+	"standby: excluded settings", "standby: shorter retention", "standby: longer retention", "standby: start position", "standby: three nodes",
 
 	"records: Java", "records: franz-go", "records: tombstones", "records: without keys", "records: old timestamps", "records: large batch", "records: many updates",
 	"transaction: committed", "transaction: aborted", "transaction: open at a failover", "transaction: with offsets",
@@ -26,8 +29,12 @@ var features = []string{
 	"event: standby stopped", "event: standby killed", "event: source unreachable", "event: mirror paused", "event: lag",
 	"event: topic deleted", "event: topic recreated", "event: source came back empty", "event: unmirrored tail",
 	"event: DeleteRecords", "event: partition added", "event: compaction ran", "event: retention removed records",
+	"event: node away", "event: Kafka restarted",
 
 	"restore: copy on the standby", "restore: new topic at Kafka", "restore: replace", "restore: offsets",
+	"restore: ACLs", "restore: time inside an outage", "restore: aborted",
+
+	"operator: only printed commands", "operator: printed replay",
 
 	"failover: plain", "failover: consistent", "failover: switchover",
 	"return: continue", "return: create", "return: append", "return: rebuild", "return: to a new cluster",

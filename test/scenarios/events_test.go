@@ -10,15 +10,32 @@ import (
 	"time"
 )
 
-// outageKinds are the ways in which a standby stops following, and resumes.
-var outageKinds = []struct {
+// outageKind is a way in which a standby stops following, and resumes.
+type outageKind struct {
 	name       string
 	begin, end func(*run)
-}{
+}
+
+var outageKinds = []outageKind{
 	{"standby stopped", func(r *run) { r.node.End(syscall.SIGTERM) }, (*run).startNode},
 	{"standby killed", func(r *run) { r.node.End(syscall.SIGKILL) }, (*run).startNode},
 	{"source unreachable", (*run).disconnect, func(r *run) { r.connect(r.sourceRole) }},
 	{"mirror paused", func(r *run) { r.must(r.mirror(nil, "pause").err()) }, func(r *run) { r.must(r.mirror(nil, "resume").err()) }},
+}
+
+func (g *generator) beginOutage(kind outageKind) {
+	g.add(func(r *run) {
+		r.awaitReady()
+		kind.begin(r)
+		r.following = false
+		r.cover("event: " + kind.name)
+	}, "outage: %s", kind.name)
+}
+
+func (r *run) endOutage(kind outageKind) {
+	kind.end(r)
+	r.following = true
+	r.confirmStandby()
 }
 
 // outage changes the source while the standby is away, often including what the standby has already copied.
@@ -37,12 +54,7 @@ func (g *generator) outage() bool {
 	if aborts {
 		g.begin(id, topic)
 	}
-	g.add(func(r *run) {
-		r.awaitReady()
-		kind.begin(r)
-		r.following = false
-		r.cover("event: " + kind.name)
-	}, "outage: %s", kind.name)
+	g.beginOutage(kind)
 	cleans := g.percent(75)
 	g.nested(func() {
 		if doomed.tombstones = true; deletes {
@@ -65,9 +77,7 @@ func (g *generator) outage() bool {
 		expired := cleans && expiresTombstones(r.source.ledger[r.name(topic)])
 		r.coverIf(expired && deletes, "combination: tombstone expired during an outage")
 		r.coverIf(expired && aborts, "combination: abort marker expired during an outage")
-		kind.end(r)
-		r.following = true
-		r.confirmStandby()
+		r.endOutage(kind)
 	}, "the outage ends")
 	return true
 }
@@ -137,12 +147,8 @@ func (g *generator) recreateTopic() bool {
 	name, spec := g.anyTopic(), g.topicSpec()
 	g.topics[name] = spec
 	g.add(func(r *run) {
-		topic := r.name(name)
-		r.awaitReady()
-		r.deleteTopic(r.source, topic)
-		r.createTopic(r.source, name, spec)
-		r.write(r.source, producerID{library: franzGo}, load{topic: name, count: 3, keys: "a", distinct: 3})
-		r.recopy(topic)
+		r.recreateTopic(name, spec)
+		r.recopy(r.name(name))
 		r.confirmStandby()
 		r.cover("event: topic recreated")
 	}, "recreate %s at Kafka with %d partitions: %s", name, spec.partitions, settingsText(spec.settings))

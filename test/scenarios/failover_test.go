@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"tidemark/test/scenarios/judge"
 )
@@ -53,6 +54,9 @@ func (g *generator) failover() bool {
 	return true
 }
 
+// unsavedHistory bounds the transaction history that a crash loses. A node saves it every ten seconds.
+const unsavedHistory = 15 * time.Second
+
 const limited = "limited by "
 
 // unmirroredTail writes to the old source after the standby has lost contact with it.
@@ -89,6 +93,7 @@ func (r *run) failOver(d disaster, check checkResult) {
 		r.source, r.sourceRole = r.comeBackEmpty(d.comesBack), d.comesBack
 	}
 	if d.restart {
+		before.ForgetTransactionsSince(time.Now().Add(-unsavedHistory))
 		r.node.End(syscall.SIGKILL)
 		r.startNode()
 	}
@@ -173,7 +178,7 @@ func (r *run) previewConsistent(d disaster, check checkResult) judge.Ends {
 }
 
 // promoted checks Tidemark after it has become writable at the given ends. If a topic that was
-// announced as unchecked does differ, the scenario ends there, because its contents are then unknown.
+// announced as unchecked has deleted keys or aborted records, the scenario ends there.
 func (r *run) promoted(before judge.Ledger, ends judge.Ends, consistent bool, unchecked []string) {
 	const when = "after the promotion"
 	after, err := before.FailOver(ends, consistent)
@@ -181,8 +186,15 @@ func (r *run) promoted(before judge.Ledger, ends judge.Ends, consistent bool, un
 		r.t.Fatalf("WRONG %s: %v", when, err)
 	}
 	r.tidemark.ledger, r.following, r.kept = after, false, judge.Ledger{}
+	if r.diverges() {
+		for name, t := range after { // the standby's own settings now apply in full
+			r.awaitSettings(r.tidemark, name, t.CheckSettings)
+		}
+	}
 	certain := maps.Clone(after)
-	maps.DeleteFunc(certain, func(topic string, _ *judge.Topic) bool { return slices.Contains(unchecked, topic) })
+	for _, topic := range unchecked {
+		certain[topic] = after[topic].Unchecked()
+	}
 	r.check(r.tidemark, certain, when)
 	r.verify(r.tidemark, when, func() error { return r.compareAccess(r.tidemark) })
 	if len(unchecked) > 0 {
@@ -219,7 +231,7 @@ func (r *run) switchOver(fence bool) {
 		r.t.Fatalf("the switchover fails, although check passed: %v", err)
 	}
 	before, ends := r.standbyLedger(), judge.Ends{}
-	before.Confirm()
+	before.Confirm(time.Now())
 	for name, t := range before {
 		for n, p := range t.Partitions {
 			ends.Set(name, int32(n), p.End)

@@ -17,6 +17,7 @@ type scenario struct {
 	steps []step
 	// otherClusters are the Kafka clusters that the steps use besides the original.
 	otherClusters []kafkaRole
+	setup
 }
 
 type step struct {
@@ -25,7 +26,7 @@ type step struct {
 }
 
 // name returns the full name of one of the scenario's topics, groups or users.
-func (s *scenario) name(short string) string { return fmt.Sprintf("s%d.%s", s.seed, short) }
+func (s *scenario) name(short string) string { return fmt.Sprintf("s%d%s.%s", s.seed, s.policy, short) }
 
 // generator tracks as much of the future state as it needs to generate valid steps.
 type generator struct {
@@ -33,6 +34,8 @@ type generator struct {
 	rand *rand.Rand
 	// mistakes decides the restores, so that they leave the other steps of a seed as they are.
 	mistakes *rand.Rand
+	// extras does the same for ACL restores and times inside outages.
+	extras *rand.Rand
 	// emphasis multiplies the weight of each choice, so that scenarios differ in kind and not only in order.
 	emphasis map[string]int
 	// topics are those that the cluster being written to has, and open its producers with an open transaction.
@@ -84,31 +87,49 @@ var takeovers = []choice{
 	{"switchover", 1, (*generator).switchover},
 }
 
-// generate builds a scenario of one or two rounds from Kafka to Tidemark and back.
+// generate builds a scenario of one or two rounds from Kafka to Tidemark and back. The seed's last digit
+// selects the setup, so that consecutive seeds have each in a fixed share.
 func generate(seed uint64) *scenario {
-	g := &generator{scenario: &scenario{seed: seed}, rand: rand.New(rand.NewPCG(seed, 0)), mistakes: rand.New(rand.NewPCG(seed, 2)), emphasis: map[string]int{},
+	g := &generator{scenario: &scenario{seed: seed}, rand: rand.New(rand.NewPCG(seed, 0)), mistakes: rand.New(rand.NewPCG(seed, 2)), extras: rand.New(rand.NewPCG(seed, 3)), emphasis: map[string]int{},
 		topics: map[string]topicSpec{}, kept: map[string]topicSpec{}, open: map[producerID]bool{}}
+	switch seed % 10 {
+	case 0:
+		g.threeNodes = true
+	case 6:
+		g.followPrinted()
+		return g.scenario
+	case 8:
+		g.chooseDivergence()
+	case 9:
+		g.choosePolicy()
+	}
 	g.repeat(1, 3, func() { g.createTopic() })
 	g.changeAccess()
 	g.some(0, 3, workload)
 	if g.percent(15) {
 		g.cleanUp()
 	}
-	g.add((*run).startStandby, "start the standby")
+	if g.startsLate {
+		g.endAllTransactions()
+	}
+	g.add((*run).startStandby, "start the standby %s", strings.Join(g.settings(), " "))
 	for round := range 2 {
 		g.some(2, 5, workload)
-		g.repeat(0, 2, func() {
-			g.some(1, 1, sourceEvents)
-			g.some(0, 2, workload)
-		})
+		if !g.special() {
+			g.repeat(0, 2, func() {
+				g.some(1, 1, sourceEvents)
+				g.some(0, 2, workload)
+			})
+		}
+		g.restoreInsideOutage()
 		g.mistakeAndRestore()
 		g.some(1, 1, takeovers)
 		g.some(2, 6, workload)
-		if !g.percent(80) {
+		if !g.percent(80) || g.diverges() {
 			g.cleanUp()
 			break
 		}
-		if again := g.returnToKafka(); round > 0 || !again || !g.percent(15) {
+		if again := g.returnToKafka(); round > 0 || !again || g.special() || !g.percent(15) {
 			break
 		}
 	}
@@ -124,6 +145,14 @@ func (g *generator) nested(add func()) {
 	g.indent += "  "
 	add()
 	g.indent = g.indent[2:]
+}
+
+// using generates steps from another source of randomness.
+func (g *generator) using(other *rand.Rand, add func()) {
+	own := g.rand
+	g.rand = other
+	add()
+	g.rand = own
 }
 
 func (g *generator) percent(n int) bool { return g.rand.IntN(100) < n }

@@ -48,14 +48,33 @@ func (r *run) properties(user string, more ...string) string {
 }
 
 func (r *run) startStandby() {
+	r.applySetup()
 	r.node = &node{Node: process.NewNode(r.t, r.bin)}
-	r.node.SetCommand("standby",
-		"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
-		"--topics", regexp.QuoteMeta(r.name("t"))+`\d+`, "--groups", regexp.QuoteMeta(r.name(""))+".*")
-	settings := append(slices.Clone(nodeSettings), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser),
+	mirror := []string{"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
+		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
+	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser),
 		fmt.Sprintf("listener.name.plaintext.plain.sasl.jaas.config=%s user_%s=%[3]q user_%[4]s=%[3]q;", jaas(admin), admin, password, r.name(appUser)))
-	r.node.Set(settings...).StartReady()
+	if r.threeNodes {
+		r.startThreeNodes(settings)
+		r.must(r.mirror(nil, "create", mirror...).err())
+	} else {
+		r.node.SetCommand("standby", mirror...).Set(settings...).StartReady()
+	}
 	r.tidemark, r.following = r.newSite("Tidemark", r.node.Addr), true
+	r.tidemark.client.Replicated = r.threeNodes
+	if r.startsLate {
+		r.awaitReady() // it has chosen its start
+	}
+}
+
+// startThreeNodes gives the node that takes the commands the highest id, so that a node that was away can be the first choice.
+func (r *run) startThreeNodes(settings []string) {
+	r.node.SetCommand("serve", "--node-id", "3").Set(settings...).StartReady()
+	for _, id := range []string{"1", "2"} {
+		peer := process.NewNode(r.t, r.bin)
+		peer.SetCommand("serve", "--node-id", id, "--join", r.node.HTTP).Set(settings...).StartReady()
+		r.peers = append(r.peers, peer)
+	}
 }
 
 func (r *run) startNode() { r.node.StartReady() }

@@ -49,7 +49,7 @@ func (r *run) awaitReady() (check checkResult) {
 		check = checkResult{}
 		err := r.get("/check", &check)
 		if err == nil && check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
-			return r.noOffsetWaits()
+			return nil
 		}
 		r.acceptGaps()
 		for topic := range r.refetchable {
@@ -64,20 +64,9 @@ func (r *run) awaitReady() (check checkResult) {
 		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
 		return cmp.Or(err, errorUnless(len(failed) == 0, "%+v", failed), fmt.Errorf("%+v", check.Verdict))
 	})
-	r.standbyLedger().Confirm()
+	r.kept.Confirm(time.Now())
+	r.source.ledger.Confirm(time.Now())
 	return check
-}
-
-// noOffsetWaits returns an error while the standby says that it has yet to store an offset which it read before the records.
-func (r *run) noOffsetWaits() error {
-	var synced struct {
-		Groups []struct{ Group, Topic, Reason string }
-	}
-	err := r.get("/groups", &synced)
-	for _, o := range synced.Groups {
-		err = cmp.Or(err, errorUnless(o.Reason != "PENDING", "%+v", o))
-	}
-	return err
 }
 
 // acceptGaps applies the manual's remedy where the source has deleted records that were not yet copied.

@@ -3,7 +3,6 @@
 package scenarios
 
 import (
-	"maps"
 	"slices"
 	"syscall"
 	"time"
@@ -13,7 +12,11 @@ import (
 	"tidemark/test/scenarios/judge"
 )
 
-const historyInterval = 250 * time.Millisecond
+const (
+	historyInterval = 250 * time.Millisecond
+	// gapBeginsWithin is how long after an outage has begun the history may still count as current.
+	gapBeginsWithin = 3 * time.Second
+)
 
 // restoring is a mistake on one topic, and the restores that undo it.
 type restoring struct {
@@ -22,27 +25,53 @@ type restoring struct {
 	// before is the topic at the chosen moment.
 	before *judge.Topic
 	moment time.Time
+	// original is the topic's entry in Kafka's ledger until a mistake deletes it.
+	original *judge.Topic
+	// erased holds Kafka's log starts before the moment, and lacking those of a standby that trims its logs after it.
+	erased, lacking []int64
+	accessBefore    access
 }
 
 // mistakeAndRestore damages a topic at Kafka and restores it. The generator's state stays as it was.
 func (g *generator) mistakeAndRestore() {
-	g.rand, g.mistakes = g.mistakes, g.rand
-	defer func() { g.rand, g.mistakes = g.mistakes, g.rand }()
-	if !g.percent(60) {
-		return
+	if g.special() {
+		g.endAllTransactions()
 	}
-	name, m := g.anyTopic(), &restoring{}
-	replaces := len(g.openProducers()) == 0
+	g.using(g.mistakes, func() {
+		if g.percent(60) || g.special() {
+			g.mistake(g.anyTopic())
+		}
+	})
+}
+
+func (g *generator) mistake(name string) {
+	m, replaces := &restoring{}, len(g.openProducers()) == 0
 	add := func(do func(), format string, args ...any) { g.add(func(*run) { do() }, format, args...) }
+	unseen, comeBack := load{topic: name, count: 20, keys: "n", distinct: 20}, func() {}
+	if g.threeNodes {
+		comeBack = g.nodeAway()
+		g.write(unseen)
+	}
 	g.add(func(r *run) { m.begin(r, name) }, "choose a moment for %s", name)
 	g.nested(func() {
 		if g.percent(40) {
 			add(m.resetOffsets, "reset an offset, and restore it")
 		}
+		g.using(g.extras, func() {
+			if g.percent(30) {
+				g.changeRules()
+				add(m.restoreACLs, "restore the ACLs")
+			}
+		})
+		if g.threeNodes {
+			g.write(unseen)
+			g.cleanUp()
+		}
 		g.write(load{topic: name, count: 4, keys: "a", distinct: 4})
 		if replaces {
 			g.damage(name)
 		}
+		comeBack()
 		if g.percent(25) {
 			add(func() { m.node.End(syscall.SIGKILL); m.startNode() }, "kill the standby")
 		}
@@ -54,6 +83,76 @@ func (g *generator) mistakeAndRestore() {
 			add(m.replace, "replace %s at Kafka", name)
 		}
 	})
+}
+
+// nodeAway stops a node of three, and returns the function that generates its return.
+func (g *generator) nodeAway() (comeBack func()) {
+	peer, signal := oneOf(g, 0, 0, 1), oneOf(g, syscall.SIGTERM, syscall.SIGTERM, syscall.SIGKILL)
+	g.add(func(r *run) {
+		r.awaitReady()
+		r.peers[peer].End(signal)
+		r.cover("event: node away")
+	}, "node %d is %v", peer+1, signal)
+	return func() { g.add(func(r *run) { r.peers[peer].StartReady() }, "node %d starts again", peer+1) }
+}
+
+// restoreInsideOutage asks for a time at which the standby did not see Kafka.
+func (g *generator) restoreInsideOutage() {
+	g.using(g.extras, func() {
+		if !g.percent(15) || g.special() {
+			return
+		}
+		m, kind, name := &restoring{}, oneOf(g, outageKinds...), g.anyTopic()
+		g.beginOutage(kind)
+		g.nested(func() {
+			g.write(load{topic: name, count: 4, keys: "a", distinct: 4})
+			g.add(func(r *run) { m.beginUnseen(r, name) }, "choose a moment for %s", name)
+			g.write(load{topic: name, count: 2, keys: "a", distinct: 2})
+		})
+		g.add(func(r *run) { r.endOutage(kind); m.copyUnseen() }, "the outage ends; restore a copy on the standby")
+	})
+}
+
+// beginUnseen chooses a moment during an outage, later than the last write by more than the history's precision.
+func (m *restoring) beginUnseen(r *run, name string) {
+	m.run, m.topic = r, r.name(name)
+	m.moment = time.Now().Add(gapBeginsWithin)
+	r.await("the moment has passed", func() error { return errorUnless(time.Now().After(m.moment), "it has not") })
+	m.before = r.source.ledger[m.topic].Clone()
+}
+
+// copyUnseen requires a rejection for a gap that the history lists, or else the right records.
+func (m *restoring) copyUnseen() {
+	prefix := m.name("here.")
+	out := m.tryRestore(nil, "--topic", m.topic, "--prefix", prefix)
+	if out.code == 0 {
+		m.checkRestored(m.tidemark, prefix)
+		m.must(m.mirror(nil, "restore", "--discard", "--prefix", prefix, "--yes").err())
+		return
+	}
+	type gap struct{ From, To int64 }
+	var history struct{ Gaps []gap }
+	m.must(m.get("/restores", &history))
+	if at := m.moment.UnixMilli(); !slices.ContainsFunc(history.Gaps, func(g gap) bool { return g.From < at && (at < g.To || g.To == 0) }) {
+		m.t.Fatalf("the restore fails, and %d is in none of the gaps %v: %v", at, history.Gaps, out.err())
+	}
+	m.cover("restore: time inside an outage")
+}
+
+// restoreACLs requires the application's ACLs of the chosen moment, and the decisions that follow from them.
+func (m *restoring) restoreACLs() {
+	m.restore(nil, "--acls", "--to-source")
+	added := m.access.rules
+	m.access = m.accessBefore
+	for _, acl := range slices.Concat(m.accessBefore.rules, added) {
+		want := 0
+		if slices.Contains(m.accessBefore.rules, acl) {
+			want = 1
+		}
+		m.awaitACLs(m.source, m.aclOf(acl), want)
+	}
+	m.verify(m.source, "after the restore of ACLs", func() error { return m.compareAccess(m.source) })
+	m.cover("restore: ACLs")
 }
 
 func (g *generator) damage(name string) {
@@ -72,18 +171,14 @@ func (g *generator) damage(name string) {
 		g.add(func(r *run) { r.awaitReady(); r.deleteTopic(r.source, r.name(name)) }, "delete %s at Kafka", name)
 	case "recreate":
 		spec := topicSpec{partitions: g.between(1, maxPartitions), settings: map[string]string{}}
-		g.add(func(r *run) {
-			r.awaitReady()
-			r.deleteTopic(r.source, r.name(name))
-			r.createTopic(r.source, name, spec)
-			r.write(r.source, producerID{library: franzGo}, load{topic: name, count: 3, keys: "a", distinct: 3})
-		}, "recreate %s at Kafka with %d partitions", name, spec.partitions)
+		g.add(func(r *run) { r.recreateTopic(name, spec) }, "recreate %s at Kafka with %d partitions", name, spec.partitions)
 	}
 }
 
 // begin chooses a moment at which the history must have the whole ledger.
 func (m *restoring) begin(r *run, name string) {
 	m.run, m.topic = r, r.name(name)
+	m.erased = r.starts(r.source, m.topic)
 	r.confirmStandby()
 	since := time.Now()
 	r.await("the history's precision has passed", func() error {
@@ -94,11 +189,22 @@ func (m *restoring) begin(r *run, name string) {
 		}
 		return errorUnless(history.To > since.UnixMilli()+2*history.PrecisionMs, "%+v", history)
 	})
-	m.before = r.source.ledger.Clone()[m.topic]
+	m.original, m.accessBefore = r.source.ledger[m.topic], r.access
+	m.before, m.accessBefore.rules = m.original.Clone(), slices.Clone(r.access.rules)
+	if r.trims() {
+		m.lacking = r.starts(r.tidemark, m.topic)
+		r.check(r.tidemark, r.standbyLedger(), "at the chosen moment")
+	}
 }
 
 func (m *restoring) restore(result any, args ...string) {
 	m.t.Helper()
+	m.must(m.tryRestore(result, args...).err())
+}
+
+func (m *restoring) tryRestore(result any, args ...string) output {
+	m.t.Helper()
+	args = slices.Clone(args)
 	if slices.Contains(args, "--to-source") {
 		if lock := m.kafka[m.sourceRole].verifying; lock != nil {
 			lock.Lock()
@@ -106,7 +212,7 @@ func (m *restoring) restore(result any, args ...string) {
 		}
 		args = append(args, "--admin-config", m.properties(m.name(operatorUser)), "--yes")
 	}
-	m.must(m.mirror(result, "restore", append(args, "--at", m.moment.Format(time.RFC3339Nano))...).err())
+	return m.mirror(result, "restore", append(args, "--at", m.moment.Format(time.RFC3339Nano))...)
 }
 
 // resetOffsets moves a group to the log end, and has the restore move it back.
@@ -135,7 +241,12 @@ func (m *restoring) copyHere() {
 
 func (m *restoring) copyToKafka() {
 	prefix := m.name("old.")
-	m.restore(nil, "--topic", m.topic, "--prefix", prefix, "--to-source")
+	args := []string{"--topic", m.topic, "--prefix", prefix, "--to-source"}
+	if m.policy != "" && m.tryRestore(nil, append(args, "--dry-run")...).code != 0 {
+		m.requireBlocked(args)
+		return
+	}
+	m.restore(nil, args...)
 	m.checkRestored(m.source, prefix)
 	_, err := m.source.client.Admin().DeleteTopic(m.ctx, prefix+m.topic)
 	m.must(err)
@@ -144,48 +255,24 @@ func (m *restoring) copyToKafka() {
 
 // checkRestored compares a restored topic with the chosen moment.
 func (m *restoring) checkRestored(s *site, prefix string) *judge.Topic {
-	want := m.before.Restored(prefix, m.moment)
+	past := m.before
+	if s == m.tidemark && m.diverges() {
+		past = judge.Ledger{m.topic: past}.AtStandby(m.divergence, m.moment)[m.topic]
+	}
+	want := past.Restored(prefix, m.moment)
 	m.awaitLeaders(s, prefix+m.topic, len(want.Partitions))
-	for n, p := range want.Partitions {
-		if start, err := s.client.Start(m.ctx, prefix+m.topic, int32(n)); s == m.source {
-			m.must(err)
-			p.RaiseOffsets(start)
+	for n, start := range m.starts(s, prefix+m.topic)[:len(want.Partitions)] {
+		if m.trims() {
+			want.Partitions[n].LacksBefore(min(start, m.lacking[n]))
+		}
+		if s != m.source {
+			continue
+		}
+		want.Partitions[n].RaiseOffsets(start)
+		if start < m.erased[n] {
+			m.t.Fatalf("WRONG at Kafka after a restore: %s-%d starts at %d, but Kafka had deleted the records below %d", prefix+m.topic, n, start, m.erased[n])
 		}
 	}
 	m.check(s, judge.Ledger{prefix + m.topic: want}, "after a restore")
 	return want
-}
-
-func (m *restoring) replace() {
-	damaged := m.source.ledger[m.topic]
-	m.source.closeProducers()
-	var result struct{ Unfinished []string }
-	m.restore(&result, "--topic", m.topic, "--to-source", "--replace", m.topic)
-	restored := m.checkRestored(m.source, "")
-	m.source.ledger[m.topic] = restored
-	if damaged != nil {
-		successor := judge.Ledger{"": restored}.Clone()[""]
-		successor.Grow(maxPartitions)
-		m.checkSaved(m.topic, damaged, successor)
-	}
-	m.awaitReady() // before the earlier settings can remove anything
-	if slices.Contains(result.Unfinished, m.topic) {
-		m.finish()
-	}
-	m.awaitSettings(m.source, m.topic, (&judge.Topic{Settings: maps.Clone(m.before.Settings)}).CheckSettings)
-	m.confirmStandby()
-	m.cover("restore: replace")
-}
-
-// finish puts retention and compaction back. That may delete unread records only if the earlier settings could.
-func (m *restoring) finish() {
-	args := []string{"--to-source", "--finish", "--yes", "--admin-config", m.properties(m.name(operatorUser))}
-	later := judge.Ledger{"": m.before}.Clone()[""]
-	for n := range later.Partitions {
-		if later.MayHaveTrimmed(int32(n), time.Now().Add(waitLimit)) {
-			args = append(args, "--accept", "unread-records:"+m.topic)
-			break
-		}
-	}
-	m.must(m.mirror(nil, "restore", args...).err())
 }

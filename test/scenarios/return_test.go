@@ -60,12 +60,14 @@ type returnPlan struct {
 	Plan              string
 	Topics            []topicPlan
 	Blockers, Message []string
+	Difference        difference
 }
 
 type topicPlan struct {
-	Topic, Mode string
-	Bytes, Gaps int64
-	Settings    []struct{ Key, Before, After string }
+	Topic, Mode, Recommended string
+	Compacted                bool
+	Bytes, Gaps              int64
+	Settings                 []struct{ Key, Before, After string }
 }
 
 type returnStatus struct {
@@ -87,8 +89,13 @@ type returning struct {
 	// announced holds the values that the preview says Kafka will have in place of those here, by topic and key.
 	announced map[[2]string]string
 	// appended holds the topics that any attempt appended to, and messages the sentences of all previews.
-	appended     map[string]bool
-	messages     []string
+	appended map[string]bool
+	messages []string
+	// forfeits holds the compacted topics that the operator appended to without a recommendation.
+	forfeits    map[string]bool
+	recommended map[string]string
+	// accepted holds the flags that accept harmful differences.
+	accepted     []string
 	stalePlans   int
 	unlockBroker func()
 	// suspended is when the command that began the return ended. Retention had stopped by then.
@@ -117,7 +124,7 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	if g.percent(70) {
 		g.cleanUp()
 	}
-	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{}, announced: map[[2]string]string{}}
+	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{}, forfeits: map[string]bool{}, recommended: map[string]string{}, announced: map[[2]string]string{}}
 	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
 	if o.interruption != "" {
 		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka %v; then %s", o, o.interruption)
@@ -169,7 +176,7 @@ func (r *returning) preview() []string {
 		chosen[r.name(name)] = r.choices[name]
 	}
 	for {
-		args := append(slices.Clone(r.args), r.adminConfig())
+		args := append(slices.Concat(r.args, r.accepted), r.adminConfig())
 		for topic, mode := range chosen {
 			args = append(args, "--"+mode, topic)
 		}
@@ -179,6 +186,9 @@ func (r *returning) preview() []string {
 			continue
 		}
 		if r.noteCombinations(); r.raiseSizeLimits() {
+			continue
+		}
+		if r.acceptNewHarms() {
 			continue
 		}
 		if out.code != 0 {
@@ -193,6 +203,9 @@ func (r *returning) preview() []string {
 func (r *returning) followAdvice(chosen map[string]string) bool {
 	before, user := maps.Clone(chosen), r.user
 	for _, t := range r.plan.Topics {
+		if t.Recommended != "" {
+			r.recommended[t.Topic] = t.Recommended
+		}
 		switch {
 		case t.Mode == "" && chosen[t.Topic] == "":
 			chosen[t.Topic] = r.choices[short(t.Topic)]
@@ -205,6 +218,21 @@ func (r *returning) followAdvice(chosen map[string]string) bool {
 		}
 	}
 	return r.user != user || !maps.Equal(before, chosen)
+}
+
+// acceptNewHarms accepts what follows from the clusters' different log starts, and reports whether there was
+// more of it. That excuses nothing in the ledger.
+func (r *returning) acceptNewHarms() bool {
+	known, soon := len(r.accepted), time.Now().Add(waitLimit)
+	for _, flag := range r.acceptHarms(r.plan.Difference, func(harm, topic string) bool {
+		here, there := mayTrim(r.tidemark.ledger[topic], soon), mayTrim(r.source.ledger[topic], soon) || mayTrim(r.replaced[topic], soon)
+		return harm == erasedRecords && there || (harm == olderRecords || harm == unreadRecords) && here
+	}) {
+		if !slices.Contains(r.accepted, flag) {
+			r.accepted = append(r.accepted, flag)
+		}
+	}
+	return len(r.accepted) > known
 }
 
 // raiseSizeLimits applies the remedy for a return that retention.bytes blocks, and reports whether there was one.
@@ -226,11 +254,12 @@ func (r *returning) adminConfig() string {
 	return "--admin-config=" + r.properties(r.name(r.user))
 }
 
-// acceptBlockers ends the scenario if each blocker names a topic and one of its settings, and nothing has changed.
+// acceptBlockers ends the scenario if each blocker names a topic and one of its settings, or a topic under
+// a policy, and nothing has changed.
 func (r *returning) acceptBlockers(out output) {
 	for _, blocker := range r.plan.Blockers {
 		if !slices.ContainsFunc(r.tidemark.ledger.Names(), func(topic string) bool {
-			return strings.Contains(blocker, topic) && slices.ContainsFunc(judge.ComparedSettings, func(key string) bool { return strings.Contains(blocker, key) })
+			return strings.Contains(blocker, topic) && (r.policy != "" || slices.ContainsFunc(judge.ComparedSettings, func(key string) bool { return strings.Contains(blocker, key) }))
 		}) {
 			r.t.Fatalf("the return is blocked, and the cause is not a topic's setting: %s", blocker)
 		}
@@ -240,7 +269,7 @@ func (r *returning) acceptBlockers(out output) {
 	}
 	r.t.Logf("blocked beforehand: %s", r.plan.Blockers)
 	r.checkAll("after a blocked return")
-	if r.interruption != "abort" {
+	if !r.sourceUnknown {
 		r.check(r.source, r.source.ledger, "after a blocked return")
 	}
 	r.blocked = true
@@ -260,7 +289,7 @@ func (r *returning) start(status any, more ...string) bool {
 	if args == nil {
 		return false
 	}
-	r.messages = append(r.messages, r.plan.Message...)
+	r.messages, r.sourceUnknown = append(r.messages, r.plan.Message...), true
 	var backlog int64
 	for _, t := range r.plan.Topics {
 		if backlog += t.Bytes; t.Mode == "rebuild" && r.source.ledger[t.Topic] != nil {
@@ -269,6 +298,7 @@ func (r *returning) start(status any, more ...string) bool {
 		}
 		r.cover("return: " + t.Mode)
 		r.appended[t.Topic] = r.appended[t.Topic] || t.Mode == "append"
+		r.forfeits[t.Topic] = r.forfeits[t.Topic] || t.Mode == "append" && t.Compacted && r.recommended[t.Topic] != "append"
 		r.applyAnnouncedSettings(t.Topic)
 	}
 	if r.quota {
@@ -369,7 +399,7 @@ func (r *returning) cutOver() {
 	r.coverIf(r.user == writerUser && r.history[abortedHere], "return: through coordinators")
 	r.tidemark.closeProducers()
 	r.source.ledger, r.target, r.following = r.expectedAtKafka(status), r.source, true
-	r.tidemark.ledger = judge.Ledger{}
+	r.tidemark.ledger, r.sourceUnknown = judge.Ledger{}, false
 	maps.DeleteFunc(r.history, func(fact string, _ bool) bool { return !strings.HasPrefix(fact, hasMarkers) })
 	r.checkAll("after the return")
 	r.checkVault()
@@ -382,7 +412,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 	l.AbortOpen()
 	for _, p := range status.Partitions {
 		if old := r.source.ledger[p.Topic]; r.appended[p.Topic] && old != nil {
-			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, mentions(r.messages, p.Topic, "tombstone"), now)
+			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, r.forfeits[p.Topic], now)
 		}
 	}
 	for name, t := range l {

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/process"
 	"tidemark/test/scenarios/judge"
 )
 
@@ -49,6 +50,10 @@ type run struct {
 	random *rand.Rand
 
 	node *node
+	// peers are the other nodes of a three-node standby.
+	peers       []*process.Node
+	divergence  judge.Choices
+	application *application
 	// source is the Kafka that Tidemark mirrors or last mirrored, and sourceRole says which that is.
 	source     *site
 	sourceRole kafkaRole
@@ -68,9 +73,11 @@ type run struct {
 	// history holds facts about earlier steps, from which combinations are counted.
 	history map[string]bool
 	blocked bool
+	// sourceUnknown is set if an aborted return has left records at Kafka that its ledger does not have.
+	sourceUnknown bool
 }
 
-func (b *batch) run(t *testing.T, s *scenario, l lane, total *coverage) {
+func (b *batch) run(t *testing.T, s *scenario, l lane, release func(), total *coverage) {
 	r := &run{scenario: s, batch: b, lane: l, t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(s.seed, 1)),
 		kept: judge.Ledger{}, refetchable: map[string]bool{}, covered: map[string]bool{}, history: map[string]bool{}}
 	current, took := 0, []time.Duration(nil)
@@ -97,6 +104,7 @@ func (b *batch) run(t *testing.T, s *scenario, l lane, total *coverage) {
 		s.steps[current].run(r)
 		took = append(took, time.Since(began))
 	}
+	r.checkAfterRestart(release)
 }
 
 func (r *run) cover(feature string) { r.covered[feature] = true }
@@ -171,6 +179,9 @@ func (r *run) disconnect() { r.relay.Point("") }
 func (r *run) standbyLedger() judge.Ledger {
 	all := maps.Clone(r.kept)
 	maps.Copy(all, r.source.ledger)
+	if r.diverges() {
+		return all.AtStandby(r.divergence, time.Now())
+	}
 	return all
 }
 

@@ -66,7 +66,7 @@ func (g *generator) topicSpec() topicSpec {
 	spec := topicSpec{partitions: oneOf(g, 1, 1, 2), settings: map[string]string{}}
 	for _, c := range settingChoices {
 		if g.percent(c.percent) {
-			spec.settings[c.key] = oneOf(g, c.values...)
+			spec.settings[c.key] = g.allowed(c.key, oneOf(g, c.values...))
 		}
 	}
 	return spec
@@ -88,7 +88,7 @@ func (g *generator) alterTopic() bool {
 	if g.percent(40) {
 		c = settingChoices[0]
 	}
-	value := oneOf(g, c.values...)
+	value := g.allowed(c.key, oneOf(g, c.values...))
 	if _, set := g.topics[name].settings[c.key]; set && g.percent(25) {
 		g.alter(name, c.key, nil)
 	} else {
@@ -170,6 +170,27 @@ func (r *run) createTopic(s *site, name string, spec topicSpec) {
 	r.awaitLeaders(s, name, spec.partitions)
 	s.ledger[name] = judge.NewTopic(spec.partitions, nil)
 	r.awaitSettings(s, name, func(got map[string]string) error { return (&judge.Topic{Settings: settings}).CheckSettings(got) })
+}
+
+// recreateTopic deletes a topic at Kafka, creates it again and writes to it. At its next start Kafka would give the
+// new topic the deleted one's settings, unless each has been set and removed on the new one.
+func (r *run) recreateTopic(name string, spec topicSpec) {
+	topic := r.name(name)
+	r.awaitReady()
+	r.deleteTopic(r.source, topic)
+	r.createTopic(r.source, name, spec)
+	for _, op := range []kadm.IncrementalOp{kadm.SetConfig, kadm.DeleteConfig} {
+		var changes []kadm.AlterConfig
+		for _, c := range settingChoices {
+			if _, own := spec.settings[c.key]; !own {
+				changes = append(changes, kadm.AlterConfig{Op: op, Name: c.key, Value: new(r.source.ledger[topic].Settings[c.key])})
+			}
+		}
+		results, err := r.source.client.Admin().AlterTopicConfigs(r.ctx, changes, topic)
+		r.must(err)
+		r.must(results[0].Err)
+	}
+	r.write(r.source, producerID{library: franzGo}, load{topic: name, count: 3, keys: "a", distinct: 3})
 }
 
 func (r *run) awaitLeaders(s *site, topic string, partitions int) {

@@ -286,12 +286,12 @@ func Java(ctx context.Context, tb testing.TB, class string, args ...string) *exe
 
 // javaCommand runs a class of Kafka's jars in a small JVM.
 func javaCommand(ctx context.Context, tb testing.TB, class string, args ...string) *exec.Cmd {
-	return jvm(ctx, Libs(tb), smallJVM, class, args...)
+	return jvm(ctx, filepath.Join(Libs(tb), "*"), smallJVM, class, args...)
 }
 
 // jvm runs a class of Kafka's jars in a JVM with the options.
-func jvm(ctx context.Context, libs string, options []string, class string, args ...string) *exec.Cmd {
-	all := append(slices.Clone(options), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(libs, "*"), class)
+func jvm(ctx context.Context, classPath string, options []string, class string, args ...string) *exec.Cmd {
+	all := append(slices.Clone(options), "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classPath, class)
 	return exec.CommandContext(ctx, "java", append(all, args...)...)
 }
 

@@ -51,7 +51,8 @@ func (v Version) libs(tb testing.TB) string {
 
 // java returns a command that runs a class of the brokers' version.
 func (c *Cluster) java(options []string, class string, args ...string) *exec.Cmd {
-	return jvm(context.Background(), c.opts.Version.libs(c.tb), options, class, args...)
+	classPath := filepath.Join(c.opts.Version.libs(c.tb), "*") + ":" + filepath.Join(Libs(c.tb), "tidemark-load.jar") // for our broker plugins
+	return jvm(context.Background(), classPath, options, class, args...)
 }
 
 func (o *Options) applyVersionDefaults() {

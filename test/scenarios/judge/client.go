@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -21,8 +22,12 @@ var ComparedSettings = []string{
 	"min.cleanable.dirty.ratio", "min.compaction.lag.ms", "max.compaction.lag.ms", "retention.bytes", "retention.ms", "segment.ms",
 }
 
-// Client reads a cluster that has one broker.
-type Client struct{ *kgo.Client }
+// Client reads a cluster.
+type Client struct {
+	*kgo.Client
+	// Replicated is set if the cluster has other brokers than the client's first seed.
+	Replicated bool
+}
 
 // Admin returns the client's admin interface.
 func (c Client) Admin() *kadm.Client { return kadm.NewClient(c.Client) }
@@ -38,6 +43,19 @@ func (c Client) describe(ctx context.Context, topic string) (kmsg.MetadataRespon
 		return kmsg.MetadataResponseTopic{}, err
 	}
 	return resp.Topics[0], kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+}
+
+func (c Client) leader(ctx context.Context, topic string, partition int32) (*kgo.Broker, error) {
+	if !c.Replicated {
+		return c.broker(), nil
+	}
+	described, err := c.describe(ctx, topic)
+	for _, p := range described.Partitions {
+		if p.Partition == partition && p.Leader >= 0 {
+			return c.Broker(int(p.Leader)), err
+		}
+	}
+	return nil, cmp.Or(err, error(kerr.LeaderNotAvailable))
 }
 
 // Partitions returns the number of a topic's partitions.
@@ -59,11 +77,15 @@ func (c Client) Ends(ctx context.Context, topic string, partition int32) (stable
 }
 
 func (c Client) listOffset(ctx context.Context, topic string, partition int32, timestamp int64, isolation int8) (int64, error) {
+	leader, err := c.leader(ctx, topic, partition)
+	if err != nil {
+		return 0, err
+	}
 	p := kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.Timestamp = partition, timestamp
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel, req.Topics = isolation, []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, c.broker())
+	resp, err := req.RequestWith(ctx, leader)
 	if err != nil {
 		return 0, err
 	}
@@ -78,6 +100,10 @@ func (c Client) Read(ctx context.Context, topic string, partition int32, from in
 	if err != nil {
 		return log, err
 	}
+	leader, err := c.leader(ctx, topic, partition)
+	if err != nil {
+		return log, err
+	}
 	if log.Start, err = c.Start(ctx, topic, partition); err != nil {
 		return log, err
 	}
@@ -89,7 +115,7 @@ func (c Client) Read(ctx context.Context, topic string, partition int32, from in
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, at, 8<<20
 		req := kmsg.NewPtrFetchRequest()
 		req.IsolationLevel, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: topic, TopicID: described.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-		resp, err := req.RequestWith(ctx, c.broker())
+		resp, err := req.RequestWith(ctx, leader)
 		if err != nil {
 			return log, err
 		}
@@ -209,7 +235,7 @@ func (c Client) checkOffsets(ctx context.Context, topic string, partition int32,
 
 // Retriable reports whether an error says nothing about the cluster's contents, so that a client would try again.
 func Retriable(err error) bool {
-	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, errThrottled)
+	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, kerr.OffsetOutOfRange) || errors.Is(err, errThrottled) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
 var errThrottled = errors.New("the fetch response has no partitions")

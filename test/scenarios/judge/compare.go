@@ -42,6 +42,9 @@ func (t *Topic) CheckLog(partition int32, got Log, now time.Time) error {
 		p.End = got.End
 	}
 	p.optionalMarkers = 0
+	if t.unchecked {
+		p.excuseMissedCleaning(got)
+	}
 	if err := p.checkPresent(got); err != nil {
 		return err
 	}
@@ -62,6 +65,33 @@ func (t *Topic) CheckLog(partition int32, got Log, now time.Time) error {
 		return fmt.Errorf("the log starts at %d, but the records below %d were deleted", got.Start, p.deleted)
 	}
 	return nil
+}
+
+// Unchecked returns a copy for a log that may have missed tombstones and abort markers. Deleted keys and
+// aborted records may then be visible. Committed records must still be there.
+func (t *Topic) Unchecked() *Topic {
+	clone := t.Clone()
+	clone.unchecked = true
+	return clone
+}
+
+func (p *Partition) excuseMissedCleaning(got Log) {
+	aborted := map[int]bool{}
+	p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return e.overtaken && !got.Has(e.Offset) })
+	for i := range p.entries {
+		e := &p.entries[i]
+		e.forfeited = e.Value == nil
+		if e.outcome != Aborted {
+			continue
+		}
+		aborted[e.txn] = true
+		if got.Has(e.Offset) {
+			e.outcome = Committed
+		}
+	}
+	if got.End > p.End && got.End <= p.End+int64(len(aborted)) { // the promotion has aborted them again
+		p.End = got.End
+	}
 }
 
 // checkPresent checks that each record was committed, at that offset and with that content.
@@ -136,7 +166,7 @@ func (t *Topic) CheckSaved(partition int32, successor *Partition, saved []Record
 		kept[r.Offset] = append(kept[r.Offset], r)
 	}
 	for _, e := range successor.entries {
-		if e.outcome == Committed {
+		if e.outcome == Committed && e.Offset >= successor.lacking {
 			kept[e.Offset] = append(kept[e.Offset], e.Record)
 		}
 	}
@@ -160,7 +190,7 @@ func SameSetting(a, b string) bool {
 func (t *Topic) CheckSettings(got map[string]string) error {
 	for _, key := range slices.Sorted(maps.Keys(t.Settings)) {
 		want := cmp.Or(t.Announced[key], t.Settings[key])
-		if value, known := got[key]; !known || !SameSetting(value, want) {
+		if value, known := got[key]; !known || !SameSetting(value, want) && !slices.Contains(t.excluded, key) {
 			return fmt.Errorf("%s is %q, want %q", key, value, want)
 		}
 	}

@@ -96,7 +96,7 @@ func TestFailOver(t *testing.T) {
 		write(p, 0, "a=1")
 		p.Commit("g", 0, 0)
 	}
-	l.Confirm()
+	l.Confirm(now)
 	for _, p := range l["t"].Partitions {
 		write(p, 7, "a=2")
 		p.Commit("g", 1, 7)

@@ -52,6 +52,12 @@ type entry struct {
 	expired bool
 	// forfeited is set for a tombstone whose loss was announced.
 	forfeited bool
+	// written is a time before the record was written, and settled that of the first check after its transaction ended.
+	written, settled time.Time
+	// tombstoneExpired is set once compaction may have removed a tombstone.
+	tombstoneExpired bool
+	// overtaken is set if the source may have compacted the record before it was mirrored.
+	overtaken bool
 }
 
 // Partition is the expected content of one partition.
@@ -61,12 +67,18 @@ type Partition struct {
 	entries []entry
 	// confirmed is the end offset when the standby last reported a complete copy.
 	confirmed int64
+	// forgotten is how far below that a crash may have moved the consistent point.
+	forgotten int64
 	// compacted is the end offset when the topic last had a compacting policy.
 	compacted int64
 	// deleted is the highest offset passed to DeleteRecords.
 	deleted int64
 	// filled is the offset below which a return may have left gaps in place of expired records.
-	filled  int64
+	filled int64
+	// lacking is the offset below which a restore has left out records.
+	lacking int64
+	// aged is the latest time for which retention and compaction have been considered.
+	aged    time.Time
 	commits map[string][]commit // by group, oldest first
 	// offsetsUnknown is set if groups may have offsets from before those in commits.
 	offsetsUnknown bool
@@ -84,6 +96,11 @@ type Topic struct {
 	// Announced holds values that a preview said would replace those in Settings. They excuse no loss of records.
 	Announced  map[string]string
 	Partitions []*Partition
+	// excluded and ownMaxAge, if it is not 0, are a standby's Choices.
+	excluded  []string
+	ownMaxAge int64
+	// unchecked is set if the log may have missed tombstones and abort markers.
+	unchecked bool
 }
 
 // Ledger is the expected state of a cluster, by topic name.
@@ -98,8 +115,12 @@ func NewTopic(partitions int, settings map[string]string) *Topic {
 
 // Grow adds empty partitions up to a total.
 func (t *Topic) Grow(partitions int) {
+	var aged time.Time
+	if len(t.Partitions) > 0 {
+		aged = t.Partitions[0].aged
+	}
 	for len(t.Partitions) < partitions {
-		t.Partitions = append(t.Partitions, &Partition{commits: map[string][]commit{}})
+		t.Partitions = append(t.Partitions, &Partition{commits: map[string][]commit{}, aged: aged})
 	}
 }
 
@@ -110,23 +131,30 @@ func (l Ledger) Names() []string { return slices.Sorted(maps.Keys(l)) }
 func (l Ledger) Clone() Ledger {
 	clone := Ledger{}
 	for name, t := range l {
-		clone[name] = &Topic{Settings: maps.Clone(t.Settings), Announced: maps.Clone(t.Announced)}
-		for _, p := range t.Partitions {
-			c := *p
-			c.entries, c.commits = slices.Clone(p.entries), map[string][]commit{}
-			for group, commits := range p.commits {
-				c.commits[group] = slices.Clone(commits)
-			}
-			clone[name].Partitions = append(clone[name].Partitions, &c)
-		}
+		clone[name] = t.Clone()
 	}
 	return clone
+}
+
+// Clone returns an independent copy.
+func (t *Topic) Clone() *Topic {
+	clone := *t
+	clone.Settings, clone.Announced, clone.Partitions = maps.Clone(t.Settings), maps.Clone(t.Announced), nil
+	for _, p := range t.Partitions {
+		c := *p
+		c.entries, c.commits = slices.Clone(p.entries), map[string][]commit{}
+		for group, commits := range p.commits {
+			c.commits[group] = slices.Clone(commits)
+		}
+		clone.Partitions = append(clone.Partitions, &c)
+	}
+	return &clone
 }
 
 // Append adds an acknowledged record, which is open if txn is not 0. Its timestamp may be
 // anything up to latest. startsBatch is set if it may be the first record of a batch.
 func (p *Partition) Append(r Record, latest int64, txn int, startsBatch bool) {
-	e := entry{Record: r, latest: latest, txn: txn, size: int64(len(r.Key)+len(r.Value)+2*len(r.Header)) + recordOverhead}
+	e := entry{Record: r, written: p.aged, latest: latest, txn: txn, size: int64(len(r.Key)+len(r.Value)+2*len(r.Header)) + recordOverhead}
 	if txn != 0 {
 		e.outcome = Open
 	}
@@ -162,6 +190,10 @@ func (p *Partition) StableEnd() int64 {
 // DeleteBefore records an acknowledged DeleteRecords request.
 func (p *Partition) DeleteBefore(offset int64) {
 	p.deleted = max(p.deleted, offset)
+	p.expireBefore(offset)
+}
+
+func (p *Partition) expireBefore(offset int64) {
 	for i := range p.entries {
 		p.entries[i].expired = p.entries[i].expired || p.entries[i].Offset < offset
 	}
@@ -186,14 +218,22 @@ func (t *Topic) Configure(settings map[string]string, now time.Time) {
 	t.age(now)
 	t.Settings = settings
 	clear(t.Announced)
+	t.excluded, t.ownMaxAge = nil, 0
 }
 
 // age notes what retention and compaction may have removed by now.
 func (t *Topic) age(now time.Time) {
 	maxAge, maxBytes := t.Number("retention.ms"), t.Number("retention.bytes")
 	for _, p := range t.Partitions {
+		p.aged = now
 		if t.HasPolicy("compact") {
 			p.compacted = p.End
+		}
+		tombstoneAge := time.Duration(t.Number("delete.retention.ms")) * time.Millisecond
+		for i := range p.entries {
+			e := &p.entries[i]
+			e.tombstoneExpired = e.tombstoneExpired || e.Value == nil && t.HasPolicy("compact") && now.Sub(e.written) >= tombstoneAge
+			e.expired = e.expired || t.ownMaxAge > 0 && now.UnixMilli()-e.Timestamp >= t.ownMaxAge
 		}
 		if !t.HasPolicy("delete") {
 			continue

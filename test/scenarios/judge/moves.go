@@ -19,10 +19,15 @@ func (e Ends) Set(topic string, partition int32, offset int64) {
 }
 
 // Confirm records that the standby claims to hold everything written so far.
-func (l Ledger) Confirm() {
+func (l Ledger) Confirm(now time.Time) {
 	for _, t := range l {
 		for _, p := range t.Partitions {
-			p.confirmed = p.End
+			p.confirmed, p.forgotten = p.End, 0
+			for i := range p.entries {
+				if e := &p.entries[i]; e.outcome != Open && e.settled.IsZero() {
+					e.settled = now
+				}
+			}
 			for _, commits := range p.commits {
 				for i := range commits {
 					commits[i].confirmed = commits[i].outcome == Committed
@@ -32,9 +37,40 @@ func (l Ledger) Confirm() {
 	}
 }
 
-// FailOver returns what the standby must hold after a promotion at the announced ends. A plain
-// failover may lose only what was written after Confirm. A consistent one may go further back,
-// but must keep or drop each transaction as a whole, together with its offsets.
+// ForgetTransactionsSince records a crash that may have cost the standby its knowledge of the
+// transactions that were confirmed after a time. A consistent failover may go back to their first records.
+func (l Ledger) ForgetTransactionsSince(since time.Time) {
+	for _, t := range l {
+		for _, p := range t.Partitions {
+			for _, e := range p.entries {
+				if e.txn != 0 && (e.settled.IsZero() || e.settled.After(since)) {
+					p.forgotten = max(p.forgotten, p.confirmed-e.Offset)
+				}
+			}
+		}
+	}
+}
+
+// floor is the lowest offset at which a failover may promote the partition.
+func (p *Partition) floor(consistent bool) int64 {
+	if consistent {
+		return p.confirmed - p.forgotten
+	}
+	return p.confirmed
+}
+
+// markOvertaken finds the records that were written after Confirm, and replaced beyond an end.
+func (p *Partition) markOvertaken(end int64) {
+	last := p.lastWrites(p.End)
+	for i := range p.entries {
+		e := &p.entries[i]
+		e.overtaken = e.Offset >= p.confirmed && last[string(e.Key)].Offset >= end
+	}
+}
+
+// FailOver returns what the standby must hold after a promotion at the announced ends. It may lose
+// only what was written after Confirm. A consistent failover must also keep or drop each transaction
+// as a whole, together with its offsets.
 func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
 	after, survives := l.Clone(), map[int]bool{}
 	for _, name := range after.Names() {
@@ -45,8 +81,8 @@ func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
 				return nil, fmt.Errorf("%s-%d is not part of the failover", name, n)
 			case end > p.End:
 				return nil, fmt.Errorf("%s-%d is promoted at offset %d, but the source ends at %d", name, n, end, p.End)
-			case end < p.confirmed && !consistent:
-				return nil, fmt.Errorf("%s-%d is promoted at offset %d, but was reported complete up to %d", name, n, end, p.confirmed)
+			case end < p.floor(consistent):
+				return nil, fmt.Errorf("%s-%d is promoted at offset %d, but was reported complete up to %d", name, n, end, p.floor(consistent))
 			}
 			for _, e := range p.entries {
 				if e.txn == 0 || e.outcome != Committed {
@@ -58,6 +94,7 @@ func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
 				}
 				survives[e.txn] = kept
 			}
+			p.markOvertaken(end)
 			p.truncate(end)
 		}
 	}
@@ -162,7 +199,7 @@ func position(shifts []Shift, p int64) int64 {
 }
 
 // AppendTo turns a partition into the result of appending its new records to Kafka's log, old.
-// If tombstonesForfeited, the preview said that keys deleted since the failover may come back.
+// If tombstonesForfeited, the operator has accepted that a key comes back if its tombstone has expired here.
 func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstonesForfeited bool, now time.Time) {
 	t.age(now)
 	old.age(now)
@@ -178,7 +215,7 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 		if e.Offset < shared || skipped && e.expired {
 			continue
 		}
-		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.Value == nil
+		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.tombstoneExpired
 		merged = append(merged, e)
 	}
 	p.entries, p.End, p.deleted = merged, max(position(shifts, p.End), kafka.End), kafka.deleted

@@ -1,0 +1,213 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/test/copier"
+	"tidemark/test/scenarios/judge"
+)
+
+// application is an exactly-once pipeline: each stage copies one topic to the next.
+type application struct {
+	*run
+	topics []string
+	stages []copier.Copier
+	stops  []func()
+	// acknowledged holds the values that were written to the first topic.
+	acknowledged []string
+}
+
+// followPrinted generates a disaster and a return in which the operator decides nothing, and only
+// runs the commands that Tidemark prints.
+func (g *generator) followPrinted() {
+	a, stages, partitions, perTransaction := &application{}, oneOf(g, 1, 1, 2), g.between(1, 2), g.between(1, 5)
+	add := func(do func(), format string, args ...any) { g.add(func(*run) { do() }, format, args...) }
+	feed := func(least, most int) {
+		count := g.between(least, most)
+		add(func() { a.feed(count) }, "%d input records are written", count)
+	}
+	g.add(func(r *run) { a.create(r, stages, partitions, perTransaction) }, "an exactly-once application with %d stages starts on %d partitions", stages, partitions)
+	feed(1, 10)
+	g.add((*run).startStandby, "start the standby")
+	add(a.awaitCheck, "mirror check passes and names the application's groups")
+	feed(0, 20)
+	g.add((*run).disconnect, "the source is lost to the standby")
+	feed(0, 12)
+	add(a.stop, "the application processes that input at Kafka, and stops")
+	if g.percent(60) {
+		feed(1, 8)
+	}
+	add(a.failOver, "fail over as printed; the application starts at Tidemark")
+	feed(1, 12)
+	add(a.returnToKafka, "return and recover as printed; the application moves to Kafka")
+	feed(0, 5)
+	add(func() {
+		a.stop()
+		a.check("after the printed commands")
+		a.cover("operator: only printed commands")
+	}, "the application has processed all input")
+}
+
+func (a *application) create(r *run, stages, partitions, perTransaction int) {
+	a.run, r.application = r, a
+	for i := range stages + 1 {
+		name := fmt.Sprint("t", i+1)
+		r.createTopic(r.source, name, topicSpec{partitions: partitions})
+		r.source.ledger[r.name(name)] = judge.NewTopic(0, r.source.ledger[r.name(name)].Settings) // a replay chooses the offsets
+		a.topics = append(a.topics, r.name(name))
+		if i > 0 {
+			a.stages = append(a.stages, copier.Copier{Group: r.name(fmt.Sprint("stage", i)), Input: a.topics[i-1], Output: a.topics[i], PerTransaction: perTransaction, KeepValues: true})
+		}
+	}
+	a.start()
+}
+
+func (a *application) start() {
+	for _, stage := range a.stages {
+		options := append(clientOptions(a.target.addr, admin), kgo.HeartbeatInterval(time.Second), kgo.TransactionTimeout(transactionTimeout))
+		a.stops = append(a.stops, stage.Start(a.t, []string{a.target.addr}, options...))
+	}
+}
+
+// stop lets each stage process its input, and removes it from its group.
+func (a *application) stop() {
+	for i, stage := range a.stages {
+		a.poll(stage.Group+" has processed its input", func() error { return a.processed(stage) })
+		a.stops[i]()
+		_, err := a.target.client.Admin().LeaveGroup(a.ctx, kadm.LeaveGroup(stage.Group).InstanceIDs(stage.Group))
+		a.must(err)
+	}
+	a.stops = nil
+}
+
+// processed returns an error while a stage has input to read or an open transaction.
+func (a *application) processed(stage copier.Copier) error {
+	offsets, err := a.target.client.Admin().FetchOffsets(a.ctx, stage.Group)
+	inputs, unread := a.read(a.target, stage.Input)
+	outputs, unwritten := a.read(a.target, stage.Output)
+	err = cmp.Or(err, unread, unwritten)
+	for n, log := range inputs {
+		at, _ := offsets.Lookup(stage.Input, int32(n))
+		err = cmp.Or(err, errorUnless(len(log.Records) == 0 || at.At > log.Records[len(log.Records)-1].Offset, "it is at %d of partition %d", at.At, n))
+	}
+	return cmp.Or(err, errorUnless(!slices.ContainsFunc(outputs, func(l judge.Log) bool { return l.StableEnd < l.End }), "a transaction is open"))
+}
+
+func (a *application) read(s *site, topic string) (logs []judge.Log, err error) {
+	partitions, err := s.client.Partitions(a.ctx, topic)
+	for n := range int32(partitions) {
+		log, failed := s.client.Read(a.ctx, topic, n, 0)
+		logs, err = append(logs, log), cmp.Or(err, failed)
+	}
+	return logs, err
+}
+
+func (a *application) feed(count int) {
+	partitions, err := a.target.client.Partitions(a.ctx, a.topics[0])
+	a.must(err)
+	var records []outgoing
+	for range count {
+		records = append(records, a.records(load{topic: short(a.topics[0]), partition: a.random.Int32N(int32(partitions)), count: 1})...)
+		a.acknowledged = append(a.acknowledged, string(records[len(records)-1].Value))
+	}
+	a.must(a.producer(a.target, producerID{library: franzGo}).send(a.ctx, records))
+}
+
+// check requires each acknowledged value once in every topic at Kafka.
+func (a *application) check(when string) {
+	for _, topic := range a.topics {
+		a.verify(a.source, when, func() error {
+			logs, err := a.read(a.source, topic)
+			if err = cmp.Or(err, judge.CheckExactlyOnce(a.acknowledged, logs)); err != nil {
+				return fmt.Errorf("%s: %w", topic, err)
+			}
+			return nil
+		})
+	}
+}
+
+// awaitCheck is the manual's preparation for exactly-once applications.
+func (a *application) awaitCheck() {
+	a.poll("the check names the groups", func() error {
+		items := a.awaitReady().Items
+		return errorUnless(!slices.ContainsFunc(a.stages, func(stage copier.Copier) bool {
+			return !slices.ContainsFunc(items, func(n note) bool {
+				return n.Area == "exactly-once" && n.Level == "pass" && strings.Contains(n.Detail, stage.Group)
+			})
+		}), "%+v", items)
+	})
+}
+
+type situation struct{ State, Suggested, Command string }
+
+func (a *application) situation() situation {
+	var status struct{ Situation situation }
+	a.mirror(&status, "status")
+	return status.Situation
+}
+
+// awaitAdvice returns the command that the status prints once it suggests an operation.
+func (a *application) awaitAdvice(operation string) (command string) {
+	a.poll("the status suggests a "+operation, func() error {
+		s := a.situation()
+		command = s.Command
+		return errorUnless(s.Suggested == operation, "%+v", s)
+	})
+	return command
+}
+
+// runPrinted runs a command as it was printed. more has only what a person would be asked for: a confirmation or credentials.
+func (a *application) runPrinted(command string, more ...string) (out output) {
+	args := slices.Concat(strings.Fields(command)[1:], more)
+	code, stdout, stderr := a.node.Command(args...)
+	a.node.last = fmt.Sprintf("tidemark %s\n%s\n%s", strings.Join(args, " "), stdout, stderr)
+	a.t.Logf("as printed: %s", command)
+	return output{code, []byte(stdout), []byte(stderr)}
+}
+
+// printed returns the last command in an output that begins with some words and ends its line, or "".
+func (o output) printed(words string) string {
+	all := regexp.MustCompile("(?m)tidemark "+words+" [^`\n]*$").FindAllString(string(o.stdout)+"\n"+string(o.stderr), -1)
+	if len(all) == 0 {
+		return ""
+	}
+	return all[len(all)-1]
+}
+
+func (a *application) failOver() {
+	a.must(a.runPrinted(a.awaitAdvice("failover"), "--yes").err())
+	a.target, a.following = a.tidemark, false
+	a.start()
+}
+
+func (a *application) returnToKafka() {
+	a.source.closeProducers()
+	a.connect(original)
+	preview := a.awaitAdvice("return")
+	start := a.runPrinted(preview, "--admin-config", a.properties(admin)).printed("mirror return")
+	if start == "" {
+		a.t.Fatal("the preview prints no command that starts the return")
+	}
+	a.stop() // the manual asks that before the cutover
+	out := a.runPrinted(start, "--yes")
+	a.must(out.err())
+	a.target = a.source
+	a.start()
+	if replay := out.printed("vault replay"); replay != "" {
+		a.must(a.runPrinted(replay, "--yes").err())
+		a.cover("operator: printed replay")
+	}
+	if s := a.situation(); strings.HasPrefix(s.Command, "tidemark vault replay") {
+		a.t.Fatalf("the status advises a replay after the printed commands: %s", s.Command)
+	}
+}

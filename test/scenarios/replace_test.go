@@ -1,0 +1,153 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tidemark/test/scenarios/judge"
+)
+
+// The names under which an operator accepts a harmful difference.
+const (
+	olderRecords  = "older-records"
+	erasedRecords = "erased-records"
+	unreadRecords = "unread-records"
+	unrehearsed   = "unrehearsed"
+)
+
+// difference is what a preview says will change at Kafka.
+type difference struct {
+	Changes []struct{ Topic, Harm, Text string }
+}
+
+// acceptHarms returns the flags that accept a preview's harms. Each must be one that the scenario can cause.
+func (r *run) acceptHarms(d difference, possible func(harm, topic string) bool) (flags []string) {
+	for _, c := range d.Changes {
+		flag := "--accept=" + c.Harm + ":" + c.Topic
+		if c.Harm == "" || slices.Contains(flags, flag) {
+			continue
+		}
+		if !possible(c.Harm, c.Topic) {
+			r.t.Fatalf("the preview blocks for a harm that cannot occur: %+v", c)
+		}
+		flags = append(flags, flag)
+		r.cover("announced: " + c.Harm)
+	}
+	return flags
+}
+
+// mayTrim reports whether retention or DeleteRecords may remove any of a topic's records by a time.
+func mayTrim(t *judge.Topic, by time.Time) bool {
+	if t == nil {
+		return false
+	}
+	t = t.Clone()
+	for n := range t.Partitions {
+		if t.MayHaveTrimmed(int32(n), by) {
+			return true
+		}
+	}
+	return false
+}
+
+// starts returns the log starts of a topic, or nil if the cluster does not have it.
+func (r *run) starts(s *site, topic string) (starts []int64) {
+	r.await("the log starts of "+topic, func() error {
+		partitions, err := s.client.Partitions(r.ctx, topic)
+		starts = make([]int64, partitions)
+		for n := 0; n < partitions && err == nil; n++ {
+			starts[n], err = s.client.Start(r.ctx, topic, int32(n))
+		}
+		if partitions == 0 && errors.Is(err, kerr.UnknownTopicOrPartition) {
+			starts, err = nil, nil
+		}
+		return err
+	})
+	return starts
+}
+
+func (m *restoring) replace() {
+	damaged, args := m.source.ledger[m.topic], []string{"--topic", m.topic, "--to-source", "--replace", m.topic}
+	m.source.closeProducers()
+	var plan struct{ Difference difference }
+	preview := m.tryRestore(&plan, append(args, "--dry-run")...)
+	accepted := m.acceptHarms(plan.Difference, func(harm, _ string) bool { return harm == olderRecords && m.trims() })
+	if preview.code != 0 {
+		m.requireBlocked(args)
+		if len(accepted) == 0 && m.policy == "" {
+			m.t.Fatalf("the restore is blocked, and names no harm: %v", preview.err())
+		}
+	}
+	waived := preview.code != 0 && m.policy != ""
+	if waived {
+		accepted = append(accepted, "--accept="+unrehearsed+":"+m.topic)
+		m.cover("announced: a policy blocks a replacement")
+	}
+	// Unless the operator accepts their loss, the older records that Kafka still has must stay.
+	if present := m.starts(m.source, m.topic); len(accepted) == 0 && damaged == m.original {
+		for n := range m.lacking {
+			m.lacking[n] = min(m.lacking[n], present[n])
+		}
+	}
+	var result struct{ Unfinished []string }
+	if err := m.tryRestore(&result, append(args, accepted...)...).err(); err != nil {
+		if !waived {
+			m.t.Fatalf("the restore fails, although its preview named no obstacle: %v", err)
+		}
+		m.abort(damaged)
+		return
+	}
+	restored := m.checkRestored(m.source, "")
+	m.source.ledger[m.topic] = restored
+	if damaged != nil {
+		successor := restored.Clone()
+		successor.Grow(maxPartitions)
+		m.checkSaved(m.topic, damaged, successor)
+	}
+	m.awaitReady() // before the earlier settings can remove anything
+	if slices.Contains(result.Unfinished, m.topic) {
+		m.finish()
+	}
+	m.awaitSettings(m.source, m.topic, (&judge.Topic{Settings: maps.Clone(m.before.Settings)}).CheckSettings)
+	m.confirmStandby()
+	m.cover("restore: replace")
+}
+
+// requireBlocked runs a restore whose preview is blocked. It must fail and leave Kafka as it is.
+func (m *restoring) requireBlocked(args []string) {
+	if m.tryRestore(nil, args...).code == 0 {
+		m.t.Fatal("the restore runs, although its preview is blocked")
+	}
+	m.check(m.source, m.source.ledger, "after a blocked restore")
+}
+
+// abort ends a restore that a policy has stopped. Kafka must then be as it was before, and the scenario ends.
+func (m *restoring) abort(damaged *judge.Topic) {
+	var status struct{ Phase, HaltCode string }
+	m.mirror(&status, "restore", "--to-source", "--status")
+	if status.HaltCode != "" {
+		m.must(m.mirror(nil, "restore", "--to-source", "--abort", "--yes").err())
+		m.cover("restore: aborted")
+	}
+	if damaged != nil {
+		damaged.Returned(time.Now())
+		m.awaitLeaders(m.source, m.topic, len(damaged.Partitions))
+	}
+	m.check(m.source, m.source.ledger, "after an aborted restore")
+	m.blocked = true
+}
+
+// finish puts retention and compaction back. That may delete unread records only if the earlier settings could.
+func (m *restoring) finish() {
+	args := []string{"--to-source", "--finish", "--admin-config", m.properties(m.name(operatorUser))}
+	if mayTrim(m.before, time.Now().Add(waitLimit)) {
+		args = append(args, "--accept", unreadRecords+":"+m.topic)
+	}
+	m.must(m.mirror(nil, "restore", append(args, "--yes")...).err())
+}
