@@ -109,8 +109,8 @@ func generate(seed uint64) *scenario {
 	if g.percent(15) {
 		g.cleanUp()
 	}
-	if g.startsLate {
-		g.endAllTransactions()
+	if g.diverges() {
+		g.writeOlderRecords()
 	}
 	g.add((*run).startStandby, "start the standby %s", strings.Join(g.settings(), " "))
 	for round := range 2 {

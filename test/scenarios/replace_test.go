@@ -4,6 +4,7 @@ package scenarios
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -75,33 +76,19 @@ func (r *run) starts(s *site, topic string) (starts []int64) {
 func (m *restoring) replace() {
 	damaged, args := m.source.ledger[m.topic], []string{"--topic", m.topic, "--to-source", "--replace", m.topic}
 	m.source.closeProducers()
-	var plan struct{ Difference difference }
-	preview := m.tryRestore(&plan, append(args, "--dry-run")...)
-	accepted := m.acceptHarms(plan.Difference, func(harm, _ string) bool { return harm == olderRecords && m.trims() })
-	if preview.code != 0 {
-		m.requireBlocked(args)
-		if len(accepted) == 0 && m.policy == "" {
-			m.t.Fatalf("the restore is blocked, and names no harm: %v", preview.err())
+	var result struct{ Unfinished []string }
+	present := m.starts(m.source, m.topic)
+	if first := m.tryRestore(&result, args...); first.code != 0 {
+		err := m.tryRestore(&result, append(args, m.acceptBlock(args, first)...)...).err()
+		if err != nil && m.policy != "" {
+			m.abort(damaged)
+			return
 		}
-	}
-	waived := preview.code != 0 && m.policy != ""
-	if waived {
-		accepted = append(accepted, "--accept="+unrehearsed+":"+m.topic)
-		m.cover("announced: a policy blocks a replacement")
-	}
-	// Unless the operator accepts their loss, the older records that Kafka still has must stay.
-	if present := m.starts(m.source, m.topic); len(accepted) == 0 && damaged == m.original {
+		m.must(err)
+	} else if damaged == m.original { // the operator has accepted no loss of the older records that Kafka still had
 		for n := range m.lacking {
 			m.lacking[n] = min(m.lacking[n], present[n])
 		}
-	}
-	var result struct{ Unfinished []string }
-	if err := m.tryRestore(&result, append(args, accepted...)...).err(); err != nil {
-		if !waived {
-			m.t.Fatalf("the restore fails, although its preview named no obstacle: %v", err)
-		}
-		m.abort(damaged)
-		return
 	}
 	restored := m.checkRestored(m.source, "")
 	m.source.ledger[m.topic] = restored
@@ -119,12 +106,21 @@ func (m *restoring) replace() {
 	m.cover("restore: replace")
 }
 
-// requireBlocked runs a restore whose preview is blocked. It must fail and leave Kafka as it is.
-func (m *restoring) requireBlocked(args []string) {
-	if m.tryRestore(nil, args...).code == 0 {
-		m.t.Fatal("the restore runs, although its preview is blocked")
+// acceptBlock requires that a failed restore was blocked by its preview, before it changed Kafka. It returns
+// the flags with which an operator insists.
+func (m *restoring) acceptBlock(args []string, failed output) []string {
+	m.check(m.source, m.source.ledger, fmt.Sprintf("after a restore that failed with %v", failed.err()))
+	var plan struct{ Difference difference }
+	preview := m.tryRestore(&plan, append(args, "--dry-run")...)
+	flags := m.acceptHarms(plan.Difference, func(harm, _ string) bool { return harm == olderRecords && m.trims() })
+	if m.policy != "" {
+		flags = append(flags, "--accept="+unrehearsed+":"+m.topic)
+		m.cover("announced: a policy blocks a replacement")
 	}
-	m.check(m.source, m.source.ledger, "after a blocked restore")
+	if preview.code == 0 || len(flags) == 0 {
+		m.t.Fatalf("the restore fails, although its preview names no harm: %v", failed.err())
+	}
+	return flags
 }
 
 // abort ends a restore that a policy has stopped. Kafka must then be as it was before, and the scenario ends.

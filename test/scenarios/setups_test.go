@@ -63,6 +63,14 @@ func (g *generator) chooseDivergence() {
 	}
 }
 
+// writeOlderRecords gives each topic records about which a standby can differ from its source.
+func (g *generator) writeOlderRecords() {
+	g.endAllTransactions()
+	for _, name := range g.topicNames() {
+		g.write(load{topic: name, count: 6, keys: "old", distinct: 6})
+	}
+}
+
 // allowed replaces a value that Kafka's policy would reject.
 func (g *generator) allowed(key, value string) string {
 	if g.policy != "" && key == "retention.ms" && value == "-1" {

@@ -141,8 +141,10 @@ func (g *generator) addPartition() bool {
 	return true
 }
 
-func (g *generator) deleteRecords() bool {
-	name, percent := g.anyTopic(), oneOf(g, 30, 70, 100)
+func (g *generator) deleteRecords() bool { return g.deleteRecordsOf(g.anyTopic()) }
+
+func (g *generator) deleteRecordsOf(name string) bool {
+	percent := oneOf(g, 30, 70, 100)
 	if policy, set := g.topics[name].settings["cleanup.policy"]; set && !strings.Contains(policy, "delete") {
 		return false
 	}
