@@ -55,18 +55,21 @@ type access struct {
 	decisions map[string]string
 }
 
-func (g *generator) changeRules() {
+func (g *generator) rules() (rules []rule) {
 	g.repeat(1, 3, func() {
 		acl := rule{deny: g.percent(30), resource: oneOf(g, "", g.anyTopic()), operation: oneOf(g, kadm.OpRead, kadm.OpWrite, kadm.OpAll, kadm.OpDescribe, kadm.OpAlterConfigs)}
 		if g.percent(25) {
 			acl.group, acl.resource, acl.operation = true, oneOf(g, "", plainGroup), kadm.OpRead
 		}
-		g.add(func(r *run) { r.toggleRule(acl) }, "add or remove the ACL: %v", acl)
+		rules = append(rules, acl)
 	})
+	return rules
 }
 
 func (g *generator) changeAccess() bool {
-	g.changeRules()
+	for _, acl := range g.rules() {
+		g.add(func(r *run) { r.toggleRule(acl) }, "add or remove the ACL: %v", acl)
+	}
 	if g.percent(40) {
 		key, value := oneOf(g, "producer_byte_rate", "consumer_byte_rate"), float64(oneOf(g, 0, 1e6, 5e6))
 		g.add(func(r *run) {

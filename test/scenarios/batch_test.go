@@ -20,7 +20,7 @@ import (
 )
 
 // fixedSeeds together cover every feature. Choose them again after a change to the generator.
-var fixedSeeds = []uint64{5, 71, 87, 157, 184, 191, 352, 463, 547, 591}
+var fixedSeeds = []uint64{87, 547, 352, 191, 591, 157, 463, 260, 6, 368, 1118, 1219, 2469}
 
 const (
 	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting.

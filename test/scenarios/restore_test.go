@@ -29,7 +29,6 @@ type restoring struct {
 	original *judge.Topic
 	// erased holds Kafka's log starts before the moment, and lacking those of a standby that trims its logs after it.
 	erased, lacking []int64
-	accessBefore    access
 }
 
 // mistakeAndRestore damages a topic at Kafka and restores it. The generator's state stays as it was.
@@ -39,6 +38,11 @@ func (g *generator) mistakeAndRestore() {
 	}
 	g.using(g.mistakes, func() {
 		if g.percent(60) || g.special() {
+			g.using(g.extras, func() {
+				if g.percent(30) {
+					g.mistakeInACLs()
+				}
+			})
 			g.mistake(g.anyTopic())
 		}
 	})
@@ -60,12 +64,6 @@ func (g *generator) mistake(name string) {
 		if g.percent(40) {
 			add(m.resetOffsets, "reset an offset, and restore it")
 		}
-		g.using(g.extras, func() {
-			if g.percent(30) {
-				g.changeRules()
-				add(m.restoreACLs, "restore the ACLs")
-			}
-		})
 		if g.threeNodes {
 			g.write(unseen)
 			g.cleanUp()
@@ -142,22 +140,6 @@ func (m *restoring) copyUnseen() {
 	m.cover("restore: time inside an outage")
 }
 
-// restoreACLs requires the application's ACLs of the chosen moment, and the decisions that follow from them.
-func (m *restoring) restoreACLs() {
-	m.restore(nil, "--acls", "--to-source")
-	added := m.access.rules
-	m.access = m.accessBefore
-	for _, acl := range slices.Concat(m.accessBefore.rules, added) {
-		want := 0
-		if slices.Contains(m.accessBefore.rules, acl) {
-			want = 1
-		}
-		m.awaitACLs(m.source, m.aclOf(acl), want)
-	}
-	m.verify(m.source, "after the restore of ACLs", func() error { return m.compareAccess(m.source) })
-	m.cover("restore: ACLs")
-}
-
 func (g *generator) damage(name string) {
 	alter := func(key, value string) {
 		g.add(func(r *run) { r.alterTopic(r.name(name), key, &value) }, "alter %s: %s=%s", name, key, value)
@@ -178,26 +160,31 @@ func (g *generator) damage(name string) {
 	}
 }
 
-// begin chooses a moment at which the history must have the whole ledger.
+// begin chooses a moment, and notes the topic's state then.
 func (m *restoring) begin(r *run, name string) {
 	m.run, m.topic = r, r.name(name)
 	m.erased = r.starts(r.source, m.topic)
-	r.confirmStandby()
+	m.chooseMoment()
+	m.original = r.source.ledger[m.topic]
+	m.before = m.original.Clone()
+	if r.trims() {
+		m.lacking = r.starts(r.tidemark, m.topic)
+		r.check(r.tidemark, r.standbyLedger(), "at the chosen moment")
+	}
+}
+
+// chooseMoment chooses one at which the history must have the whole ledger.
+func (m *restoring) chooseMoment() {
+	m.confirmStandby()
 	since := time.Now()
-	r.await("the history's precision has passed", func() error {
+	m.await("the history's precision has passed", func() error {
 		var history struct{ To, PrecisionMs int64 }
-		err := r.get("/restores", &history)
+		err := m.get("/restores", &history)
 		if m.moment = time.UnixMilli(history.To); err != nil {
 			return err
 		}
 		return errorUnless(history.To > since.UnixMilli()+2*history.PrecisionMs, "%+v", history)
 	})
-	m.original, m.accessBefore = r.source.ledger[m.topic], r.access
-	m.before, m.accessBefore.rules = m.original.Clone(), slices.Clone(r.access.rules)
-	if r.trims() {
-		m.lacking = r.starts(r.tidemark, m.topic)
-		r.check(r.tidemark, r.standbyLedger(), "at the chosen moment")
-	}
 }
 
 func (m *restoring) restore(result any, args ...string) {
