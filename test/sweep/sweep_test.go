@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -63,6 +64,9 @@ func TestSweep(t *testing.T) {
 func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
 	options := cluster.Options{Authorizer: true, Users: map[string]string{"admin": "admin-pw"},
 		Props: map[string]string{"num.network.threads": "1", "broker.session.timeout.ms": "60000", "log.segment.delete.delay.ms": "1000", "log.index.size.max.bytes": "4096"}}
+	if s.stride == 1 { // the optimizing compiler pays off
+		options.JVM = []string{"-Xmx1g", "-XX:+UseSerialGC"}
+	}
 	var relays []*relay.Relay
 	for i := range lanes {
 		relays = append(relays, relay.Start(t))
@@ -84,7 +88,8 @@ func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
 
 // sweepMode finds the steps of a mode in a run without a fault, and then fails each of them.
 func (s *sweep) sweepMode(t *testing.T, m mode, skew int) {
-	steps := s.try(t, m, trial{abort: m.holdAt != ""})
+	var steps []string
+	t.Run("no-fault", func(t *testing.T) { steps = s.try(t, m, trial{abort: m.holdAt != ""}) })
 	t.Logf("%d steps: %s", len(steps), strings.Join(steps, ", "))
 	var trials []trial
 	for step := range steps {
@@ -123,7 +128,8 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	s.mu.Unlock()
 	in := &injector{trial: tr}
 	r := newRun(t, s.site, via, name, in)
-	defer r.clean(m.recreates)
+	keepsTopic := false
+	defer func() { r.clean(keepsTopic) }()
 	op := m.prepare(r)
 	before, plan := r.read(), r.preview(op)
 	after := before.with(m.changes)
@@ -152,12 +158,21 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 		got = r.awaitState("another return completes the topic", after)
 	}
 	r.requireSaved(got)
-	if m.recreates && got["t"] != "" {
+	keepsTopic = m.recreates && got["t"] != "" && concernsSettings(steps, tr)
+	if keepsTopic {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.settings[r.topic] = got["t settings"]
 	}
 	return steps
+}
+
+// concernsSettings selects the runs whose topics stay for Kafka's restart. Each slows down all later runs.
+func concernsSettings(steps []string, tr trial) bool {
+	if tr.step == 0 || tr.step > len(steps) {
+		return true
+	}
+	return tr.fault != lost && slices.Contains([]string{"CreateTopics", "DeleteTopics", "IncrementalAlterConfigs"}, steps[tr.step-1])
 }
 
 // awaitState waits for one of several states, because Kafka writes markers and deletes offsets in the background.

@@ -70,7 +70,7 @@ type Outlook struct {
 // Check asks Kafka whether it would create the replacements.
 func (r Rehearsal) Check(ctx context.Context, controller types.BrokerID, topics []meta.ReturnTopic) (Outlook, error) {
 	o := Outlook{Rejected: map[string]error{}}
-	access, err := r.Kafka.TopicAccess(ctx, r.names(topics))
+	access, err := r.Kafka.TopicAccess(ctx, r.Names(topics))
 	if err != nil {
 		return o, err
 	}
@@ -103,7 +103,8 @@ func (r Rehearsal) CheckDeletion(ctx context.Context, controller types.BrokerID)
 	return nil
 }
 
-func (r Rehearsal) names(topics []meta.ReturnTopic) []string {
+// Names returns the names under which topics are rehearsed.
+func (r Rehearsal) Names(topics []meta.ReturnTopic) []string {
 	names := make([]string, len(topics))
 	for i, t := range topics {
 		names[i] = r.name(t.Name)
@@ -206,7 +207,7 @@ func (r Rehearsal) Remove(ctx context.Context, topics []meta.ReturnTopic) error 
 	}
 	deleted := map[types.TopicID]bool{}
 	return Await(ctx, IsRefusal, func() error {
-		md, err := r.Kafka.Metadata(ctx, r.names(topics))
+		md, err := r.Kafka.Metadata(ctx, r.Names(topics))
 		if err != nil {
 			return err
 		}

@@ -37,6 +37,7 @@ type driver struct {
 	shown     *progress
 	aborted   []string // transactional ids
 	rehearsed bool
+	paused    bool // before an abort
 
 	compared *meta.Return // the last stored return that was equal to ret
 	checked  *meta.Image  // the last image that had the topics of the plan

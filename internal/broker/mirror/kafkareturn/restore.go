@@ -75,6 +75,9 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 		return err
 	}
 	defer d.kafka.Close()
+	if err := d.settle(ctx); err != nil {
+		return err
+	}
 	var closed report
 	var unclosed error
 	if d.ret.Prepared && !restored {

@@ -50,6 +50,9 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 			return err
 		}
 		defer d.kafka.Close()
+		if err := d.settle(ctx); err != nil {
+			return err
+		}
 		earlier, err = d.takeBack(ctx, restored, &notes)
 		if err != nil {
 			return err

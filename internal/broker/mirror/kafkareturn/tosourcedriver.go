@@ -245,7 +245,7 @@ func (d *driver) thaw(ctx context.Context) error {
 	values := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
 		if configs[t.Name].Set[writeback.MaxBytes] == writeback.FrozenBytes {
-			values[t.Name] = map[string]*string{writeback.MaxBytes: writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]}
+			values[t.Name] = map[string]*string{writeback.MaxBytes: earlierLimit(t)}
 		}
 	}
 	return cmp.Or(err, d.configure(ctx, view, values))
