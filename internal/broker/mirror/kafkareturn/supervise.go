@@ -44,8 +44,24 @@ func sameReturn(a, b *meta.Return) bool { return reflect.DeepEqual(a, b) }
 // routine is work for one version of a return, or for one abandoned fence.
 type routine struct {
 	version any
-	run     func(context.Context)
-	stop    func()
+	// revision is that of the mirror's record when the routine was started.
+	revision meta.Revision
+	run      func(context.Context)
+	stop     func()
+	done     chan struct{}
+}
+
+// isOutdated reports whether a routine must give way to the one that is due. A return that halts
+// and is resumed has its earlier version again, and the halt may not have been noticed in between.
+func (r routine) isOutdated(due routine) bool {
+	select {
+	case <-r.done:
+		if r.revision != due.revision {
+			return true
+		}
+	default:
+	}
+	return !reflect.DeepEqual(r.version, due.version)
 }
 
 // supervise keeps this node's routines in line with the metadata. Any change to a return,
@@ -57,7 +73,7 @@ func (svc *Service) supervise() {
 		image := svc.env.Node.Image()
 		due := svc.due(image)
 		for key, r := range running {
-			if !reflect.DeepEqual(r.version, due[key].version) {
+			if r.isOutdated(due[key]) {
 				r.stop()
 				delete(running, key)
 			} else {
@@ -68,10 +84,10 @@ func (svc *Service) supervise() {
 		for key, r := range due {
 			if _, ok := running[key]; !ok {
 				ctx, cancel := context.WithCancel(ctx)
-				done := make(chan struct{})
-				r.stop = func() { cancel(); <-done }
+				r.done = make(chan struct{})
+				r.stop = func() { cancel(); <-r.done }
 				running[key] = r
-				svc.env.Start(func() { defer close(done); r.run(ctx) })
+				svc.env.Start(func() { defer close(r.done); r.run(ctx) })
 			}
 		}
 		svc.worker.closeSessions(func(mirror string) bool {
@@ -88,10 +104,10 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 	}
 	for e := range image.Mirrors() {
 		if ret := e.Record.Writing(); ret != nil {
-			due["return/"+e.ID] = routine{version: ret, run: func(ctx context.Context) { svc.drive(ctx, e) }}
+			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) { svc.drive(ctx, e) }}
 		}
 		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
-			due["fence/"+e.ID] = routine{version: f.ID, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}
+			due["fence/"+e.ID] = routine{version: f.ID, revision: e.ModRevision, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}
 		}
 	}
 	return due
