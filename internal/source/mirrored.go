@@ -39,9 +39,25 @@ const (
 // withoutKIP1279 is the way out of every error of Mirrored.
 const withoutKIP1279 = "set mirror.kip1279.enable=false to mirror without KIP-1279"
 
+// The drafts of KIP-1279 number their requests differently within this range. In the newest, 98 and 99 are writes.
+const firstMirroringKey, lastMirroringKey = 94, 999
+
+// otherMirroringKey returns the lowest key in that range apart from 98 and 99. Tidemark offers none,
+// whereas a broker that implements a draft cannot do without them, and does not say which draft it is.
+func (t versionTable) otherMirroringKey() (key int16, offered bool) {
+	for key := int16(firstMirroringKey); key <= lastMirroringKey; key++ {
+		_, offered := t[key]
+		if offered && key != int16(wire.KeyListClusterMirrors) && key != int16(wire.KeyDescribeClusterMirrors) {
+			return key, true
+		}
+	}
+	return 0, false
+}
+
 // Mirrored asks a broker by ListClusterMirrors and DescribeClusterMirrors (KIP-1279, keys 98
 // and 99 of its prototype) what its cluster mirrored from cluster ours; each partition may be
-// named once. A broker that doesn't announce both isn't asked: then the answer is nil.
+// named once. A broker that doesn't announce both isn't asked: then the answer is nil. One that
+// may give those keys another meaning is not asked either, which is an error.
 // Otherwise every query has an answer. What was said and can't be right is ErrProtocol as a whole:
 // whoever answers for another cluster, or for what wasn't asked, is believed in nothing.
 func (c *Client) Mirrored(ctx context.Context, broker types.BrokerID, ours string, queries []MirroredQuery) (map[types.TopicPartition]Mirrored, error) {
@@ -53,6 +69,9 @@ func (c *Client) Mirrored(ctx context.Context, broker types.BrokerID, ours strin
 		if _, offered := cn.versions[int16(key)]; !offered {
 			return nil, nil
 		}
+	}
+	if key, offered := cn.versions.otherMirroringKey(); offered {
+		return nil, protocolError(cn.address, "ApiVersions", "the source also offers API key %d, so its keys 98 and 99 may be requests that change it; %s", key, withoutKIP1279)
 	}
 	return mirroredOver(ctx, cn, c.cfg.RequestTimeout, ours, queries)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -133,4 +134,29 @@ func TestLyingMirrored(t *testing.T) {
 	}
 	f("something behind it", "cannot decode", ErrProtocol, listAnswer(), append(slices.Clone(whole), 0))
 	f("a cut list", "cannot decode", ErrProtocol, listAnswer()[:3])
+}
+
+func TestABrokerOfAnotherDraftIsNotAsked(t *testing.T) {
+	for _, other := range []int16{94, 97, 100, 106} {
+		l := newLiar(t, func(l *liar, key, version int16, correlation []byte) []byte {
+			raw := l.honest(key, version, correlation)
+			if key != int16(kmsg.ApiVersions) {
+				return raw
+			}
+			offer := kmsg.ApiVersionsResponse{Version: version}
+			if err := offer.ReadFrom(raw[len(correlation):]); err != nil {
+				t.Error(err)
+			}
+			offer.ApiKeys = append(offer.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: other})
+			return offer.AppendTo(slices.Clone(correlation))
+		})
+		c := openTo(t, []string{l.ln.Addr().String()}, nil, Options{})
+		if _, err := c.Metadata(t.Context(), []string{}); err != nil {
+			t.Fatal(err)
+		}
+		// The broker has no response for keys 98 and 99, and would panic.
+		if got, err := c.Mirrored(t.Context(), 0, "A", mirroredQueries(0)); got != nil || !errors.Is(err, ErrProtocol) {
+			t.Errorf("with key %d: %+v, %v", other, got, err)
+		}
+	}
 }

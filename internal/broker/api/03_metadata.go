@@ -59,6 +59,10 @@ func (c *Call) createMissing(in *kmsg.MetadataRequest) bool {
 		if _, exists := c.Image.TopicByName(*t.Topic); exists || !c.mayCreate(*t.Topic) {
 			continue
 		}
+		if mirror := c.Image.LeftOutBy(*t.Topic); mirror != "" { // an empty topic would hide the real one from its clients
+			c.Logger.Warn("not creating a topic automatically, because a mirror's source has it", "topic", *t.Topic, "mirror", mirror, "client", c.Req.ClientID)
+			continue
+		}
 		if tried++; tried > autoCreateMax {
 			break
 		}

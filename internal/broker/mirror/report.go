@@ -65,7 +65,7 @@ func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror, describe f
 		out[i].Verified = m.verifier.Summary(e.ID)
 		m.summarize(&out[i], e.Record)
 		out[i].Switchover = m.switchovers.Status(image, e.Record)
-		out[i].Route = status.RouteOf(e.ID, e.Record.Route)
+		out[i].Route, out[i].OnlyAtSource = status.RouteOf(e.ID, e.Record.Route), image.OnlyAtSource(e.Record)
 	}
 	return out
 }

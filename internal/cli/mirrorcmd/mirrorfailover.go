@@ -99,6 +99,7 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 	if st.Situation == nil && st.Loss != nil {
 		fmt.Fprintln(s.Err, st.Loss.Statement)
 	}
+	printLines(s, "", st.OnlyAtSourceWarning()...)
 	for _, n := range st.Readiness {
 		if n.Area == verdict.ExactlyOnce && !c.Consistent {
 			printNote(s.Err, "note", n)

@@ -92,7 +92,7 @@ func large[T any](p *T) largeField {
 // largeFields lists the fields by their paths. It first copies the structs that hold them, so
 // that changing the fields leaves the record alone of which r is a shallow copy.
 func (r *MirrorRecord) largeFields() map[string]largeField {
-	fields := map[string]largeField{"purges": large(&r.Purges)}
+	fields := map[string]largeField{"purges": large(&r.Purges), "leftOut": large(&r.LeftOut)}
 	addFence := func(path string, fence **SourceFence) {
 		if f := detach(fence); f != nil {
 			fields[path+".denied"], fields[path+".open"] = large(&f.Denied), large(&f.Open)

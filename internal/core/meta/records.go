@@ -2,6 +2,7 @@ package meta
 
 import (
 	"slices"
+
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 )
@@ -260,6 +261,8 @@ type MirrorRecord struct {
 	HeldRemovals []string `json:"heldRemovals,omitempty" level:"6"`
 	// SwitchedOver is the last generation that a switchover promoted as a whole, from any kind of source.
 	SwitchedOver string `json:"switchedOver,omitempty" level:"6"`
+	// LeftOut are the source's topics that the filter does not select, sorted, as last seen.
+	LeftOut []string `json:"leftOut,omitempty" level:"7"`
 	// NotSwitched is nil unless the newest switchover left something at the source.
 	NotSwitched *NotSwitched `json:"notSwitched,omitempty" level:"7"`
 	// FailedBack is set once a failback has made topics that were written here mirrors.

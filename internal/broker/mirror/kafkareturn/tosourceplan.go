@@ -343,6 +343,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	}
 	p.notes.about("The restore DELETES and recreates these topics at the source", p.view.existing(p.topics)...)
 	p.notes.add("Stop every consumer of the topics, also those without a group: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
+	p.notes.add("Delete the local state of Kafka Streams applications that use the topics, on every instance. They would otherwise continue from it.")
 	if err := p.blockOnHanging(ctx); err != nil {
 		return err
 	}

@@ -44,6 +44,7 @@ func (syncer *Syncer) discover() {
 		}
 		fails = 0
 		syncer.warnUnsaved(syncer.rememberBrokers(syncer.link.Ctx, m))
+		syncer.warnUnsaved(syncer.rememberLeftOut(syncer.link.Ctx, m))
 		topics := syncer.takeTopics(syncer.link.Ctx, m)
 		syncer.refreshed(m)
 		if asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs) {

@@ -43,16 +43,14 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 
 // scopeNotes reports how many of the source's topics are visible, and which are left out.
 func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []verdict.Note {
-	var filtered, unlisted []string
-	visible := 0
+	var unlisted []string
+	filtered, visible := filteredOut(md, f), 0
 	for _, t := range md.Topics {
 		if t.Internal || mirrorconfig.IsBrokersOwn(t.Name) {
 			continue
 		}
 		visible++
-		if !f.Topic(t.Name) {
-			filtered = append(filtered, t.Name)
-		} else if t.Code != 0 || len(t.Partitions) == 0 {
+		if f.Topic(t.Name) && (t.Code != 0 || len(t.Partitions) == 0) {
 			unlisted = append(unlisted, t.Name)
 		}
 	}

@@ -132,6 +132,9 @@ func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourc
 		notes = append(notes, note(verdict.Fail, "tidemark cluster upgrade", "%v", errLevel))
 	case why != "":
 		notes = append(notes, note(verdict.Warn, "fail over all of the source's mirrors", "a failover of this mirror alone would not move the addresses: %s", why))
+	case switchoverObstacle(image, rec) != "":
+		notes = append(notes, note(verdict.Warn, "mirror those topics too, or give their clients other addresses",
+			"a switchover would not move the addresses: %s", switchoverObstacle(image, rec)))
 	}
 	if r := rec.Route; r != nil && r.State == meta.RouteFailed {
 		notes = append(notes, note(verdict.Fail, "tidemark mirror route "+rec.Name, "the last run of the route hook failed: %s", r.Error))

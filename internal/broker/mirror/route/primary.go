@@ -75,6 +75,24 @@ func obstacle(image *meta.Image, rec *meta.MirrorRecord, returning []string) str
 	return ""
 }
 
+// switchoverObstacle is obstacle for a source that keeps running. A route moves whole connections,
+// so it would take the clients of the source's other topics away from them.
+func switchoverObstacle(image *meta.Image, rec *meta.MirrorRecord) string {
+	why := obstacle(image, rec, nil)
+	if others := image.OnlyAtSource(rec); why == "" && len(others) > 0 {
+		return "these topics are not mirrored, and their clients must keep reaching the source: " + verdict.Names(others)
+	}
+	return why
+}
+
+// promotionObstacle says why a mirror's last promotion has left the addresses alone, or "".
+func promotionObstacle(image *meta.Image, rec *meta.MirrorRecord) string {
+	if rec.SwitchedOver != "" && rec.SwitchedOver == rec.StartID {
+		return switchoverObstacle(image, rec)
+	}
+	return obstacle(image, rec, nil)
+}
+
 // isCuttingOver reports whether a return is at work between its fence and Kafka's opening.
 func isCuttingOver(r *meta.Return) bool {
 	return r.Active() && r.Halted == "" && (r.Phase == meta.ReturnDraining || r.Phase == meta.ReturnRestoring)

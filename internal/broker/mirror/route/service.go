@@ -78,12 +78,14 @@ func (s *Service) Reserve(mirror string) (release func()) {
 	}
 }
 
-// Obstacle says why a promotion of the whole mirror would leave the addresses alone, or "".
-func (s *Service) Obstacle(rec *meta.MirrorRecord) string { return obstacle(s.Node.Image(), rec, nil) }
+// SwitchoverObstacle says why a switchover would leave the addresses alone, or "".
+func (s *Service) SwitchoverObstacle(rec *meta.MirrorRecord) string {
+	return switchoverObstacle(s.Node.Image(), rec)
+}
 
 // CutWith adds a cut to the update that decides a failover. The hook then runs in the background.
 func (s *Service) CutWith(rec *meta.MirrorRecord) {
-	if s.Enabled() && s.Obstacle(rec) == "" {
+	if s.Enabled() && obstacle(s.Node.Image(), rec, nil) == "" {
 		s.assign(rec, meta.RouteCut)
 	}
 }
@@ -107,7 +109,7 @@ func (s *Service) CutForSwitchover(ctx context.Context, mirror string) (*meta.Ro
 func (s *Service) cut(ctx context.Context, mirror string, returning []string) (*meta.Route, error) {
 	return s.request(ctx, mirror, func(rec *meta.MirrorRecord) error {
 		switch {
-		case obstacle(s.Node.Image(), rec, returning) != "":
+		case obstacle(s.Node.Image(), rec, returning) != "", len(returning) == 0 && s.SwitchoverObstacle(rec) != "":
 			return errUnchanged
 		case len(returning) == 0 && rec.Want == meta.WantStopped:
 			return fmt.Errorf("mirror %s has been failed over: %w", mirror, status.ErrState)
@@ -144,7 +146,7 @@ func (s *Service) Promoted(ctx context.Context, mirror string, topics []string) 
 	if !ok || !s.Enabled() && e.Record.Route == nil {
 		return nil
 	}
-	why := s.Obstacle(e.Record)
+	why := promotionObstacle(s.Node.Image(), e.Record)
 	switch {
 	case !s.Enabled():
 		why = fmt.Sprintf("broker %d has no mirror.route.hook", s.Node.Me().ID)
@@ -212,7 +214,7 @@ func (s *Service) chooseTarget(image *meta.Image, rec *meta.MirrorRecord, to str
 		return to, nil
 	}
 	side := primary(image, rec)
-	if why := obstacle(image, rec, nil); why != "" && side != lastSide(rec.Route) && side == meta.RouteStandby {
+	if why := promotionObstacle(image, rec); why != "" && side != lastSide(rec.Route) && side == meta.RouteStandby {
 		return "", fmt.Errorf("mirror %s: %s: %w; choose a side with --to", rec.Name, why, status.ErrState)
 	}
 	return side, nil

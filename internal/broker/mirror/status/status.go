@@ -40,6 +40,8 @@ type Status struct {
 	Verified *VerifySummary `json:"verified,omitempty"`
 	// Switchover is the newest one of the present start; nil for none.
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
+	// OnlyAtSource are the source's topics that the filter leaves out and that this cluster does not have.
+	OnlyAtSource []string `json:"onlyAtSource,omitempty"`
 	// NotSwitched is set in the result of a switchover that leaves something at the source.
 	NotSwitched *NotSwitched `json:"notSwitched,omitempty"`
 	// Route is the newest run of the route hook; nil for none.

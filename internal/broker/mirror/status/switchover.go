@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // SwitchoverRequest changes sides without losing a record.
@@ -78,3 +79,11 @@ func (s *SwitchoverStatus) Words(stays string, now types.Millis) string {
 
 // overShown is for how long a switchover that went back is told of.
 const overShown = types.Millis(24 * 60 * 60 * 1000)
+
+// OnlyAtSourceWarning returns the line with which a preview of a promotion names the topics that stay behind, if there are any.
+func (st *Status) OnlyAtSourceWarning() []string {
+	if len(st.OnlyAtSource) == 0 {
+		return nil
+	}
+	return []string{"These topics are outside the mirror's filter and stay at the source. Clients that move here lose them, and do not create them automatically: " + verdict.Names(st.OnlyAtSource) + "."}
+}

@@ -16,7 +16,7 @@ import (
 // Routes cuts and moves the source's broker addresses; see package route.
 type Routes interface {
 	Enabled() bool
-	Obstacle(rec *meta.MirrorRecord) string
+	SwitchoverObstacle(rec *meta.MirrorRecord) string
 	Reserve(mirror string) (release func())
 	CutForSwitchover(ctx context.Context, mirror string) (*meta.Route, error)
 	Move(ctx context.Context, mirror string) *status.Route
@@ -26,7 +26,7 @@ type Routes interface {
 // willCut reports whether the switchover is to cut the source's addresses.
 func (s *sides) willCut() bool {
 	routes := s.svc.deps.Routes
-	return routes.Enabled() && routes.Obstacle(s.link.Record()) == ""
+	return routes.Enabled() && routes.SwitchoverObstacle(s.link.Record()) == ""
 }
 
 func (s *sides) routePlan() []string {
@@ -34,7 +34,7 @@ func (s *sides) routePlan() []string {
 	case s.willCut():
 		return []string{"The route hook would first cut the source's broker addresses, and move them here after the promotion."}
 	case routes.Enabled():
-		return []string{"The source's broker addresses would not move: " + routes.Obstacle(s.link.Record()) + "."}
+		return []string{"The source's broker addresses would not move: " + routes.SwitchoverObstacle(s.link.Record()) + "."}
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.openAsKnown())
+		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.openAsKnown(), st.OnlyAtSourceWarning())
 		reportNotSwitched(&st, s.notSwitched())
 		return st, err
 	}
