@@ -17,7 +17,8 @@ func (g *generator) mistakeInACLs() {
 	rules := g.rules()
 	g.add(func(r *run) {
 		for range aclAttempts {
-			if (&restoring{run: r}).restoreACLs(rules) {
+			restored := (&restoring{run: r}).restoreACLs(rules)
+			if restored {
 				r.cover("restore: ACLs")
 				return
 			}
@@ -35,7 +36,8 @@ func (m *restoring) restoreACLs(mistake []rule) bool {
 	for _, acl := range mistake {
 		m.toggleRule(acl)
 	}
-	if !m.restoreOwnACLs() {
+	restored := m.restoreOwnACLs()
+	if !restored {
 		for _, acl := range mistake {
 			m.toggleRule(acl)
 		}

@@ -78,7 +78,8 @@ func (m *restoring) replace() {
 	m.source.closeProducers()
 	var result struct{ Unfinished []string }
 	present := m.starts(m.source, m.topic)
-	if first := m.tryRestore(&result, args...); first.code != 0 {
+	first := m.tryRestore(&result, args...)
+	if first.code != 0 {
 		err := m.tryRestore(&result, append(args, m.acceptBlock(args, first)...)...).err()
 		if err != nil && m.policy != "" {
 			m.abort(damaged)

@@ -188,7 +188,8 @@ func (r *returning) preview() []string {
 		if r.noteCombinations(); r.raiseSizeLimits() {
 			continue
 		}
-		if r.acceptNewHarms() {
+		acceptedMore := r.acceptNewHarms()
+		if acceptedMore {
 			continue
 		}
 		if out.code != 0 {
