@@ -425,6 +425,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 				r.refetchable[name] = true
 			}
 		}
+		t.MayRaiseOffsets()
 	}
 	for at, value := range r.announced {
 		l[at[0]].Announced[at[1]] = value

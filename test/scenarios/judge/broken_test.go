@@ -124,3 +124,17 @@ func TestCheckExactlyOnce(t *testing.T) {
 	expect(t, CheckExactlyOnce(acknowledged, []Log{logOf(2, r[0], r[0])}), `1 are missing ["2"] and 1 are doubled or unknown ["1"]`)
 	expect(t, CheckExactlyOnce(acknowledged, []Log{logOf(3, r...)}), `unknown ["3"]`)
 }
+
+func TestAReturnRaisesAnOffsetNoFurtherThanTheLogStart(t *testing.T) {
+	topic := NewTopic(1, nil)
+	p := topic.Partitions[0]
+	records := write(p, 0, "a=1", "a=2", "a=3")
+	p.Commit("g", 0, 0)
+	p.DeleteBefore(2)
+	expect(t, topic.CheckLog(0, Log{Start: 2, StableEnd: 3, End: 3, Records: records[2:]}, now), "")
+	expect(t, p.CheckOffset("g", 2), "want one of [0]")
+	topic.MayRaiseOffsets()
+	expect(t, p.CheckOffset("g", 3), "want one of [0]")
+	expect(t, p.CheckOffset("g", 2), "")
+	expect(t, p.CheckOffset("g", 0), "want one of [2]")
+}

@@ -41,7 +41,7 @@ func (t *Topic) CheckLog(partition int32, got Log, now time.Time) error {
 	if got.End < p.End && got.End >= p.End-p.optionalMarkers {
 		p.End = got.End
 	}
-	p.optionalMarkers = 0
+	p.optionalMarkers, p.start = 0, got.Start
 	if t.unchecked {
 		p.excuseMissedCleaning(got)
 	}

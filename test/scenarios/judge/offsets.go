@@ -17,6 +17,8 @@ type commit struct {
 	confirmed bool
 	// uncertain is set if the commit may have been lost in a failover.
 	uncertain bool
+	// raisable is set if a return may have raised the offset to the log start.
+	raisable bool
 }
 
 // Commit adds an acknowledged offset commit, which is pending if txn is not 0.
@@ -63,6 +65,10 @@ func (p *Partition) CheckOffset(group string, got int64) error {
 	if p.offsetsUnknown && slices.Contains(want, NoOffset) {
 		return nil
 	}
+	if p.wasRaised(group, got) {
+		p.commits[group] = []commit{{offset: got}}
+		return nil
+	}
 	if !slices.Contains(want, got) {
 		return fmt.Errorf("group %s is at offset %d, want one of %v", group, got, want)
 	}
@@ -70,6 +76,26 @@ func (p *Partition) CheckOffset(group string, got int64) error {
 		p.commits[group] = []commit{{offset: got}}
 	}
 	return nil
+}
+
+// MayRaiseOffsets lets the groups that are below the log start move up to it, which skips no record.
+func (t *Topic) MayRaiseOffsets() {
+	for _, p := range t.Partitions {
+		for _, commits := range p.commits {
+			for i := range commits {
+				commits[i].raisable = true
+			}
+		}
+	}
+}
+
+func (p *Partition) wasRaised(group string, got int64) bool {
+	for _, c := range slices.Backward(p.commits[group]) {
+		if c.outcome == Committed {
+			return c.raisable && c.offset < got && got <= p.start
+		}
+	}
+	return false
 }
 
 // InheritOffsets adopts the offsets in old of the groups that have none in t. A return leaves those alone.
