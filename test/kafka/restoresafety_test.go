@@ -331,20 +331,24 @@ func (r *harmCase) rebuild() {
 	r.goBack(1, "retention must be limited", "--rebuild", topic, "--rebuild", limited, "--keep-broker-settings")
 
 	fromStart := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
-		ResourceName: "unmirrored.share", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}}
+		ResourceName: "rebuild.share", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}}
 	altered, err := fromStart.RequestWith(r.ctx, client(r.t, r.kafka))
 	r.must(err)
 	r.must(kerr.ErrorForCode(altered.Resources[0].ErrorCode))
-	shared := client(r.t, r.kafka, kgo.ShareGroup("unmirrored.share"), kgo.ConsumeTopics(topic))
+	shared := client(r.t, r.kafka, kgo.ShareGroup("rebuild.share"), kgo.ConsumeTopics(topic))
 	eventually(r.t, time.Minute, "the share group has a position", func() error {
 		r.pollBriefly(shared)
 		plan, err := r.api.PreviewReturn(r.ctx, "standby", status.ReturnRequest{Rebuild: []string{topic}, KeepBrokerSettings: true})
-		if err != nil || !slices.ContainsFunc(plan.Blockers, func(b string) bool { return strings.Contains(b, `"unmirrored.share" loses its position`) }) {
+		if err != nil || !slices.ContainsFunc(plan.Blockers, func(b string) bool { return strings.Contains(b, `"rebuild.share" loses its position`) }) {
 			return fmt.Errorf("%v %q", err, plan.Blockers)
 		}
 		return nil
 	})
 	shared.Close()
+	r.commit(r.here, "rebuild.share", topic, 1)
+	r.goBack(1, "cannot take a consumer group's offsets", "--rebuild", topic, "--keep-broker-settings", "--accept", "group-position:"+topic)
+	_, err = r.admin(r.here).DeleteGroup(r.ctx, "rebuild.share")
+	r.must(err)
 	r.goBack(0, "", "--rebuild", topic, "--keep-broker-settings", "--accept", "group-position:"+topic)
 	r.awaitCommitted(r.kafka, "unmirrored.early", topic, 4)
 	r.awaitCommitted(r.kafka, "unmirrored.late", topic, 10)

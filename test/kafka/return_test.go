@@ -268,6 +268,7 @@ func (r returnCase) replaced() {
 	topic := r.seed(lost.kafka, ".orders")
 	r.mirror("create", "--source", lost.kafka, "--topics", "replaced.*")
 	r.awaitStandby(lost.kafka, topic)
+	r.previewEarly(topic)
 	r.mirror("failover", "--yes")
 	r.goBack(1, "the other cluster runs Tidemark")
 	lost.kill()
@@ -279,6 +280,22 @@ func (r returnCase) replaced() {
 	r.requireReturned([]string{topic}, "--to", r.secured, r.as("admin"), "--source-config", r.properties("mirror"))
 	r.requireSettings(topic, "cleanup.policy=compact")
 	r.awaitCommitted(r.here, "replaced", topic, 70_001)
+}
+
+// previewEarly previews the move to another Kafka while a topic is still mirrored.
+func (r returnCase) previewEarly(topic string) {
+	to := []string{"--to", r.secured, "--source-config", r.properties("mirror")}
+	r.goBack(1, "lacks", append(to, "--dry-run")...)
+	var plan status.ReturnPlan
+	r.must(json.Unmarshal([]byte(r.expect(0, "still mirrored", append([]string{"mirror", "return", "standby", "--dry-run", "-o", "json", r.as("admin")}, to...)...)), &plan))
+	if plan.Plan != "" || len(plan.Topics) != 1 || plan.Topics[0].Mode != meta.ModeCreate || plan.Topics[0].Records != 10 || plan.Difference.Cost.DiskBytes == 0 {
+		r.t.Errorf("the early preview is %+v", plan)
+	}
+	r.goBack(1, "mirror switchover standby", append(to, r.as("admin"))...)
+	r.goBack(1, "mirror switchover standby", append(to, r.as("admin"), "--plan", "0123")...)
+	if topics, err := r.admin(r.kafka).ListTopics(r.ctx); err != nil || topics.Has(topic) {
+		r.t.Errorf("the early preview has created the topic: %v", err)
+	}
 }
 
 // live loses the driving node permanently, and cuts over under a running producer and an open transaction.

@@ -162,6 +162,10 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		return "", err
 	case len(p.Blockers) > 0:
 		return "", errors.New("the return is blocked; nothing was changed")
+	case p.Plan == "" && c.DryRun:
+		return "", nil
+	case p.Plan == "":
+		return "", fmt.Errorf("the topics are still mirrored, and nothing was changed; run `tidemark mirror switchover %s` first", c.Name)
 	case r.Plan != "" && r.Plan != p.Plan:
 		return "", fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
 	}

@@ -88,6 +88,9 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 	if err != nil {
 		return err
 	}
+	if p.early {
+		return errStillMirrored(rec.Name)
+	}
 	if blockers := p.blockers.lines(); len(blockers) > 0 {
 		return fmt.Errorf("mirror %s: %s: %w", rec.Name, blockers[0], status.ErrRefusedParts)
 	}

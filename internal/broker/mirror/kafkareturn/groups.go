@@ -58,6 +58,8 @@ type groupSet struct {
 	// atKafka are all of Kafka's groups, and expiring the moving ones whose offsets expire by
 	// the time at which they became empty.
 	atKafka, expiring []string
+	// shared are the moving groups whose names belong to share groups at Kafka.
+	shared []string
 	// occupied are the listings of activeAtKafka.
 	occupied []source.GroupListing
 }
@@ -92,6 +94,10 @@ func (svc *Service) findGroups(ctx context.Context, rec *meta.MirrorRecord, kafk
 	for _, l := range listed {
 		set.atKafka = append(set.atKafka, l.ID)
 		if _, moves := slices.BinarySearch(set.names, l.ID); !moves {
+			continue
+		}
+		if strings.EqualFold(l.Type, "share") {
+			set.shared = append(set.shared, l.ID)
 			continue
 		}
 		if isActive(l) {

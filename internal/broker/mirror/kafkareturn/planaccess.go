@@ -163,7 +163,9 @@ func (p *planner) checkMirror(ctx context.Context) error {
 	if p.rec.SourceClusterID != p.ret.ClusterID {
 		p.notes.add(fmt.Sprintf("Kafka cluster %s becomes the mirror's source. Its ACLs then replace the mirrored ones here.", p.ret.ClusterID))
 		for _, tp := range p.env.UnpromotedOf(p.rec.Name, nil) {
-			p.blockers.about("Fail over the topics that still mirror the old cluster", tp.Topic)
+			if !p.early {
+				p.blockers.about("Fail over the topics that still mirror the old cluster", tp.Topic)
+			}
 		}
 	}
 	reader, err := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID)

@@ -37,6 +37,7 @@ func (p *planner) planGroups(ctx context.Context) error {
 		return err
 	}
 	p.shown.Groups, p.moving = groups.names, groups
+	p.blockers.about("Kafka has share groups of these names, which cannot take a consumer group's offsets. Delete them there with kafka-share-groups.sh, or delete the groups here", groups.shared...)
 	if p.ret.MoveClients {
 		p.explainMemberships(groups)
 	} else {

@@ -34,6 +34,7 @@ type planner struct {
 	topics  []string             // sorted
 	kafka   source.Writer
 	view    kafkaView
+	early   bool // the topics are still mirrored
 
 	access    map[string]source.TopicAccess
 	cluster   source.Operations
@@ -117,6 +118,8 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 		err = fmt.Errorf("%w; to return to a new Kafka cluster, name it with --to", err)
 	case err == nil && md.Tidemark:
 		err = errors.New("the other cluster runs Tidemark; run `tidemark mirror failback` there, and then a switchover")
+	case err == nil:
+		err = p.checkEarly(md.ClusterID)
 	}
 	if err != nil {
 		p.kafka.Close()
@@ -142,6 +145,9 @@ func (p *planner) selectTopics() error {
 	topics, skipped, err := returnable(p.image, p.rec)
 	if err != nil {
 		return err
+	}
+	if len(topics) == 0 {
+		topics = p.selectMirrored()
 	}
 	r := p.request
 	p.topics = slices.DeleteFunc(topics, func(t string) bool { return len(r.Topics) > 0 && !lists(r.Topics, t) })
@@ -254,9 +260,12 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	}
 	p.checkSize()
 	p.showGrants()
+	if p.early {
+		p.notes.add(noteEarly)
+	}
 	p.shown.Routine = p.notes.moveLast(isRoutine)
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.lines(), p.notes.lines()
-	if len(p.shown.Blockers) == 0 {
+	if len(p.shown.Blockers) == 0 && !p.early {
 		p.ret.Plan = withHanging(writeback.PlanID(p.ret), p.ret.Hanging)
 		p.shown.Plan = p.ret.Plan
 	}

@@ -43,7 +43,7 @@ type ReturnRequest struct {
 type ReturnPlan struct {
 	Mirror    string `json:"mirror"`
 	ClusterID string `json:"clusterId"`
-	// Plan is empty while there are blockers.
+	// Plan is empty while there are blockers, or the topics are still mirrored.
 	Plan string `json:"plan"`
 	// Resumes is set if this is the plan of the return in progress.
 	Resumes bool              `json:"resumes,omitempty"`
