@@ -209,8 +209,8 @@ bench-history: $(BIN) jars ## the history: F=CatchUp (against the history off), 
 bench-cpu: $(BIN) jars ## broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
 	$(BENCH) 30m -bench 'BrokerCPU/$(F)'
 
-bench-return: $(BIN) jars ## speed, memory and write pause of a return to Kafka, and the time that a rehearsal adds
-	$(BENCH) 30m -bench '^Benchmark(Return|Rehearsal)$$'
+bench-return: $(BIN) jars ## speed, memory and write pause of a return to Kafka, and the time of a rehearsal and of padding
+	$(BENCH) 30m -bench '^Benchmark(Return|Rehearsal|Padding)$$'
 
 OLD ?= $(FIRST_RELEASE_BIN)
 bench-clients: $(BIN) $(OLD) ## produce and fetch CPU as ratios to the binary OLD (default: the first release)

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/test/kafka/cluster"
@@ -41,4 +44,28 @@ func BenchmarkRehearsal(b *testing.B) {
 	with, without := stagingSeconds(), stagingSeconds("unrehearsed")
 	b.ReportMetric(with-without, "added-s")
 	b.ReportMetric(with/without, "x-unrehearsed")
+}
+
+// BenchmarkPadding restores a log with a high start, beside a producer that writes as many empty records.
+func BenchmarkPadding(b *testing.B) {
+	const offsets = 25_000_000
+	kafka := cluster.Start(b, cluster.Options{JVM: []string{"-Xmx1g", "-XX:+UseSerialGC"}, Props: map[string]string{"broker.session.timeout.ms": "60000"}})
+	r := &restoreCase{returnCase: returnCase{roundTrip: newRoundTrip(b, kafka.Bootstrap(), 1), name: "t"}}
+	topic := r.seed(r.kafka, ".old")
+	producer, began := client(b, r.kafka, partitioned(), kgo.MaxBufferedRecords(500_000)), time.Now()
+	for range offsets {
+		producer.Produce(r.ctx, &kgo.Record{Topic: topic}, nil)
+	}
+	r.must(producer.Flush(r.ctx))
+	plain := time.Since(began).Seconds()
+	deleted, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: offsets}}})
+	r.must(err, deleted.Error())
+	r.mirror("create", "--source", r.kafka)
+	r.chooseMoment(topic)
+	began = time.Now()
+	r.restore(0, "", "--to-source", "--topic", topic, "--prefix", "copy.")
+	took := time.Since(began).Seconds()
+	r.requireEqual(contents{topic: r.read(r.kafka, topic)[topic+"-0 committed"]}, contents{topic: r.read(r.kafka, "copy."+topic)["copy."+topic+"-0 committed"]})
+	b.ReportMetric(offsets/took, "offsets/s")
+	b.ReportMetric(plain/took, "x-producer")
 }
