@@ -425,6 +425,9 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 				r.refetchable[name] = true
 			}
 		}
+		if old := r.replaced[name]; old != nil {
+			t.KeepOffsets(old)
+		}
 		t.MayRaiseOffsets()
 	}
 	for at, value := range r.announced {

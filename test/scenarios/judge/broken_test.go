@@ -138,3 +138,11 @@ func TestAReturnRaisesAnOffsetNoFurtherThanTheLogStart(t *testing.T) {
 	expect(t, p.CheckOffset("g", 2), "")
 	expect(t, p.CheckOffset("g", 0), "want one of [2]")
 }
+
+func TestARebuildKeepsAGroupThatOnlyKafkaKnows(t *testing.T) {
+	kafka, here, _ := diverged(t)
+	kafka.Partitions[0].Commit("g", 2, 0)
+	here.KeepOffsets(kafka)
+	expect(t, here.Partitions[0].CheckOffset("g", NoOffset), "want one of [1]")
+	expect(t, here.Partitions[0].CheckOffset("g", 2), "want one of [1]")
+}

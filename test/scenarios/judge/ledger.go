@@ -75,6 +75,8 @@ type Partition struct {
 	deleted int64
 	// filled is the offset below which a return may have left gaps in place of expired records.
 	filled int64
+	// promoted is the offset at which the last failover took the log.
+	promoted int64
 	// start is the log start that CheckLog has last seen.
 	start int64
 	// lacking is the offset below which a restore has left out records.

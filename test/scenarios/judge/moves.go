@@ -96,6 +96,7 @@ func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
 			}
 			p.markOvertaken(end)
 			p.truncate(end)
+			p.promoted = end
 		}
 	}
 	for _, t := range after {

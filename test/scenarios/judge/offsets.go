@@ -98,6 +98,18 @@ func (p *Partition) wasRaised(group string, got int64) bool {
 	return false
 }
 
+// KeepOffsets adopts the offsets in old, a topic that a rebuild has deleted, of the groups that have none
+// in t. A group that had read beyond the failover continues at the failover.
+func (t *Topic) KeepOffsets(old *Topic) {
+	for n, p := range t.Partitions[:min(len(t.Partitions), len(old.Partitions))] {
+		for group := range old.Partitions[n].commits {
+			if was := old.Partitions[n].Offset(group); was != NoOffset && p.Offset(group) == NoOffset {
+				p.commits[group] = []commit{{offset: min(was, p.promoted)}}
+			}
+		}
+	}
+}
+
 // InheritOffsets adopts the offsets in old of the groups that have none in t. A return leaves those alone.
 func (t *Topic) InheritOffsets(old *Topic) {
 	for n, p := range t.Partitions[:min(len(t.Partitions), len(old.Partitions))] {
