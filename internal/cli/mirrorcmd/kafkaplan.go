@@ -82,7 +82,8 @@ func followOperation(ctx context.Context, s cmdenv.Streams, read func() (status.
 			return false, err
 		}
 		unfencing := st.Phase == meta.ReturnDraining && (printed.Halted == "" || time.Since(printedAt) < unfenceWait)
-		if st.Halted != "" && !unfencing || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || st.CopyOnly && st.CaughtUp {
+		copied := st.CopyOnly && st.CaughtUp && st.Phase != meta.ReturnAborting
+		if st.Halted != "" && !unfencing || st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || copied {
 			return true, nil
 		}
 		if st.Phase != printed.Phase || st.Waiting != printed.Waiting || st.Halted != printed.Halted || time.Since(printedAt) > repeatEvery {
