@@ -7,7 +7,8 @@ import (
 
 // unseen are rules whose switching off a story doesn't notice here, with the reason.
 var unseen = map[string]string{
-	"P26 R3": "the replica that keeps its own election's entry restarts, and opening a log makes its history the one that the batches imply (R2)",
+	"P26 R3":        "the replica that keeps its own election's entry restarts, and opening a log makes its history the one that the batches imply (R2)",
+	"P30 R28.vault": "its leader has confirmed the records, so none goes to the vault; seven other stories need the rule",
 }
 
 // TestScenarioMutations switches off, one at a time, each rule that a story names:

@@ -58,6 +58,12 @@ var deviations = map[string][]string{
 		"step 7: A: leader a0, epoch 2, WRITABLE, ISR [a0], ELR [], want leader a0, epoch 2, FAILED(TIMELINE_UNKNOWN), ISR [a0], ELR []",
 		`not told: {"cluster":"A","code":"FAILED","reason":"TIMELINE_UNKNOWN","replica":"a0","step":6}`,
 	},
+	// The leader has confirmed the follower's epochs in the same session, so the deleted records
+	// stay out of the follower's vault (R28).
+	"P30": {
+		`vault of b1: [], want [[0,5,1,"a","LOG_START",true]]`,
+		`not told: {"cause":"LOG_START","cluster":"B","code":"CUT","committed":6,"epochs":[1,1],"offsets":[0,5],"records":6,"replica":"b1","step":9}`,
+	},
 	// Below min ISR an election keeps the one who was in sync before eligible, as KIP-966 does.
 	"P28": {"step 8: A: leader a2, epoch 2, WRITABLE, ISR [a2], ELR [a0], want leader a2, epoch 2, WRITABLE, ISR [a2], ELR []"},
 }
