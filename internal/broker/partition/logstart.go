@@ -27,6 +27,9 @@ func (p *Partition) storeLogStart(v log.View) {
 	if p.storingStart || p.durableStart(v) == v.LogStart {
 		return
 	}
+	if p.env.ctx.Err() != nil { // the node no longer waits for new work, and writes the checkpoints as it closes
+		return
+	}
 	p.storingStart = true
 	dir := p.dir
 	clock.Go(p.env.ctx, p.env.background, func() {

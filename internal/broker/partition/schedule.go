@@ -58,7 +58,7 @@ func (set *Set) EnforceRetention(ctx context.Context, limits func(types.TopicID,
 		}
 		return nil
 	})
-	if segments > 0 {
+	if ctx.Err() == nil && segments > 0 { // after a cancellation, a shard may still be counting
 		set.env.logger.Info("retention removed segments", "partitions", partitions, "segments", segments, "bytes", bytes)
 	}
 }
