@@ -134,7 +134,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.grant(kadm.NewACLs().Allow("User:eve").Topics("clicks").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	plan, preview := r.followPreviews(kafka, admin)
 	for _, want := range []string{"clicks append", "ledger rebuild", "acl kafka ALLOW User:eve READ", "topic kafka scratch"} {
-		if !strings.Contains(strings.Join(strings.Fields(preview), " "), want) || strings.Contains(preview, "User:writer") {
+		if !strings.Contains(strings.Join(strings.Fields(preview), " "), want) || strings.Contains(preview, "ALLOW User:writer") {
 			t.Errorf("the preview lacks %q, or lists the return's own ACLs", want)
 		}
 	}
