@@ -37,7 +37,7 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1), name, kafka.Bootstrap()}}, settings}
+				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1, "log.retention.check.interval.ms=1000"), name, kafka.Bootstrap()}}, settings}
 				r.progress = r.api.SourceRestoreStatus
 				run(r)
 			})

@@ -32,17 +32,17 @@ type roundTrip struct {
 	progress func(context.Context, string) (status.ReturnStatus, error)
 }
 
-func newRoundTrip(t testing.TB, kafka string, nodes int) *roundTrip {
-	return newRoundTripOf(t, binary(t), kafka, nodes)
+func newRoundTrip(t testing.TB, kafka string, nodes int, settings ...string) *roundTrip {
+	return newRoundTripOf(t, binary(t), kafka, nodes, settings...)
 }
 
-func newRoundTripOf(t testing.TB, bin, kafka string, nodes int) *roundTrip {
+func newRoundTripOf(t testing.TB, bin, kafka string, nodes int, settings ...string) *roundTrip {
 	r := &roundTrip{t: t, ctx: testContext(t, 30*time.Minute), kafka: kafka}
 	var addresses []string
 	for id := 1; id <= nodes; id++ {
 		args := []string{"--node-id", fmt.Sprint(id)}
-		for _, s := range []string{"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
-			"mirror.metadata.refresh.ms=1000", "mirror.retry.backoff.max.ms=500", "mirror.acl.sync.ms=500", "log.cleaner.backoff.ms=200", "log.retention.check.interval.ms=1000"} {
+		for _, s := range append([]string{"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
+			"mirror.metadata.refresh.ms=1000", "mirror.retry.backoff.max.ms=500", "mirror.acl.sync.ms=500", "log.cleaner.backoff.ms=200"}, settings...) {
 			args = append(args, "--set", s)
 		}
 		if id > 1 {
