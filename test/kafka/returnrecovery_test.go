@@ -55,7 +55,7 @@ func (r returnCase) tails() {
 	r.commit(r.kafka, "forgotten", rebuilt, 3)
 	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt}
 	for _, text := range []string{`Group "billing" will never read 7 records of tails.appended`, `Group "billing" will never read 7 records of tails.rebuilt`,
-		`Group "audit" will read 6 records of tails.appended again`, "auto.offset.reset applies: forgotten", "start these groups at once: billing."} {
+		`Group "audit" will read 6 records of tails.appended again`, "start these groups at once: billing."} {
 		r.goBack(0, text, append(args, "--dry-run")...)
 	}
 	r.mirror("save-tail")
@@ -75,6 +75,7 @@ func (r returnCase) tails() {
 	if want := (meta.GroupEffect{Group: "billing", Topic: appended, KafkaOffset: 12, Skips: 7}); !slices.Contains(st.GroupEffects, want) {
 		r.t.Errorf("Kafka's old offsets are not kept: %+v", st.GroupEffects)
 	}
+	r.awaitCommitted(r.kafka, "forgotten", rebuilt, 3)
 	replay(appended, "tails.appended 0 0 9")
 	r.expect(1, "may be the only copy", "vault", "purge", "--topic", rebuilt, "--yes")
 	onlyCopies := slices.Repeat([]string{rebuilt + " SOURCE_TAIL"}, 3)

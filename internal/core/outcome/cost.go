@@ -12,7 +12,7 @@ type Cost struct {
 	Ms types.Millis `json:"ms"`
 }
 
-// The rates are rounded down from those in docs/performance.md.
+// The rates are rounded down from measurements on one machine. `make bench-return` measures those of bytes and padding.
 const (
 	paddingPerMs = 1000
 	fillersPerMs = 10
