@@ -4,12 +4,16 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -17,35 +21,83 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"tidemark/internal/core/catalog"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/process"
+	"tidemark/test/seaweed"
 )
 
 const (
-	objects, objectBytes = 32, 16 << 20
-	recordBytes          = 64 << 10
+	mib                    = 1 << 20
+	packBytes, recordBytes = 16 * mib, 1 << 10
 )
 
-// fourAtOnce times a transfer of all objects, with the archive's concurrency.
-func fourAtOnce(b *testing.B, transfer func(key string) error) time.Duration {
-	began := time.Now()
-	var work errgroup.Group
-	work.SetLimit(4)
-	for i := range objects {
-		work.Go(func() error { return transfer(fmt.Sprint("plain-", i)) })
-	}
-	check(b, work.Wait())
-	return time.Since(began)
+func option(b *testing.B, name string, otherwise int) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), fmt.Sprint(otherwise)))
+	check(b, err)
+	return n
 }
 
-func plainClient(b *testing.B, s *store, data []byte) (up, down time.Duration) {
-	bucket, dir := "versioned", b.TempDir()
-	up = fourAtOnce(b, func(key string) error {
-		_, err := s.admin.PutObject(b.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(data)})
-		return err
+// figures collects the runs of each figure, and prints their medians and ranges.
+type figures struct {
+	names []string
+	runs  map[string][]float64
+}
+
+func newFigures(b *testing.B) *figures {
+	f := &figures{runs: map[string][]float64{}}
+	b.Cleanup(func() {
+		for _, name := range f.names {
+			runs := slices.Sorted(slices.Values(f.runs[name]))
+			fmt.Printf("| %s | %.4g (%.4g–%.4g) |\n", name, runs[len(runs)/2], runs[0], runs[len(runs)-1])
+		}
 	})
-	down = fourAtOnce(b, func(key string) error {
-		out, err := s.admin.GetObject(b.Context(), &s3.GetObjectInput{Bucket: &bucket, Key: &key})
+	return f
+}
+
+func (f *figures) add(name string, value float64) {
+	if f.runs[name] == nil {
+		f.names = append(f.names, name)
+	}
+	f.runs[name] = append(f.runs[name], value)
+}
+
+// peakMiB is the most resident memory that a node has had.
+func peakMiB(b *testing.B, n *process.Node) float64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
+	check(b, err)
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kib float64
+	_, err = fmt.Sscan(rest, &kib)
+	check(b, err)
+	return kib / 1024
+}
+
+func timed(work func()) float64 {
+	syscall.Sync() // so that it does not pay for earlier writes
+	began := time.Now()
+	work()
+	return time.Since(began).Seconds()
+}
+
+// plainClient uploads files with the SDK's defaults and the archive's concurrency, and downloads them to synced files.
+func plainClient(b *testing.B, s *seaweed.Store, prefix string, objects int, data []byte) (up, down float64) {
+	bucket, dir := new(string(seaweed.Versioned)), b.TempDir()
+	defer os.RemoveAll(dir)
+	each := func(transfer func(key string) error) {
+		var work errgroup.Group
+		work.SetLimit(4)
+		for i := range objects {
+			work.Go(func() error { return transfer(fmt.Sprint(prefix, "-", i)) })
+		}
+		check(b, work.Wait())
+	}
+	put := func(key string) error {
+		_, err := s.Client.PutObject(b.Context(), &s3.PutObjectInput{Bucket: bucket, Key: &key, Body: bytes.NewReader(data)})
+		return err
+	}
+	get := func(key string) error {
+		out, err := s.Client.GetObject(b.Context(), &s3.GetObjectInput{Bucket: bucket, Key: &key})
 		if err != nil {
 			return err
 		}
@@ -55,59 +107,135 @@ func plainClient(b *testing.B, s *store, data []byte) (up, down time.Duration) {
 			return err
 		}
 		defer f.Close()
-		if _, err := io.Copy(f, out.Body); err != nil {
-			return err
-		}
-		return f.Sync()
-	})
-	return up, down
-}
-
-func heapMiB() float64 {
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return float64(m.HeapInuse) / (1 << 20)
-}
-
-// BenchmarkArchive reports the speed of an upload and a rebuild of 512 MiB relative to a plain S3 client, and the heap that the upload adds.
-func BenchmarkArchive(b *testing.B) {
-	s, data := startStore(b), make([]byte, objectBytes)
-	url := s.createBucket("versioned")
-	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
-	plainClient(b, s, data) // the store allocates its volumes
-	plainUp, plainDown := plainClient(b, s, data)
-
-	node := harness.StartBroker(b)
-	node.CreateTopic(b, "orders", 8, nil)
-	producer := node.Client(b, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	for range objects {
-		var records []*kgo.Record
-		for i := 0; i < objectBytes; i += recordBytes {
-			records = append(records, &kgo.Record{Topic: "orders", Value: data[i : i+recordBytes]})
-		}
-		check(b, producer.ProduceSync(b.Context(), records...).FirstErr())
+		_, err = io.Copy(f, out.Body)
+		return cmp.Or(err, f.Sync())
 	}
-	producer.Close()
-	node.Stop(b)
-	runtime.GC()
-	node = harness.StartBroker(b, harness.WithDir(node.Dir), harness.WithSetting("archive.url", url), harness.WithSetting("archive.interval.ms", "1000"))
-	began, idle, peak := time.Now(), heapMiB(), 0.0
-	await.NoErrorEvery(b, 20*time.Millisecond, 10*time.Minute, "the upload ends", func() error {
-		peak = max(peak, heapMiB())
-		families, err := node.Metrics().Gatherer().Gather()
-		for _, f := range families {
-			if f.GetName() == "tidemark_archive_uploaded_bytes_total" && f.Metric[0].Counter.GetValue() >= objects*objectBytes {
-				return nil
-			}
+	return timed(func() { each(put) }), timed(func() { each(get) })
+}
+
+// stored returns the size of the packs and the manifests under a prefix.
+func stored(s *seaweed.Store, prefix string) (packs, manifests float64) {
+	for _, o := range s.Objects(seaweed.Versioned) {
+		switch {
+		case !strings.HasPrefix(*o.Key, prefix):
+		case strings.Contains(*o.Key, catalog.PackDir):
+			packs += float64(*o.Size)
+		default:
+			manifests += float64(*o.Size)
 		}
-		return fmt.Errorf("it has not: %v", err)
+	}
+	return packs, manifests
+}
+
+// BenchmarkTransfer alternates a plain S3 client with the first upload and the rebuild of as many bytes.
+func BenchmarkTransfer(b *testing.B) {
+	const partitions = 8
+	s, f, data := seaweed.Start(b), newFigures(b), make([]byte, packBytes)
+	url, size := s.CreateBucket(seaweed.Versioned), option(b, "TIDEMARK_BENCH_MIB", 1024)*mib
+	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	plainClient(b, s, "warm", 8, data) // the store allocates its volumes
+	n := startNode(b)
+	cl := connect(b, n)
+	createTopic(b, cl, "orders", partitions)
+	produce(b, cl, size/recordBytes, func(i int) *kgo.Record {
+		return &kgo.Record{Topic: "orders", Partition: int32(i / 512 % partitions), Value: data[i*recordBytes%packBytes:][:recordBytes]}
 	})
-	up := time.Since(began)
-	node.Stop(b)
-	_, down := rebuild(b, url)
-	b.ReportMetric(plainUp.Seconds()/up.Seconds(), "upload/plain")
-	b.ReportMetric(plainDown.Seconds()/down.Seconds(), "rebuild/plain")
-	b.ReportMetric(objects*objectBytes/(1<<20)/up.Seconds(), "upload-MiB/s")
-	b.ReportMetric(objects*objectBytes/(1<<20)/down.Seconds(), "rebuild-MiB/s")
-	b.ReportMetric(peak-idle, "heap-MiB")
+	cl.Close()
+	check(b, n.Stop())
+	n.StartReady()
+	without, args := peakMiB(b, n), slices.Clip(n.Args)
+	check(b, n.Stop())
+	for run := range option(b, "TIDEMARK_PERF_RUNS", 3) {
+		prefix := fmt.Sprint(seaweed.Prefix, "/", run)
+		setting := "archive.url=" + strings.Replace(url, seaweed.Prefix+"?", prefix+"?", 1)
+		plainUp, plainDown := plainClient(b, s, fmt.Sprint("plain", run), size/packBytes, data)
+		n.Args = args
+		syscall.Sync()
+		n.Set(setting).StartReady()
+		began := time.Now()
+		await.NoErrorEvery(b, 100*time.Millisecond, 10*time.Minute, "the upload ends", func() error {
+			if done := scrape(b, n)["uploaded_bytes_total"]; done < float64(size) {
+				return fmt.Errorf("%.0f bytes are archived", done)
+			}
+			return nil
+		})
+		up := time.Since(began).Seconds()
+		f.add("Memory that the upload adds, MiB", peakMiB(b, n)-without)
+		n.Kill()
+		packs, manifests := stored(s, prefix+"/")
+		fresh := startNode(b, setting)
+		empty := peakMiB(b, fresh)
+		down := timed(func() { fresh.Run("archive", "rebuild") })
+		f.add("Memory that the rebuild adds, MiB", peakMiB(b, fresh)-empty)
+		fresh.Kill()
+		check(b, os.RemoveAll(fresh.Dir))
+		for _, t := range []struct {
+			name        string
+			ours, plain float64
+		}{{"Upload", packs / up, float64(size) / plainUp}, {"Rebuild", packs / down, float64(size) / plainDown}} {
+			f.add(t.name+", MiB/s", t.ours/mib)
+			f.add(t.name+" by the plain client, MiB/s", t.plain/mib)
+			f.add(t.name+" relative to the plain client", t.ours/t.plain)
+		}
+		f.add("Bytes of manifests per GiB of packs", manifests/packs*(1<<30))
+	}
+}
+
+// BenchmarkTrickle writes one record to every partition in each interval, first without an archive and then with one.
+func BenchmarkTrickle(b *testing.B) {
+	const perTopic, rounds, interval = 50, 4, 10 * time.Second
+	s, f, partitions := seaweed.Start(b), newFigures(b), option(b, "TIDEMARK_PERF_PARTITIONS", 50_000)
+	s.CreateBucket(seaweed.Versioned)
+	p, n, random := startProxy(b, s), startNode(b, "metrics.partitions.max=0"), rand.NewChaCha8([32]byte{})
+	cl := connect(b, n)
+	for i := range partitions / perTopic {
+		createTopic(b, cl, fmt.Sprint("t", i), perTopic)
+	}
+	trickle := func() {
+		produce(b, cl, partitions, func(i int) *kgo.Record {
+			r := &kgo.Record{Topic: fmt.Sprint("t", i/perTopic), Partition: int32(i % perTopic), Value: make([]byte, 100)}
+			_, _ = random.Read(r.Value)
+			return r
+		})
+	}
+	for range rounds {
+		trickle()
+	}
+	check(b, n.Stop())
+	n.StartReady()
+	for range rounds {
+		trickle()
+	}
+	without := peakMiB(b, n)
+	check(b, n.Stop())
+
+	n.Set("archive.url="+seaweed.URL(p.endpoint, seaweed.Versioned), fmt.Sprint("archive.interval.ms=", interval.Milliseconds())).StartReady()
+	nextManifest := func() {
+		before := scrape(b, n)["uploaded_bytes_total"]
+		await.NoErrorEvery(b, 500*time.Millisecond, 10*time.Minute, "a manifest is stored", func() error {
+			if scrape(b, n)["uploaded_bytes_total"] == before {
+				return fmt.Errorf("%d requests so far", p.count(""))
+			}
+			return nil
+		})
+	}
+	trickle()
+	nextManifest()
+	nextManifest() // the first has all partitions, and a listing follows it
+	p.reset(nil)
+	packs, manifests := stored(s, "")
+	for range rounds {
+		trickle()
+		nextManifest()
+	}
+	nextManifest() // in case the last writes took longer than an interval
+	intervals := float64(p.count(catalog.ManifestDir))
+	f.add("Intervals", intervals)
+	f.add("Requests in them", float64(p.count("")))
+	f.add("Peak memory without the archive, MiB", without)
+	f.add("Peak memory with it, MiB", peakMiB(b, n))
+	n.Kill()
+	allPacks, allManifests := stored(s, "")
+	f.add("Bytes of packs per write", (allPacks-packs)/float64(rounds*partitions))
+	f.add("Bytes of manifests per write", (allManifests-manifests)/float64(rounds*partitions))
 }
