@@ -57,6 +57,15 @@ func (l *ReplayLog) Read(from, to types.Offset) ([]byte, error) {
 	return logread.Read(l.partition.Log(), from, to, logread.ScanBytes)
 }
 
+// FirstAt implements replay.Log.
+func (l *ReplayLog) FirstAt(ts types.Millis) (types.Offset, error) {
+	first, found, err := l.partition.Log().OffsetForTimestamp(ts, l.view.LogEnd)
+	if !found {
+		return l.view.LogEnd, err
+	}
+	return first.Offset, err
+}
+
 // Append implements replay.Log.
 func (l *ReplayLog) Append(ctx context.Context, raw []byte) (types.Offset, error) {
 	result, err := l.partition.Append(ctx, raw, api.AppendRequest{Acks: -1, Timeout: replayTimeout, LeaderEpoch: l.epoch, RequestVersion: replayVersion})

@@ -19,6 +19,8 @@ type Log interface {
 	Bounds() (start, committed, end types.Offset)
 	// Read returns some whole batches of the offsets [from, to).
 	Read(from, to types.Offset) ([]byte, error)
+	// FirstAt returns the first offset whose timestamp is ts or later, or the log end.
+	FirstAt(ts types.Millis) (types.Offset, error)
 	// Append writes a batch with acks=all and returns its base offset.
 	Append(ctx context.Context, raw []byte) (types.Offset, error)
 }
@@ -27,6 +29,8 @@ type Log interface {
 type destination interface {
 	// scan visits the partition from an offset on, and returns the first and last offset covered.
 	scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error)
+	// firstAt returns the first offset whose timestamp is ts or later, or the end. ts is positive.
+	firstAt(ctx context.Context, ts types.Millis) (types.Offset, error)
 	write(ctx context.Context, r *kgo.Record) error
 	flush(ctx context.Context) error
 }
@@ -51,6 +55,10 @@ type localWriter struct {
 	pending *batch.Builder
 }
 
+func (w *localWriter) firstAt(_ context.Context, ts types.Millis) (types.Offset, error) {
+	return w.log.FirstAt(ts)
+}
+
 func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {
 	start, committed, end := w.log.Bounds()
 	first = max(from, start)
@@ -62,7 +70,7 @@ func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(st
 		before = at
 		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
 			err := eachRecord(it.Raw, func(rec *batch.Record) error {
-				s := stored{asClientRecord(rec), it.Header.IsTransactional(), it.Header.IsControl()}
+				s := stored{asClientRecord(rec), it.Header.IsTransactional(), it.Header.IsControl(), it.Header.IsLogAppendTime()}
 				if _, replayed := originOf(s.Headers); replayed && rec.Offset >= committed {
 					return errors.New("records of an earlier replay are not replicated yet: try again")
 				}

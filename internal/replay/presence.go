@@ -1,9 +1,11 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"hash/maphash"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -14,16 +16,27 @@ import (
 // stored is a record or marker in the destination.
 type stored struct {
 	*kgo.Record
-	transactional, control bool
+	transactional, control, appendTime bool
 }
 
 // commits reports whether a control record is a commit marker.
 func (s stored) commits() bool { return len(s.Key) >= 4 && binary.BigEndian.Uint16(s.Key[2:]) == 1 }
 
+// replayedRecord identifies what a replay wrote. The origin is not enough, because offsets and
+// leader epochs start over in a topic that was recreated.
+type replayedRecord struct {
+	origin
+	content   uint64
+	timestamp int64 // or brokerTime
+}
+
+// brokerTime stands for a timestamp that the destination has replaced with its own.
+const brokerTime = math.MinInt64
+
 // presence finds the entry's records that the destination has: those that a replay wrote, by
-// their headers, and those that it never lost, by their offset and content.
+// their headers and content, and those that it never lost, by their offset and content.
 type presence struct {
-	replayed map[origin]bool
+	replayed map[replayedRecord]bool
 
 	seed maphash.Seed
 	// expected holds the entry's records by the offset that they would have in the destination.
@@ -38,23 +51,30 @@ type presence struct {
 
 // findPresent reads the destination from the first offset that can hold the entry's records.
 func findPresent(ctx context.Context, r *Request, d destination, wanted func(*batch.Header) bool) (*presence, error) {
-	p := &presence{replayed: map[origin]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
+	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
 		undecided: map[int64][]types.Offset{}}
 	from := types.Offset(0)
 	if r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition {
-		from = min(r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
+		// A topic that ended below the entry has an earlier replay at lower offsets. Those records
+		// have their own timestamps, or the broker's, which is later than the entry.
+		oldest := cmp.Or(r.Entry.At, math.MaxInt64)
 		err := walk(ctx, r, func(h *batch.Header, raw []byte) error {
 			if !wanted(h) {
 				return nil
 			}
 			return eachRecord(raw, func(rec *batch.Record) error {
 				p.expected[r.Entry.KafkaOffset(rec.Offset)] = p.hash(asClientRecord(rec))
+				oldest = min(oldest, rec.Timestamp)
 				return nil
 			})
 		})
+		if err == nil && oldest > 0 {
+			from, err = d.firstAt(ctx, oldest)
+		}
 		if err != nil {
 			return nil, err
 		}
+		from = min(from, r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
 	}
 	var err error
 	p.first, p.last, err = d.scan(ctx, from, p.observe)
@@ -64,7 +84,11 @@ func findPresent(ctx context.Context, r *Request, d destination, wanted func(*ba
 func (p *presence) observe(s stored) {
 	at := types.Offset(s.Offset)
 	if id, ok := originOf(s.Headers); ok {
-		p.replayed[id] = true
+		written := p.identify(id, s.Record)
+		if s.appendTime {
+			written.timestamp = brokerTime
+		}
+		p.replayed[written] = true
 	}
 	want, expected := p.expected[at]
 	if expected {
@@ -82,6 +106,18 @@ func (p *presence) observe(s stored) {
 	default:
 		p.confirm(at)
 	}
+}
+
+// identify takes a record that ends with the headers of a replay.
+func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
+	own := kgo.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:max(len(r.Headers)-originHeaders, 0)]}
+	return replayedRecord{id, p.hash(&own), r.Timestamp.UnixMilli()}
+}
+
+// wasReplayed reports whether an earlier replay wrote the record that this one would write.
+func (p *presence) wasReplayed(id origin, r *kgo.Record) bool {
+	want := p.identify(id, r)
+	return p.replayed[want] || p.replayed[replayedRecord{id, want.content, brokerTime}]
 }
 
 func (p *presence) confirm(offsets ...types.Offset) {

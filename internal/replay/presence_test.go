@@ -1,7 +1,9 @@
 package replay
 
 import (
+	"bytes"
 	"context"
+	"io"
 	"slices"
 	"testing"
 
@@ -11,10 +13,11 @@ import (
 	"tidemark/internal/vault"
 )
 
-// heldLog has one record at each offset. A nil batch is a gap.
+// heldLog has each batch at its base offset. A nil batch is a gap, or the rest of the one before.
 type heldLog struct {
-	start   types.Offset
-	batches [][]byte
+	start      types.Offset
+	batches    [][]byte
+	appendTime types.Millis // replaces the timestamps of what is appended, unless it is 0
 }
 
 func (l *heldLog) Bounds() (start, committed, end types.Offset) {
@@ -26,8 +29,75 @@ func (l *heldLog) Read(from, to types.Offset) ([]byte, error) {
 	return slices.Concat(l.batches[from:to]...), nil
 }
 
-func (l *heldLog) Append(context.Context, []byte) (types.Offset, error) {
+func (l *heldLog) FirstAt(ts types.Millis) (types.Offset, error) {
+	for it := batch.Iterate(slices.Concat(l.batches...)); it.Next(); {
+		if it.Header.MaxTimestamp >= ts {
+			return it.Header.BaseOffset, nil
+		}
+	}
 	return types.Offset(len(l.batches)), nil
+}
+
+func (l *heldLog) Append(_ context.Context, raw []byte) (types.Offset, error) {
+	base, raw := types.Offset(len(l.batches)), slices.Clone(raw)
+	batch.Stamp(raw, base, 0)
+	if l.appendTime > 0 {
+		batch.SetLogAppendTime(raw, l.appendTime)
+	}
+	h, err := batch.ParseHeader(raw)
+	l.batches = append(append(l.batches, raw), make([][]byte, h.LastOffset()-base)...)
+	return base, err
+}
+
+// tailAt is an entry of one batch, with a record for each value.
+func tailAt(t *testing.T, from types.Offset, ts types.Millis, values ...string) Request {
+	t.Helper()
+	b := batch.NewBuilder(batch.BuilderOptions{})
+	for _, value := range values {
+		b.Append(ts, nil, []byte(value), batch.RecordHeader{Key: "own", Value: []byte("header")})
+	}
+	raw, err := b.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	batch.Stamp(raw, from, 0)
+	return Request{
+		Entry: vault.Entry{ID: "e", Topic: "t", From: from, To: from + types.Offset(len(values)), At: 500},
+		Open:  func(context.Context) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil },
+	}
+}
+
+// A topic that was restored to an earlier time, or recreated, ends before the entry's offsets.
+func TestARepeatedReplayFindsItsRecordsBelowTheEntrysOffsets(t *testing.T) {
+	for name, c := range map[string]struct{ written, appendTime types.Millis }{
+		"create time":                     {written: 100},
+		"no timestamps":                   {written: types.NoTimestamp},
+		"log append time":                 {written: 100, appendTime: 600},
+		"a producer's clock was too fast": {written: 900, appendTime: 600},
+	} {
+		r := tailAt(t, 100, c.written, "bad", "good", "good", "bad")
+		r.Local = &heldLog{appendTime: c.appendTime}
+		for i, step := range []struct {
+			only              batch.Range
+			replayed, present int64
+		}{{batch.Range{From: 101, To: 102}, 1, 0}, {batch.Range{From: 101, To: 102}, 0, 1}, {batch.Range{From: 101, To: 103}, 1, 1}, {batch.Range{From: 100, To: 104}, 2, 2}} {
+			r.Only = &step.only
+			if got, err := Run(t.Context(), r); err != nil || got.Replayed != step.replayed || got.Present != step.present {
+				t.Errorf("%s, replay %d: %+v, %v", name, i, got, err)
+			}
+		}
+	}
+}
+
+// Each restore recreates the topic, whose offsets and leader epochs then start over.
+func TestAReplayTellsRecordsOfTheSameOffsetAndEpochApart(t *testing.T) {
+	held := &heldLog{}
+	for i, r := range []Request{tailAt(t, 0, 100, "a"), tailAt(t, 0, 100, "b"), tailAt(t, 0, 200, "b")} {
+		r.Local = held
+		if got, err := Run(t.Context(), r); err != nil || got.Replayed != 1 {
+			t.Errorf("entry %d: %+v, %v", i, got, err)
+		}
+	}
 }
 
 func TestReplaySkipsRecordsThatTheTopicNeverLost(t *testing.T) {

@@ -3,7 +3,7 @@
 //
 // Each replayed record keeps its key, value, headers and timestamp and gets
 // headers that name where it was: topic, partition, offset, leader epoch,
-// timeline and vault entry. By these a replay recognises what an earlier one
+// timeline and vault entry. By these and the content a replay recognises what an earlier one
 // wrote, also one that was interrupted: repeating it writes nothing twice, as
 // long as the topic still has what was written. Control records, records of aborted
 // transactions and, unless asked for, records of transactions that the entry leaves open are left out.
@@ -38,6 +38,8 @@ const (
 	HeaderEpoch     = "tidemark.origin.epoch"
 	HeaderTimeline  = "tidemark.origin.timeline"
 	HeaderEntry     = "tidemark.origin.vault-entry"
+
+	originHeaders = 6
 )
 
 // Request says what is replayed and where to.
@@ -90,7 +92,7 @@ type Result struct {
 	LastOffset  types.Offset `json:"lastOffset"`
 }
 
-// origin is a record's identity: no two records of a topic share it.
+// origin is where a record was. Two records share it only if their topic was recreated.
 type origin struct {
 	topic     string
 	partition string
@@ -141,15 +143,16 @@ func Run(ctx context.Context, r Request) (Result, error) {
 				return nil
 			}
 			id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}
+			written := record(&r, id, rec)
 			switch {
-			case present.replayed[id]:
+			case present.wasReplayed(id, written):
 				out.Present++
 			case present.isInPlace(r.Entry.KafkaOffset(rec.Offset)):
 				out.Present, out.InPlace = out.Present+1, out.InPlace+1
 			case r.DryRun:
 				out.Replayed++
 			default:
-				return w.write(ctx, record(&r, id, rec))
+				return w.write(ctx, written)
 			}
 			return nil
 		})
@@ -229,7 +232,7 @@ func (n names) nameOf(epoch types.LeaderEpoch) string {
 func record(r *Request, id origin, rec *batch.Record) *kgo.Record {
 	out := asClientRecord(rec)
 	out.Topic, out.Partition = r.Topic, r.Partition
-	for _, h := range [][2]string{{HeaderTopic, id.topic}, {HeaderPartition, id.partition}, {HeaderOffset, id.offset}, {HeaderEpoch, id.epoch}, {HeaderTimeline, id.timeline}, {HeaderEntry, r.Entry.ID}} {
+	for _, h := range [originHeaders][2]string{{HeaderTopic, id.topic}, {HeaderPartition, id.partition}, {HeaderOffset, id.offset}, {HeaderEpoch, id.epoch}, {HeaderTimeline, id.timeline}, {HeaderEntry, r.Entry.ID}} {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 	}
 	return out

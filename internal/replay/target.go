@@ -41,26 +41,31 @@ func openTarget(ctx context.Context, r *Request) (*target, error) {
 	return t, nil
 }
 
-func (t *target) findEnds(ctx context.Context) error {
+func (t *target) findEnds(ctx context.Context) (err error) {
 	adm := kadm.NewClient(t.client)
-	for _, bound := range []struct {
-		list func(context.Context, ...string) (kadm.ListedOffsets, error)
-		into *types.Offset
-	}{{adm.ListStartOffsets, &t.start}, {adm.ListEndOffsets, &t.end}} {
-		listed, err := bound.list(ctx, t.topic)
-		if err != nil {
-			return fmt.Errorf("topic %s: %w", t.topic, err)
-		}
-		o, ok := listed.Lookup(t.topic, t.partition)
-		switch {
-		case !ok, errors.Is(o.Err, kerr.UnknownTopicOrPartition):
-			return fmt.Errorf("topic %s has no partition %d: create the topic with enough partitions, or choose one with --partition", t.topic, t.partition)
-		case o.Err != nil:
-			return fmt.Errorf("topic %s, partition %d: %w", t.topic, t.partition, o.Err)
-		}
-		*bound.into = types.Offset(o.Offset)
+	if t.start, err = t.offsetIn(adm.ListStartOffsets(ctx, t.topic)); err != nil {
+		return err
 	}
-	return nil
+	t.end, err = t.offsetIn(adm.ListEndOffsets(ctx, t.topic))
+	return err
+}
+
+func (t *target) firstAt(ctx context.Context, ts types.Millis) (types.Offset, error) {
+	return t.offsetIn(kadm.NewClient(t.client).ListOffsetsAfterMilli(ctx, int64(ts), t.topic))
+}
+
+// offsetIn picks the partition's offset from a listing of its topic.
+func (t *target) offsetIn(listed kadm.ListedOffsets, err error) (types.Offset, error) {
+	o, ok := listed.Lookup(t.topic, t.partition)
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf("topic %s: %w", t.topic, err)
+	case !ok, errors.Is(o.Err, kerr.UnknownTopicOrPartition):
+		return 0, fmt.Errorf("topic %s has no partition %d: create the topic with enough partitions, or choose one with --partition", t.topic, t.partition)
+	case o.Err != nil:
+		return 0, fmt.Errorf("topic %s, partition %d: %w", t.topic, t.partition, o.Err)
+	}
+	return types.Offset(o.Offset), nil
 }
 
 func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {
@@ -86,7 +91,7 @@ func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)
 		before := at
 		fetches.EachRecord(func(r *kgo.Record) {
 			at = types.Offset(r.Offset) + 1
-			visit(stored{r, r.Attrs.IsTransactional(), r.Attrs.IsControl()})
+			visit(stored{r, r.Attrs.IsTransactional(), r.Attrs.IsControl(), r.Attrs.TimestampType() == 1})
 		})
 		if at > before {
 			idle = time.Now()
@@ -140,7 +145,7 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 // sentence, and a mirror's POLICY_VIOLATION alone tells nobody what to do.
 func refused(topic string, partition int32, err error) error {
 	if errors.Is(err, kerr.PolicyViolation) {
-		return fmt.Errorf("write to %s-%d: %w: a mirrored topic is read-only: replay into another topic (--topic NAME --create), or fail the mirror over first (mirror failover NAME --topic %s)", topic, partition, err, topic)
+		return fmt.Errorf("write to %s-%d: %w: a mirrored topic is read-only: name the primary cluster with --bootstrap, replay into another topic (--topic NAME --create), or fail the mirror over first (`tidemark mirror failover NAME --topic %s`)", topic, partition, err, topic)
 	}
 	return fmt.Errorf("write to %s-%d: %w", topic, partition, err)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/cli"
 	"tidemark/internal/replay"
 	"tidemark/internal/vault"
 	"tidemark/test/e2e/harness"
@@ -99,6 +100,26 @@ func TestVaultReplay(t *testing.T) {
 	}
 }
 
+// A replay of some offsets is not recorded in the vault, so only the topic can tell what it wrote.
+func TestVaultReplayOfSomeOffsetsIntoARecreatedTopic(t *testing.T) {
+	t.Parallel()
+	s := newCutStory(t)
+	op := operate(t, s.standby)
+	entries, err := s.standby.Vault().List()
+	if err != nil || len(entries) != 1 {
+		t.Fatal(entries, err)
+	}
+	empty := harness.StartBroker(t)
+	empty.CreateTopic(t, "t", 1, nil)
+	op.args = append(op.args[:2], "--bootstrap", empty.Addr)
+	for _, want := range []int64{1, 0} {
+		var r replay.Result
+		if op.json(&r, "vault", "replay", entries[0].ID, "--from-offset", "3", "--yes"); r.Replayed != want || r.Present != 1-want || r.Unselected != 1 {
+			t.Errorf("want %d replayed: %+v", want, r)
+		}
+	}
+}
+
 // An interrupted replay goes on where it stopped: what is there is known by its headers.
 func TestVaultReplayGoesOn(t *testing.T) {
 	t.Parallel()
@@ -115,7 +136,7 @@ func TestVaultReplayGoesOn(t *testing.T) {
 	// Another cluster in which only the first record arrived.
 	s.standby.CreateTopic(t, "half", 1, nil)
 	c := s.standby.Client(t)
-	if err := c.ProduceSync(harness.Context(t), &kgo.Record{Topic: "half", Value: first[0].Value, Headers: first[0].Headers}).FirstErr(); err != nil {
+	if err := c.ProduceSync(harness.Context(t), &kgo.Record{Topic: "half", Key: first[0].Key, Value: first[0].Value, Timestamp: first[0].Timestamp, Headers: first[0].Headers}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	op.json(&r, "vault", "replay", entries[0].ID, "--topic", "half", "--yes")
@@ -127,6 +148,11 @@ func TestVaultReplayGoesOn(t *testing.T) {
 	}
 	if said := op.fails("vault", "replay", entries[0].ID, "--topic", "none", "--yes"); !strings.Contains(said, "--create") {
 		t.Error(said)
+	}
+	var said strings.Builder
+	declined := cli.Streams{In: strings.NewReader("no\n"), InTerminal: true, Out: &said, Err: &said}
+	if code := cli.Main(append([]string{"vault", "replay", entries[0].ID, "--topic", "none", "--create"}, op.args...), declined); code == 0 || strings.Contains(said.String(), "created") {
+		t.Errorf("a replay that was not confirmed: exit code %d: %s", code, &said)
 	}
 	op.run("vault", "export", entries[0].ID, "--to-topic", "made")
 	if got := s.standby.Consume(t, "made", 0, 0, 2); !slices.Equal(got, []string{"2 lost", "3 lost"}) {

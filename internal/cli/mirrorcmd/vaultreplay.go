@@ -72,12 +72,22 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if err != nil {
 		return out, err
 	}
-	topicID, err := c.target(ctx, s)
+	opts, err := c.ClientOptions()
+	if err != nil {
+		return out, err
+	}
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return out, fmt.Errorf("%w: --bootstrap: %w", cmdenv.ErrUsage, err)
+	}
+	defer client.Close()
+	adm := kadm.NewClient(client)
+	topicID, exists, err := c.target(ctx, adm)
 	if err != nil {
 		return out, err
 	}
 	for _, r := range e.Replays {
-		if r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID && !c.Again {
+		if exists && r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID && !c.Again {
 			found := "was replayed into"
 			if r.Records == 0 {
 				found = "had no record missing from"
@@ -93,12 +103,16 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 			return out, err
 		}
 	}
-	connect, err := c.ClientOptions()
-	if err != nil {
-		return out, err
+	if !exists {
+		made, err := adm.CreateTopic(ctx, c.Partition+1, -1, nil, c.Topic)
+		if err != nil {
+			return out, fmt.Errorf("create topic %s: %w", c.Topic, err)
+		}
+		topicID = types.TopicID(made.ID)
+		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	}
 	out, err = replay.Run(ctx, replay.Request{
-		Entry: e.Entry, Open: e.open, Connect: connect, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
+		Entry: e.Entry, Open: e.open, Connect: opts, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
 		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, DryRun: c.DryRun,
 	})
 	if err != nil {
@@ -139,37 +153,20 @@ func (c *vaultReplayCmd) selected(e vault.Entry) (batch.Range, error) {
 	return r, nil
 }
 
-// target finds the topic to write into, or makes it, and gives its id.
-func (c *vaultReplayCmd) target(ctx context.Context, s cmdenv.Streams) (types.TopicID, error) {
-	opts, err := c.ClientOptions()
-	if err != nil {
-		return types.TopicID{}, err
-	}
-	client, err := kgo.NewClient(opts...)
-	if err != nil {
-		return types.TopicID{}, fmt.Errorf("%w: --bootstrap: %w", cmdenv.ErrUsage, err)
-	}
-	defer client.Close()
-	adm := kadm.NewClient(client)
+// target finds the topic to write into. One that does not exist is an error, unless the command will create it.
+func (c *vaultReplayCmd) target(ctx context.Context, adm *kadm.Client) (id types.TopicID, exists bool, err error) {
 	topics, err := adm.ListTopics(ctx, c.Topic)
-	if err != nil {
-		return types.TopicID{}, fmt.Errorf("topic %s: %w", c.Topic, err)
+	switch {
+	case err != nil:
+		return id, false, fmt.Errorf("topic %s: %w", c.Topic, err)
+	case topics.Has(c.Topic):
+		return types.TopicID(topics[c.Topic].ID), true, nil
+	case !c.Create:
+		return id, false, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)
+	case c.DryRun:
+		return id, false, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions", c.Topic, c.Partition+1)
 	}
-	if topics.Has(c.Topic) || !c.Create {
-		if !topics.Has(c.Topic) {
-			return types.TopicID{}, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)
-		}
-		return types.TopicID(topics[c.Topic].ID), nil
-	}
-	if c.DryRun {
-		return types.TopicID{}, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions", c.Topic, c.Partition+1)
-	}
-	made, err := adm.CreateTopic(ctx, c.Partition+1, -1, nil, c.Topic)
-	if err != nil {
-		return types.TopicID{}, fmt.Errorf("create topic %s: %w", c.Topic, err)
-	}
-	fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
-	return types.TopicID(made.ID), nil
+	return id, false, nil
 }
 
 func replayTable(dryRun bool, results ...replay.Result) cmdenv.Table {
