@@ -76,7 +76,7 @@ test('three nodes with tokens, through one of them', async (t) => {
     await page.shot('history');
     await page.view('operations?op=failback');
     await page.getByLabel('Roll back').check();
-    await perform(page, { preview: 'moves 180 records', result: /a mirror again/, shot: 'rollback' });
+    await perform(page, { preview: 'moves 180 records', result: /a mirror again/, shot: 'failback' });
     await page.view('events');
     await page.see('PROMOTED');
     await page.shot('events');

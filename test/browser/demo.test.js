@@ -126,7 +126,7 @@ test('a newcomer clicks through the demo', async (t) => {
     demo.pressEnter();
     await demo.printed(/The application is stopped/);
     await page.follow('Undo the failover…');
-    await perform(page, { preview: /moves [1-9][\d,]* records to the vault/, result: /a mirror again/, shot: 'failback' });
+    await perform(page, { preview: /moves [1-9][\d,]* records to the vault/, result: /a mirror again/, shot: 'rollback' });
     await page.view('overview');
     await page.see('Ready for a failover');
     await page.view('operations?op=switchover');

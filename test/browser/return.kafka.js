@@ -45,7 +45,7 @@ test('history and return with Apache Kafka', async (t) => {
   await page.view('operations?op=return');
   await page.getByText('More options').click();
   await page.getByLabel('Append:').fill('orders');
-  await perform(page, { preview: 'become read-only', result: /Kafka is the primary again/, shot: 'return' });
+  await perform(page, { preview: 'become read-only', result: /Kafka is now the primary/, shot: 'return' });
   await page.see('from 2 → 3');
   assert.equal(kcat(source, ['-C', '-e', '-t', 'orders']), 'a\nb\ntail\nc\nd\ne\n');
   assert.deepEqual(page.faults, []);

@@ -87,7 +87,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   await perform(page, { preview: 'deletes and recreates orders', result: /caught up/, shot: 'night-rebuild' });
   await page.view('overview');
   await page.follow('Cut over…');
-  await perform(page, { preview: 'become read-only', result: /Kafka is the primary again/, shot: 'night-cutover' });
+  await perform(page, { preview: 'become read-only', result: /Kafka is now the primary/, shot: 'night-cutover' });
   await mirror('wait');
   await shows('standby-again', /Kafka at \S+ is the primary, and this cluster is its standby/, standbyButtons);
 
@@ -96,6 +96,6 @@ test('the console and the CLI lead with the same situation through a round trip'
   await finish('tidemark', [...recover, '--api', standby.url, '--yes']);
   assert.equal(await finish('kcat', ['-b', kafka.kafka, '-C', '-e', '-q', '-t', 'orders', '-p', '0']), `${records(190)}stray\n`);
   await page.see('Start any clients that are still stopped');
-  await page.see('older records that the return deleted');
+  await page.see('also deleted older records at Kafka');
   assert.deepEqual(page.faults, []);
 });

@@ -33,7 +33,7 @@ export const acceptance = (accepted) => accepted.length > 0 && `You accept ${vis
 /** @param {OutcomeDifference['cost']} cost */
 function costText({ ms, diskBytes, padding }) {
   const padded = padding > 0 ? `, including ${count(padding, 'empty record')} that raise the log starts and are deleted as they are written` : '';
-  return `It takes about ${duration(Math.max(ms, 1000))} and ${bytes(diskBytes)} of Kafka’s disks${padded}.`;
+  return `It takes about ${duration(Math.max(ms, 1000))} and needs ${bytes(diskBytes)} of disk space at Kafka${padded}.`;
 }
 
 /** Shows a change that several topics share once. @param {OutcomeDifference | undefined} difference @param {string[]} accepted */

@@ -4,7 +4,7 @@ import { bytes, count, number, visible } from '../format.js';
 import { usePoll } from '../poll.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
-import { badge, card, el, folded, link, loaded, notice, paragraphs } from '../ui/widgets.js';
+import { badge, card, el, folded, link, loaded, notice, paragraphs, prose } from '../ui/widgets.js';
 import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
 /** @import { ReturnPlan, ReturnStatus } from 'api' */
 /** @import { Operation, Report } from './flow.js' */
@@ -25,7 +25,7 @@ export const ended = (st) => st.phase === 'done' || st.phase === 'aborted';
 export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number(st.total)} offsets copied, ${number(st.verified)} verified${st.waiting ? `; waiting: ${st.waiting}` : ''}`;
 
 /** @param {string[] | undefined} texts */
-export const notes = (texts) => el('ul.notes', texts?.map((text) => el('li', visible(text))));
+export const notes = (texts) => el('ul.notes', texts?.map((text) => el('li', prose(text))));
 
 /** @param {ReturnStatus} st @param {string} what */
 function haltHeadline({ phase, haltCode }, what) {
@@ -47,8 +47,8 @@ export async function follow(mirror, report, reached, headline, what = 'return')
     /** @type {ReturnStatus} */
     const st = await get(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`);
     if (st.halted) return { ok: false, headline: haltHeadline(st, what), details: paragraphs([st.halted]) };
-    if (st.routeError) return { ok: false, headline: 'Kafka is the primary again, but the route hook has not moved the clients.', details: paragraphs([st.routeError]) };
-    if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is the primary again, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
+    if (st.routeError) return { ok: false, headline: 'Kafka is now the primary, but the route hook has not moved the clients.', details: paragraphs([st.routeError]) };
+    if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is now the primary, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
     if (reached(st) && st.incomplete) return { ok: false, headline: `The restore is aborted, but these topics are not as they were before: ${visible(names(st.incomplete))}.`, details: restoreResult(st) };
     if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : restoreResult(st) };
     if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
@@ -124,7 +124,7 @@ async function previewReturn(mirror, values, options) {
       await send(url`mirrors/${mirror}/return`, { ...order, plan: plan.plan });
       return order.copyOnly
         ? follow(mirror, report, (st) => st.caughtUp, `The copy has caught up. Cut over when you are ready${plan.moveClients ? '' : ', after you stop the consumers'}.`)
-        : follow(mirror, report, (st) => st.phase === 'done', `Kafka is the primary again. Restart ${plan.moveClients ? 'the listed' : 'your'} clients there.`);
+        : follow(mirror, report, (st) => st.phase === 'done', `Kafka is now the primary. Restart ${plan.moveClients ? 'the listed' : 'your'} clients there.`);
     },
   };
 }

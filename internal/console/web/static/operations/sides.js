@@ -33,7 +33,9 @@ async function promotion(mirror, work, report) {
   });
   const writable = st.partitions.filter((p) => p.promotion && !p.notWritable).length;
   const ok = writable > 0 && writable === st.partitions.length;
-  const next = st.notSwitched ? 'Some partitions or group offsets were not switched over: see below before you move clients.' : 'Point your clients at this cluster.';
+  const moved = st.route?.state === 'done' && st.route.target === 'standby';
+  const move = moved ? 'The route hook has moved the broker addresses here.' : 'Point your clients at this cluster.';
+  const next = st.notSwitched ? 'Some partitions or group offsets were not switched over: see below before you move clients.' : move;
   return {
     ok: ok && !st.notSwitched, headline: `${number(writable)} of ${count(st.partitions.length, 'partition')} writable. ${ok ? next : 'Fix the causes below and fail over again.'}`,
     details: [st.situation?.primary && primaryFacts(st.situation.primary), causeList(st.situation?.causes ?? []), paragraphs(st.message),

@@ -1,14 +1,14 @@
 // Pieces of a mirror's status that several views show.
-import { duration, visible } from '../format.js';
+import { duration } from '../format.js';
 import { table } from './table.js';
-import { badge, el, link } from './widgets.js';
+import { badge, el, link, prose, remedy } from './widgets.js';
 /** @import { Note, PartitionStatus } from 'api' */
 
 const levels = ['fail', 'warn', 'pass'];
 
 /** The items of `mirror check`, worst first. @param {Note[]} notes */
 export const checkList = (notes) => el('ul.checks', notes.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level)).map((n) =>
-  el('li', badge(n.level, n.level), el('strong', n.area), el('', visible(n.detail), n.fix && el('code.command', visible(n.fix))))));
+  el('li', badge(n.level, n.level), el('strong', n.area), el('', prose(n.detail), n.fix && remedy(n.fix)))));
 
 /** @param {{ topic: string, partition: number }} p */
 export const partitionName = (p) => `${p.topic}-${p.partition}`;

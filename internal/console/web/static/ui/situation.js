@@ -1,6 +1,6 @@
 // What is happening, what is at risk and what to do next, as the node has worked it out.
 import { count, visible } from '../format.js';
-import { badge, el, facts, linkButton } from './widgets.js';
+import { badge, el, facts, linkButton, prose, remedy } from './widgets.js';
 /** @import { Cause, Primary, Situation } from 'api' */
 
 /** The buttons of the operations that a situation offers. @type {Record<string, string>} */
@@ -27,7 +27,7 @@ export const situationBanner = (situation, mayOperate) => el(`section.hero.${sit
 
 /** @param {Cause[]} causes */
 export const causeList = (causes) => el('ul.checks', causes.map((c) =>
-  el('li', badge(c.level, c.level), el('strong', visible(c.subject)), el('', visible(c.detail), c.fix && el('code.command', visible(c.fix))))));
+  el('li', badge(c.level, c.level), el('strong', visible(c.subject)), el('', prose(c.detail), c.fix && remedy(c.fix)))));
 
 /** @param {Primary} primary */
 export const primaryFacts = ({ addresses, producers, consumers, written }) => facts({

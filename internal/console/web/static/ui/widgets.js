@@ -40,8 +40,14 @@ export const folded = (summary, ...children) => el('details', el('summary', summ
 /** @param {Record<string, Children>} values */
 export const facts = (values) => el('dl.facts', Object.entries(values).map(([name, value]) => el('', el('dt', name), el('dd', value))));
 
+/** A node's message, in which backticks mark the commands. @param {string} text */
+export const prose = (text) => visible(text).split(/`([^`]+)`/).map((part, i) => (i % 2 ? el('code.inline', part) : part));
+
+/** A problem's remedy, which is either a command to copy or a sentence. @param {string} text */
+export const remedy = (text) => (/^(tidemark |kafka-\S+\.sh )/.test(text) ? el('code.command', visible(text)) : el('.remedy', 'Fix: ', prose(text)));
+
 /** @param {(string | undefined)[] | undefined} texts */
-export const paragraphs = (texts) => texts?.map((text) => text && el('p', visible(text)));
+export const paragraphs = (texts) => texts?.map((text) => text && el('p', prose(text)));
 
 /** @param {string[]} missing */
 export const partial = (missing) => missing.length > 0 && notice('warn', el('strong', 'Incomplete: '), [...new Set(missing)].join('; '));

@@ -2,7 +2,7 @@
 import { h } from '../lib/preact.js';
 import { useState } from '../lib/hooks.js';
 import { ApiError, get, url } from '../api.js';
-import { bytes, duration, time } from '../format.js';
+import { bytes, count, duration, time } from '../format.js';
 import { Flow } from '../operations/flow.js';
 import { abortRestore, discard, exactTime, restores, unfinishedNotice } from '../operations/restore.js';
 import { ended, progressOf } from '../operations/return.js';
@@ -36,7 +36,7 @@ const reach = (history, query) => [
     ['Last known time', (g) => g.from, (g) => knownTime(g.from, query)], ['Next known time', (g) => g.to, (g) => (g.to ? knownTime(g.to, query) : 'none yet')], ['Cause', gapCause],
   ], previewRows)),
   card('Destructive changes', table('changes', history.changes.toReversed(), 'None has been seen.', [
-    ['Seen', (c) => time(c.at)], ['Of', changeSubject], ['Change', (c) => c.detail], ['Size', (c) => c.size], ['Action', () => '', (c) => link('Undo…', 'restore', undoing(c))],
+    ['Seen', (c) => time(c.at)], ['Of', changeSubject], ['Change', (c) => c.detail], ['Size', (c) => c.size, (c) => count(c.size, c.topic || c.group ? 'offset' : 'ACL')], ['Action', () => '', (c) => link('Undo…', 'restore', undoing(c))],
   ], previewRows)),
 ];
 
