@@ -67,7 +67,9 @@ func (s *site) host(name string) *host {
 		"TIDEMARK_API=http://" + h.address("9644"), "TIDEMARK_BOOTSTRAP=" + h.address("9092"),
 	}
 	must(s.t, os.MkdirAll(h.localize("/etc/tidemark"), 0o700))
-	writePEM(s.t, h.localize("/etc/tidemark/ca.pem"), tls.Certificate{Certificate: s.ca.Certificate})
+	for _, name := range []string{"ca.pem", "source-ca.pem"} {
+		writePEM(s.t, h.localize("/etc/tidemark/"+name), tls.Certificate{Certificate: s.ca.Certificate})
+	}
 	writePEM(s.t, h.localize("/etc/tidemark/node.pem"), newCertificate(s.t, &s.ca, ip))
 	return h
 }
