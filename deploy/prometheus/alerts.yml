@@ -88,13 +88,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The archive is failing or more than 15 minutes behind on {{ $labels.instance }}. Run tidemark mirror check, or see the node's log."
+          summary: "The archive is failing or more than 15 minutes behind on {{ $labels.instance }}. Run tidemark mirror check for each mirror, or see the node's log."
           runbook: docs/archive.md#turn-it-on
       - alert: TidemarkArchiveGap
         expr: time() - max by (job) (tidemark_archive_last_gap_timestamp_seconds > 0) < 3600
         labels: {severity: warning}
         annotations:
-          summary: "The archive has a new gap, whose times may not be restorable. tidemark mirror check shows it."
+          summary: "The archive has a new gap, whose times may not be restorable. Run tidemark mirror check for each mirror to see it."
           runbook: docs/archive.md#gaps
       - alert: TidemarkCopyDiffers
         expr: max by (job, mirror) (tidemark_mirror_verify_different_partitions) > 0

@@ -179,6 +179,18 @@ func TestMentionedCommandsExist(t *testing.T) {
 	}
 }
 
+func TestAdvisedCommandsExist(t *testing.T) {
+	advised := captures("`tidemark ([^`\"\n…]+)`", productSource(t))
+	if len(advised) < 50 {
+		t.Fatalf("the search for advised commands is broken: %v", advised)
+	}
+	for _, line := range advised {
+		if err := checkCommand(line); err != nil {
+			t.Errorf("tidemark %s: %v", line, err)
+		}
+	}
+}
+
 func TestCheckCommand(t *testing.T) {
 	for line, valid := range map[string]bool{
 		"mirror failover NAME --dry-run": true, "mirror failover NAME --dry": false, "mirror promote NAME": false,

@@ -183,9 +183,9 @@ func (m *Mirrors) leftOut(rec *meta.MirrorRecord) []string {
 				continue
 			}
 			if name := t.Record.Name; sourceloss.IsOrphan(p.Record) {
-				out = append(out, fmt.Sprintf("the copy of deleted topic %s stays: drop it with mirror drop-kept %s --topic %s", name, rec.Name, name))
+				out = append(out, fmt.Sprintf("the copy of deleted topic %s stays: drop it with `tidemark mirror drop-kept %s --topic %s`", name, rec.Name, name))
 			} else {
-				out = append(out, fmt.Sprintf("topic %s is already mirrored and stays so: fail it over (mirror failover %s --topic %s), after which you can delete it", name, rec.Name, name))
+				out = append(out, fmt.Sprintf("topic %s is already mirrored and stays so: fail it over (`tidemark mirror failover %s --topic %s`), after which you can delete it", name, rec.Name, name))
 			}
 			break
 		}

@@ -81,7 +81,7 @@ func TestStatusShowsSourceOutage(t *testing.T) {
 		r.link.Health.Failed(host.SyncMetadata, mirrortest.ErrGone)
 		time.Sleep(24 * time.Hour) // the bubble's clock
 		var during, after status.Status
-		if m.summarize(&during, r.link.Record()); during.FailingMs != 24*60*60*1000 || !strings.Contains(during.WayOut, "mirror alter m --source") {
+		if m.summarize(&during, r.link.Record()); during.FailingMs != 24*60*60*1000 || !strings.Contains(during.WayOut, "`tidemark mirror alter m --source HOST:PORT`") {
 			t.Errorf("during the outage: %+v", during)
 		}
 		r.link.Health.OK(host.SyncMetadata)

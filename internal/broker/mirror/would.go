@@ -24,7 +24,7 @@ func (m *Mirrors) toStart(rec *meta.MirrorRecord) error {
 	case meta.WantPaused:
 		return fmt.Errorf("mirror %s is paused: %w; resume it", rec.Name, status.ErrState)
 	case meta.WantStopped:
-		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To copy the new records back, use mirror return (Apache Kafka) or a failback at the source (Tidemark). To discard them, use mirror failback --rollback", rec.Name, status.ErrState)
+		return fmt.Errorf("mirror %s has been failed over: %w; its topics are writable here. To copy the new records back, use `tidemark mirror return %[1]s` (Apache Kafka) or a failback at the source (Tidemark). To discard them, use `tidemark mirror failback %[1]s --rollback`", rec.Name, status.ErrState)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func forkFault(err error) error {
 	case vfs.IsNoHandle(err):
 		return fmt.Errorf("%w; out of file descriptors: raise the node's limit (ulimit -n, LimitNOFILE), or fork fewer topics (--topics)", err)
 	case vfs.IsNoLink(err):
-		return fmt.Errorf("%w; the file has too many hard links: delete earlier drills (mirror drill list)", err)
+		return fmt.Errorf("%w; the file has too many hard links: delete earlier drills (`tidemark mirror drill list`)", err)
 	}
 	return err
 }
@@ -194,7 +194,7 @@ func (p *Partition) lostFork(rec *meta.PartitionRecord) error {
 	if !forked || rec.Promotions[0].LogEnd <= 0 || !rec.InISR(p.env.nodeID) {
 		return nil
 	}
-	return fmt.Errorf("%w (%s in %s): delete the drill (mirror drill delete %s) and create it again", errForkLost, p.tp, p.dir.Path, drill)
+	return fmt.Errorf("%w (%s in %s): delete the drill (`tidemark mirror drill delete %s`) and create it again", errForkLost, p.tp, p.dir.Path, drill)
 }
 
 // Prove checks a fork: one record is written to a partition with acks=all,

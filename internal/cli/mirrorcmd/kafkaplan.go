@@ -40,7 +40,7 @@ func printDifference(s cmdenv.Streams, d *outcome.Difference, detailed bool) {
 		printLines(s, "  ", lines...)
 	}
 	if c := d.Cost; c.Padding > 0 || c.DiskBytes > 0 {
-		cost := fmt.Sprintf("It takes about %s and %s of Kafka's disks", max(time.Second, (time.Duration(c.Ms)*time.Millisecond).Round(time.Second)), cmdenv.BytesText(c.DiskBytes))
+		cost := fmt.Sprintf("It takes about %s and needs %s of disk space at Kafka", max(time.Second, (time.Duration(c.Ms)*time.Millisecond).Round(time.Second)), cmdenv.BytesText(c.DiskBytes))
 		if c.Padding > 0 {
 			cost += fmt.Sprintf(", including %d empty records that raise the log starts and are deleted as they are written", c.Padding)
 		}

@@ -34,7 +34,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	for _, line := range report.Message {
-		fmt.Fprintln(s.Err, line)
+		fmt.Fprintln(s.Err, c.Runnable(line))
 	}
 	printVerdict(s.Err, c.Target, report.Verdict, report.Readiness)
 	if c.Output == "table" || c.Output == "wide" {

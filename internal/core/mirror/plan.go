@@ -220,7 +220,7 @@ func (p *Plan) Consent(rec *meta.PartitionRecord, r StartRequest, rules Rules) R
 	facts := fmt.Sprintf("%s: %d offsets starting at %d would be truncated", p.Relation, p.offsets(), p.CutAt)
 	switch {
 	case p.ownEntry && p.Relation == timeline.Ahead.String() && !r.Rollback:
-		return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d and the source was not: copy the new records back with `mirror return` (Apache Kafka) or a failback at the source (Tidemark), or undo the failover with --rollback", p.FirstUnshared)}
+		return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d and the source was not: copy the new records back with a return (Apache Kafka) or a failback at the source (Tidemark), or undo the failover with --rollback", p.FirstUnshared)}
 	case !needed:
 		return Refusal{}
 	case r.PlanID == "" && p.noRoot && p.forgot:

@@ -4,7 +4,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -41,6 +43,11 @@ func TestEveryLastingReasonHasAWayOut(t *testing.T) {
 	for _, r := range reasons(t) {
 		if r.isLasting() && r.WayOut() == "" {
 			t.Errorf("%s stays, and nobody is told what to do", r)
+		}
+		for _, command := range regexp.MustCompile("`[^`]*`").FindAllString(r.WayOut(), -1) {
+			if !strings.HasPrefix(command, "`tidemark ") {
+				t.Errorf("%s advises %s, which does not run as printed", r, command)
+			}
 		}
 	}
 }

@@ -124,7 +124,7 @@ func advise(r status.Arrivals, there atSource) []string {
 	lines = append(lines, "The source has acknowledged writes since the failover, and this cluster does not have them: "+verdict.Names(topics)+".")
 	switch {
 	case there.tidemark:
-		return append(lines, "Stop them with `tidemark mirror failback` on that cluster, which saves them in its vault.")
+		return append(lines, "Stop them with a failback on that cluster, which saves them in its vault.")
 	case r.Fenced:
 		lines = append(lines, "An ACL fence is in place. If the last write keeps getting newer, its writer is a super user.")
 	default:

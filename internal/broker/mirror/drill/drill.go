@@ -19,6 +19,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // drill is one run of a drill, on the node that was asked. Its record is begun first
@@ -88,7 +89,7 @@ func (svc *Service) Drill(ctx context.Context, name string, r status.DrillReques
 		made, known := d.giveUp(ctx)
 		switch {
 		case !known:
-			return d.report, fmt.Errorf("drill %s of mirror %s may or may not have been created: %w; check with `mirror drill list` once the metadata is available, and remove it with `mirror drill delete %s`", r.Drill, name, err, r.Drill)
+			return d.report, fmt.Errorf("drill %s of mirror %s may or may not have been created: %w; check with `tidemark mirror drill list` once the metadata is available, and remove it with `tidemark mirror drill delete %s`", r.Drill, name, err, r.Drill)
 		case !made:
 			return d.report, fmt.Errorf("drill %s of mirror %s: %w; nothing was created", r.Drill, name, err)
 		}
@@ -118,7 +119,7 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 		Steps: []status.DrillStep{}, Partitions: []status.DrillPartition{}, Groups: []status.DrillGroup{}, Message: []string{}}
 	for t := range image.TopicsByName() {
 		if strings.HasPrefix(t.Record.Name, prefix) {
-			return nil, fmt.Errorf("drill %s: topic %s exists: %w; delete that topic or drill first (mirror drill delete %s), or choose another name", r.Drill, t.Record.Name, status.ErrState, r.Drill)
+			return nil, fmt.Errorf("drill %s: topic %s exists: %w; delete that topic or drill first (`tidemark mirror drill delete %s`), or choose another name", r.Drill, t.Record.Name, status.ErrState, r.Drill)
 		}
 		if !host.IsMirrored(image, name, t.Record.Name) || !chosen.Topic(t.Record.Name) {
 			continue
@@ -151,7 +152,7 @@ func (d *drill) addTopic(image *meta.Image, t *meta.Topic) error {
 		case rec == nil || !rec.IsMirror() || rec.Mirror.Name != d.mirror:
 			return fmt.Errorf("%s is not mirrored by %s any more: %w; leave its topic out (--topics)", tp, d.mirror, status.ErrState)
 		case rec.Mirror.State != meta.MirrorMirroring && !sourceloss.IsOrphan(rec):
-			return fmt.Errorf("%s is %s and not MIRRORING: %w; wait for it (mirror wait %s --for mirroring), or leave its topic out (--topics)", tp, rec.Mirror.State, status.ErrState, d.mirror)
+			return fmt.Errorf("%s is %s and not MIRRORING: %w; wait for it (`tidemark mirror wait %s --for mirroring`), or leave its topic out (--topics)", tp, rec.Mirror.State, status.ErrState, d.mirror)
 		case rec.Leader == types.NoBroker:
 			return fmt.Errorf("%s has no leader at the moment: %w; try again", tp, status.ErrState)
 		}
@@ -405,13 +406,13 @@ func (d *drill) tell() {
 			groups++
 		}
 	}
-	head := fmt.Sprintf("drill %s of mirror %s: %d partitions of %d topics and %d groups are forked under %s; a failover would have taken at most %.0f ms. %d of %d partitions passed a produce (acks=all) and fetch test.",
-		d.req.Drill, d.mirror, len(d.list), len(d.topics), groups, d.report.Prefix, d.report.FailoverMs, proved, len(d.list))
+	head := fmt.Sprintf("Drill %s of mirror %s has forked %s and %s under the prefix %q. A failover would have taken at most %.0f ms. %d of %d partitions passed a produce (acks=all) and fetch test.",
+		d.req.Drill, d.mirror, verdict.Count(len(d.topics), "topic"), verdict.Count(groups, "group"), d.report.Prefix, d.report.FailoverMs, proved, len(d.list))
 	lines := []string{head}
 	if d.report.Loss != nil {
 		lines = append(lines, d.report.Loss.Statement)
 	}
-	lines = append(lines, fmt.Sprintf("`mirror drill delete %s` removes the fork.", d.req.Drill))
+	lines = append(lines, fmt.Sprintf("`tidemark mirror drill delete %s` removes the fork.", d.req.Drill))
 	d.report.Message = append(lines, d.report.Message...)
 	d.svc.env.Emit(status.Event{At: d.report.At, Mirror: d.mirror, Kind: "DRILL", From: types.NoOffset, To: types.NoOffset, Message: head})
 }

@@ -38,10 +38,10 @@ func (svc *Service) freeDrillName(ctx context.Context, name string, dryRun bool)
 	}
 	switch r := e.Record; {
 	case r.State == meta.DrillReady:
-		return fmt.Errorf("drill %s of mirror %s exists, created at %s: %w; delete it first (mirror drill delete %s), or choose another name",
+		return fmt.Errorf("drill %s of mirror %s exists, created at %s: %w; delete it first (`tidemark mirror drill delete %s`), or choose another name",
 			name, r.Mirror, time.UnixMilli(int64(r.At)).UTC().Format(time.RFC3339), status.ErrState, name)
 	case r.State == meta.DrillMaking && !control.IsAbandoned(image, r) && r.Broker != me.ID:
-		return fmt.Errorf("drill %s of mirror %s is being created by broker %d: %w; wait for it, cancel it (mirror drill delete %s), or choose another name",
+		return fmt.Errorf("drill %s of mirror %s is being created by broker %d: %w; wait for it, cancel it (`tidemark mirror drill delete %s`), or choose another name",
 			name, r.Mirror, r.Broker, status.ErrState, name)
 	}
 	// Nobody makes it: this node makes one drill at a time, and this is the one.

@@ -30,7 +30,7 @@ func IsPresent(rec *meta.MirrorRecord, order string, topics ...string) error {
 	if present == "" {
 		present = "none: it was never started"
 	}
-	return fmt.Errorf("mirror %s: %s: the request is for generation %s but the current one is %s, so nothing was changed; check mirror status %s, and repeat the command if it still applies: %w",
+	return fmt.Errorf("mirror %s: %s: the request is for generation %s but the current one is %s, so nothing was changed; check `tidemark mirror status %s`, and repeat the command if it still applies: %w",
 		rec.Name, core.StaleRequest, order, present, rec.Name, status.ErrState)
 }
 

@@ -22,7 +22,7 @@ func SourceWayOut(rec *meta.MirrorRecord, err error) string {
 	case errors.Is(err, source.ErrTooOld):
 		way = core.SourceTooOld.WayOut()
 	case errors.Is(err, source.ErrUnreachable), errors.Is(err, source.ErrTimeout):
-		way = fmt.Sprintf("check that it is running at %s, or change the address with `mirror alter NAME --source HOST:PORT`", strings.Join(rec.Bootstrap, ","))
+		way = fmt.Sprintf("check that it is running at %s, or change the address with `tidemark mirror alter NAME --source HOST:PORT`", strings.Join(rec.Bootstrap, ","))
 	}
 	return strings.ReplaceAll(way, "NAME", rec.Name)
 }

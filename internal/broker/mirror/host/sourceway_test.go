@@ -26,11 +26,11 @@ func TestVerbsThatNeedTheSource(t *testing.T) {
 			}
 		}
 	}
-	f(mirrortest.ErrGone, "running at h:1,h:2", "`mirror alter m --source HOST:PORT`")
-	f(&source.Error{Kind: source.ErrTimeout}, "`mirror alter m --source HOST:PORT`")
-	f(&source.Error{Kind: source.ErrAuth}, "`mirror alter m --source-config FILE`")
-	f(&source.Error{Kind: source.ErrTLS}, "`mirror alter m --source-config FILE`")
-	f(&source.Error{Kind: source.ErrOtherCluster}, "correct the address with `mirror alter m --source`")
+	f(mirrortest.ErrGone, "running at h:1,h:2", "`tidemark mirror alter m --source HOST:PORT`")
+	f(&source.Error{Kind: source.ErrTimeout}, "`tidemark mirror alter m --source HOST:PORT`")
+	f(&source.Error{Kind: source.ErrAuth}, "`tidemark mirror alter m --source-config FILE`")
+	f(&source.Error{Kind: source.ErrTLS}, "`tidemark mirror alter m --source-config FILE`")
+	f(&source.Error{Kind: source.ErrOtherCluster}, "correct the address with `tidemark mirror alter m --source HOST:PORT`")
 	other := errors.New("broker 2 can't be asked")
 	if got := m.NeedsSource("m", "a preview", other); got != other {
 		t.Errorf("of another error it makes %q", got)

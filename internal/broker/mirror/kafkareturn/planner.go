@@ -118,7 +118,7 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 	case errors.Is(err, source.ErrOtherCluster), errors.Is(err, source.ErrUnreachable) && len(r.To) == 0:
 		err = fmt.Errorf("%w; to return to a new Kafka cluster, name it with --to", err)
 	case err == nil && md.Tidemark:
-		err = errors.New("the other cluster runs Tidemark; run `tidemark mirror failback` there, and then a switchover")
+		err = errors.New("the other cluster runs Tidemark; create a mirror of this cluster there, run `tidemark mirror failback NAME` on it, and then a switchover")
 	case err == nil:
 		err = p.checkEarly(md.ClusterID)
 	}

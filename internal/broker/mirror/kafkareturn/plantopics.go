@@ -39,7 +39,7 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	}
 	for _, broker := range slices.Sorted(maps.Keys(found.VaultRoom)) {
 		if need, room := p.vaultNeed[broker], found.VaultRoom[broker]; need > max(room, 0) {
-			p.blockers.add(fmt.Sprintf("The vault of broker %d needs %d bytes and has room for %d. Run `vault purge`, or raise vault.max.bytes.", broker, need, room))
+			p.blockers.add(fmt.Sprintf("The vault of broker %d needs %d bytes and has room for %d. Find entries that you no longer need with `tidemark vault list` and purge them, or raise vault.max.bytes.", broker, need, room))
 		}
 	}
 	return nil

@@ -93,7 +93,7 @@ func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, 
 	if served {
 		p.notes.about(noteShareGroups, shares...)
 	} else {
-		p.blockers.about("Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, or leave these groups out with `mirror alter --groups`", shares...)
+		p.blockers.about("Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, or leave these groups out with `tidemark mirror alter "+p.rec.Name+" --groups RE`", shares...)
 	}
 	return served, nil
 }

@@ -266,11 +266,11 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 			return err
 		}
 	}
-	p.explainMirroring()
 	err = cmp.Or(p.planMarkers(ctx), p.planRestoredGroups(ctx, past.Groups, before.groups), p.planReplacement(ctx))
 	if err != nil {
 		return err
 	}
+	p.explainMirroring()
 	grants, err := p.planRehearsal(ctx)
 	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, p.relateLogs(past, before))
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
@@ -380,7 +380,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 		p.blockers.add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(busy)))
 		return nil
 	}
-	p.notes.add("Keep the producers stopped. A stray record halts the restore, and one of ten bytes or less that arrives just before the deletion can be lost.")
+	p.notes.add("Keep the producers stopped. A stray record halts the restore, but a record of ten bytes or less can be lost if it arrives just before the deletion.")
 	return err
 }
 

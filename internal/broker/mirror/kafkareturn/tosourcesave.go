@@ -222,7 +222,7 @@ func vaultNotes(saved report) (notes findings) {
 	}
 	for _, r := range saved.Results {
 		if entries := byTopic[r.Topic]; len(entries) > 0 && len(notes.order) < linesShown {
-			notes.about("Some records of "+r.Topic+" are only in the vault. Review them, and `tidemark vault replay` those that you want back", slices.Compact(slices.Sorted(slices.Values(entries)))...)
+			notes.about("Some records of "+r.Topic+" are only in the vault. Review these entries, and replay those that you want back with `tidemark vault replay ID`", slices.Compact(slices.Sorted(slices.Values(entries)))...)
 			delete(byTopic, r.Topic)
 		}
 	}

@@ -156,7 +156,11 @@ func (c *Copy) markerFor(id types.ProducerID, state writeback.ProducerState, kin
 }
 
 func foreign(h *batch.Header) error {
-	return &Stop{Interference, fmt.Sprintf("another writer (producer id %d) appended to Kafka at offset %d", h.ProducerID, h.BaseOffset)}
+	who := "without a producer id"
+	if h.HasProducer() {
+		who = fmt.Sprint("producer id ", h.ProducerID)
+	}
+	return &Stop{Interference, fmt.Sprintf("another writer (%s) appended to Kafka at offset %d", who, h.BaseOffset)}
 }
 
 // errMisplaced makes the caller resume, which finds and names the cause.

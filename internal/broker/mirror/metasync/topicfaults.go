@@ -28,11 +28,11 @@ func (syncer *Syncer) refusal(image *meta.Image, here *meta.Topic) error {
 	follows, promoted := syncer.follows(image, here.ID)
 	switch {
 	case promoted && syncer.isEarlier(image, here.ID):
-		return &topicRefusal{fmt.Sprintf("the topic was failed over and is writable here; mirror it again with `mirror failback %s`, or skip it with --exclude", syncer.link.Name)}
+		return &topicRefusal{fmt.Sprintf("the topic was failed over and is writable here; mirror it again with `tidemark mirror failback %s`, or skip it with --exclude", syncer.link.Name)}
 	case promoted || follows:
 		return nil
 	}
-	return &topicRefusal{fmt.Sprintf("a topic of this name exists here and is not part of this mirror; run `mirror failback %s` to see what mirroring it would truncate, or skip it with --exclude", syncer.link.Name)}
+	return &topicRefusal{fmt.Sprintf("a topic of this name exists here and is not part of this mirror; run `tidemark mirror failback %s` to see what mirroring it would truncate, or skip it with --exclude", syncer.link.Name)}
 }
 
 // TopicsTrouble says what is in the way of the mirror's topics, as an image has them: a

@@ -73,8 +73,7 @@ func (f Facts) wayOut(p *status.PartitionStatus, code core.Reason) string {
 	if code == core.SourceTopicGone && !p.Kept { // the source has lost its state, which a note explains
 		return ""
 	}
-	return strings.NewReplacer("`mirror ", "`tidemark mirror ", "`topic delete T", "`tidemark topic delete "+p.Topic, "`vault ", "`tidemark vault ",
-		"NAME", f.Status.Mirror, "--topic T", "--topic="+p.Topic).Replace(code.WayOut())
+	return strings.NewReplacer("topic delete T", "topic delete "+p.Topic, "NAME", f.Status.Mirror, "--topic T", "--topic="+p.Topic).Replace(code.WayOut())
 }
 
 // noteCauses turns the readiness items that fail, or that limit the copy or its replication, into causes.

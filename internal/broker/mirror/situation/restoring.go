@@ -34,7 +34,7 @@ func (f Facts) withRestores(s *status.Situation) {
 	case calm:
 		s.State, s.Level, s.Happening = status.SituationDestructiveChange, verdict.Warn, "A destructive change was copied from the source "+span(f.Now-change.At)+" ago"
 		s.Risk = fmt.Sprintf("%s: %s. The earlier state is only in the history, which expires.", subjectOf(change), change.Detail)
-		s.Next, s.Command = "If it was a mistake, restore the earlier state. Otherwise do nothing.", f.command("history")
+		s.Next, s.Command = "If it was a mistake, restore the earlier state. Otherwise do nothing. The history also lists any earlier changes.", f.command("history")
 		s.Operations, s.Suggested = append([]string{opRestore}, s.Operations...), opRestore
 	default:
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: subjectOf(change), Detail: "destructive change: " + change.Detail, Fix: f.command("history")})

@@ -131,7 +131,7 @@ func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 		return "The route hook has failed, so clients cannot reach Kafka: " + verdict.Brief(r.RouteError) + ".", "Fix the cause, and run the hook again.", "tidemark mirror route " + r.Mirror
 	case len(r.Stranded) > 0:
 		return "These clients still use this cluster, which rejects their writes: " + verdict.Names(r.Stranded) + ".",
-			"Lead their broker addresses to Kafka, or restart them there.", ""
+			"Point their broker addresses at Kafka, or restart them there.", ""
 	}
 	return "", "", ""
 }
@@ -187,7 +187,7 @@ func Review(r *status.ReturnStatus) string {
 	for _, t := range r.ToReview {
 		ids = append(ids, t.Entry)
 	}
-	return when(len(ids) > 0, "These vault entries have older records that the return deleted at Kafka, which may begin a tail's transactions; review them one by one, and replay those that no application writes again: %s.", verdict.Names(ids))
+	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions that end in a tail. Review these vault entries one by one, and replay those that no application writes again: %s.", verdict.Names(ids))
 }
 
 // Skipped names the groups that a finished return has moved past records which are still in Kafka's

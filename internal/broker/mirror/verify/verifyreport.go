@@ -139,7 +139,7 @@ func (verifier *Verifier) LastVerify(name string) (status.VerifyReport, error) {
 	}
 	r := verifier.reports.latest(name)
 	if r == nil {
-		return status.VerifyReport{}, fmt.Errorf("mirror %s has not been verified on this node: %w; run mirror verify, or set mirror.verify.interval.ms", name, status.ErrNone)
+		return status.VerifyReport{}, fmt.Errorf("mirror %s has not been verified on this node: %w; run `tidemark mirror verify %s`, or set mirror.verify.interval.ms", name, status.ErrNone, name)
 	}
 	return *r, nil
 }
