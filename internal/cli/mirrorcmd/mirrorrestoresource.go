@@ -232,7 +232,7 @@ func sourceRestoreHeadline(st status.ReturnStatus) string {
 	}
 	line := st.Phase
 	if st.Halted != "" {
-		line += "; HALTED: " + st.Halted
+		line = fmt.Sprintf("HALTED: %s (%s)", st.Halted, line)
 	} else if st.Waiting != "" {
 		line += "; waiting: " + st.Waiting
 	}

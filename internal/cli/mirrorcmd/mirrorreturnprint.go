@@ -172,7 +172,7 @@ func returnHeadline(st status.ReturnStatus) string {
 	}
 	switch {
 	case st.Halted != "":
-		line += "; HALTED: " + st.Halted
+		line = fmt.Sprintf("HALTED: %s (%s)", st.Halted, line)
 	case st.CaughtUp && st.CopyOnly:
 		line += "; caught up. To cut over, repeat the command without --copy-only, and stop the consumers or use --move-clients"
 	case st.Waiting != "":

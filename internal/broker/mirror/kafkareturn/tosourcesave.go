@@ -126,7 +126,7 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	image, notes := d.env.Node.Image(), vaultNotes(saved)
+	image, notes := d.env.Node.Image(), d.vaultNotes(saved)
 	notes.about(noteLaterGroups, later...)
 	return d.update(ctx, func(r *meta.Return) {
 		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
@@ -215,14 +215,16 @@ func savers(image *meta.Image, p part, like int32) (parts []part, err error) {
 	return parts, nil
 }
 
-func vaultNotes(saved report) (notes findings) {
+func (d *driver) vaultNotes(saved report) (notes findings) {
+	advice := fmt.Sprintf("Once the restore has ended, and before the producers start, replay those that you want back with `tidemark vault replay ID --bootstrap %s`. They are in these entries",
+		source.ShellWord(d.ret.Bootstrap[0]))
 	byTopic := map[string][]string{}
 	for _, r := range saved.Results {
 		byTopic[r.Topic] = append(byTopic[r.Topic], r.Entries...)
 	}
 	for _, r := range saved.Results {
 		if entries := byTopic[r.Topic]; len(entries) > 0 && len(notes.order) < linesShown {
-			notes.about("Some records of "+r.Topic+" are only in the vault. Review these entries, and replay those that you want back with `tidemark vault replay ID`", slices.Compact(slices.Sorted(slices.Values(entries)))...)
+			notes.about("Some records of "+r.Topic+" are only in the vault. "+advice, slices.Compact(slices.Sorted(slices.Values(entries)))...)
 			delete(byTopic, r.Topic)
 		}
 	}
@@ -388,6 +390,6 @@ func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *met
 		plan.If = append(slices.Clip(plan.If), meta.ModRevisionIs(image.Keys().Mirror(e.ID), e.ModRevision), meta.ModRevisionIs(image.Keys().Partition(local.ID, 0), revision))
 		return []meta.Plan{plan}, err
 	})
-	found := vaultNotes(saved)
+	found := d.vaultNotes(saved)
 	return found.lines(), err
 }
