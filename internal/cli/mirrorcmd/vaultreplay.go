@@ -3,6 +3,7 @@ package mirrorcmd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -86,15 +87,11 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if err != nil {
 		return out, err
 	}
-	for _, r := range e.Replays {
-		if exists && r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID && !c.Again {
-			found := "was replayed into"
-			if r.Records == 0 {
-				found = "had no record missing from"
-			}
-			fmt.Fprintf(s.Err, "entry %s %s %s-%d at %s: nothing is written (--again writes what the topic no longer has)\n", e.ID, found, r.Topic, r.Partition, cmdenv.MillisText(int64(r.At)))
-			return replay.Result{Entry: e.ID, Topic: r.Topic, Partition: r.Partition, DryRun: c.DryRun, Present: r.Records, FirstOffset: -1, LastOffset: -1}, nil
-		}
+	same := func(r vault.Replay) bool {
+		return r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID
+	}
+	if i := slices.IndexFunc(e.Replays, same); i >= 0 && exists && !c.Again {
+		return c.reportEarlier(s, e.ID, e.Replays[i]), nil
 	}
 	warning := fmt.Sprintf("This appends up to %d records of entry %s to %s-%d. Consumers of the topic will read them.",
 		min(e.Records, int64(only.To-only.From)), e.ID, c.Topic, c.Partition)
@@ -131,6 +128,16 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		}
 	}
 	return out, nil
+}
+
+// reportEarlier stands in for a replay that the vault has recorded as complete.
+func (c *vaultReplayCmd) reportEarlier(s cmdenv.Streams, id string, r vault.Replay) replay.Result {
+	found := "was replayed into"
+	if r.Records == 0 {
+		found = "had no record missing from"
+	}
+	fmt.Fprintf(s.Err, "entry %s %s %s-%d at %s: nothing is written (--again writes what the topic no longer has)\n", id, found, r.Topic, r.Partition, cmdenv.MillisText(int64(r.At)))
+	return replay.Result{Entry: id, Topic: r.Topic, Partition: r.Partition, DryRun: c.DryRun, Present: r.Records, FirstOffset: -1, LastOffset: -1}
 }
 
 // selected returns the offsets of an entry that the flags select. An offset outside the entry
