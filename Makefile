@@ -261,8 +261,8 @@ bench-clients: $(BIN) $(OLD) #: produce and fetch CPU as ratios to the binary OL
 bench-cluster: $(BIN) jars #: three nodes beside three of Apache Kafka: F=Throughput, Latency, JavaClient, CatchUp, Idle, Failover; Tidemark alone: Outage, GroupAge, FileFloor; all without (long)
 	$(BENCH) 3h -v -run '^TestFigure$(F)'
 
-bench-recovery: $(BIN) $(FIRST_RELEASE_BIN) #: failover, failback, switchover, startup and shutdown against the disk and the first release; F selects cases, F=. all
-	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery$$/($(or $(F),Sides-2000|Failback|Shutdown))/$(BUILD)'
+bench-recovery: $(BIN) $(RELEASE_BIN) #: failover, failback, switchover, startup and shutdown against the disk and the last release; F selects cases, F=. all
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
 
 bench-console: $(BIN) $(WEB_TOOLS) #: load time of the overview at 10,000 partitions, against one partition
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js

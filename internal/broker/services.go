@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/handover"
 	"tidemark/internal/broker/redirect"
 	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/telemetry"
 )
 
@@ -59,17 +60,17 @@ func (b *Broker) startServices(ctx context.Context) error {
 	b.startHistory(s.mirrors)
 	b.startArchive(archive)
 	b.registerMetrics()
-	b.gate.release(b.newHandler(handovers))
+	b.gate.release(b.newHandler(handovers, s.mirrors.Demand().Add))
 	return ctx.Err()
 }
 
 // newHandler returns the request handlers behind the filters that follow a change of primary.
-func (b *Broker) newHandler(handovers *handover.Service) clients.Server {
+func (b *Broker) newHandler(handovers *handover.Service, waiting func(meta.PartitionID) func()) clients.Server {
 	holdBytes := int64(16 << 20)
 	if limit := b.cfg.QueuedMaxRequestBytes; limit >= 0 {
 		holdBytes = limit / 16 // a waiting request also keeps those that follow it on its connection in memory
 	}
-	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes})
+	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes, Waiting: waiting})
 	deps := b.apiDeps()
 	deps.Routing = redirects
 	return handovers.Clients.Wrap(redirects.Wrap(handovers.Wrap(api.NewServer(deps))))

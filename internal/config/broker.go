@@ -186,6 +186,7 @@ type Offsets struct {
 type Mirror struct {
 	EpochHeadroom       int32 // R21
 	PromotionStep       int32 // R23
+	PromotionBatch      int32 // partitions
 	MetadataRefreshMs   types.Millis
 	TransactionSampleMs types.Millis
 	TransactionKeepIDs  string // R37

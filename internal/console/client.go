@@ -112,11 +112,12 @@ func (c *Client) Failover(ctx context.Context, name string, topics []string) (st
 
 // FailoverOf carries out a failover.
 func (c *Client) FailoverOf(ctx context.Context, name string, r FailoverRequest) (st status.Status, err error) {
-	path := mirrorPath(name, "/failover")
+	query := url.Values{}
 	if r.Abridged {
-		path += "?partitions=abridged"
+		query.Set("partitions", "abridged")
 	}
-	err = c.call(ctx, http.MethodPost, path, r, &st)
+	ctx = onUsable(ctx, query, r.Usable)
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/failover?"+query.Encode()), r, &st)
 	return st, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 
 	"tidemark/internal/broker/mirror/arrivals"
 	"tidemark/internal/broker/mirror/kafkareturn"
@@ -74,6 +75,7 @@ func (s *Server) mirrorSwitchover(w http.ResponseWriter, r *http.Request) error 
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
+	req.Usable = usableNotice(w, r)
 	// An operator who interrupts it before it has promoted takes it back.
 	st, err := s.node.Mirrors().Switchover(r.Context(), r.PathValue("name"), req)
 	if err != nil {
@@ -147,7 +149,9 @@ func (c *Client) Failback(ctx context.Context, name string, r status.FailbackReq
 
 // Switchover changes sides without loss. Ending ctx before it has promoted takes it back.
 func (c *Client) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (st status.Status, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/switchover"), r, &st)
+	query := url.Values{}
+	ctx = onUsable(ctx, query, r.Usable)
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/switchover?"+query.Encode()), r, &st)
 	return st, err
 }
 

@@ -115,6 +115,8 @@ type FailoverRequest struct {
 	StartID string `json:"startId,omitempty"`
 	// Abridged asks for the result of status.Status.Abridge. It is a query parameter, which older nodes ignore.
 	Abridged bool `json:"-"`
+	// Usable, if set, is called when applications can work before the failover is complete.
+	Usable func() `json:"-"`
 }
 
 func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
@@ -124,7 +126,7 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	}
 	// The operator's decision stands once it has been sent: it doesn't end with the connection.
 	st, err := s.node.Mirrors().FailoverOf(context.WithoutCancel(r.Context()), r.PathValue("name"), status.FailoverOrder{
-		Topics: req.Topics, StartID: req.StartID, Consistent: req.Consistent, Plan: req.Plan,
+		Topics: req.Topics, StartID: req.StartID, Consistent: req.Consistent, Plan: req.Plan, Usable: usableNotice(w, r),
 	})
 	if err != nil {
 		return err

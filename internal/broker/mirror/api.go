@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/broker/mirror/arrivals"
+	"tidemark/internal/broker/mirror/failover"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/restore"
@@ -123,3 +124,6 @@ func (m *Mirrors) Arrivals() *arrivals.Service { return m.arrivals }
 
 // Restores reads the history and restores from it.
 func (m *Mirrors) Restores() *restore.Service { return m.restores }
+
+// Demand counts the writes that wait for a promotion on this node.
+func (m *Mirrors) Demand() *failover.Demand { return &m.failovers.Demand }

@@ -46,7 +46,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)
 	r.producers = adopter.NewFollower(link, r.copiers.HasOpenTransactions)
 	r.evidence = readiness.NewCollector(link, r.metadata, r.groups.WaitingNotes)
-	r.promoter = failover.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history, m.openTxns)
+	r.promoter = m.failovers.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()
 	return r
 }

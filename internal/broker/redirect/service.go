@@ -25,6 +25,8 @@ type Deps struct {
 	Now    func() types.Millis
 	// HoldBytes bounds the size of all requests that wait.
 	HoldBytes int64
+	// Waiting reports that a write waits for a partition, until done is called.
+	Waiting func(id meta.PartitionID) (done func())
 }
 
 // Service is one node's part. It starts no goroutine.
@@ -77,6 +79,7 @@ func (s *Service) HoldWrite(ctx context.Context, id meta.PartitionID, size int, 
 	if writable, paused := state(); !writable && !paused {
 		return false
 	}
+	defer s.Waiting(id)()
 	accepted := false
 	s.hold(ctx, size, func() bool {
 		writable, paused := state()

@@ -158,7 +158,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req.StartID, req.FenceACL = start, c.FenceACL
+	req.StartID, req.FenceACL, req.Usable = start, c.FenceACL, sayUsable(s)
 	if req.AdminConfig, err = c.adminProperties(); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Confirm(s, c.Yes, c.warning(st), c.Name); err != nil {
 		return err
 	}
-	st, err = c.order(ctx, cl, st.StartsOf(c.Topic))
+	st, err = c.order(ctx, s, cl, st.StartsOf(c.Topic))
 	if err != nil {
 		return err
 	}
@@ -79,13 +79,13 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // order sends a failover, one order for each start that its topics are in.
-func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, orders []status.FailoverOrder) (all status.Status, err error) {
+func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *console.Client, orders []status.FailoverOrder) (all status.Status, err error) {
 	if c.Consistent && len(orders) > 1 {
 		return all, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage)
 	}
 	for i, o := range orders {
 		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{
-			Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID, Abridged: c.Output == "table",
+			Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID, Abridged: c.Output == "table", Usable: sayUsable(s),
 		})
 		if err != nil {
 			return all, err
@@ -97,6 +97,13 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, cl *console.Client, order
 		all = st
 	}
 	return all, nil
+}
+
+// sayUsable returns the function that reports the moment from which applications can work.
+func sayUsable(s cmdenv.Streams) func() {
+	return func() {
+		fmt.Fprintln(s.Err, "Applications can work now. The remaining partitions are being promoted, and any that a producer waits for come first.")
+	}
 }
 
 // explain shows what the failover would lose, and proposes a consistent one where groups need it.

@@ -51,6 +51,8 @@ type Options struct {
 	GroupSync time.Duration
 	// PlainFailovers makes a failover at a consistent cut one at the log ends: a mutation.
 	PlainFailovers bool
+	// Batches has nodes promote one partition at a time.
+	Batches bool
 	// Distant has mirrors fetch parallel ranges.
 	Distant bool
 	// FetchByName makes Kafka a version from 2.8 to 3.0: its topics have ids, but its fetches do not.
@@ -129,11 +131,22 @@ var mirrorsProfiles = map[string]func(*Options){
 	},
 }
 
+const batchesProfile = "mirrors-batches"
+
+// inBatches draws one of the profiles with promotions, and makes each partition a batch of its own.
+func inBatches(o *Options, d kernel.Dice) {
+	mirrorsProfiles[kernel.Pick(d, "mirrors", "mirrors", "mirrors-switch", "mirrors-txn", "mirrors-adopt", "mirrors-two-phase")](o)
+	o.Batches, o.Partitions = true, max(o.Partitions, 3)
+}
+
 // Swarm draws a run's options from its seed.
 func Swarm(seed uint64, profile string) (Options, error) {
 	adjust, ok := mirrorsProfiles[profile]
 	if standby, isStandby := standbyProfiles[profile]; isStandby {
 		adjust, ok = func(o *Options) { oneStandby(o, kernel.NewDice(seed, 0x7377_6172_6d), standby) }, true
+	}
+	if profile == batchesProfile {
+		adjust, ok = func(o *Options) { inBatches(o, kernel.NewDice(seed, 0x62_6174_6368)) }, true
 	}
 	if !ok {
 		return Options{}, fmt.Errorf("no profile %q", profile)

@@ -59,6 +59,9 @@ func (c *site) Configure(cfg *config.Broker) {
 		m.GapPolicy = "continue"
 	}
 	m.KIP1279 = o.KIP1279
+	if o.Batches {
+		m.PromotionBatch = 1
+	}
 	if o.GroupSync > 0 {
 		m.GroupSyncMs = types.Millis(o.GroupSync.Milliseconds())
 	}

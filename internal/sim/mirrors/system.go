@@ -13,7 +13,7 @@ type System struct{}
 
 // Profiles lists the system's profiles.
 func (System) Profiles() []string {
-	return append(slices.Sorted(maps.Keys(mirrorsProfiles)), slices.Sorted(maps.Keys(standbyProfiles))...)
+	return slices.Concat(slices.Sorted(maps.Keys(mirrorsProfiles)), []string{batchesProfile}, slices.Sorted(maps.Keys(standbyProfiles)))
 }
 
 // Mutations lists the rules that the system can disable.

@@ -35,6 +35,10 @@ type Copier struct {
 	route   route
 	// halted: a failover has taken over; events are dropped.
 	halted atomic.Bool
+	// stepping is set while a step runs on the shard.
+	stepping atomic.Bool
+	// grewAt is when the source's end offset was last seen to rise, in wall clock ms.
+	grewAt atomic.Int64
 	// starting: it is counted in the set's starting.
 	starting atomic.Bool
 	// attached is the fetcher in whose session the copier's partition is; sighted
@@ -106,10 +110,14 @@ type sourceLeader struct {
 // seenRange is the source's log start and end as the last fetch showed them.
 type seenRange struct{ start, end types.Offset }
 
-// saw keeps what a fetch's answer said of the source's range.
+// saw records the source's offsets from a fetch response.
 func (c *Copier) saw(start, end types.Offset) {
-	if end >= 0 {
-		c.seen.Store(&seenRange{start, end})
+	if end < 0 {
+		return
+	}
+	before := c.seen.Swap(&seenRange{start, end})
+	if before != nil && before.end < end {
+		c.grewAt.Store(int64(c.now()))
 	}
 }
 
@@ -160,6 +168,9 @@ type shown struct {
 	core.Status
 	at      types.Millis
 	offline string // the partition can't be worked on here, in words
+	// end is the log end. isFinal is set if a promotion there would change nothing that clients read.
+	end     types.Offset
+	isFinal bool
 }
 
 // parsedCheckpoint remembers the parsed timeline checkpoint beside its text.
@@ -307,6 +318,8 @@ func (c *Copier) now() types.Millis { return c.link.Node.Now() }
 // onShard shows the machine the record if it has changed, then the event, and
 // gives the effects that are for outside.
 func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect {
+	c.stepping.Store(true) // before halted is read, so that FinalEnd sees one or the other
+	defer c.stepping.Store(false)
 	c.deferred = nil
 	rec, rev := o.Record()
 	if rec == nil || o.Log() == nil || c.halted.Load() {
@@ -338,7 +351,7 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.queueCheck(o)
 	c.set.saver.notice(c)
 	own := c.own(o)
-	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now()}
+	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now(), end: own.LogEnd, isFinal: c.isFinal(o, rec, &own)}
 	if c.status.Store(now); !c.leading || now.Reason != "" || now.State == meta.MirrorPaused || c.seen.Load() != nil {
 		c.started()
 	}

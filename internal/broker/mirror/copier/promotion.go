@@ -85,6 +85,26 @@ func (set *Set) Halt(id meta.PartitionID) *Copier {
 	return c
 }
 
+// isFinal reports whether a promotion would neither truncate the log nor end a transaction in it.
+func (c *Copier) isFinal(o host.Owned, rec *meta.PartitionRecord, own *core.Own) bool {
+	return c.leading && !c.holding && len(o.Log().OpenTransactions()) == 0 && core.Promotable(rec, "", own) == nil
+}
+
+// FinalEnd returns the offset at which a halted copier's log will be promoted, without waiting for
+// the shard. It is NoOffset if that is not certain, or if the promotion must change the log.
+func (c *Copier) FinalEnd() types.Offset {
+	if c.stepping.Load() {
+		return types.NoOffset
+	}
+	if s := c.status.Load(); s != nil && s.isFinal {
+		return s.end
+	}
+	return types.NoOffset
+}
+
+// GrewAt returns when the source was last seen to append to the partition, or 0.
+func (c *Copier) GrewAt() types.Millis { return types.Millis(c.grewAt.Load()) }
+
 // Restart gives a partition that was not promoted a copier anew: the old one has missed events.
 func (set *Set) Restart(id meta.PartitionID) {
 	set.Drop(id)
@@ -106,6 +126,9 @@ func (c *Copier) Promote(o host.Owned, req core.PromoteRequest) (core.Promotion,
 	c.addFacts(&req, rec, own.LogEnd)
 	if req.At != nil && *req.At < own.LogEnd {
 		req.MissingMs = max(req.MissingMs, c.ageOf(o, *req.At))
+	}
+	if req.MissingMs > 0 { // the loss is counted up to req.Now, which precedes a wait for a batch
+		req.MissingMs = max(req.MissingMs-max(c.now()-req.Now, 0), 1)
 	}
 	o.Hold(false)
 	req.Own = &own

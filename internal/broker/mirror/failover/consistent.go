@@ -99,7 +99,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	if len(left) > 0 {
 		p.CutID = plan // what was promoted at it already waits for no cut
 	}
-	st, err := svc.Promote(ctx, p)
+	st, err := svc.Promote(ctx, p, order.Usable)
 	if cut := svc.env.PresentCut(name); cut != nil && (cut.Groups.Covered || len(cut.Groups.Warnings) > 0) {
 		groups = cut.Groups
 	}

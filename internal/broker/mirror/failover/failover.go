@@ -47,10 +47,11 @@ func (svc *Service) mayFailOver(name string, order status.FailoverOrder) error {
 	return host.TopicsFollow(image, name, order.StartID, order.Topics)
 }
 
-// Promote promotes what was ordered of a start, at the cut named if one is.
-func (svc *Service) Promote(ctx context.Context, p peer.Request) (status.Status, error) {
+// Promote carries out a promotion that has been decided. It calls usable, which may be nil, if
+// applications can work before the promotion is complete.
+func (svc *Service) Promote(ctx context.Context, p peer.Request, usable func()) (status.Status, error) {
 	name, topics, began := p.Mirror, p.Topics, clock.Now(ctx)
-	faults, err := svc.promoteEverywhere(ctx, p)
+	faults, err := svc.promoteAndAnnounce(ctx, p, usable)
 	if err != nil {
 		return status.Status{}, err
 	}

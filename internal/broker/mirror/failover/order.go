@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"sync"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
@@ -20,9 +21,16 @@ import (
 // gives the same outcome, until the mirror is started anew: then it is refused.
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
 	defer svc.routes.Reserve(name)()
+	moveAddresses := sync.OnceValue(func() *status.Route { return svc.routes.Promoted(ctx, name, o.Topics) })
+	notify := o.Usable
+	o.Usable = func() {
+		if moveAddresses().LetsClientsIn() && notify != nil {
+			notify()
+		}
+	}
 	st, err := svc.failOver(ctx, name, o)
 	if err == nil {
-		st.AddRoute(svc.routes.Promoted(ctx, name, o.Topics))
+		st.AddRoute(moveAddresses())
 	}
 	return st, err
 }
@@ -68,7 +76,7 @@ func (svc *Service) failOver(ctx context.Context, name string, o status.Failover
 	if r := svc.promoterOf(name); r != nil && (len(svc.env.UnpromotedOf(name, o.Topics)) > 0 || !consistent) {
 		warnings = r.history.PlainFailoverWarnings(o.Topics)
 	}
-	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start))
+	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start), o.Usable)
 	st.Message = append(st.Message, warnings...)
 	return st, err
 }

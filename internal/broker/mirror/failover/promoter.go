@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,7 @@ type Promoter struct {
 	groups     *groupsync.Syncer
 	history    *exactlyonce.History
 	openTxns   *opentxns.Service
+	demand     *Demand
 
 	// told holds the epochs of the promotions that have an event. The promotion lock guards it.
 	told map[types.TopicPartition]types.LeaderEpoch
@@ -39,12 +41,14 @@ type Promoter struct {
 	coverages sync.Map
 	// settled is the last metadata revision at which afterPromotion succeeded for the whole mirror.
 	settled atomic.Int64
+	// usable is the last mirror generation for which this node got ready for applications.
+	usable atomic.Pointer[string]
 }
 
 // NewPromoter returns a promoter that halts copiers, adjusts the offsets of groups,
-// takes consistent points from history, and keeps the transactions that openTxns chooses.
-func NewPromoter(link *host.Link, copiers *copier.Set, promotions *copier.Promotions, groups *groupsync.Syncer, history *exactlyonce.History, openTxns *opentxns.Service) *Promoter {
-	return &Promoter{link: link, copiers: copiers, promotions: promotions, groups: groups, history: history, openTxns: openTxns, told: map[types.TopicPartition]types.LeaderEpoch{}}
+// and takes consistent points from history.
+func (svc *Service) NewPromoter(link *host.Link, copiers *copier.Set, promotions *copier.Promotions, groups *groupsync.Syncer, history *exactlyonce.History) *Promoter {
+	return &Promoter{link: link, copiers: copiers, promotions: promotions, groups: groups, history: history, openTxns: svc.openTxns, demand: &svc.Demand, told: map[types.TopicPartition]types.LeaderEpoch{}}
 }
 
 // FinishFailover promotes what a failover before the last stop left.
@@ -108,9 +112,8 @@ func (pr *Promoter) awaitSwitchover(ctx context.Context) {
 // promotionTries is how often a partition's promotion is made anew after another write of its record.
 const promotionTries = 20
 
-// promote promotes the mirror's partitions that are led here, all at once, and
-// says why for those that aren't writable afterwards. It is for one start of the
-// mirror: asked late, of an earlier one, it promotes nothing (R23).
+// promote promotes the mirror's partitions that this node leads, and returns the reason for each
+// that is not writable afterwards. It promotes nothing if start is an earlier generation (R23).
 func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicStart string) (map[types.TopicPartition]string, error) {
 	settledBefore := pr.settled.Load()
 	unlock, err := pr.copiers.LockPromotion(ctx)
@@ -129,10 +132,29 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 	if at := pr.settled.Load(); len(todo) == 0 && at != settledBefore && at == int64(pr.link.Node.Image().Revision()) {
 		return faults, nil // the call that held the lock has just done the same
 	}
+	whole := len(topics) == 0
+	var lowered map[types.TopicPartition]types.Offset
+	if whole && len(todo) > int(pr.link.Settings().PromotionBatch) {
+		lowered, err = pr.promoteInBatches(ctx, todo, began, faults)
+	} else {
+		err = pr.promoteAll(ctx, todo, faults)
+	}
+	if err != nil {
+		return faults, err
+	}
+	pr.afterPromotion(ctx, topics, began, lowered, faults)
+	if whole && len(faults) == 0 {
+		pr.usable.Store(&start)
+	}
+	return faults, nil
+}
+
+// promoteAll promotes partitions together, and retries those whose metadata has changed meanwhile.
+func (pr *Promoter) promoteAll(ctx context.Context, todo []promoting, faults map[types.TopicPartition]string) error {
 	for try := 1; len(todo) > 0; try++ {
 		var err error
 		if todo, err = pr.promoteOnce(ctx, todo, faults); err != nil {
-			return faults, err
+			return err
 		}
 		if try == promotionTries || (len(todo) > 0 && !host.Sleep(ctx, promotionPause)) {
 			for _, p := range todo {
@@ -143,7 +165,7 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 			break
 		}
 	}
-	return faults, pr.afterPromotion(ctx, topics, began, faults)
+	return nil
 }
 
 // promotionPause is the wait before partitions that could not be promoted are tried again.
@@ -158,6 +180,8 @@ type promoting struct {
 	start string
 	// topicStart is what an order for single topics quotes, empty if none does.
 	topicStart string
+	// frozenAt is when copying stopped, if that was before the partition's batch, and 0 otherwise.
+	frozenAt types.Millis
 }
 
 func (pr *Promoter) unpromoted(topics []string) []promoting {
@@ -279,7 +303,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 			return err
 		}
 		req := core.PromoteRequest{
-			TimelineID: pr.link.IDs.Fresh(), Step: pr.link.Settings().PromotionStep, Now: pr.link.Node.Now(),
+			TimelineID: pr.link.IDs.Fresh(), Step: pr.link.Settings().PromotionStep, Now: cmp.Or(p.frozenAt, pr.link.Node.Now()),
 			TellsMadeAgain: pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts,
 		}
 		if rec != nil {
@@ -326,13 +350,8 @@ func (pr *Promoter) mayEnd(start string) error {
 	return &core.Refusal{Reason: core.StaleRequest, Detail: "the mirror entered a new generation after the failover was requested"}
 }
 
-// afterPromotion waits until the promoted partitions answer clients, and brings
-// the groups' offsets in line with their logs. The caller holds the promotion lock.
-func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began types.Millis, faults map[types.TopicPartition]string) error {
-	ctx, cancel := clock.WithTimeout(ctx, host.ForSize(pr.link.Node.Image(), host.ServingTimeout))
-	defer cancel()
-	var ends []coordinator.Cut
-	image := pr.link.Node.Image()
+// servedEnds waits until the promoted partitions serve clients, and returns their ends in order.
+func (pr *Promoter) servedEnds(ctx context.Context, image *meta.Image, topics []string, began types.Millis, faults map[types.TopicPartition]string) (ends []coordinator.Cut) {
 	for p := range image.Partitions() {
 		if p.Record == nil || p.Record.Mirror == nil || p.Record.Mirror.Name != pr.link.Name || !p.Record.Writable || p.Record.Leader != pr.link.Node.NodeID() {
 			continue
@@ -353,11 +372,30 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 			ends = append(ends, promotedEnd(part.Name(), &p.Record.Promotions[n-1], began))
 		}
 	}
-	if len(ends) == 0 {
-		return nil
-	}
 	slices.SortFunc(ends, func(a, b coordinator.Cut) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
-	if err := pr.groups.AtFailover(ctx, ends); err != nil {
+	return ends
+}
+
+// afterPromotion brings the groups' offsets in line with the promoted logs, and records the events.
+// It skips the ends in lowered, because applications may have committed beyond them since.
+// The caller holds the promotion lock.
+func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began types.Millis, lowered map[types.TopicPartition]types.Offset, faults map[types.TopicPartition]string) {
+	image := pr.link.Node.Image()
+	ctx, cancel := clock.WithTimeout(ctx, host.ForSize(image, host.ServingTimeout))
+	defer cancel()
+	ends := pr.servedEnds(ctx, image, topics, began, faults)
+	if len(ends) == 0 {
+		return
+	}
+	due := slices.DeleteFunc(slices.Clone(ends), func(c coordinator.Cut) bool {
+		end, done := lowered[c.TopicPartition]
+		return done && end == c.Offset
+	})
+	var err error
+	if len(due) > 0 {
+		err = pr.groups.AtFailover(ctx, due)
+	}
+	if err != nil {
 		pr.link.NoteFault(host.SyncGroups, err)
 	} else if len(topics) == 0 && len(faults) == 0 {
 		pr.settled.Store(int64(image.Revision()))
@@ -372,7 +410,6 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 			})
 		}
 	}
-	return nil
 }
 
 // LateSyncMs allows for clock skew, and for a mirrored offset that is written just after its

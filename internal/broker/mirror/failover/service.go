@@ -32,6 +32,9 @@ type Routes interface {
 // Service coordinates failovers across the cluster. Its decisions are stored in the
 // mirror's record; each leader's Promoter carries them out.
 type Service struct {
+	// Demand is told of the writes that wait for a promotion.
+	Demand Demand
+
 	env        *host.Env
 	peers      *peer.Router
 	routes     Routes
@@ -44,6 +47,7 @@ type Service struct {
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
+	d.Peers.Handle(opAwaitUsable, svc.awaitUsableHere)
 	d.Peers.Handle(peer.OpTxns, svc.txnsHere)
 	d.Peers.Handle(partPoint, svc.pointHere)
 	d.Peers.Handle(peer.OpCutSurvey, svc.surveyHere)

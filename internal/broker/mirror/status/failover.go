@@ -19,6 +19,8 @@ type FailoverOrder struct {
 	// Consistent promotes at a consistent cut; Plan, if given, must be that of its preview.
 	Consistent bool
 	Plan       string
+	// Usable, if set, is called when applications can work before the failover is complete.
+	Usable func()
 }
 
 // StartsOf groups topics by the start that an order for them quotes, in the order of their

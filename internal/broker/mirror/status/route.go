@@ -58,3 +58,6 @@ func (s *Status) AddRoute(r *Route) {
 		s.Route, s.Message = r, append(s.Message, r.Message)
 	}
 }
+
+// LetsClientsIn reports whether clients need nothing more from the route hook. r is nil if there is no hook.
+func (r *Route) LetsClientsIn() bool { return r == nil || r.State == meta.RouteDone }

@@ -24,6 +24,8 @@ type SwitchoverRequest struct {
 	DryRun bool `json:"dryRun,omitempty"`
 	// StartID names the mirror's start that is ended, as its status tells it; empty: the present one.
 	StartID string `json:"startId,omitempty"`
+	// Usable, if set, is called when applications can work before the switchover is complete.
+	Usable func() `json:"-"`
 }
 
 // NotSwitched counts what a switchover leaves at the source. The result's messages name it.

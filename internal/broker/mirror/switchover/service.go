@@ -21,8 +21,8 @@ type Deps struct {
 	Running func(mirror string) (*host.Link, *groupsync.Syncer)
 	// Status reports a mirror as this node sees it.
 	Status func(ctx context.Context, mirror string) (status.Status, error)
-	// Promote promotes the drained partitions.
-	Promote func(ctx context.Context, p peer.Request) (status.Status, error)
+	// Promote promotes the drained partitions. It calls usable if applications can work before it has finished.
+	Promote func(ctx context.Context, p peer.Request, usable func()) (status.Status, error)
 	// Create and Failback set up the reverse mirror when this cluster is the old source.
 	Create   func(ctx context.Context, spec mirrorconfig.Spec) error
 	Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"tidemark/internal/broker/mirror/aclfence"
@@ -113,13 +114,23 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err != nil {
 		return status.Status{}, s.restoreAddresses(ctx, err)
 	}
-	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: s.start, Switchover: true})
+	moveAddresses := sync.OnceValue(func() *status.Route { return svc.deps.Routes.Promoted(ctx, name, nil) })
+	reportCompleted := sync.OnceValue(func() []string { return s.reportCompleted(ctx) })
+	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: s.start, Switchover: true}, func() {
+		if len(s.markers) > 0 {
+			return // they must precede the clients' writes, and need their partitions promoted
+		}
+		route, warnings := moveAddresses(), reportCompleted()
+		if route.LetsClientsIn() && len(warnings) == 0 && r.Usable != nil {
+			r.Usable()
+		}
+	})
 	if err != nil {
 		return st, err
 	}
 	st.Message = slices.Concat(st.Message, s.cutWarnings(), s.writeLateMarkers(ctx))
-	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
-	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
+	st.AddRoute(moveAddresses())
+	st.Message = slices.Concat(st.Message, reportCompleted(), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
 	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
@@ -650,7 +661,7 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 	if !ok || r.DryRun || r.StartID == "" || e.Record.StartID != r.StartID || e.Record.Want != meta.WantStopped {
 		return status.Status{}, false, nil
 	}
-	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: r.StartID}) // finishes what a crash left
+	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: r.StartID}, nil) // finishes what a crash left
 	if err != nil {
 		return st, true, err
 	}

@@ -1,0 +1,129 @@
+package e2e
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"tidemark/internal/broker"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/broker/mirror/status"
+	"tidemark/internal/console"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/metastore"
+	"tidemark/internal/metastore/mem"
+	"tidemark/test/e2e/harness"
+)
+
+// delayedStore makes the writes below a prefix wait until they are released.
+type delayedStore struct {
+	metastore.Store
+	prefix   atomic.Pointer[string]
+	released chan struct{}
+}
+
+func (s *delayedStore) Txn(ctx context.Context, txn metastore.Txn) (metastore.TxnResult, error) {
+	prefix := s.prefix.Load()
+	if prefix != nil && slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return strings.HasPrefix(op.Key, *prefix) && isPromotion(op) }) {
+		<-s.released
+	}
+	return s.Store.Txn(ctx, txn)
+}
+
+func isPromotion(op meta.Op) bool {
+	rec, err := meta.DecodePartition(op.Key, op.Value)
+	return err == nil && rec.Writable
+}
+
+func TestApplicationsWorkBeforeQuietPartitionsArePromoted(t *testing.T) {
+	t.Parallel()
+	for _, operation := range []string{"failover", "consistent", "switchover"} {
+		t.Run(operation, func(t *testing.T) { t.Parallel(); promoteInBatches(t, operation) })
+	}
+}
+
+func promoteInBatches(t *testing.T, operation string) {
+	store, hook := &delayedStore{Store: mem.New(), released: make(chan struct{})}, newScriptedHook(t)
+	t.Cleanup(func() { _ = store.Close() })
+	source := harness.StartBroker(t, fewOffsets)
+	standby := startStandby(t, harness.WithOptions(broker.Options{Store: store}), fewOffsets, hook.setting(), harness.WithSetting("mirror.promotion.batch.partitions", "1"))
+	release := sync.OnceFunc(func() { close(store.released) })
+	defer release()
+
+	source.CreateTopic(t, "busy", 1, nil)
+	source.CreateTopic(t, "quiet", 3, nil)
+	source.Produce(t, "busy", 0, "first")
+	source.Produce(t, "quiet", 2, "only")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitEnd(t, standby, "busy", 0, 1)
+	awaitEnd(t, standby, "quiet", 2, 1)
+	source.Produce(t, "busy", 0, "second")
+	awaitEnd(t, standby, "busy", 0, 2)
+	quietOffset := int64(100) // as if the tail of the partition were lost
+	if operation == "switchover" {
+		quietOffset = 1
+	}
+	commit(t, source.Admin(t), "readers", "quiet", 0, 0, quietOffset)
+	commit(t, source.Admin(t), "readers", "busy", 1)
+	adm := standby.Admin(t)
+	harness.Eventually(t, "the group is mirrored", func() bool { return committed(t, adm, "readers", "busy", 0) == 1 })
+	harness.Eventually(t, "every partition has been fetched", func() bool {
+		return !slices.ContainsFunc(status(t, standby).Partitions, func(p mirrorstatus.PartitionStatus) bool { return p.State != meta.MirrorMirroring || p.SrcEnd < 0 })
+	})
+	quiet, _ := standby.Image().TopicByName("quiet")
+	prefix := meta.KeysOf(standby.ClusterID()).Partitions(quiet.ID)
+	store.prefix.Store(&prefix)
+
+	client, err := console.NewClient(operate(t, standby).args[1], console.Credentials{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx := harness.Context(t)
+	usable, done := make(chan struct{}), make(chan error, 1)
+	var result mirrorstatus.Status
+	go func() {
+		var err error
+		if operation == "switchover" {
+			result, err = client.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{Usable: func() { close(usable) }})
+		} else {
+			result, err = client.FailoverOf(ctx, "m", console.FailoverRequest{Consistent: operation == "consistent", Usable: func() { close(usable) }})
+		}
+		done <- err
+	}()
+	harness.Receive(t, "applications can work", usable)
+	if got := hook.moves(); got != meta.RouteStandby {
+		t.Errorf("the hook's moves are %q", got)
+	}
+	if p := statusOf(t, standby, "quiet", 2); p.Promotion != nil {
+		t.Fatalf("a quiet partition was promoted first: %+v", p)
+	}
+	if got := committed(t, adm, "readers", "quiet", 2); got != 1 {
+		t.Errorf("the group's offset in a partition that still waits is %d, want its end", got)
+	}
+	if at := standby.Produce(t, "busy", 0, "after"); at != 2 {
+		t.Errorf("the first new record has offset %d", at)
+	}
+	commit(t, adm, "readers", "busy", 3)
+
+	release()
+	if at := standby.Produce(t, "quiet", 2, "after"); at != 1 {
+		t.Errorf("the first new record of a quiet partition has offset %d", at)
+	}
+	if err, _ := harness.Receive(t, "the operation ends", done); err != nil {
+		t.Fatal(err)
+	}
+	if got := committed(t, adm, "readers", "busy", 0); got != 3 {
+		t.Errorf("the last batch has changed a new commit to %d", got)
+	}
+	if got := hook.moves(); got != meta.RouteStandby || len(result.Partitions) != 4 {
+		t.Errorf("the hook's moves are %q, and the result is %+v", got, result)
+	}
+	for _, p := range result.Partitions {
+		if p.Promotion == nil || p.Promotion.At != result.Partitions[0].Promotion.At {
+			t.Errorf("%s-%d was not promoted at the same time as the others: %+v", p.Topic, p.Partition, p.Promotion)
+		}
+	}
+}
