@@ -187,6 +187,7 @@ type Mirror struct {
 	EpochHeadroom       int32 // R21
 	PromotionStep       int32 // R23
 	PromotionBatch      int32 // partitions
+	SwitchoverQuietMs   types.Millis
 	MetadataRefreshMs   types.Millis
 	TransactionSampleMs types.Millis
 	TransactionKeepIDs  string // R37

@@ -5,6 +5,7 @@ func keysMirror() []key {
 	keys := []key{
 		{name: "mirror.epoch.headroom", def: "8", rule: ints(0, 65536), bind: func(b *Broker) any { return &b.Mirror.EpochHeadroom }, doc: "Margin added when the local leader epoch must be raised above a mirrored batch's epoch."},
 		{name: "mirror.promotion.batch.partitions", def: "1000", rule: ints(1, 1<<30), bind: func(b *Broker) any { return &b.Mirror.PromotionBatch }, doc: "Partitions that a node promotes at a time. With more than these, a failover lets applications in after the busiest ones and promotes the others in the background."},
+		{name: "mirror.switchover.quiet.ms", def: "60000", rule: longs(1), bind: func(b *Broker) any { return &b.Mirror.SwitchoverQuietMs }, doc: "A switchover of more partitions than one batch first fences those that have had no write for this long, while producers still write to the others."},
 		{name: "mirror.promotion.step", def: "65536", rule: ints(1, 16777216), bind: func(b *Broker) any { return &b.Mirror.PromotionStep }, doc: "Amount that a failover adds to the highest known leader epoch."},
 		{name: "mirror.metadata.refresh.ms", def: "5000", rule: longs(100), bind: func(b *Broker) any { return &b.Mirror.MetadataRefreshMs }, doc: "Interval between refreshes of the source's topics, leaders and cluster id."},
 		{name: "mirror.group.sync.ms", def: "1000", rule: longs(100), bind: func(b *Broker) any { return &b.Mirror.GroupSyncMs }, doc: "Interval between group offset syncs."},

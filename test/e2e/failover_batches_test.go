@@ -18,24 +18,34 @@ import (
 	"tidemark/test/e2e/harness"
 )
 
-// delayedStore makes the writes below a prefix wait until they are released.
+// delayedStore makes some writes of partition records below a prefix wait until they are released.
 type delayedStore struct {
 	metastore.Store
-	prefix   atomic.Pointer[string]
-	released chan struct{}
+	delays            func(*meta.PartitionRecord) bool
+	prefix            atomic.Pointer[string]
+	reached, released chan struct{}
+	reach, release    func()
+}
+
+func newDelayedStore(t *testing.T, delays func(*meta.PartitionRecord) bool) *delayedStore {
+	s := &delayedStore{Store: mem.New(), delays: delays, reached: make(chan struct{}), released: make(chan struct{})}
+	s.reach, s.release = sync.OnceFunc(func() { close(s.reached) }), sync.OnceFunc(func() { close(s.released) })
+	t.Cleanup(func() { _ = s.Close() })
+	return s
 }
 
 func (s *delayedStore) Txn(ctx context.Context, txn metastore.Txn) (metastore.TxnResult, error) {
 	prefix := s.prefix.Load()
-	if prefix != nil && slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return strings.HasPrefix(op.Key, *prefix) && isPromotion(op) }) {
+	if prefix != nil && slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return strings.HasPrefix(op.Key, *prefix) && s.isDelayed(op) }) {
+		s.reach()
 		<-s.released
 	}
 	return s.Store.Txn(ctx, txn)
 }
 
-func isPromotion(op meta.Op) bool {
+func (s *delayedStore) isDelayed(op meta.Op) bool {
 	rec, err := meta.DecodePartition(op.Key, op.Value)
-	return err == nil && rec.Writable
+	return err == nil && s.delays(rec)
 }
 
 func TestApplicationsWorkBeforeQuietPartitionsArePromoted(t *testing.T) {
@@ -46,12 +56,10 @@ func TestApplicationsWorkBeforeQuietPartitionsArePromoted(t *testing.T) {
 }
 
 func promoteInBatches(t *testing.T, operation string) {
-	store, hook := &delayedStore{Store: mem.New(), released: make(chan struct{})}, newScriptedHook(t)
-	t.Cleanup(func() { _ = store.Close() })
+	store, hook := newDelayedStore(t, func(rec *meta.PartitionRecord) bool { return rec.Writable }), newScriptedHook(t)
 	source := harness.StartBroker(t, fewOffsets)
 	standby := startStandby(t, harness.WithOptions(broker.Options{Store: store}), fewOffsets, hook.setting(), harness.WithSetting("mirror.promotion.batch.partitions", "1"))
-	release := sync.OnceFunc(func() { close(store.released) })
-	defer release()
+	defer store.release()
 
 	source.CreateTopic(t, "busy", 1, nil)
 	source.CreateTopic(t, "quiet", 3, nil)
@@ -108,7 +116,7 @@ func promoteInBatches(t *testing.T, operation string) {
 	}
 	commit(t, adm, "readers", "busy", 3)
 
-	release()
+	store.release()
 	if at := standby.Produce(t, "quiet", 2, "after"); at != 1 {
 		t.Errorf("the first new record of a quiet partition has offset %d", at)
 	}
@@ -125,5 +133,60 @@ func promoteInBatches(t *testing.T, operation string) {
 		if p.Promotion == nil || p.Promotion.At != result.Partitions[0].Promotion.At {
 			t.Errorf("%s-%d was not promoted at the same time as the others: %+v", p.Topic, p.Partition, p.Promotion)
 		}
+	}
+}
+
+func TestSwitchoverFencesBusyPartitionsLast(t *testing.T) {
+	t.Parallel()
+	store, hook := newDelayedStore(t, func(rec *meta.PartitionRecord) bool { return rec.Fence != nil }), newScriptedHook(t)
+	source := harness.StartBroker(t, harness.WithOptions(broker.Options{Store: store}), fewOffsets)
+	standby := startStandby(t, fewOffsets, hook.setting(), harness.WithSetting("mirror.promotion.batch.partitions", "1"),
+		harness.WithSetting("mirror.switchover.quiet.ms", "3600000"))
+	defer store.release()
+
+	source.CreateTopic(t, "busy", 1, nil)
+	source.CreateTopic(t, "quiet", 3, nil)
+	source.Produce(t, "busy", 0, "first")
+	source.Produce(t, "quiet", 2, "only")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitEnd(t, standby, "busy", 0, 1)
+	awaitEnd(t, standby, "quiet", 2, 1)
+	source.Produce(t, "busy", 0, "second")
+	awaitEnd(t, standby, "busy", 0, 2)
+	harness.Eventually(t, "every partition has been fetched", func() bool {
+		return !slices.ContainsFunc(status(t, standby).Partitions, func(p mirrorstatus.PartitionStatus) bool { return p.State != meta.MirrorMirroring || p.SrcEnd < 0 })
+	})
+	quiet, _ := source.Image().TopicByName("quiet")
+	prefix := meta.KeysOf(source.ClusterID()).Partitions(quiet.ID)
+	store.prefix.Store(&prefix)
+
+	client, err := console.NewClient(operate(t, standby).args[1], console.Credentials{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, done := harness.Context(t), make(chan error, 1)
+	var result mirrorstatus.Status
+	go func() {
+		var err error
+		result, err = client.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{Reverse: true})
+		done <- err
+	}()
+	harness.Receive(t, "the quiet partitions are being fenced", store.reached)
+	if at := source.Produce(t, "busy", 0, "third"); at != 2 {
+		t.Errorf("the record that was written meanwhile has offset %d", at)
+	}
+	if e, _ := standby.Image().Mirror("m"); e.Record.Route != nil {
+		t.Errorf("the clients have been disconnected already: %+v", e.Record.Route)
+	}
+
+	store.release()
+	if err, _ := harness.Receive(t, "the switchover ends", done); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(result.Message, func(line string) bool { return strings.Contains(line, "now mirrors this cluster") }) {
+		t.Errorf("the switchover says %q", result.Message)
+	}
+	if busy, quiet := standby.Produce(t, "busy", 0, "after"), standby.Produce(t, "quiet", 2, "after"); busy != 3 || quiet != 1 {
+		t.Errorf("the first new records have offsets %d and %d, want 3 and 1", busy, quiet)
 	}
 }

@@ -5,29 +5,42 @@ package kafka_test
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 )
 
-// busyShare is the number of partitions for each one that gets writes.
-const busyShare = 100
+const (
+	// busyShare is the number of partitions for each one that gets writes.
+	busyShare = 100
+	// busyRounds is how many rounds a producer writes before and after an operation.
+	busyRounds = 20
+)
 
 // busyProducer writes to every hundredth partition, and waits for all of them before it writes again.
 type busyProducer struct {
 	r      *recoveryRun
 	client *kgo.Client
+	rounds atomic.Int64
+	// pause is the longest time between two accepted rounds since it was last reset.
+	pause atomic.Int64
 }
 
-func (r *recoveryRun) busyProducer(s *system) busyProducer {
-	return busyProducer{r, loadClient(r.t, s.bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
+// Client ids that a former primary does and does not send on to the new one.
+const followingClient, stayingClient = "application", "tidemark-bench"
+
+func (r *recoveryRun) busyProducer(s *system, id string) *busyProducer {
+	return &busyProducer{r: r, client: loadClient(r.t, s.bootstrap, kgo.ClientID(id),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.MetadataMinAge(100*time.Millisecond))}
 }
 
 // round reports whether every busy partition has accepted a record.
-func (p busyProducer) round(ctx context.Context) bool {
+func (p *busyProducer) round(ctx context.Context) bool {
 	var records []*kgo.Record
 	for i := 0; i < p.r.partitions; i += busyShare {
 		records = append(records, &kgo.Record{Topic: p.r.topics[i/topicPartitions], Partition: int32(i % topicPartitions), Value: []byte("v")})
@@ -35,43 +48,90 @@ func (p busyProducer) round(ctx context.Context) bool {
 	return p.client.ProduceSync(ctx, records...).FirstErr() == nil
 }
 
-// run writes ten rounds a second, and returns once the first ones have been accepted.
-func (p busyProducer) run() (stop func()) {
+// run writes ten rounds a second until stop is called.
+func (p *busyProducer) run() (stop func()) {
 	ctx, cancel := context.WithCancel(p.r.t.Context())
 	var work sync.WaitGroup
-	warm := make(chan struct{})
 	work.Go(func() {
 		pace := time.NewTicker(100 * time.Millisecond)
 		defer pace.Stop()
-		for n := 1; ctx.Err() == nil; n++ {
-			p.round(ctx)
-			if n == 20 {
-				close(warm)
+		for last := time.Now(); ctx.Err() == nil; <-pace.C {
+			if p.round(ctx) {
+				p.pause.Store(max(p.pause.Load(), int64(time.Since(last))))
+				p.rounds.Add(1)
+				last = time.Now()
 			}
-			<-pace.C
 		}
 	})
-	<-warm
-	return func() { cancel(); work.Wait() }
+	stop = sync.OnceFunc(func() { cancel(); p.client.Close(); work.Wait() })
+	p.r.t.Cleanup(stop)
+	return stop
 }
 
-// busyFailover kills a source under load. It times the failover, and how long a producer that is
-// already connected to the standby waits for the busy partitions.
-func (r *recoveryRun) busyFailover(flag string) {
+func (p *busyProducer) awaitRounds(n int64) {
+	n += p.rounds.Load()
+	await.Within(p.r.t, process.Timeout, "the busy partitions accept writes", func() bool { return p.rounds.Load() >= n })
+}
+
+func (r *recoveryRun) record(name string, d time.Duration) {
+	r.t.Logf("%s: %.3f s", name, d.Seconds())
+	r.results.add(r.build, name, d.Seconds())
+}
+
+// busy takes two clusters through a switchover, a failover, a failback and a consistent failover,
+// while a producer writes to the primary.
+func (r *recoveryRun) busy() {
 	a, b := r.start(1), r.start(1)
+	a.nodes[0].stop()
+	a.nodes[0].set("mirror.route.listener=PLAINTEXT", "mirror.route.addresses="+b.bootstrap[0])
+	a.nodes[0].start()
 	r.topics = a.many(r.partitions, 0)
 	b.operate("mirror", "create", "m", "--source", a.bootstrap[0])
 	b.waitMirroring("m", r.partitions)
 	r.awaitWriteBack(a.folders[0], b.folders[0])
+
+	producer := r.busyProducer(a, followingClient)
+	stop := producer.run()
+	producer.awaitRounds(busyRounds)
+	producer.pause.Store(0)
+	complete := b.operate("mirror", "switchover", "m", "--reverse", "--yes", "--timeout", "4m")
+	producer.awaitRounds(busyRounds)
+	r.record("switchover --reverse, pause", time.Duration(producer.pause.Load()))
+	r.record("switchover --reverse, complete", complete)
+	stop()
+	a.waitMirroring("m-back", r.partitions)
+	r.awaitWriteBack(a.folders[0], b.folders[0])
+
+	// The old primary stays up, and so the busy partitions diverge.
+	r.busyFailover("failover", b, a, "m-back", "--no-consistent")
+	r.awaitWriteBack(a.folders[0], b.folders[0])
+
+	producer = r.busyProducer(a, stayingClient)
+	stop = producer.run()
+	producer.awaitRounds(busyRounds)
+	began := time.Now()
+	b.operate("mirror", "failback", "m", "--yes")
+	r.record("failback, command", time.Since(began))
+	stop()
+	b.waitMirroring("m", r.partitions)
+	r.record("failback, until all are mirroring", time.Since(began))
+	r.awaitWriteBack(a.folders[0], b.folders[0])
+
+	r.busyFailover("failover --consistent", a, b, "m", "--consistent")
+}
+
+// busyFailover times a failover from a source under load, and how long a producer at the standby waits for the busy partitions.
+func (r *recoveryRun) busyFailover(name string, source, standby *system, mirror, flag string) {
+	writer := r.busyProducer(source, stayingClient)
+	stopWriter := writer.run()
+	defer stopWriter()
+	moved := r.busyProducer(standby, stayingClient)
 	ctx, cancel := context.WithTimeout(r.t.Context(), process.Timeout)
 	defer cancel()
-	moved := r.busyProducer(b)
 	moved.round(ctx) // it is rejected, and leaves the client with its metadata
-	stop := r.busyProducer(a).run()
-	stop()
-	a.nodes[0].kill()
+	writer.awaitRounds(busyRounds)
 
-	name, began := "failover "+flag, time.Now()
+	began := time.Now()
 	var work sync.WaitGroup
 	var written time.Duration
 	work.Go(func() {
@@ -80,12 +140,12 @@ func (r *recoveryRun) busyFailover(flag string) {
 		}
 		written = time.Since(began)
 	})
-	complete := b.operate("mirror", "failover", "m", "--yes", flag)
+	complete := standby.operate("mirror", "failover", mirror, "--yes", flag)
 	work.Wait()
 	if ctx.Err() != nil {
 		r.t.Fatal("the busy partitions accepted no writes")
 	}
-	r.t.Logf("%s: busy partitions after %.3f s, complete after %.3f s", name, written.Seconds(), complete.Seconds())
-	r.results.add(r.build, name+", busy partitions", written.Seconds())
-	r.results.add(r.build, name+", complete", complete.Seconds())
+	r.record(name+", busy partitions", written)
+	r.record(name+", complete", complete)
+	moved.client.Close()
 }

@@ -33,8 +33,7 @@ func TestRecovery(t *testing.T) {
 		run   func(*recoveryRun)
 	}{
 		{"Sides", []int{1000, 2000, 10000}, (*recoveryRun).sides},
-		{"Busy", []int{5000, 50000}, func(r *recoveryRun) { r.busyFailover("--no-consistent") }},
-		{"BusyConsistent", []int{5000, 50000}, func(r *recoveryRun) { r.busyFailover("--consistent") }},
+		{"Busy", []int{5000, 50000}, (*recoveryRun).busy},
 		{"Failback", []int{5000}, func(r *recoveryRun) { r.failback(r.failover()) }},
 		{"Cluster", []int{1000, 10000}, (*recoveryRun).cluster},
 		{"Shutdown", []int{10000}, func(r *recoveryRun) { r.shutdown() }},

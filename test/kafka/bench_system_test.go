@@ -38,6 +38,8 @@ type systemNode struct {
 	kill  func() // kill -9
 	stop  func() // in order; both return when the process is gone
 	start func() // returns when its listener accepts
+	// set adds settings for the next start of a Tidemark node.
+	set func(settings ...string)
 }
 
 // heap are the JVM options that Kafka's own start script gives a broker.
@@ -81,6 +83,7 @@ func startTidemark(tb testing.TB, n int, settings ...string) *system {
 		s.folders, s.bootstrap, s.http = append(s.folders, p.Dir), append(s.bootstrap, p.Addr), append(s.http, p.HTTP)
 		s.nodes = append(s.nodes, systemNode{
 			pid: p.PID, kill: p.Kill, stop: func() { p.End(syscall.SIGTERM) }, start: p.StartReady,
+			set: func(settings ...string) { p.Set(settings...) },
 		})
 	}
 	s.connect()

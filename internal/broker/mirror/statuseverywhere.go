@@ -122,6 +122,7 @@ func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
 		// After the view: a promoted log may have records of its own by then.
 		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() {
 			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: m.copiersOf(p.Mirror).IsStalled(l.ID)}
+			o.Busy = m.copiersOf(p.Mirror).IsBusy(l.ID)
 			if at := l.Partition.Log(); at != nil {
 				o.Open, o.Unchecked = peer.OpenOf(at), at.Unchecked()
 			}

@@ -34,7 +34,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
 	m.switchovers = switchover.New(switchover.Deps{
 		Env: env, Peers: peers, Running: m.running, Status: m.Status, Promote: m.failovers.Promote,
-		Create: m.Create, Failback: m.failbacks.Failback, Ended: m.LookAgain, Routes: m.routes, WriteAbortMarker: env.WriteAbortMarker, OpenTransactions: m.openTxns,
+		Create: m.Create, Reverse: m.failbacks.Reverse, Ended: m.LookAgain, Routes: m.routes, WriteAbortMarker: env.WriteAbortMarker, OpenTransactions: m.openTxns,
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
 	m.restores = restore.New(restore.Deps{

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/types"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 )
@@ -51,8 +52,10 @@ type Options struct {
 	GroupSync time.Duration
 	// PlainFailovers makes a failover at a consistent cut one at the log ends: a mutation.
 	PlainFailovers bool
-	// Batches has nodes promote one partition at a time.
+	// Batches has nodes promote one partition at a time. A switchover then first fences the partitions
+	// that have not grown for QuietMs.
 	Batches bool
+	QuietMs types.Millis
 	// Distant has mirrors fetch parallel ranges.
 	Distant bool
 	// FetchByName makes Kafka a version from 2.8 to 3.0: its topics have ids, but its fetches do not.
@@ -135,8 +138,9 @@ const batchesProfile = "mirrors-batches"
 
 // inBatches draws one of the profiles with promotions, and makes each partition a batch of its own.
 func inBatches(o *Options, d kernel.Dice) {
-	mirrorsProfiles[kernel.Pick(d, "mirrors", "mirrors", "mirrors-switch", "mirrors-txn", "mirrors-adopt", "mirrors-two-phase")](o)
+	mirrorsProfiles[kernel.Pick(d, "mirrors", "mirrors", "mirrors-switch", "mirrors-switch-txn", "mirrors-txn", "mirrors-adopt", "mirrors-two-phase")](o)
 	o.Batches, o.Partitions = true, max(o.Partitions, 3)
+	o.QuietMs = kernel.Pick[types.Millis](d, 20, 100, 500)
 }
 
 // Swarm draws a run's options from its seed.

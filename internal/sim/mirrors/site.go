@@ -60,7 +60,7 @@ func (c *site) Configure(cfg *config.Broker) {
 	}
 	m.KIP1279 = o.KIP1279
 	if o.Batches {
-		m.PromotionBatch = 1
+		m.PromotionBatch, m.SwitchoverQuietMs = 1, o.QuietMs
 	}
 	if o.GroupSync > 0 {
 		m.GroupSyncMs = types.Millis(o.GroupSync.Milliseconds())

@@ -105,6 +105,15 @@ func (c *Copier) FinalEnd() types.Offset {
 // GrewAt returns when the source was last seen to append to the partition, or 0.
 func (c *Copier) GrewAt() types.Millis { return types.Millis(c.grewAt.Load()) }
 
+// IsBusy reports whether the source has lately appended to a partition. No partition of a nil set is busy.
+func (set *Set) IsBusy(id meta.PartitionID) bool {
+	if set == nil {
+		return false
+	}
+	c := set.Copier(id)
+	return c != nil && c.GrewAt() > 0 && c.now()-c.GrewAt() < set.link.Settings().SwitchoverQuietMs
+}
+
 // Restart gives a partition that was not promoted a copier anew: the old one has missed events.
 func (set *Set) Restart(id meta.PartitionID) {
 	set.Drop(id)

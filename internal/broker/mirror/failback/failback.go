@@ -28,20 +28,36 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	if err := mayFailBack(&p, r); err != nil {
 		return p, fmt.Errorf("mirror %s: %w", name, err)
 	}
-	start, err := svc.orderStart(ctx, name)
-	if err != nil {
-		return p, err
-	}
 	plans := make(map[string]string, len(p.Partitions))
 	for _, pp := range p.Partitions {
 		if r.Plan != "" {
 			plans[types.TopicPartition{Topic: pp.Topic, Partition: pp.Partition}.String()] = pp.PlanID
 		}
 	}
-	list, err := svc.peers.Everywhere(ctx, peer.OpStart, peer.Request{Mirror: name, Topics: r.Topics, StartID: start, Plans: plans, Rollback: r.Rollback}, peer.OperationTimeout)
-	p.Message = startMessage(list)
+	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback})
+	if message != nil {
+		p.Message = message
+	}
+	return p, err
+}
+
+// Reverse makes the topics that a switchover has fenced a mirror of the new primary. It needs
+// no preview: without a plan, a partition that would be truncated is rejected and stays fenced (R24).
+func (svc *Service) Reverse(ctx context.Context, name string, topics []string) error {
+	_, err := svc.start(ctx, peer.Request{Mirror: name, Topics: topics})
+	return err
+}
+
+// start runs the mirror, and has each leader make its partitions follow the source.
+func (svc *Service) start(ctx context.Context, p peer.Request) (message []string, err error) {
+	name := p.Mirror
+	if p.StartID, err = svc.orderStart(ctx, name); err != nil {
+		return nil, err
+	}
+	list, err := svc.peers.Everywhere(ctx, peer.OpStart, p, peer.OperationTimeout)
+	message = startMessage(name, list)
 	if err != nil {
-		return p, fmt.Errorf("mirror %s: %w; partitions that have started continue; run the command again to start the rest", name, err)
+		return message, fmt.Errorf("mirror %s: %w; partitions that have started continue, and another attempt starts the rest", name, err)
 	}
 	var refused []string
 	for _, o := range list {
@@ -54,10 +70,10 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 		refused = append(refused, fmt.Sprintf("%s: %s: not started because no leader responded; run the command again once it has a leader", tp, status.NoLeader))
 	}
 	if len(refused) > 0 {
-		return p, fmt.Errorf("mirror %s: %d of %d partitions were rejected and not truncated; any that became read-only will continue or become writable again automatically: %s: %w", name, len(refused), len(list)+len(left),
+		return message, fmt.Errorf("mirror %s: %d of %d partitions were rejected and not truncated; any that became read-only will continue or become writable again automatically: %s: %w", name, len(refused), len(list)+len(left),
 			strings.Join(refused[:min(len(refused), 5)], "; "), status.ErrRefusedParts)
 	}
-	return p, nil
+	return message, nil
 }
 
 // unstarted lists the partitions that a failback has left out, of topics of which it has begun
@@ -91,9 +107,9 @@ func mayFailBack(p *status.Preview, r status.FailbackRequest) error {
 	}
 	switch {
 	case p.PlanNeeded && r.Plan == "":
-		return fmt.Errorf("%s: failback would truncate %d records; run `tidemark mirror preview`, then pass its plan with --plan: %w", core.PlanRequired, p.Records, status.ErrPlan)
+		return fmt.Errorf("%s: failback would truncate %d records; run `tidemark mirror preview %s`, then pass its plan with --plan: %w", core.PlanRequired, p.Records, p.Mirror, status.ErrPlan)
 	case r.Plan != "" && r.Plan != p.Plan:
-		return fmt.Errorf("%s: plan %s is out of date; run `tidemark mirror preview` again: %w", core.PlanStale, r.Plan, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date; run `tidemark mirror preview %s` again: %w", core.PlanStale, r.Plan, p.Mirror, status.ErrPlan)
 	}
 	return nil
 }
@@ -114,14 +130,14 @@ func (svc *Service) orderStart(ctx context.Context, name string) (start string, 
 	return start, err
 }
 
-func startMessage(list []peer.Outcome) []string {
+func startMessage(mirror string, list []peer.Outcome) []string {
 	begun := 0
 	for _, o := range list {
 		if o.Reason == "" {
 			begun++
 		}
 	}
-	return []string{fmt.Sprintf("%d of %d partitions are now mirroring; `mirror status` shows their progress.", begun, len(list))}
+	return []string{fmt.Sprintf("%d of %d partitions are now mirroring; `tidemark mirror status %s` shows their progress.", begun, len(list), mirror)}
 }
 
 // startHere starts the partitions that this node leads, in the order of R25:
@@ -130,13 +146,24 @@ func (svc *Service) startHere(ctx context.Context, p peer.Request) ([]peer.Outco
 	svc.starting.Add(1)
 	defer svc.starting.Add(-1)
 	p.Heard = svc.awaitStart(ctx, p)
-	s, err := preview.FindCandidates(ctx, svc.env, p)
+	image := svc.env.Node.Image()
+	// The first check only saves writers a needless fence. A preview has just made it for the partitions with a plan.
+	skipsFirstCheck := func(l host.LedPartition) bool {
+		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
+		return p.Plans[l.Name.String()] != "" || rec != nil && rec.Fence != nil
+	}
+	s, err := preview.FindCandidatesExcept(ctx, svc.env, p, skipsFirstCheck)
 	if err != nil {
 		return nil, err
 	}
 	defer s.Done()
 	out := make([]peer.Outcome, len(s.List))
-	fences, err := svc.settle(ctx, s.List, out, func(l host.LedPartition) (peer.Outcome, *host.Awaited) { return svc.beginOne(ctx, s, l, p) })
+	fences, err := svc.settle(ctx, s.List, out, func(l host.LedPartition) (peer.Outcome, *host.Awaited) {
+		if skipsFirstCheck(l) {
+			return svc.fenceUnchecked(ctx, l, p)
+		}
+		return svc.beginOne(ctx, s, l, p)
+	})
 	if err != nil {
 		return out, err
 	}
@@ -247,6 +274,20 @@ func (svc *Service) beginOne(ctx context.Context, s *preview.Candidates, l host.
 	if r := core.Judge(rec, svc.requestOf(p, l), pol, s.Seen.Source(l.Name), &plan); r.Reason != "" {
 		return peer.RefusedOutcome(l.Name, &r), nil
 	}
+	return svc.fence(l, p, rec, rev)
+}
+
+// fenceUnchecked is beginOne without the comparison with the source.
+func (svc *Service) fenceUnchecked(ctx context.Context, l host.LedPartition, p peer.Request) (peer.Outcome, *host.Awaited) {
+	_, rec, rev, err := copier.Snapshot(ctx, l.Partition)
+	if err != nil {
+		return peer.RefusedOutcome(l.Name, err), nil
+	}
+	return svc.fence(l, p, rec, rev)
+}
+
+// fence returns the change that blocks a partition's writes, or nil if it needs none.
+func (svc *Service) fence(l host.LedPartition, p peer.Request, rec *meta.PartitionRecord, rev meta.Revision) (peer.Outcome, *host.Awaited) {
 	if !core.NeedsFence(rec) || svc.env.Rules.NoStartFence {
 		return peer.Outcome{TopicPartition: l.Name}, nil
 	}

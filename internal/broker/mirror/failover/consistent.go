@@ -120,21 +120,21 @@ func (svc *Service) orderCut(ctx context.Context, name string, topics []string, 
 			return nil, err
 		}
 	}
-	if err := c.mayBegin(plan); err != nil || begun {
+	if err := c.mayBegin(name, plan); err != nil || begun {
 		return c, err
 	}
 	return c, svc.writeCut(ctx, name, topics, start, c)
 }
 
 // mayBegin judges a cut by the plan that was quoted; one below compaction needs it.
-func (c *consistent) mayBegin(plan string) error {
+func (c *consistent) mayBegin(mirror, plan string) error {
 	if plan != "" && plan != c.id {
-		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror preview --failover` again: %w", core.PlanStale, plan, c.id, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror preview %s --failover` again: %w", core.PlanStale, plan, c.id, mirror, status.ErrPlan)
 	}
 	for i := range c.facts {
 		if below := c.below(i); below != nil && plan == "" {
-			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or pass the plan from `tidemark mirror preview --failover` with --plan: %w",
-				core.PlanRequired, c.facts[i].TopicPartition, below, status.ErrPlan)
+			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or pass the plan from `tidemark mirror preview %s --failover` with --plan: %w",
+				core.PlanRequired, c.facts[i].TopicPartition, below, mirror, status.ErrPlan)
 		}
 	}
 	return nil

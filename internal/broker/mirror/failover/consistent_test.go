@@ -90,10 +90,10 @@ func TestACutBelowCompactionNeedsItsPlan(t *testing.T) {
 		{TopicPartition: types.TopicPartition{Topic: "t"}, End: 10, Cleaned: 8},
 		{TopicPartition: types.TopicPartition{Topic: "t", Partition: 1}, End: 10, Cleaned: 10},
 	}}
-	if err := c.mayBegin(""); !errors.Is(err, status.ErrPlan) || !strings.Contains(err.Error(), string(core.CutBelowCompaction)) || !strings.Contains(err.Error(), "t-0") {
+	if err := c.mayBegin("m", ""); !errors.Is(err, status.ErrPlan) || !strings.Contains(err.Error(), string(core.CutBelowCompaction)) || !strings.Contains(err.Error(), "t-0") {
 		t.Errorf("without a plan: %v", err)
 	}
-	if err := c.mayBegin("c"); err != nil {
+	if err := c.mayBegin("m", "c"); err != nil {
 		t.Errorf("with its plan: %v", err)
 	}
 	m := newTestFailover(t, mirrortest.WithCut(t, 2, meta.WantRunning, nil))
@@ -105,7 +105,7 @@ func TestACutBelowCompactionNeedsItsPlan(t *testing.T) {
 		t.Errorf("the record says %v", got)
 	}
 	c.facts[0].Cleaned = 7
-	if err := c.mayBegin(""); err != nil {
+	if err := c.mayBegin("m", ""); err != nil {
 		t.Errorf("at the cut: %v", err)
 	}
 }

@@ -164,7 +164,7 @@ func failoverMessage(mirror string, list []status.PartitionStatus, took time.Dur
 	}
 	const shown = 10
 	if len(lines) > shown {
-		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; mirror status %s -o wide shows all", len(lines)-shown, mirror))
+		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; `tidemark mirror status %s -o wide` shows all", len(lines)-shown, mirror))
 	}
 	head := fmt.Sprintf("Promoted %s in %d ms", verdict.Count(promoted, "partition"), took.Milliseconds())
 	if undone > 0 {

@@ -292,7 +292,7 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 	if first && !written && s.shown.Unmirrored > 0 {
 		w.link.Emit(status.Event{
 			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: s.shown.Unmirrored,
-			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); save them with `mirror save-tail` (Apache Kafka) or a failback there (Tidemark)", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); save them with `tidemark mirror save-tail %s` (Apache Kafka) or a failback there (Tidemark)", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch, w.link.Name),
 		})
 	}
 	return written, nil

@@ -16,6 +16,7 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	config.StartPositionKey:             func(to, from *config.Mirror) { to.StartPosition = from.StartPosition },
 	"mirror.epoch.headroom":             func(to, from *config.Mirror) { to.EpochHeadroom = from.EpochHeadroom },
 	"mirror.promotion.batch.partitions": func(to, from *config.Mirror) { to.PromotionBatch = from.PromotionBatch },
+	"mirror.switchover.quiet.ms":        func(to, from *config.Mirror) { to.SwitchoverQuietMs = from.SwitchoverQuietMs },
 	"mirror.promotion.step":             func(to, from *config.Mirror) { to.PromotionStep = from.PromotionStep },
 	"mirror.metadata.refresh.ms":        func(to, from *config.Mirror) { to.MetadataRefreshMs = from.MetadataRefreshMs },
 	"mirror.group.sync.ms":              func(to, from *config.Mirror) { to.GroupSyncMs = from.GroupSyncMs },

@@ -35,6 +35,8 @@ type Outcome struct {
 	Stalled bool `json:"stalled,omitempty"`
 	// Unchecked, in the same part, reports a log that has not been compared with the source since it copied a gap.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Busy, in the same part, reports that the partition has grown at the source lately.
+	Busy bool `json:"busy,omitempty"`
 	// Point and Restored belong to a consistent failover, and to no partition.
 	Point    *Point         `json:"point,omitempty"`
 	Restored *RestoredGroup `json:"restored,omitempty"`

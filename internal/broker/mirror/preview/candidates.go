@@ -3,6 +3,7 @@ package preview
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"tidemark/internal/broker/mirror/copier"
@@ -28,6 +29,11 @@ type Candidates struct {
 
 // FindCandidates looks at the source for the partitions led here that a start would take.
 func FindCandidates(ctx context.Context, env *host.Env, p peer.Request) (*Candidates, error) {
+	return FindCandidatesExcept(ctx, env, p, func(host.LedPartition) bool { return false })
+}
+
+// FindCandidatesExcept lists the same partitions, but does not query the source for those that skip selects.
+func FindCandidatesExcept(ctx context.Context, env *host.Env, p peer.Request, skip func(host.LedPartition) bool) (*Candidates, error) {
 	image, e := awaitMirror(ctx, env, p.Mirror)
 	if e == nil {
 		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, p.Mirror)
@@ -56,7 +62,8 @@ func FindCandidates(ctx context.Context, env *host.Env, p peer.Request) (*Candid
 	list := env.LedHere(image, func(t *meta.Topic, e *meta.Partition) bool {
 		return there[t.Record.Name] && p.Names(t.Record.Name) && !t.Record.Internal && !host.IsRunningMirror(image, e.Record, p.Mirror)
 	})
-	return &Candidates{Settings: s, List: list, Seen: copier.ViewSource(ctx, env, s, client, md, list), Done: done}, nil
+	seen := copier.ViewSource(ctx, env, s, client, md, slices.DeleteFunc(slices.Clone(list), skip))
+	return &Candidates{Settings: s, List: list, Seen: seen, Done: done}, nil
 }
 
 // awaitMirror gives a mirror and the image that has it, nil if there is none. The node that asks

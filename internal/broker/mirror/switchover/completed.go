@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
@@ -14,14 +15,15 @@ import (
 // A Tidemark source makes its producers wait while a switchover may still be canceled. It learns
 // from the standby that the switchover has completed, and then rejects them or sends them on.
 
-// reportCompleted tells the source that its fences are final, and returns a warning if that fails.
-func (s *sides) reportCompleted(ctx context.Context) []string {
+// reportCompleted tells the source that the fences of the partitions are final, and returns a warning
+// if that fails. One final fence is enough for the source to send its clients on.
+func (s *sides) reportCompleted(ctx context.Context, partitions []switched) []string {
 	if !s.tidemark {
 		return nil
 	}
-	ctx, cancel := clock.WithTimeout(ctx, peer.QueryTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, host.ForSize(s.svc.env.Node.Image(), peer.QueryTimeout))
 	defer cancel()
-	responses, err := s.ask(ctx, askComplete, false)
+	responses, err := s.askAbout(ctx, partitions, askComplete)
 	for _, f := range responses {
 		if f.Fault != "" {
 			err = errors.Join(err, fmt.Errorf("%s: %s", f.TopicPartition, f.Fault))
@@ -52,7 +54,7 @@ func (svc *Service) repeatCompleted(ctx context.Context, rec *meta.MirrorRecord)
 			}
 		}
 	}
-	return s.reportCompleted(ctx)
+	return s.reportCompleted(ctx, s.list)
 }
 
 // completeFence marks a fence as final if it is the one of the switchover q.

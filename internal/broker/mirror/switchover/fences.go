@@ -26,6 +26,8 @@ import (
 const (
 	askFence  = "fence"
 	askReopen = "reopen"
+	// askFenceQuiet is a fence while clients are still connected. Only a source that makes their writes wait accepts it.
+	askFenceQuiet = "fence-quiet"
 	// askTakeBack is reopen of a fence that names an attempt: an older program doesn't know it.
 	askTakeBack = "take-back"
 	askReverse  = "reverse"
@@ -34,6 +36,8 @@ const (
 
 	askReverseLook = "reverse-look"
 )
+
+func isFence(what string) bool { return what == askFence || what == askFenceQuiet }
 
 // holdsFence reports whether a partition is closed for who asks.
 func (q *asked) holdsFence(rec *meta.PartitionRecord) bool {
@@ -56,6 +60,9 @@ func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) (
 		return svc.settleSource(ctx, &q)
 	}
 	image := svc.env.Node.Image()
+	if what == askFenceQuiet && image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRouting {
+		return nil, wire.Errorf(wire.ErrPolicyViolation, "%s needs feature level %d", what, meta.LevelRouting)
+	}
 	_, hasTxns := image.TopicByName(transactions.StateTopic)
 	f := meta.Fence{ClusterID: q.ClusterID, StartID: q.StartID, At: svc.env.Node.Now()}
 	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts {
@@ -86,7 +93,7 @@ func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) (
 func fenceChange(what string, f meta.Fence) func(*meta.PartitionRecord) (meta.PartitionRecord, error) {
 	return func(rec *meta.PartitionRecord) (meta.PartitionRecord, error) {
 		switch {
-		case what == askFence:
+		case isFence(what):
 			return core.CloseForSwitchover(rec, f)
 		case what == askReopen && (f.Attempt.IsZero() || rec.Fence != nil && rec.Fence.Attempt.IsZero()):
 			return core.Reopen(rec, f.StartID)
@@ -111,7 +118,7 @@ func (svc *Service) changeFence(ctx context.Context, id meta.PartitionID, f *fen
 		if err != nil {
 			return err
 		}
-		if string(next.Encode()) != string(rec.Encode()) {
+		if next.LeaderEpoch != rec.LeaderEpoch || string(next.Encode()) != string(rec.Encode()) {
 			refused, err := svc.env.WriteAll(ctx, []*host.Awaited{host.NewAwaited(id, rev, next)})
 			if err != nil {
 				return err

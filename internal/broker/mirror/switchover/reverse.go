@@ -72,24 +72,24 @@ func (s *sides) reverse(ctx context.Context) string {
 	}
 	body, err := json.Marshal(s.reversal())
 	if err == nil {
-		err = s.askAny(ctx, client, askReverse, body)
+		err = s.askAny(ctx, client, askReverse, body, host.ForSize(s.svc.env.Node.Image(), peer.OperationTimeout))
 	}
 	if err != nil {
-		return fmt.Sprintf("The old primary is not a mirror yet: %v. On that cluster, run `mirror create %s-back --no-start` (or `mirror alter` if it exists) with this cluster's credentials in --source-config, then `mirror failback %s-back`.", err, s.name, s.name)
+		return fmt.Sprintf("The old primary is not a mirror yet: %v. On that cluster, run `tidemark mirror failback %s-back`. If that mirror is missing or cannot log in here, first create it with --no-start, or alter it, with this cluster's credentials in --source-config.", err, s.name)
 	}
 	return fmt.Sprintf("The old primary now mirrors this cluster (mirror %s-back there).", s.name)
 }
 
 // askAny asks one broker of the old side, another one where that can't be reached: each has
 // all of them do their part, and asked twice it is one order.
-func (s *sides) askAny(ctx context.Context, client host.Source, what string, body []byte) (err error) {
+func (s *sides) askAny(ctx context.Context, client host.Source, what string, body []byte, patience time.Duration) (err error) {
 	var asked []types.BrokerID
 	for _, p := range s.list {
 		if slices.Contains(asked, p.leader) {
 			continue
 		}
 		asked = append(asked, p.leader)
-		if _, err = client.Verb(ctx, p.leader, what, body, peer.OperationTimeout); err == nil || !source.IsRetriable(err) {
+		if _, err = client.Verb(ctx, p.leader, what, body, patience); err == nil || !source.IsRetriable(err) {
 			return err
 		}
 	}
@@ -162,10 +162,7 @@ func (svc *Service) takeReverse(ctx context.Context, q *asked) error {
 	case err != nil:
 		return wire.Errorf(wire.ErrInvalidRequest, "%v", err)
 	}
-	// Everything that was written here is there: a start that would cut needs a
-	// plan, and is refused (R24).
-	_, err := svc.deps.Failback(ctx, q.Reverse.Name, status.FailbackRequest{PreviewRequest: status.PreviewRequest{Topics: topics}})
-	if err != nil {
+	if err := svc.deps.Reverse(ctx, q.Reverse.Name, topics); err != nil {
 		return wire.Errorf(wire.ErrPolicyViolation, "%v", err)
 	}
 	return nil

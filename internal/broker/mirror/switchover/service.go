@@ -23,9 +23,9 @@ type Deps struct {
 	Status func(ctx context.Context, mirror string) (status.Status, error)
 	// Promote promotes the drained partitions. It calls usable if applications can work before it has finished.
 	Promote func(ctx context.Context, p peer.Request, usable func()) (status.Status, error)
-	// Create and Failback set up the reverse mirror when this cluster is the old source.
-	Create   func(ctx context.Context, spec mirrorconfig.Spec) error
-	Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)
+	// Create and Reverse set up the reverse mirror when this cluster is the old source.
+	Create  func(ctx context.Context, spec mirrorconfig.Spec) error
+	Reverse func(ctx context.Context, mirror string, topics []string) error
 	// Ended is called when this node stops working on a switchover, which may leave a rollback due.
 	Ended            func()
 	Routes           Routes
@@ -56,7 +56,7 @@ func New(d Deps) *Service {
 // IsSourceOperation reports whether an operation comes from another cluster's mirror, and so is for ServeSource.
 func IsSourceOperation(operation string) bool {
 	switch operation {
-	case askFence, askReopen, askTakeBack, askReverse, askReverseLook, askSettle, askComplete:
+	case askFence, askFenceQuiet, askReopen, askTakeBack, askReverse, askReverseLook, askSettle, askComplete:
 		return true
 	}
 	return false

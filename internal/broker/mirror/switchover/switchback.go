@@ -225,7 +225,7 @@ func (svc *Service) takeBack(ctx context.Context, link *host.Link, given *meta.S
 		return err
 	}
 	opened, unnamed := 0, false
-	answers, err := s.ask(ctx, askTakeBack, false)
+	answers, err := s.askAbout(ctx, s.list, askTakeBack)
 	if isUnknownVerb(err) {
 		unnamed, err = true, nil
 	}

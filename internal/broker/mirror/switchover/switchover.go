@@ -115,12 +115,13 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 		return status.Status{}, s.restoreAddresses(ctx, err)
 	}
 	moveAddresses := sync.OnceValue(func() *status.Route { return svc.deps.Routes.Promoted(ctx, name, nil) })
-	reportCompleted := sync.OnceValue(func() []string { return s.reportCompleted(ctx) })
 	st, err := svc.deps.Promote(ctx, peer.Request{Mirror: name, StartID: s.start, Switchover: true}, func() {
 		if len(s.markers) > 0 {
 			return // they must precede the clients' writes, and need their partitions promoted
 		}
-		route, warnings := moveAddresses(), reportCompleted()
+		first := s.busy()
+		first = first[:min(len(first), int(s.link.Settings().PromotionBatch))]
+		route, warnings := moveAddresses(), s.reportCompleted(ctx, first)
 		if route.LetsClientsIn() && len(warnings) == 0 && r.Usable != nil {
 			r.Usable()
 		}
@@ -130,7 +131,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	st.Message = slices.Concat(st.Message, s.cutWarnings(), s.writeLateMarkers(ctx))
 	st.AddRoute(moveAddresses())
-	st.Message = slices.Concat(st.Message, reportCompleted(), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
+	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx, s.list), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
 	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
@@ -141,6 +142,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 // decide stops the source's writers, drains it and commits the promotion, or else lifts the fences.
 // It returns the source's end offsets.
 func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types.Offset, err error) {
+	s.fenceQuiet(ctx)
 	if err = s.cutAddresses(ctx); err == nil {
 		ends, err = s.fenceAndDrain(ctx)
 	}
@@ -187,6 +189,9 @@ type sides struct {
 	// repeatable are the ids that the source has spared because of their names, and must abort after all.
 	repeatable []string
 	list       []switched
+	// quietEnds are the final ends of the partitions that were fenced first, which took quietTook.
+	quietEnds map[types.TopicPartition]types.Offset
+	quietTook time.Duration
 	// kept are the partitions of kept copies, which are promoted without being drained.
 	kept map[meta.PartitionID]bool
 	// unmirrored names the selected partitions that stay at the source.
@@ -313,7 +318,7 @@ func (s *sides) plan() []string {
 
 // fenceAndDrain closes the source to writes and waits until all of it is here; it gives the ends that were reached.
 func (s *sides) fenceAndDrain(ctx context.Context) (map[types.TopicPartition]types.Offset, error) {
-	ctx, cancel := clock.WithTimeout(ctx, s.timeout)
+	ctx, cancel := clock.WithTimeout(ctx, s.timeout-s.quietTook)
 	defer cancel()
 	if s.aclFence != nil {
 		if err := aclfence.Set(ctx, s.svc.env, s.link.Record(), s.aclFence); err != nil {
@@ -372,10 +377,11 @@ type closed struct {
 	transactions bool // the source coordinates some
 }
 
-// close has the source's leaders fence every partition, or say again how they stand.
+// close fences every partition whose final end is not known yet, and returns the ends of all.
 func (s *sides) close(ctx context.Context) (closed, error) {
-	c := closed{ends: map[types.TopicPartition]types.Offset{}}
-	answers, err := s.ask(ctx, askFence, true)
+	c := closed{ends: make(map[types.TopicPartition]types.Offset, len(s.list))}
+	maps.Copy(c.ends, s.quietEnds)
+	answers, err := s.askTwice(ctx, s.busy, askFence)
 	for _, f := range answers {
 		if f.Fault != "" {
 			err = errors.Join(err, fmt.Errorf("cannot fence %s: %s", f.TopicPartition, f.Fault))
@@ -434,7 +440,7 @@ func (s *sides) ends() map[types.TopicPartition]copyState {
 	list, _ := s.svc.peers.Everywhere(s.link.Ctx, peer.OpEnds, peer.Request{Mirror: s.name}, peer.QueryTimeout)
 	for _, o := range list {
 		if o.Plan != nil {
-			out[o.TopicPartition] = copyState{end: o.Plan.LogEnd, open: o.Open, unchecked: o.Unchecked}
+			out[o.TopicPartition] = copyState{end: o.Plan.LogEnd, open: o.Open, unchecked: o.Unchecked, busy: o.Busy}
 		}
 	}
 	return out
@@ -445,6 +451,7 @@ type copyState struct {
 	end       types.Offset
 	open      []peer.OpenTxn
 	unchecked bool
+	busy      bool
 }
 
 // awaitStill waits until the source's ends stand still and are reached here.
@@ -521,18 +528,33 @@ func (s *sides) sourceEnds(ctx context.Context) (map[types.TopicPartition]types.
 	return out, s.complete(out)
 }
 
-// ask sends one question about all partitions to the source's leaders. again:
-// partitions whose leader moved meanwhile are asked once more.
-func (s *sides) ask(ctx context.Context, what string, again bool) ([]fenced, error) {
+// all returns the partitions that are switched over.
+func (s *sides) all() []switched { return s.list }
+
+// askTwice is askAbout. If anything fails, it looks up the leaders and repeats the request once.
+func (s *sides) askTwice(ctx context.Context, partitions func() []switched, what string) ([]fenced, error) {
+	responses, err := s.askAbout(ctx, partitions(), what)
+	if errors.Is(err, status.ErrState) {
+		return nil, err
+	}
+	moved := slices.ContainsFunc(responses, func(f fenced) bool { return f.Fault != "" })
+	if (moved || err != nil) && s.find(ctx) == nil && host.Sleep(ctx, switchLook) {
+		return s.askAbout(ctx, partitions(), what)
+	}
+	return responses, err
+}
+
+// askAbout sends one request to each of the source's brokers that leads some of the partitions.
+func (s *sides) askAbout(ctx context.Context, partitions []switched, what string) ([]fenced, error) {
 	client, err := s.link.Source()
 	if err != nil {
 		return nil, err
 	}
-	if what == askFence && s.isCanceled() {
+	if isFence(what) && s.isCanceled() {
 		return nil, fmt.Errorf("another node has canceled this switchover: %w", status.ErrState)
 	}
 	byLeader := map[types.BrokerID]*asked{}
-	for _, p := range s.list {
+	for _, p := range partitions {
 		q := byLeader[p.leader]
 		if q == nil {
 			q = &asked{ClusterID: s.svc.env.Node.ClusterID(), StartID: s.start, Attempt: s.attempt}
@@ -548,7 +570,7 @@ func (s *sides) ask(ctx context.Context, what string, again bool) ([]fenced, err
 		if err != nil {
 			return nil, err
 		}
-		raw, err := client.Verb(ctx, broker, what, body, peer.QueryTimeout)
+		raw, err := client.Verb(ctx, broker, what, body, host.ForSize(s.svc.env.Node.Image(), peer.QueryTimeout))
 		var list []fenced
 		if err == nil {
 			err = json.Unmarshal(raw, &list)
@@ -557,10 +579,6 @@ func (s *sides) ask(ctx context.Context, what string, again bool) ([]fenced, err
 			faults = append(faults, err)
 		}
 		all = append(all, list...)
-	}
-	moved := slices.ContainsFunc(all, func(f fenced) bool { return f.Fault != "" })
-	if (moved || len(faults) > 0) && again && s.find(ctx) == nil && host.Sleep(ctx, switchLook) {
-		return s.ask(ctx, what, false)
 	}
 	return all, errors.Join(faults...)
 }
@@ -594,7 +612,7 @@ func (s *sides) reopen() string {
 	}
 	for n := 1; ; n++ {
 		s.dropPromoted()
-		answers, err := s.ask(ctx, askReopen, true)
+		answers, err := s.askTwice(ctx, s.all, askReopen)
 		for _, f := range answers {
 			if reason, _ := core.ReasonOf(f.Fault); reason == core.StaleRequest && !s.attempt.IsZero() {
 				continue // no fence of this attempt stands there
@@ -672,7 +690,7 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 		reportNotSwitched(&st, left)
 	}
 	if r.Reverse {
-		st.Message = append(st.Message, fmt.Sprintf("To go back to Apache Kafka, use `mirror return %s`. To see whether a Tidemark source mirrors this cluster, run there: mirror status %s-back.", name, name))
+		st.Message = append(st.Message, fmt.Sprintf("To go back to Apache Kafka, use `tidemark mirror return %s`. To see whether a Tidemark source mirrors this cluster, run `tidemark mirror status %s-back` there.", name, name))
 	}
 	return st, true, nil
 }

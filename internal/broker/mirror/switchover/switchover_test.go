@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -95,7 +96,7 @@ func TestTheOldSideIsAskedWhoeverAnswers(t *testing.T) {
 		t.Helper()
 		src := &verbSource{answers: answers}
 		s := &sides{list: []switched{{leader: 1}, {leader: 1}, {leader: 2}, {leader: 3}}}
-		if err := s.askAny(t.Context(), src, askReverse, nil); (err == nil) != isDone || !slices.Equal(src.asked, asked) {
+		if err := s.askAny(t.Context(), src, askReverse, nil, peer.OperationTimeout); (err == nil) != isDone || !slices.Equal(src.asked, asked) {
 			t.Errorf("asked %v: %v", src.asked, err)
 		}
 	}
