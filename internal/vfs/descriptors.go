@@ -43,11 +43,18 @@ func (t *descriptorTable) trim() {
 	}
 }
 
-// evictOne gives each file a second chance if it was used since the last pass.
+// How many passes of the eviction skip a file. After a burst of opens one pass takes no time,
+// and evicting a written file costs a sync.
+const (
+	sparedAfterUse   = 1
+	sparedAfterWrite = 2
+)
+
+// evictOne passes over the files until it finds one that has not been used recently.
 func (t *descriptorTable) evictOne() bool {
 	for tried := 0; ; tried++ {
 		t.mu.Lock()
-		if tried >= 2*t.evictable.Len() {
+		if tried >= (sparedAfterWrite+1)*t.evictable.Len() {
 			t.mu.Unlock()
 			return false
 		}

@@ -22,7 +22,7 @@ type osFile struct {
 	mu     sync.Mutex // guards the following
 	f      *os.File   // nil while evicted, and once closed
 	users  int
-	recent bool
+	spared int  // passes of the eviction that still skip it
 	dirty  bool // changed since the last sync began
 	orphan bool // counted in table.orphans
 	closed bool
@@ -47,7 +47,7 @@ func (t *descriptorTable) open(name string, flag int) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	o, path := &osFile{table: t, name: name, flag: flag &^ (os.O_CREATE | os.O_TRUNC), f: f, recent: true}, absolute(name)
+	o, path := &osFile{table: t, name: name, flag: flag &^ (os.O_CREATE | os.O_TRUNC), f: f, spared: sparedAfterUse}, absolute(name)
 	t.held.Add(1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -81,7 +81,7 @@ func openFile(name string, flag int) (*os.File, error) {
 func (o *osFile) acquire() (*os.File, error) {
 	o.mu.Lock()
 	o.users++
-	o.recent = true
+	o.spared = max(o.spared, sparedAfterUse)
 	f := o.f
 	o.mu.Unlock()
 	if f != nil {
@@ -105,7 +105,9 @@ func (o *osFile) acquire() (*os.File, error) {
 func (o *osFile) release(changed bool) {
 	o.mu.Lock()
 	o.users--
-	o.dirty = o.dirty || changed
+	if changed {
+		o.dirty, o.spared = true, sparedAfterWrite
+	}
 	o.mu.Unlock()
 }
 
@@ -153,7 +155,7 @@ func (o *osFile) evict() bool {
 	defer o.table.names.Unlock()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.f == nil || o.recent {
+	if o.f == nil || o.spared > 0 {
 		return false
 	}
 	if o.id == (fileID{}) {
@@ -172,8 +174,8 @@ func (o *osFile) syncIfIdle() bool {
 		return false
 	}
 	defer o.mu.Unlock()
-	if o.f == nil || o.users > 0 || o.recent {
-		o.recent = false
+	if o.f == nil || o.users > 0 || o.spared > 0 {
+		o.spared = max(o.spared-1, 0)
 		return false
 	}
 	if o.dirty {

@@ -143,3 +143,18 @@ func TestConcurrentUseOfManyFiles(t *testing.T) {
 	work.Wait()
 	s.evictAll(0)
 }
+
+// A start opens many files at once. All of them have then been used recently, as have the busy ones.
+func TestWrittenFilesOutlastABurstOfOpens(t *testing.T) {
+	s := newScarce(t)
+	busy := s.file("busy")
+	_, err := busy.WriteAt([]byte("x"), 0)
+	s.ok(err)
+	for i := range 30 {
+		defer s.file(fmt.Sprint(i)).Close()
+	}
+	if busy.(*osFile).f == nil {
+		t.Error("the file that was written was evicted before those that were only opened")
+	}
+	s.ok(busy.Close())
+}
