@@ -57,6 +57,8 @@ type Options struct {
 	Store metastore.Store
 	// DialPeer makes the connections to other brokers; nil: TCP as usual.
 	DialPeer func(ctx context.Context, address string) (stdnet.Conn, error)
+	// OpenFirst is how many logs a starting node opens before it serves clients; 0 means the default.
+	OpenFirst int
 
 	virtual *VirtualOptions // the simulator's
 }
@@ -117,7 +119,7 @@ type Broker struct {
 	started  time.Time
 }
 
-// Open starts a node and returns once it answers clients. The error names what
+// Open starts a node and returns once every log is open; clients may be served earlier. The error names what
 // is in the way: a busy port, a folder of another cluster or node, a store that can't be reached.
 func Open(ctx context.Context, cfg *config.Broker, opts Options) (*Broker, error) {
 	b := newBroker(cfg, opts)
@@ -163,7 +165,7 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 	})
 	b.partitions = partition.NewSet(partition.Options{
 		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules, SequenceGap: producerSources{b}.sequenceGap,
-		Now: opts.Now, Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
+		OpenFirst: opts.OpenFirst, Now: opts.Now, Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
 	})
 	return b
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
@@ -18,7 +19,14 @@ func (b *Broker) Close(ctx context.Context) error {
 }
 
 // abort undoes a start that failed.
-func (b *Broker) abort() error { return b.Close(context.Background()) }
+func (b *Broker) abort() error {
+	ctx, cancel := context.WithTimeout(context.Background(), abortWait)
+	defer cancel()
+	return b.Close(ctx)
+}
+
+// abortWait bounds the wait for the clients that a starting node has begun to serve.
+const abortWait = 30 * time.Second
 
 func (b *Broker) shutDown(ctx context.Context) error {
 	var faults []error

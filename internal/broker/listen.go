@@ -23,6 +23,7 @@ import (
 type gate struct {
 	once  sync.Once
 	open  chan struct{}
+	whole chan struct{} // closed when every log is open as well
 	gone  sync.Once
 	ended chan struct{} // closed when it will never open
 	inner net.Handler
@@ -30,7 +31,7 @@ type gate struct {
 }
 
 func newGate(count *telemetry.Requests) *gate {
-	return &gate{open: make(chan struct{}), ended: make(chan struct{}), count: count}
+	return &gate{open: make(chan struct{}), whole: make(chan struct{}), ended: make(chan struct{}), count: count}
 }
 
 // errNeverReady closes the connections of those who waited for a node that could not start.
@@ -38,6 +39,12 @@ var errNeverReady = errors.New("the node could not start")
 
 // release lets requests through to h.
 func (g *gate) release(h net.Handler) {
+	g.admit(h)
+	close(g.whole)
+}
+
+// admit is release for the requests that do not describe every log.
+func (g *gate) admit(h net.Handler) {
 	g.once.Do(func() {
 		g.inner = h
 		close(g.open)
@@ -46,8 +53,12 @@ func (g *gate) release(h net.Handler) {
 
 // Handle implements net.Handler.
 func (g *gate) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	open := g.open
+	if req.Key == wire.KeyDescribeLogDirs {
+		open = g.whole
+	}
 	select {
-	case <-g.open:
+	case <-open:
 		return g.measured(ctx, req)
 	case <-g.ended:
 		return nil, errNeverReady
@@ -79,6 +90,10 @@ func (g *gate) Drain() {
 		if d, ok := g.inner.(net.Drainer); ok {
 			d.Drain()
 		}
+	default:
+	}
+	select {
+	case <-g.whole:
 	default:
 		g.gone.Do(func() { close(g.ended) })
 	}

@@ -92,7 +92,7 @@ type verbs struct{ b *Broker }
 // Verb implements api.Verbs.
 func (v verbs) Verb(ctx context.Context, verb string, body []byte) ([]byte, error) {
 	s := v.b.services.Load()
-	if s == nil {
+	if s == nil || v.b.partitions.HasBacklog() {
 		return nil, wire.Errorf(wire.ErrBrokerNotAvailable, "the broker is starting")
 	}
 	return s.mirrors.Verb(ctx, verb, body)
@@ -110,7 +110,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), TransactionsDir: filepath.Join(b.dirs.First().Path, "transactions"),
 		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
-		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects, OpenTransactionLogs: b.partitions.OpenTransactionLogs,
+		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects, OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(),
 	})
 	vaultStat := func() telemetry.VaultStat {
 		u := b.vault.Usage()

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
@@ -10,7 +11,8 @@ import (
 
 // register writes this node's registration and keeps its lease. If nobody is the
 // controller this node becomes it, and elects leaders where partitions need
-// them (R10: always anew, in a higher leader epoch). A node with many partitions opens them first.
+// them (R10: always anew, in a higher leader epoch). A node with many partitions opens them first,
+// except for its backlog.
 func (b *Broker) register(ctx context.Context) error {
 	if err := b.partitions.SettleIfCrowded(ctx); err != nil {
 		return err
@@ -24,11 +26,41 @@ func (b *Broker) register(ctx context.Context) error {
 	if err := b.session.SweepAlone(ctx); err != nil {
 		return err
 	}
+	var err error
+	if b.partitions.HasBacklog() {
+		err = b.controller.ElectFirst(ctx, b.partitions.OpenedFirst())
+	} else {
+		err = b.startController(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return b.partitions.Settle(ctx)
+}
+
+// startController returns once the elections that are due have been written.
+func (b *Broker) startController(ctx context.Context) error {
 	if err := b.controller.Step(ctx); err != nil {
 		return err
 	}
 	clock.Go(b.ctx, &b.work, func() { b.controller.Run(b.ctx) })
-	return b.partitions.Settle(ctx)
+	return nil
+}
+
+// openBacklog elects the leaders of the deferred partitions and opens their logs, while the node serves the others.
+func (b *Broker) openBacklog(ctx context.Context) error {
+	if b.partitions.HasBacklog() {
+		b.logger.Info("serving the most recently written partitions while the others are opened", "partitions", len(b.partitions.OpenedFirst()),
+			"of", b.partitions.Len(), "took", clock.Since(b.ctx, b.started).Round(time.Millisecond))
+		if err := b.startController(ctx); err != nil {
+			return err
+		}
+		if err := b.partitions.OpenBacklog(ctx); err != nil {
+			return err
+		}
+	}
+	b.dirs.EndRecovery()
+	return nil
 }
 
 // keptSince names the registration since which this node has lost nothing (R11):

@@ -39,9 +39,8 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 	return nil
 }
 
-// startServices starts what clients see, and opens the gate.
+// startServices starts what clients see and opens the gate. What reads every log starts after the backlog.
 func (b *Broker) startServices(ctx context.Context) error {
-	b.dirs.EndRecovery()
 	s := &services{groups: b.newGroups(), txns: b.newTransactions()}
 	handovers := handover.New(handover.Deps{NodeID: b.cfg.NodeID, Image: b.Image, Now: b.opts.Now, Clients: clients.New(b.Image, b.opts.Now),
 		Offsets: s.groups.Offsets, WriteMarker: api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: s.groups, Now: b.opts.Now}.Write})
@@ -56,11 +55,18 @@ func (b *Broker) startServices(ctx context.Context) error {
 	s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
 	b.showAllCoordinators(s)
 	b.startChores()
+	handler := b.newHandler(handovers, s.mirrors.Demand().Add)
+	if b.partitions.HasBacklog() {
+		b.gate.admit(handler)
+	}
+	if err := b.openBacklog(ctx); err != nil {
+		return err
+	}
 	b.startMonitors()
 	b.startHistory(s.mirrors)
 	b.startArchive(archive)
 	b.registerMetrics()
-	b.gate.release(b.newHandler(handovers, s.mirrors.Demand().Add))
+	b.gate.release(handler)
 	return ctx.Err()
 }
 

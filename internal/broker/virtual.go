@@ -47,6 +47,8 @@ type VirtualOptions struct {
 	// Mirrors; nil: the node has none.
 	Mirrors *VirtualMirrors
 	Rules   partition.Rules
+	// OpenFirst is Options.OpenFirst.
+	OpenFirst int
 }
 
 func (o *VirtualOptions) context(ctx context.Context) context.Context {
@@ -69,7 +71,7 @@ const virtualListener = "PLAINTEXT"
 
 // NewVirtual makes a node; Start sets it going.
 func NewVirtual(cfg *config.Broker, o VirtualOptions) *Virtual {
-	b := newBroker(cfg, Options{Logger: o.Logger, FS: o.FS, Now: o.Wall, Version: "virtual", Store: o.Store, virtual: &o})
+	b := newBroker(cfg, Options{Logger: o.Logger, FS: o.FS, Now: o.Wall, Version: "virtual", Store: o.Store, OpenFirst: o.OpenFirst, virtual: &o})
 	b.addrs = []meta.Endpoint{{Listener: virtualListener, Host: "virtual", Port: 9092, Security: "PLAINTEXT"}}
 	return &Virtual{b: b}
 }
@@ -85,7 +87,6 @@ func (v *Virtual) Start() error {
 			return err
 		}
 	}
-	b.dirs.EndRecovery()
 	s := &services{groups: b.newGroups(), txns: b.newTransactions()}
 	if s.mirrors = b.virtualMirrors(s.groups, s.txns); s.mirrors != nil {
 		defer s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
@@ -94,6 +95,9 @@ func (v *Virtual) Start() error {
 	b.showAllCoordinators(s) // what an image shows again meanwhile is known already
 	v.server = api.NewServer(b.apiDeps())
 	b.startChores()
+	if err := b.openBacklog(ctx); err != nil {
+		return err
+	}
 	b.ready.Store(true)
 	return nil
 }
@@ -113,6 +117,11 @@ func (v *Virtual) Broker() *Broker { return v.b }
 
 // IsReady reports whether the node has started.
 func (v *Virtual) IsReady() bool { return v.b.ready.Load() }
+
+// IsServing reports whether the node responds to requests, which it may do before it is ready.
+func (v *Virtual) IsServing() bool {
+	return v.IsReady() || v.server != nil && v.b.partitions.HasBacklog()
+}
 
 // Image is the newest image, nil before there is one.
 func (v *Virtual) Image() *meta.Image {

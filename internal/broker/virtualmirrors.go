@@ -39,6 +39,7 @@ func (b *Broker) virtualMirrors(groups *coordinator.Coordinator, txns *transacti
 	return mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: of, Transactions: txns, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault, TransactionsDir: v.Mirrors.TransactionsDir,
 		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.rules.Mirrors.Mirror,
+		LogsOpened: b.partitions.BacklogOpened(),
 	})
 }
 
@@ -57,7 +58,7 @@ func (unlowered) ClampAll(context.Context, []coordinator.Cut) ([]coordinator.Low
 
 // Mirrors are the node's mirrors; nil until it has started. Their methods block.
 func (v *Virtual) Mirrors() *mirror.Mirrors {
-	if s := v.b.services.Load(); s != nil {
+	if s := v.b.services.Load(); s != nil && !v.b.partitions.HasBacklog() {
 		return s.mirrors
 	}
 	return nil

@@ -167,27 +167,63 @@ func (c *Controller) Run(ctx context.Context) {
 // Step does what there is to do now. It is for one goroutine at a time; Run
 // calls it, and a node that starts, before Run.
 func (c *Controller) Step(ctx context.Context) error {
-	n := c.o.Node
 	if err := c.report(ctx); err != nil {
 		return err
 	}
-	me, ok := control.InOffice(n.Image(), n.Me())
-	if !ok {
-		c.office = 0
-		if err := c.stand(ctx); err != nil {
-			return err
-		}
-		if me, ok = control.InOffice(n.Image(), n.Me()); !ok {
-			return nil
-		}
-	}
-	if c.office != me.Controller {
-		c.take(ctx, me)
+	held, err := c.holdOffice(ctx)
+	if !held {
+		return err
 	}
 	if err := c.settle(ctx); err != nil {
 		return err
 	}
 	return c.chores(ctx)
+}
+
+// ElectFirst settles only the given partitions, if this broker is or can become the controller.
+// A starting node calls it before Step, which handles the others and any that were contended.
+func (c *Controller) ElectFirst(ctx context.Context, first []meta.PartitionID) error {
+	held, err := c.holdOffice(ctx)
+	if !held {
+		return err
+	}
+	n := c.o.Node
+	image := n.Image()
+	me, ok := control.InOffice(image, n.Me())
+	if !ok {
+		return nil
+	}
+	ids := make(map[meta.PartitionID]struct{}, len(first))
+	for _, id := range first {
+		ids[id] = struct{}{}
+	}
+	changes, plans := control.SettleAll(image, partitionsOf(image, ids, false), control.Policy{Unclean: n.Unclean}, me, n.Limits())
+	for _, plan := range plans {
+		if _, err := n.Commit(ctx, plan); err != nil && !errors.Is(err, metastore.ErrRefused) {
+			return err
+		}
+	}
+	c.tell(image, changes)
+	return nil
+}
+
+// holdOffice reports whether this broker is the controller, after trying to become it.
+func (c *Controller) holdOffice(ctx context.Context) (bool, error) {
+	n := c.o.Node
+	me, ok := control.InOffice(n.Image(), n.Me())
+	if !ok {
+		c.office = 0
+		if err := c.stand(ctx); err != nil {
+			return false, err
+		}
+		if me, ok = control.InOffice(n.Image(), n.Me()); !ok {
+			return false, nil
+		}
+	}
+	if c.office != me.Controller {
+		c.take(ctx, me)
+	}
+	return true, nil
 }
 
 // take begins an office: everything is looked at.

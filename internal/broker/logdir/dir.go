@@ -54,6 +54,9 @@ type Dir struct {
 	writeBack  writeBackTimer
 	cause      atomic.Pointer[error]
 	failed     func(*Dir, error)
+
+	unrecovered unrecovered
+	survey      survey
 }
 
 // Fail takes the dir offline; the first cause stays.
@@ -124,7 +127,9 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 	if err := d.readState(l); err != nil {
 		return nil, fmt.Errorf("log dir %s: %w", path, err)
 	}
+	d.noteUnrecovered()
 	d.distrustLosses(l)
+	d.beginSurvey()
 	return d, nil
 }
 

@@ -72,16 +72,16 @@ func TestLastEpoch(t *testing.T) {
 	putFile(t, disk, "/data/a-0/leader-epoch-checkpoint", []byte("0\n2\n0 0\n3 5\n"))
 	// Another topic's folder, and a file that can't be read, say nothing.
 	d := &Dir{FS: disk, Path: "/data"}
-	if e, ok := d.lastEpoch("a-0", id); !ok || e != 3 {
+	if e, ok := d.readLastEpoch("/data/a-0"), d.isOfTopic("a-0", id); !ok || e != 3 {
 		t.Errorf("epoch %d, %v", e, ok)
 	}
-	if _, ok := d.lastEpoch("a-0", types.TopicID{1}); ok {
+	if d.isOfTopic("a-0", types.TopicID{1}) {
 		t.Error("another topic's history is taken for this one's")
 	}
 	if err := vfs.WriteAtomic(disk, "/data/a-0/leader-epoch-checkpoint", []byte("nonsense")); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := d.lastEpoch("a-0", id); ok {
+	if d.readLastEpoch("/data/a-0") != types.NoLeaderEpoch {
 		t.Error("nonsense is taken for a history")
 	}
 }

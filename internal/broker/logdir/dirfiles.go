@@ -168,7 +168,7 @@ func parseSeen(text string) seenMark {
 }
 
 // finish leaves the dir as the next start should find it: checkpoints, and the
-// mark of a clean shutdown if every log was closed cleanly.
+// mark of a clean shutdown if every log was closed cleanly and none still awaits its recovery.
 func (d *Dir) finish(clean bool, epoch types.BrokerEpoch, now seenMark) error {
 	if err := d.writeSeen(now); err != nil {
 		return err
@@ -179,7 +179,7 @@ func (d *Dir) finish(clean bool, epoch types.BrokerEpoch, now seenMark) error {
 	if err := d.Journal.WriteBack(); err != nil {
 		return err
 	}
-	if !clean {
+	if !clean || d.hasUnrecovered() {
 		return nil
 	}
 	if err := d.Checkpoints.NoteSizes(epoch); err != nil {

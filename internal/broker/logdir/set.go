@@ -73,6 +73,7 @@ func (s *Set) AnyFailed() bool {
 func (s *Set) EndRecovery() {
 	for _, d := range s.dirs {
 		d.recovering.Store(false)
+		d.endSurvey()
 	}
 }
 
@@ -227,6 +228,7 @@ func (s *Set) wroteIn(d *Dir, err error, full string) {
 func (s *Set) Close(clean bool, epoch types.BrokerEpoch, image *meta.Image) error {
 	var faults []error
 	for _, d := range s.dirs {
+		d.endSurvey()
 		if d.Failure() == nil && image != nil {
 			faults = append(faults, d.finish(clean, epoch, markOf(image)))
 		}

@@ -102,6 +102,11 @@ func (m *Mirrors) poke() {
 
 // follow brings runs and copiers in line with the image, again and again.
 func (m *Mirrors) follow() {
+	if m.env.LogsOpened != nil {
+		if _, err := clock.Wait(m.env.Ctx, clock.Forever, m.env.LogsOpened); err != nil {
+			return
+		}
+	}
 	for {
 		if _, err := clock.Wait(m.env.Ctx, clock.Forever, m.wake); err == nil {
 			m.reconcile()

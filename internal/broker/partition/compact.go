@@ -83,6 +83,9 @@ func (c *compactor) run(ctx context.Context) {
 
 // choose takes the dirtiest partition that is due, nil if none is.
 func (c *compactor) choose(ctx context.Context) *Partition {
+	if c.set.HasBacklog() {
+		return nil // the history and the archive have not started
+	}
 	var best *Partition
 	var most float64
 	for p := range c.set.All() {

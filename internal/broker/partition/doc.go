@@ -5,6 +5,7 @@
 //
 // Each partition belongs to a shard, an event loop that runs its writes one at a time.
 // Reads go straight to the log. A failed assertion takes only that partition offline.
+// A starting node may defer the logs that were not written recently; see backlog.
 //
 // Tests that need a running node are in package broker.
 package partition

@@ -78,11 +78,15 @@ func (set *Set) showPartition(image *meta.Image, e *meta.Partition) {
 		if !set.session.Self().IsReplica(e.Record) {
 			return
 		}
-		p = set.newPartition(t, e)
+		p = set.newPartition(t, e, false)
 	}
 	rec, rev, leading := e.Record, e.ModRevision, set.session.Self().Leads(image, e.Record)
 	topic := set.topicConfig(t)
-	set.tell(p, func() { p.show(rec, rev, topic, leading) })
+	show := func() { p.show(rec, rev, topic, leading) }
+	deferred := p.deferShow(show)
+	if !deferred {
+		set.tell(p, show)
+	}
 }
 
 // topicConfig gives a topic's effective configuration, worked out once for all of
@@ -102,9 +106,9 @@ func (set *Set) tell(p *Partition, f func()) {
 }
 
 // newPartition makes the object of a partition and chooses its log dir.
-func (set *Set) newPartition(t *meta.Topic, e *meta.Partition) *Partition {
+func (set *Set) newPartition(t *meta.Topic, e *meta.Partition, atStartup bool) *Partition {
 	tp := types.TopicPartition{Topic: t.Record.Name, Partition: e.ID.Number}
-	p := newPartition(set.env, set.shardOf(tp), e.ID.Topic, tp, set.dirs.Choose(e.ID, tp, set.loading))
+	p := newPartition(set.env, set.shardOf(tp), e.ID.Topic, tp, set.dirs.Choose(e.ID, tp, atStartup))
 	set.partitions.Store(e.ID, p)
 	return p
 }

@@ -66,6 +66,7 @@ func (set *Set) Leader(id types.TopicID, number int32) (*Partition, error) {
 	}
 	s := p.serving.Load()
 	if s.err != nil {
+		set.backlog.request(p)
 		return nil, s.err
 	}
 	if set.env.ended(s.registration) {
@@ -81,6 +82,7 @@ func (set *Set) Replica(id types.TopicID, number int32) (*Partition, error) {
 		return set.Leader(id, number) // says why not
 	}
 	if s := p.serving.Load(); s.readErr != nil {
+		set.backlog.request(p)
 		return nil, s.readErr
 	}
 	if set.session.Lapsed() {

@@ -79,6 +79,7 @@ func (p *Partition) open(topic config.Topic, record *meta.PartitionRecord) error
 	}
 	p.log, p.unread, p.holed = l, nil, len(rec.Missing) > 0
 	p.dir.Checkpoints.Attach(l)
+	p.dir.Recovered(p.tp)
 	p.tellRecovery(rec)
 	return nil
 }

@@ -101,6 +101,9 @@ type Partition struct {
 	fetches   fetchNotes
 	down      atomic.Bool // offline, for the clock
 	lost      atomic.Bool // offline, and its records are gone
+	// deferred is set while the partition is in the backlog: it shows the partition the newest image.
+	deferred  atomic.Pointer[func()]
+	requested bool // guarded by backlog.mu
 
 	// The rest belongs to the shard.
 

@@ -20,8 +20,11 @@ func (set *Set) Report(ctx context.Context, id meta.PartitionID) meta.LogReport 
 	if !ok {
 		return meta.LogReport{Offline: true}
 	}
-	ctx, cancel := clock.WithTimeout(ctx, reportWait)
-	defer cancel()
+	if !set.HasBacklog() { // a log that is still being recovered must not lose an election for that
+		var cancel context.CancelFunc
+		ctx, cancel = clock.WithTimeout(ctx, reportWait)
+		defer cancel()
+	}
 	var report meta.LogReport
 	err := p.Do(ctx, func(o *Owned) error {
 		report = o.p.report()

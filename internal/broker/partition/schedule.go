@@ -42,6 +42,9 @@ func (set *Set) onEach(ctx context.Context, f func(p *Partition) error) {
 // mirror's log start follows its source's; its own retention works beside that,
 // as it does on a follower.
 func (set *Set) EnforceRetention(ctx context.Context, limits func(types.TopicID, *meta.PartitionRecord) log.Limits) {
+	if set.HasBacklog() {
+		return // the history and the archive have not started
+	}
 	var partitions, segments int
 	var bytes int64
 	set.onEach(ctx, func(p *Partition) error {

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -38,6 +39,8 @@ type Options struct {
 	Rules Rules
 	// SequenceGap is called for each gap that a producer continues across. It must not block.
 	SequenceGap func(SequenceGap)
+	// OpenFirst is how many of the most recently written logs are never deferred; 0 means the default.
+	OpenFirst int
 }
 
 // Set is the partitions that a node holds, and the shards that run them.
@@ -50,8 +53,9 @@ type Set struct {
 
 	shards     []*shard
 	partitions sync.Map // meta.PartitionID → *Partition
-	loading    bool     // Start is creating the partitions of the first image
-	isrTicks   int      // calls of TickISRs
+	openFirst  int
+	backlog    backlog
+	isrTicks   int // calls of TickISRs
 
 	// lastConfig caches the configuration of lastTopic: a topic's partitions are applied consecutively.
 	lastTopic  *meta.Topic
@@ -64,7 +68,7 @@ type Set struct {
 // NewSet returns an empty set, which may be listed and closed without being started.
 func NewSet(o Options) *Set {
 	cfg := o.Config
-	return &Set{cfg: cfg, dirs: o.Dirs, turns: o.Turns, env: &environment{
+	return &Set{cfg: cfg, dirs: o.Dirs, turns: o.Turns, openFirst: cmp.Or(o.OpenFirst, defaultOpenFirst), env: &environment{
 		nodeID: cfg.NodeID, flushAcks: cfg.LogFlushAcks, oneDisk: len(cfg.LogDirs) == 1, lagMax: cfg.ReplicaLagTimeMaxMs,
 		readFromRack: cfg.Replica.Selector == config.RackAwareSelector,
 		now:          o.Now, ticks: o.Ticks, fresh: o.IDs, logger: o.Logger, metrics: o.Metrics, background: o.Work, ctx: o.Context, rules: o.Rules,
@@ -73,6 +77,7 @@ func NewSet(o Options) *Set {
 }
 
 // Start starts the shards and begins to open the partitions of the session's image; Settle waits for them.
+// It may leave some to OpenBacklog.
 // Truncated records go to vault and removed segments to past, which may be nil. Followers fetch
 // through fetching. Pass later images to Apply.
 func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history.Store, fetching Fetching) {
@@ -91,11 +96,16 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 	}
 	image := session.Image()
 	set.dirs.EnableJournals(image)
-	set.loading, set.defaults = true, set.cfg.Topic(nil)
+	set.defaults = set.cfg.Topic(nil)
+	for p := range image.Partitions() {
+		if t, ok := image.Topic(p.ID.Topic); ok && session.Self().IsReplica(p.Record) {
+			set.newPartition(t, p, true)
+		}
+	}
+	set.deferQuiet(image)
 	for p := range image.Partitions() {
 		set.showPartition(image, p)
 	}
-	set.loading = false
 }
 
 // newShard makes an event loop; a virtual node's has no goroutine.
@@ -112,10 +122,13 @@ func (set *Set) newShard() *shard {
 const progressEvery = 2 * time.Second
 
 // Settle waits until every shard has run what is queued now: at the start, until
-// every log is open. A long wait says how far it is.
+// every log outside the backlog is open. A long wait says how far it is.
 func (set *Set) Settle(ctx context.Context) error {
 	began := clock.Now(ctx)
-	return set.awaitShards(ctx, func() { set.tellProgress(clock.Since(ctx, began)) })
+	return set.awaitShards(ctx, func() {
+		open, total := set.countOpen()
+		set.tellProgress(open, total, clock.Since(ctx, began))
+	})
 }
 
 // SettleIfCrowded is Settle if a shard's queue could fill up during the start. Registration and
@@ -123,6 +136,9 @@ func (set *Set) Settle(ctx context.Context) error {
 func (set *Set) SettleIfCrowded(ctx context.Context) error {
 	held := map[*shard]int{}
 	for p := range set.All() {
+		if p.isDeferred() {
+			continue
+		}
 		if held[p.shard]++; held[p.shard] > shardQueueEvents/4 {
 			return set.Settle(ctx)
 		}
@@ -151,15 +167,21 @@ func (set *Set) awaitShards(ctx context.Context, progress func()) error {
 	return nil
 }
 
-// tellProgress says how many logs are open, at which rate, and how long the rest may take.
-func (set *Set) tellProgress(took time.Duration) {
-	open, total := 0, 0
+// countOpen counts the partitions outside the backlog.
+func (set *Set) countOpen() (open, total int) {
 	for p := range set.All() {
-		total++
+		if !p.isDeferred() {
+			total++
+		}
 		if p.Log() != nil {
 			open++
 		}
 	}
+	return open, total
+}
+
+// tellProgress says how many logs are open, at which rate, and how long the rest may take.
+func (set *Set) tellProgress(open, total int, took time.Duration) {
 	if open == 0 || open == total {
 		return
 	}

@@ -245,6 +245,9 @@ func (s *shard) handle(e event) {
 			e.p.runAppend(e.op)
 			return
 		}
+		if e.p != nil {
+			e.p.openIfDeferred()
+		}
 		e.f()
 	})
 }

@@ -14,6 +14,9 @@ import (
 // All logs write their files first, so that one sync can cover a whole log directory.
 func (set *Set) Close() bool {
 	all := slices.Collect(set.All())
+	for _, p := range all {
+		p.deferred.Store(nil) // its directory stays as the last process left it
+	}
 	finish := make([]func(synced bool) error, len(all))
 	clean := set.closeStep(all, func(i int) (err error) {
 		finish[i], err = all[i].beginClose()

@@ -96,7 +96,7 @@ func (m *Machine) Address() string { return m.Name }
 func (m *Machine) Up() bool { return m.Process != nil && !m.Process.Dead }
 
 // Serves reports whether the broker answers requests.
-func (m *Machine) Serves() bool { return m.Up() && m.Node.IsReady() && !m.closing }
+func (m *Machine) Serves() bool { return m.Up() && m.Node.IsServing() && !m.closing }
 
 // Task runs something of the process that may block.
 func (m *Machine) Task(f func()) {
@@ -128,6 +128,7 @@ func (m *Machine) boot() {
 		Logger: slog.New(&storyHandler{m: m}), FS: disk, Store: m.link, Clock: p, Wall: m.Wall.Now, Metrics: kernel.SharedMetrics,
 		Turns: m.turns(p), Random: m.random("ids"), IDs: m.random("node ids"), SessionIdle: sessionIdle,
 		Peers: &peerLinks{m: m}, Frames: m.framesOf(), Rules: m.Cluster.mutation.rulesOf(m), Mirrors: m.Cluster.mirrorsOf(m),
+		OpenFirst: m.Cluster.Options.OpenFirst,
 	})
 	m.note("starts, life %d", m.Life)
 	life := m.Life
@@ -276,7 +277,7 @@ func (m *Machine) RestartLater(why string) {
 
 // ShutDown ends the process cleanly.
 func (m *Machine) ShutDown(back time.Duration) bool {
-	if !m.Serves() {
+	if !m.Serves() || !m.Node.IsReady() {
 		return false
 	}
 	m.closing = true

@@ -61,6 +61,9 @@ type Options struct {
 	// for, too; 0: the default.
 	DeleteRetention time.Duration
 
+	// OpenFirst is how many logs a broker opens before it serves; 0: all that a run has.
+	OpenFirst int
+
 	Rates map[string]float64 // actions of each kind per virtual minute
 }
 
@@ -77,6 +80,11 @@ var clusterProfiles = map[string]func(*Options){
 	"cluster-crashes": func(o *Options) {
 		o.PowerLoss, o.Unclean = max(o.PowerLoss, 0.5), false
 		o.Rates = map[string]float64{"write": 120, "read": 30, "crash": 6, "crash-in-write": 6, "crash-all": 0.5, "restart-cleanly": 2}
+	},
+	// cluster-starts has brokers serve while most of their logs are still unopened.
+	"cluster-starts": func(o *Options) {
+		o.OpenFirst, o.Partitions, o.PowerLoss = 1, 5, max(o.PowerLoss, 0.5)
+		o.Rates = map[string]float64{"write": 120, "read": 30, "crash": 6, "crash-in-write": 6, "crash-all": 2, "restart-cleanly": 4, "cut-link": 4, "reassign": 1}
 	},
 	// cluster-elections moves leaders all the time.
 	"cluster-elections": func(o *Options) {

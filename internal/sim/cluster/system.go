@@ -41,6 +41,8 @@ func (System) Probes(profile string) []string {
 	switch profile {
 	case "cluster-txn":
 		out = append(out, knownTxnProbes...)
+	case "cluster-starts":
+		out = append(out, "broker says: serving the most recently written partitions while the others are opened")
 	case "cluster-share":
 		out = append(out, "share: the last delivery of a record")
 	case "cluster-txn-deletes":

@@ -1,0 +1,175 @@
+package partition
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+)
+
+const (
+	// defaultOpenFirst leaves room for the internal topics in one transaction of elections.
+	defaultOpenFirst = 1024
+	// backgroundOpens shares the journal's syncs among many logs, and leaves most shards to clients.
+	backgroundOpens = 32
+)
+
+// backlog holds the partitions whose logs a starting node opens only after it has begun to serve the others.
+// Such a partition gets no events from images. Any other event opens it first, so no task on a shard sees a difference.
+type backlog struct {
+	first  []meta.PartitionID // the partitions that are not deferred
+	opened chan struct{}      // nil if none is deferred
+	active atomic.Bool
+
+	mu        sync.Mutex // guards the following
+	requested []*Partition
+	rest      []*Partition // the most recently written one first
+}
+
+// deferQuiet puts all but the most recently written logs into the backlog. Internal topics and
+// partitions without a directory are never deferred.
+func (set *Set) deferQuiet(image *meta.Image) {
+	type candidate struct {
+		p       *Partition
+		written int64
+	}
+	var list []candidate
+	for p := range set.All() {
+		if t, _ := image.Topic(p.id); !t.Record.Internal && p.dir.Holds(p.tp) {
+			list = append(list, candidate{p: p})
+		}
+	}
+	if len(list) <= set.openFirst || !slices.ContainsFunc(list, func(c candidate) bool { return c.p.awaitsNode(image) }) {
+		return
+	}
+	for i, c := range list {
+		list[i].written = c.p.dir.LastWritten(c.p.tp)
+	}
+	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Compare(b.written, a.written) })
+	b, nothing := &set.backlog, func() {}
+	for _, c := range list[set.openFirst:] {
+		c.p.deferred.Store(&nothing)
+		b.rest = append(b.rest, c.p)
+	}
+	for p := range set.All() {
+		if !p.isDeferred() {
+			b.first = append(b.first, meta.PartitionID{Topic: p.id, Number: p.tp.Partition})
+		}
+	}
+	b.opened = make(chan struct{})
+	b.active.Store(true)
+}
+
+// awaitsNode reports whether clients could write to a partition, and no other broker can lead it now.
+// Without such a partition an early start gains nothing, and would hold up the cluster's mirror operations.
+func (p *Partition) awaitsNode(image *meta.Image) bool {
+	rec, _ := image.Partition(p.id, p.tp.Partition)
+	return rec.Writable && !slices.ContainsFunc(rec.ISR, func(m meta.ISRMember) bool {
+		epoch, registered := image.BrokerEpoch(m.ID)
+		return m.ID != p.env.nodeID && registered && epoch == m.BrokerEpoch
+	})
+}
+
+// HasBacklog reports whether Start has deferred logs, and OpenBacklog has not yet opened them all.
+func (set *Set) HasBacklog() bool { return set.backlog.active.Load() }
+
+// OpenedFirst lists the partitions that were not deferred, while there is a backlog.
+func (set *Set) OpenedFirst() []meta.PartitionID { return set.backlog.first }
+
+// BacklogOpened is closed when OpenBacklog has succeeded. It is nil if Start deferred nothing.
+func (set *Set) BacklogOpened() <-chan struct{} { return set.backlog.opened }
+
+// OpenBacklog opens the deferred logs, beginning with those that requests have asked for.
+func (set *Set) OpenBacklog(ctx context.Context) error {
+	b, began := &set.backlog, clock.Now(ctx)
+	total, done := b.left(), make(chan struct{})
+	var err error
+	clock.Go(ctx, set.env.background, func() {
+		defer close(done)
+		err = clock.Each(ctx, backgroundOpens, backgroundOpens, func(int) {
+			for p := b.next(); p != nil && ctx.Err() == nil; p = b.next() {
+				_ = p.Do(ctx, func(*Owned) error { return nil }) // a log that cannot be opened reports that itself
+			}
+		})
+	})
+	for {
+		if over, _ := clock.Wait(context.WithoutCancel(ctx), progressEvery, done); over {
+			break
+		}
+		set.tellProgress(total-b.left(), total, clock.Since(ctx, began))
+	}
+	if err == nil {
+		err = set.Settle(ctx) // other events may still be opening logs
+	}
+	if err != nil {
+		return err
+	}
+	b.first = nil
+	b.active.Store(false)
+	close(b.opened)
+	return nil
+}
+
+func (b *backlog) left() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.rest)
+}
+
+// next returns the partition to open next, or nil if none is left.
+func (b *backlog) next() *Partition {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, queue := range []*[]*Partition{&b.requested, &b.rest} {
+		for len(*queue) > 0 {
+			p := (*queue)[0]
+			*queue = (*queue)[1:]
+			if p.isDeferred() {
+				return p
+			}
+		}
+		*queue = nil
+	}
+	return nil
+}
+
+// request moves a deferred partition ahead of those that nobody has asked for.
+func (b *backlog) request(p *Partition) {
+	if !p.isDeferred() {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !p.requested {
+		p.requested = true
+		b.requested = append(b.requested, p)
+	}
+}
+
+func (p *Partition) isDeferred() bool { return p.deferred.Load() != nil }
+
+// deferShow replaces what a deferred partition will be shown when it is opened, and reports
+// false for any other partition.
+func (p *Partition) deferShow(show func()) bool {
+	old := p.deferred.Load()
+	if old == nil {
+		return false
+	}
+	next := show                                 // only a deferred partition pays for the allocation
+	return p.deferred.CompareAndSwap(old, &next) // it fails only if the shard has taken old
+}
+
+// openIfDeferred runs on the shard, before each event of the partition.
+func (p *Partition) openIfDeferred() {
+	if !p.isDeferred() {
+		return
+	}
+	show := p.deferred.Swap(nil)
+	if show != nil {
+		(*show)()
+	}
+}
