@@ -262,7 +262,7 @@ bench-cluster: $(BIN) jars #: three nodes beside three of Apache Kafka: F=Throug
 	$(BENCH) 3h -v -run '^TestFigure$(F)'
 
 bench-recovery: $(BIN) $(RELEASE_BIN) #: failover, failback, switchover, startup and shutdown against the disk and the last release; F selects cases, F=. all
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery(Start)?$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
 
 bench-console: $(BIN) $(WEB_TOOLS) #: load time of the overview at 10,000 partitions, against one partition
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js
