@@ -3,6 +3,7 @@ package e2e
 import (
 	"bytes"
 	"encoding/json"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli"
+	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/test/e2e/harness"
@@ -244,6 +246,41 @@ func TestRestoreReachesIntoTheArchive(t *testing.T) {
 	if said := op.fails("mirror", "restore", "m", "--at", at, "--topic", "orders", "--prefix", "old."); !strings.Contains(said, filepath.Base(packs[0])) {
 		t.Errorf("a restore without its pack:\n%s", said)
 	}
+}
+
+func TestTheAPIReportsTheArchiveWithoutAMirror(t *testing.T) {
+	t.Parallel()
+	items := func(op *operator) []verdict.Note {
+		response, err := http.Get(op.args[1] + "/api/v1/archive")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		var check console.ArchiveCheck
+		if err := json.NewDecoder(response.Body).Decode(&check); err != nil || response.StatusCode != http.StatusOK || check.Items == nil {
+			t.Fatalf("%s with %+v: %v", response.Status, check, err)
+		}
+		return check.Items
+	}
+	if got := items(operate(t, harness.StartBroker(t))); len(got) > 0 {
+		t.Errorf("a node without an archive reports %+v", got)
+	}
+	dir := filepath.Join(t.TempDir(), "mount")
+	b := harness.StartBroker(t, archivingTo(dir)...)
+	b.CreateTopic(t, "orders", 1, nil)
+	op := operate(t, b)
+	awaitItem := func(level verdict.Level, text string) {
+		t.Helper()
+		harness.Eventually(t, "the API says "+text, func() bool {
+			got := items(op)
+			return len(got) == 1 && got[0].Area == verdict.Archive && got[0].Level == level && strings.Contains(got[0].Detail, text)
+		})
+	}
+	awaitItem(verdict.Warn, "no such file")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	awaitItem(verdict.Pass, "the archive reaches from")
 }
 
 func TestRebuildOfThreeNodes(t *testing.T) {
