@@ -32,7 +32,7 @@ var features = []string{
 	"event: node away", "event: Kafka restarted",
 
 	"restore: copy on the standby", "restore: new topic at Kafka", "restore: replace", "restore: offsets",
-	"restore: ACLs", "restore: time inside an outage", "restore: aborted",
+	"restore: ACLs", "restore: time inside an outage", "restore: aborted", restoreFromArchive,
 
 	shareFailover, shareRestore, shareReturn,
 

@@ -17,6 +17,8 @@ type scenario struct {
 	steps []step
 	// otherClusters are the Kafka clusters that the steps use besides the original.
 	otherClusters []kafkaRole
+	// archives is set if a step needs the standby's archive.
+	archives bool
 	setup
 }
 

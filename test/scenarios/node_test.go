@@ -23,6 +23,8 @@ type node struct {
 	*process.Node
 	// last is the last command with its output.
 	last string
+	// archiveDir is the bucket, and archiveID the standby's archive in it once that is known.
+	archiveDir, archiveID string
 }
 
 var nodeSettings = []string{
@@ -47,13 +49,19 @@ func (r *run) properties(user string, more ...string) string {
 	return path
 }
 
+func (r *run) usersSetting() string {
+	return fmt.Sprintf("listener.name.plaintext.plain.sasl.jaas.config=%s user_%s=%[3]q user_%[4]s=%[3]q;", jaas(admin), admin, password, r.name(appUser))
+}
+
 func (r *run) startStandby() {
 	r.applySetup()
-	r.node = &node{Node: process.NewNode(r.t, r.bin)}
+	r.node = &node{archiveDir: r.t.TempDir(), Node: process.NewNode(r.t, r.bin)} // in this order, so that the node is killed first
 	mirror := []string{"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
 		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
-	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser),
-		fmt.Sprintf("listener.name.plaintext.plain.sasl.jaas.config=%s user_%s=%[3]q user_%[4]s=%[3]q;", jaas(admin), admin, password, r.name(appUser)))
+	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser), r.usersSetting())
+	if r.archives {
+		settings = append(settings, "archive.url=file://"+r.node.archiveDir, fmt.Sprint("archive.interval.ms=", historyInterval.Milliseconds()))
+	}
 	if r.threeNodes {
 		r.startThreeNodes(settings)
 		r.must(r.mirror(nil, "create", mirror...).err())

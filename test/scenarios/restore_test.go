@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tidemark/internal/core/types"
 	"tidemark/test/scenarios/judge"
 )
 
@@ -25,6 +26,8 @@ type restoring struct {
 	original *judge.Topic
 	// erased holds Kafka's log starts before the moment, and lacking those of a standby that trims its logs after it.
 	erased, lacking []int64
+	// archived is a time at which the archive had the same state as the history at the moment.
+	archived types.Millis
 }
 
 // mistakeAndRestore damages a topic at Kafka and restores it. The generator's state stays as it was.
@@ -47,6 +50,7 @@ func (g *generator) mistakeAndRestore() {
 func (g *generator) mistake(name string) {
 	m, replaces := &restoring{}, len(g.openProducers()) == 0
 	add := func(do func(), format string, args ...any) { g.add(func(*run) { do() }, format, args...) }
+	g.archives = true
 	unseen, comeBack := load{topic: name, count: 20, keys: "n", distinct: 20}, func() {}
 	if g.threeNodes {
 		comeBack = g.nodeAway()
@@ -73,7 +77,7 @@ func (g *generator) mistake(name string) {
 		if g.percent(25) {
 			add(func() { m.node.End(syscall.SIGKILL); m.startNode() }, "kill the standby")
 		}
-		add(m.copyHere, "restore a copy on the standby")
+		add(m.copyHere, "restore a copy on the standby, and rebuild one from the archive")
 		if g.percent(50) {
 			add(m.copyToKafka, "restore a new topic at Kafka")
 		}
@@ -120,6 +124,9 @@ func (m *restoring) begin(r *run, name string) {
 func (m *restoring) chooseMoment() {
 	m.confirmStandby()
 	since := time.Now()
+	if m.topic != "" {
+		m.awaitArchive()
+	}
 	m.await("the history's precision has passed", func() error {
 		var history struct{ To, PrecisionMs int64 }
 		err := m.get("/restores", &history)
@@ -169,6 +176,7 @@ func (m *restoring) copyHere() {
 	prefix := m.name("here.")
 	m.restore(nil, "--topic", m.topic, "--prefix", prefix)
 	m.checkRestored(m.tidemark, prefix)
+	m.compareWithArchive(prefix)
 	m.must(m.mirror(nil, "restore", "--discard", "--prefix", prefix, "--yes").err())
 	m.cover("restore: copy on the standby")
 }
@@ -190,7 +198,7 @@ func (m *restoring) copyToKafka() {
 // checkRestored compares a restored topic with the chosen moment.
 func (m *restoring) checkRestored(s *site, prefix string) *judge.Topic {
 	past := m.before
-	if s == m.tidemark && m.diverges() {
+	if s != m.source && m.diverges() {
 		past = judge.Ledger{m.topic: past}.AtStandby(m.divergence, m.moment)[m.topic]
 	}
 	want := past.Restored(prefix, m.moment)
