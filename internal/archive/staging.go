@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,10 @@ import (
 const (
 	// roomCheckBytes is how much is downloaded between two checks of the free space.
 	roomCheckBytes = 64 << 20
-	closesAtOnce   = 32
+	// flushBytes is how much a log grows before it is synced in the background. Otherwise the disk
+	// would be idle during the download, and write everything after it.
+	flushBytes   = 8 << 20
+	closesAtOnce = 32
 )
 
 // stagedLog is a partition's log while it is downloaded. Appending rebuilds its indexes and producer state.
@@ -30,6 +34,11 @@ type stagedLog struct {
 	logDir  string
 	options log.Options
 	log     *log.Log // nil before the first batch
+
+	// flush is nil unless a background sync has been started. synced then gets its result.
+	flush     *log.FlushJob
+	synced    chan error
+	unflushed int
 
 	// These are set once it is complete.
 	epochs []epoch.Entry
@@ -139,7 +148,33 @@ func (s *stagedLog) append(batches []byte) error {
 	if err = errors.Join(err, done.StoppedBy); err != nil {
 		return fmt.Errorf("cannot append to %s: %w", s.options.TopicPartition, err)
 	}
+	s.unflushed += len(batches)
+	if s.unflushed < flushBytes || s.flush != nil && len(s.synced) == 0 {
+		return nil
+	}
+	return s.startFlush()
+}
+
+func (s *stagedLog) startFlush() error {
+	if err := s.endFlush(); err != nil {
+		return err
+	}
+	job, err := s.log.StartFlush()
+	if err != nil {
+		return err
+	}
+	s.flush, s.synced, s.unflushed = job, make(chan error, 1), 0
+	go func() { s.synced <- job.Sync() }() // endFlush waits for it
 	return nil
+}
+
+func (s *stagedLog) endFlush() error {
+	job := s.flush
+	if job == nil {
+		return nil
+	}
+	s.flush = nil
+	return s.log.EndFlush(job, <-s.synced)
 }
 
 func closeAll(logs map[catalog.PartitionID]*stagedLog, complete bool) error {
@@ -151,6 +186,7 @@ func closeAll(logs map[catalog.PartitionID]*stagedLog, complete bool) error {
 		case complete:
 			work.Go(s.seal)
 		default:
+			_ = s.endFlush() // the download has failed already
 			s.log.CloseUnclean()
 		}
 	}
@@ -159,9 +195,9 @@ func closeAll(logs map[catalog.PartitionID]*stagedLog, complete bool) error {
 
 // seal closes a complete log, so that its segments can be linked.
 func (s *stagedLog) seal() error {
-	l := s.log
+	l, errFlush := s.log, s.endFlush()
 	s.log = nil
-	if err := l.Roll(); err != nil {
+	if err := cmp.Or(errFlush, l.Roll()); err != nil {
 		l.CloseUnclean()
 		return err
 	}
