@@ -283,6 +283,19 @@ func TestTheAPIReportsTheArchiveWithoutAMirror(t *testing.T) {
 	awaitItem(verdict.Pass, "the archive reaches from")
 }
 
+func TestAnAdministratorCannotTurnTheArchiveOff(t *testing.T) {
+	t.Parallel()
+	b := harness.StartBroker(t, archivingTo(t.TempDir())...)
+	for _, change := range []kadm.AlterConfig{{Name: "archive.url", Value: new("")}, {Name: "archive.exclude", Value: new(".*")}} {
+		for _, brokers := range [][]int32{nil, {1}} {
+			done, err := b.Admin(t).AlterBrokerConfigs(harness.Context(t), []kadm.AlterConfig{change}, brokers...)
+			if err != nil || len(done) != 1 || done[0].Err == nil {
+				t.Errorf("a change of %s at the brokers %v: %+v, %v", change.Name, brokers, done, err)
+			}
+		}
+	}
+}
+
 func TestRebuildOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	dir, values := t.TempDir(), harness.Values("v", 20)
