@@ -198,9 +198,7 @@ func BenchmarkTrickle(b *testing.B) {
 			return r
 		})
 	}
-	for range rounds {
-		trickle()
-	}
+	trickle()
 	check(b, n.Stop())
 	n.StartReady()
 	for range rounds {
@@ -210,27 +208,25 @@ func BenchmarkTrickle(b *testing.B) {
 	check(b, n.Stop())
 
 	n.Set("archive.url="+seaweed.URL(p.endpoint, seaweed.Versioned), fmt.Sprint("archive.interval.ms=", interval.Milliseconds())).StartReady()
-	nextManifest := func() {
-		before := scrape(b, n)["uploaded_bytes_total"]
-		await.NoErrorEvery(b, 500*time.Millisecond, 10*time.Minute, "a manifest is stored", func() error {
-			if scrape(b, n)["uploaded_bytes_total"] == before {
+	archived := func() {
+		written := time.Now()
+		await.NoErrorEvery(b, 500*time.Millisecond, 10*time.Minute, "the writes are archived", func() error {
+			since := time.Since(written).Seconds()
+			if age, ok := scrape(b, n)["age_seconds"]; !ok || age >= since {
 				return fmt.Errorf("%d requests so far", p.count(""))
 			}
 			return nil
 		})
 	}
-	trickle()
-	nextManifest()
-	nextManifest() // the first has all partitions, and a listing follows it
+	archived()
+	archived() // a listing follows a first upload that took long
 	p.reset(nil)
 	packs, manifests := stored(s, "")
 	for range rounds {
 		trickle()
-		nextManifest()
+		archived()
 	}
-	nextManifest() // in case the last writes took longer than an interval
-	intervals := float64(p.count(catalog.ManifestDir))
-	f.add("Intervals", intervals)
+	f.add("Intervals", float64(p.count(catalog.ManifestDir)))
 	f.add("Requests in them", float64(p.count("")))
 	f.add("Peak memory without the archive, MiB", without)
 	f.add("Peak memory with it, MiB", peakMiB(b, n))
@@ -238,4 +234,5 @@ func BenchmarkTrickle(b *testing.B) {
 	allPacks, allManifests := stored(s, "")
 	f.add("Bytes of packs per write", (allPacks-packs)/float64(rounds*partitions))
 	f.add("Bytes of manifests per write", (allManifests-manifests)/float64(rounds*partitions))
+	f.add("Bytes of the first upload's manifests per partition", manifests/float64(partitions))
 }
