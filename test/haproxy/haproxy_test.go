@@ -2,12 +2,14 @@ package haproxy
 
 import (
 	"bufio"
+	"encoding/csv"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -136,6 +138,29 @@ func TestRouteSurvivesRestarts(t *testing.T) {
 	}
 	s.Restart()
 	expect(t, s.dial(), "node 1")
+}
+
+func TestConnectionsToADeadSourceAreNotRetried(t *testing.T) {
+	s := startSite(t)
+	s.stopSource()
+	fmt.Fprintln(s.dial(), "who")
+	await.Within(t, timeout, "HAProxy finds the source down", func() bool {
+		log, _ := os.ReadFile(s.path("log"))
+		return strings.Contains(string(log), "source/broker-1 is DOWN")
+	})
+	admin, err := net.Dial("unix", s.path("admin.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	fmt.Fprintln(admin, "show stat dr.1:kafka-1:source 4 -1")
+	rows, err := csv.NewReader(admin).ReadAll()
+	if err != nil || len(rows) != 2 {
+		t.Fatalf("statistics %q: %v", rows, err)
+	}
+	if retries := rows[1][slices.Index(rows[0], "wretr")]; retries != "0" {
+		t.Errorf("HAProxy retried the connection %s times", retries)
+	}
 }
 
 func TestFailuresNeverChangeTheSide(t *testing.T) {
