@@ -19,7 +19,8 @@ const fetchBytes = 4 << 20
 // position is what a Fetch says about one partition.
 type position struct {
 	offset types.Offset
-	// hasEpoch is set if the consumer's metadata has a leader epoch. librdkafka sends 0 for none.
+	// hasEpoch is set if the consumer's metadata has a leader epoch that it can be made to forget.
+	// librdkafka sends 0 for none.
 	hasEpoch bool
 }
 
@@ -35,17 +36,20 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 	}
 	in.SessionEpoch, in.Rack, in.MaxBytes = -1, "", min(in.MaxBytes, fetchBytes)
 	positions := map[types.TopicPartition]position{}
+	// franz-go ignores metadata without epochs, so a rejection would only make it wait for two refreshes.
+	c := clients.Of(req)
+	forgets := c == nil || c.Client().Software != "kgo"
 	for _, t := range in.Topics {
 		h, name := v.topic(t.Topic, t.TopicID)
 		for i := 0; h != nil && i < len(t.Partitions); i++ {
 			p := &t.Partitions[i]
-			positions[types.TopicPartition{Topic: name, Partition: p.Partition}] = position{types.Offset(p.FetchOffset), p.CurrentLeaderEpoch > 0}
+			positions[types.TopicPartition{Topic: name, Partition: p.Partition}] = position{types.Offset(p.FetchOffset), forgets && p.CurrentLeaderEpoch > 0}
 			p.CurrentLeaderEpoch = noEpoch
 		}
 	}
 	req.Body = in.AppendTo(nil)
 	for _, h := range v.all {
-		h.readers.add(ctx, clients.Of(req))
+		h.readers.add(ctx, c)
 	}
 	resp, err := f.Server.Handle(ctx, req)
 	if err != nil || len(positions) == 0 {
@@ -57,7 +61,7 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 			h, name := v.topic(t.Topic, t.TopicID)
 			for i := 0; h != nil && i < len(t.Partitions); i++ {
 				tp := types.TopicPartition{Topic: name, Partition: t.Partitions[i].Partition}
-				f.fetched(ctx, clients.Of(req), h, tp, positions[tp], &t.Partitions[i])
+				f.fetched(ctx, c, h, tp, positions[tp], &t.Partitions[i])
 			}
 		}
 	})

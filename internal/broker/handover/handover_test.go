@@ -183,7 +183,7 @@ func TestAConsumerIsPreparedByReadingOneBatch(t *testing.T) {
 	idle.fetch(11, -1, wire.None, -1)
 	n.expect(0, 11)
 
-	insisting := n.connect("kgo")
+	insisting := n.connect("c")
 	insisting.fetch(11, epoch, wire.ErrNotLeaderOrFollower, -1)
 	n.expect(1, 11)
 	n.now += refreshMs
@@ -247,4 +247,11 @@ func TestMembersLeaveAndStayOut(t *testing.T) {
 	n.now = 100
 	check("g", [5]errcode.Code{})
 	c.fetch(0, epoch, wire.None, epoch)
+}
+
+func TestFranzGoIsNotSentForMetadata(t *testing.T) {
+	n := newNode(t)
+	n.store(meta.Return{})
+	n.connect("kgo").fetch(9, epoch, wire.None, types.NoLeaderEpoch)
+	n.connect("apache-kafka-java").fetch(9, epoch, wire.ErrNotLeaderOrFollower, types.NoLeaderEpoch)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // refreshMs is how long fetches with a leader epoch are rejected. A client that still sends one
-// then, as franz-go does, ignores metadata without epochs.
+// then ignores metadata without epochs.
 const refreshMs = 2000
 
 // readers tracks which consumers have forgotten their epochs, in one handover on one node.
