@@ -4,11 +4,13 @@ package large
 
 import (
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/browse"
@@ -54,19 +56,45 @@ func TestNodeLoss(t *testing.T) {
 
 	source.Kill()
 	deleteGroups(t, nodes[0], commits)
-	began := time.Now()
+	began, written := time.Now(), make(chan error, 1)
+	go func() { written <- appendOnceWritable(t, nodes[1], last, began) }()
 	nodes[0].Run("mirror", "failover", "m", "--consistent", "--yes")
 	t.Logf("the consistent failover took %s", time.Since(began).Round(time.Second))
 	if err := checkWritable(nodes[1]); err != nil {
 		t.Fatal(err)
 	}
 	checkOffsets(t, nodes[1], commits)
-	ends, err := admin(t, nodes[1]).ListEndOffsets(t.Context(), last)
-	for p := range int32(partitionsPerTopic) {
-		if end, _ := ends.Lookup(last, p); err != nil || end.Offset != 1 {
-			t.Fatalf("%s-%d ends at %+v: %v", last, p, end, err)
-		}
+	if err := <-written; err != nil {
+		t.Fatal(err)
 	}
+}
+
+// appendOnceWritable writes the second record of each of a topic's partitions, and logs when the last one was accepted.
+func appendOnceWritable(t *testing.T, n *process.Node, topic string, began time.Time) error {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(time.Second))
+	if err != nil {
+		return err
+	}
+	defer producer.Close()
+	var left []*kgo.Record
+	for p := range int32(partitionsPerTopic) {
+		left = append(left, &kgo.Record{Topic: topic, Partition: p})
+	}
+	for len(left) > 0 {
+		results := producer.ProduceSync(t.Context(), left...)
+		left = nil
+		for _, r := range results {
+			switch {
+			case errors.Is(r.Err, kerr.PolicyViolation):
+				left = append(left, &kgo.Record{Topic: topic, Partition: r.Record.Partition})
+			case r.Err != nil || r.Record.Offset != 1:
+				return fmt.Errorf("%s-%d: a new record has offset %d: %v", topic, r.Record.Partition, r.Record.Offset, r.Err)
+			}
+		}
+		time.Sleep(100 * time.Millisecond) // the application's backoff
+	}
+	t.Logf("the busy partitions accepted writes after %s", time.Since(began).Round(100*time.Millisecond))
+	return nil
 }
 
 // logIdleCost measures the size of the metadata, and the nodes for a minute without traffic.
