@@ -43,7 +43,7 @@ func (set *Set) deferQuiet(image *meta.Image) {
 			list = append(list, candidate{p: p})
 		}
 	}
-	if len(list) <= set.openFirst || !slices.ContainsFunc(list, func(c candidate) bool { return c.p.awaitsNode(image) }) {
+	if len(list) <= set.openFirst || isFailingOver(image) || !slices.ContainsFunc(list, func(c candidate) bool { return c.p.awaitsNode(image) }) {
 		return
 	}
 	for i, c := range list {
@@ -62,6 +62,20 @@ func (set *Set) deferQuiet(image *meta.Image) {
 	}
 	b.opened = make(chan struct{})
 	b.active.Store(true)
+}
+
+// isFailingOver reports whether a failover has been interrupted. Its promoted partitions must not be
+// served long before the mirror runs again and lowers the groups' offsets to their ends.
+func isFailingOver(image *meta.Image) bool {
+	for p := range image.Partitions() {
+		if p.Record == nil || !p.Record.IsMirror() {
+			continue
+		}
+		if e, ok := image.Mirror(p.Record.Mirror.Name); ok && e.Record.Want == meta.WantStopped {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitsNode reports whether clients could write to a partition, and no other broker can lead it now.
