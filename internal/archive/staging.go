@@ -83,7 +83,7 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 			return s.append(batches)
 		},
 		lost: func(id catalog.PartitionID, damage Damage, _ types.Millis) error {
-			return fmt.Errorf("cannot restore %s, because %w; `tidemark archive verify` lists all that is affected", job.logs[id].options.TopicPartition, damage)
+			return fmt.Errorf("cannot restore %s, because %w; the command archive verify, given the archive.url, lists all that is affected", job.logs[id].options.TopicPartition, damage)
 		},
 	})
 	return err

@@ -47,7 +47,7 @@ func (c *pruneCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	for _, r := range results {
 		if r.Damage != "" {
-			err = errors.Join(err, fmt.Errorf("older objects were kept, because %s; run `tidemark archive verify`", r.Damage))
+			err = errors.Join(err, fmt.Errorf("older objects were kept, because %s; run `tidemark archive verify %s`", r.Damage, c.URL))
 		}
 		if r.Failed > 0 {
 			err = errors.Join(err, fmt.Errorf("cannot delete %s, such as %s; check the permissions, and that Object Lock's period is not longer than the window", verdict.Count(r.Failed, "object"), r.Error))

@@ -210,7 +210,7 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	case err != nil:
 		return nil, err
 	case len(incomplete) > 0 && (len(r.Topics) > 0 || len(p.topics) == 0):
-		return nil, fmt.Errorf("the archive lacks a partition of %s at %s: %w; `tidemark archive verify` shows what it has", incomplete[0], status.TimeText(at), status.ErrState)
+		return nil, fmt.Errorf("the archive lacks a partition of %s at %s: %w; the command archive verify, given the archive.url, shows what it has", incomplete[0], status.TimeText(at), status.ErrState)
 	}
 	return p, nil
 }
