@@ -147,10 +147,10 @@ func (svc *Service) startHere(ctx context.Context, p peer.Request) ([]peer.Outco
 	defer svc.starting.Add(-1)
 	p.Heard = svc.awaitStart(ctx, p)
 	image := svc.env.Node.Image()
-	// The first check only saves writers a needless fence. A preview has just made it for the partitions with a plan.
+	// The first check only saves writers a needless fence. A switchover has fenced some partitions already.
 	skipsFirstCheck := func(l host.LedPartition) bool {
 		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
-		return p.Plans[l.Name.String()] != "" || rec != nil && rec.Fence != nil
+		return rec != nil && rec.Fence != nil
 	}
 	s, err := preview.FindCandidatesExcept(ctx, svc.env, p, skipsFirstCheck)
 	if err != nil {
@@ -160,7 +160,7 @@ func (svc *Service) startHere(ctx context.Context, p peer.Request) ([]peer.Outco
 	out := make([]peer.Outcome, len(s.List))
 	fences, err := svc.settle(ctx, s.List, out, func(l host.LedPartition) (peer.Outcome, *host.Awaited) {
 		if skipsFirstCheck(l) {
-			return svc.fenceUnchecked(ctx, l, p)
+			return peer.Outcome{TopicPartition: l.Name}, nil // the second check rejects it if it has been reopened
 		}
 		return svc.beginOne(ctx, s, l, p)
 	})
@@ -274,20 +274,6 @@ func (svc *Service) beginOne(ctx context.Context, s *preview.Candidates, l host.
 	if r := core.Judge(rec, svc.requestOf(p, l), pol, s.Seen.Source(l.Name), &plan); r.Reason != "" {
 		return peer.RefusedOutcome(l.Name, &r), nil
 	}
-	return svc.fence(l, p, rec, rev)
-}
-
-// fenceUnchecked is beginOne without the comparison with the source.
-func (svc *Service) fenceUnchecked(ctx context.Context, l host.LedPartition, p peer.Request) (peer.Outcome, *host.Awaited) {
-	_, rec, rev, err := copier.Snapshot(ctx, l.Partition)
-	if err != nil {
-		return peer.RefusedOutcome(l.Name, err), nil
-	}
-	return svc.fence(l, p, rec, rev)
-}
-
-// fence returns the change that blocks a partition's writes, or nil if it needs none.
-func (svc *Service) fence(l host.LedPartition, p peer.Request, rec *meta.PartitionRecord, rev meta.Revision) (peer.Outcome, *host.Awaited) {
 	if !core.NeedsFence(rec) || svc.env.Rules.NoStartFence {
 		return peer.Outcome{TopicPartition: l.Name}, nil
 	}
