@@ -218,6 +218,8 @@ func (s *shareScript) requests() {
 	s.note("after the close", s.fetch(a, 2, 0))
 	s.epochs[b] = 3
 	s.note("closed session", s.fetch(b, 1, 0))
+	s.epochs[a] = 0
+	s.note("a reopened session keeps its locks", s.fetch(a, 1, 0)+s.fetch(a, 0, 6, renew))
 	commit := &kmsg.OffsetCommitRequest{Group: s.name, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: s.name, TopicID: s.topicID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}}}}}
 	s.note("commit", wire.ErrCode(s.ask(commit).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode))
 	fetched := s.ask(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: s.name, MemberEpoch: -1}}}).(*kmsg.OffsetFetchResponse).Groups[0]

@@ -3,10 +3,11 @@
 package kafka_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,10 +16,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/wire"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/relay"
 )
@@ -283,21 +286,58 @@ func TestShareGroupOutages(t *testing.T) {
 // workers are share consumers that accept every record, apart from poisoned ones, which they release.
 type workers struct {
 	mu         sync.Mutex
-	deliveries map[string]int32 // the highest delivery count of each value
+	received   map[string]bool  // the values that a poll has returned
+	deliveries map[string]int16 // the highest delivery count that a broker has sent with each value
 	repeats    int
 }
 
 func isPoisoned(value string) bool { return strings.HasSuffix(value, "77") }
+
+// newWorkers reads the delivery counts from the responses that pass the relay. Polls do not show them all:
+// franz-go discards the fetch that is in flight when it rejoins, which can be a record's last delivery.
+func newWorkers(t *testing.T, front *relay.Relay) *workers {
+	w := &workers{received: map[string]bool{}, deliveries: map[string]int16{}}
+	front.Lie(wire.KeyShareFetch, func(body []byte) []byte {
+		resp := kmsg.ShareFetchResponse{Version: 2}
+		if err := resp.ReadFrom(body[1:]); err != nil { // after the header's empty tagged fields
+			t.Errorf("cannot decode a ShareFetch response: %v", err)
+		}
+		for _, topic := range resp.Topics {
+			for _, p := range topic.Partitions {
+				w.countDeliveries(t, p)
+			}
+		}
+		return body
+	})
+	return w
+}
+
+func (w *workers) countDeliveries(t *testing.T, p kmsg.ShareFetchResponseTopicPartition) {
+	sent, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &kmsg.FetchResponseTopicPartition{RecordBatches: p.Records}, kgo.DefaultDecompressor(), nil)
+	if sent.Err != nil {
+		t.Errorf("cannot decode the records of partition %d: %v", p.Partition, sent.Err)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, acquired := range p.AcquiredRecords {
+		for _, rec := range sent.Records {
+			if acquired.FirstOffset <= rec.Offset && rec.Offset <= acquired.LastOffset {
+				value := string(rec.Value)
+				w.deliveries[value] = max(w.deliveries[value], acquired.DeliveryCount)
+			}
+		}
+	}
+}
 
 func (w *workers) run(ctx context.Context, cl *kgo.Client) {
 	for ctx.Err() == nil {
 		for rec := range cl.PollFetches(ctx).RecordsAll() {
 			value := string(rec.Value)
 			w.mu.Lock()
-			if w.deliveries[value] > 0 && !isPoisoned(value) {
+			if w.received[value] && !isPoisoned(value) {
 				w.repeats++
 			}
-			w.deliveries[value] = max(w.deliveries[value], rec.DeliveryCount())
+			w.received[value] = true
 			w.mu.Unlock()
 			if isPoisoned(value) {
 				rec.Ack(kgo.AckRelease)
@@ -308,20 +348,32 @@ func (w *workers) run(ctx context.Context, cl *kgo.Client) {
 	}
 }
 
-// await waits until each value has been accepted, or has reached the delivery limit of 3.
+// await waits until a consumer has received each value, and each poisoned one has reached the delivery limit of 3.
 func (w *workers) await(t *testing.T, what string, values []string) {
 	t.Helper()
 	eventually(t, 2*time.Minute, what, func() error {
 		w.mu.Lock()
-		seen := maps.Clone(w.deliveries)
-		w.mu.Unlock()
-		for _, value := range values {
-			if seen[value] == 0 || isPoisoned(value) && seen[value] < 3 {
-				return fmt.Errorf("%s has had %d deliveries", value, seen[value])
+		defer w.mu.Unlock()
+		for len(values) > 0 {
+			value := values[0]
+			if !w.received[value] || isPoisoned(value) && w.deliveries[value] < 3 {
+				return fmt.Errorf("%s has had %d deliveries (received by a consumer: %t)", value, w.deliveries[value], w.received[value])
 			}
+			values = values[1:]
 		}
 		return nil
 	})
+}
+
+// advertiseRelay replaces a broker's address with the relay's in responses, so that clients do not bypass the relay.
+func advertiseRelay(front *relay.Relay, broker string) {
+	encode := func(address string) []byte {
+		parsed := netip.MustParseAddrPort(address)
+		return kbin.AppendInt32([]byte(parsed.Addr().String()), int32(parsed.Port()))
+	}
+	for _, key := range []wire.Key{wire.KeyMetadata, wire.KeyFindCoordinator} {
+		front.Lie(key, func(body []byte) []byte { return bytes.ReplaceAll(body, encode(broker), encode(front.Addr())) })
+	}
 }
 
 // TestShareGroupFailover loses a tail that running consumers have accepted, so that new records take its offsets.
@@ -335,7 +387,8 @@ func TestShareGroupFailover(t *testing.T) {
 	r.configure(r.kafka, group, "share.auto.offset.reset", "earliest")
 	r.mirror("create", "--source", r.kafka)
 
-	w := &workers{deliveries: map[string]int32{}}
+	advertiseRelay(front, r.here)
+	w := newWorkers(t, front)
 	ctx, stop := context.WithCancel(r.ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
