@@ -224,6 +224,10 @@ func (c Client) checkOffsets(ctx context.Context, topic string, partition int32,
 			read = c.StartOffset
 		}
 		got, err := read(ctx, group, topic, partition)
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			// For these requests, franz-go keeps a stopped coordinator until its own metadata no longer lists that broker.
+			c.ForceMetadataRefresh()
+		}
 		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 			return fmt.Errorf("group %s: %w", group, err)
 		}
