@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
@@ -30,6 +31,8 @@ const (
 	batchSize = 50
 	// fullCoverageFrom is the number of fresh scenarios that must cover every feature.
 	fullCoverageFrom = 200
+	// originalRetention is the original Kafka's default, which no other cluster or generated setting shares.
+	originalRetention = 336 * time.Hour
 )
 
 // TestScenarios runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIOS fresh ones, or the fixed set.
@@ -151,7 +154,7 @@ func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string
 		switch role {
 		case original:
 			options.Props["transaction.partition.verification.enable"] = "false" // lets returns run concurrently
-			options.Props["log.retention.hours"] = "336"                         // a default that the others do not share
+			options.Props["log.retention.hours"] = fmt.Sprint(originalRetention.Hours())
 		case replacement:
 			options.ClusterID = ""
 		}

@@ -160,7 +160,10 @@ func (m *restoring) abort(damaged *judge.Topic) {
 // It returns false if the size limit must wait for Kafka's cleaner.
 func (m *restoring) finish() (complete bool) {
 	args := []string{"--to-source", "--finish", "--admin-config", m.properties(m.name(operatorUser))}
-	if mayTrim(m.before, time.Now().Add(waitLimit)) {
+	// Kafka reports its default retention.ms when it validates a new topic, which the name policy prevents.
+	// The preview must then assume that every record expires.
+	unknownRetention := m.policy == namePolicy && m.before.Number("retention.ms") == originalRetention.Milliseconds()
+	if unknownRetention || mayTrim(m.before, time.Now().Add(waitLimit)) {
 		args = append(args, "--accept", unreadRecords+":"+m.topic)
 	}
 	var result struct{ Unfinished []string }
