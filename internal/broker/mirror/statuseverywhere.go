@@ -113,14 +113,14 @@ func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 	return list
 }
 
-// endsHere gives the high watermarks of the mirror's partitions that are led here, and
-// what is open in them.
+// endsHere returns the high watermarks and open transactions of the mirror's partitions that are led here.
+// It leaves out those whose failback may still be rejected, because their logs are not the source's.
 func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
 	var list []peer.Outcome
 	for _, l := range m.env.LedHere(m.env.Node.Image(), p.IsOf) {
 		v, open := l.Partition.View()
 		// After the view: a promoted log may have records of its own by then.
-		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() {
+		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting {
 			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: m.copiersOf(p.Mirror).IsStalled(l.ID)}
 			o.Busy = m.copiersOf(p.Mirror).IsBusy(l.ID)
 			if at := l.Partition.Log(); at != nil {

@@ -49,10 +49,11 @@ type syncedGroup struct {
 	offered    time.Time // when they were last offered to the coordinator here
 	elsewhere  bool      // another node coordinates the group here
 	source     map[types.TopicPartition]source.CommittedOffset
-	pending    map[types.TopicPartition]bool          // beyond our log end
-	written    bool                                   // everything but pending is here
-	targets    map[types.TopicPartition]meta.Revision // see targetsOf; as of when source was offered
-	lowerings  uint64                                 // counts the offsets that awaitAgain has seen
+	pending    map[types.TopicPartition]bool              // beyond our log end
+	readIn     map[types.TopicPartition]types.LeaderEpoch // the local leader epoch in which a pending offset was read
+	written    bool                                       // everything but pending is here
+	targets    map[types.TopicPartition]meta.Revision     // see targetsOf; as of when source was offered
+	lowerings  uint64                                     // counts the offsets that awaitAgain has seen
 	hasMembers bool
 	emptied    bool   // the source has since deleted all of the offsets in source
 	round      uint64 // the newest that read source
@@ -156,14 +157,15 @@ func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.R
 // The source's offsets are still valid then, unlike after a truncation at the source.
 func (g *Syncer) awaitAgain(lowered []coordinator.Lowered) {
 	for _, l := range lowered {
-		if _, rec := host.PartitionByName(g.link.Node.Image(), l.TopicPartition); rec == nil || rec.Writable || len(rec.Promotions) == 0 {
+		_, rec := host.PartitionByName(g.link.Node.Image(), l.TopicPartition)
+		if rec == nil || rec.Writable || len(rec.Promotions) == 0 {
 			continue
 		}
 		g.note(l.Group, func(s *syncedGroup) {
 			s.lowerings++
 			if _, known := s.source[l.TopicPartition]; known {
 				s.pending = maps.Clone(s.pending) // List reads the old map without the lock
-				s.pending[l.TopicPartition] = true
+				s.pending[l.TopicPartition], s.readIn[l.TopicPartition] = true, rec.LeaderEpoch
 			}
 		})
 	}
@@ -203,8 +205,8 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 			s.at = clock.Now(g.link.Ctx)
 			s.offered, s.round = s.at, max(s.round, round)
 		}
-		waited := s.pending
-		s.pending = map[types.TopicPartition]bool{}
+		waited, waitedIn := s.pending, s.readIn
+		s.pending, s.readIn = map[types.TopicPartition]bool{}, map[types.TopicPartition]types.LeaderEpoch{}
 		if err != nil {
 			s.err = err.Error()
 		}
@@ -212,9 +214,14 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 			s.written = false // to be tried again once they are gone, or in the next round
 		}
 		for _, p := range res.Pending {
-			// What the source commits after a partition's promotion is not about this log.
-			if _, rec := host.PartitionByName(g.link.Node.Image(), p.TopicPartition); rec == nil || !rec.Writable || waited[p.TopicPartition] {
-				s.pending[p.TopicPartition] = true
+			tp := p.TopicPartition
+			switch _, rec := host.PartitionByName(g.link.Node.Image(), tp); {
+			case rec == nil:
+				s.pending[tp] = true
+			case rec.IsMirror():
+				s.pending[tp], s.readIn[tp] = true, rec.LeaderEpoch
+			case waited[tp]: // what the source commits after a partition's promotion is not about this log
+				s.pending[tp], s.readIn[tp] = true, waitedIn[tp]
 			}
 		}
 	})
@@ -255,19 +262,29 @@ func (g *Syncer) TellLowered(list []coordinator.Lowered) {
 	tellLowered(g.link.Env, g.link.Name, list)
 }
 
-// writeWaiting writes the offsets of the groups coordinated here that waited for data of
-// promoted logs, as far as those go.
-func (g *Syncer) writeWaiting(ctx context.Context, ends map[types.TopicPartition]types.Offset) error {
+// writeWaiting writes the pending offsets of the groups coordinated here, up to the promoted ends.
+// It skips those that were read after the promotion, during a failback that was then undone.
+func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) error {
+	index := make(map[types.TopicPartition]int, len(promoted))
+	for i, c := range promoted {
+		index[c.TopicPartition] = i
+	}
+	ends := map[types.TopicPartition]types.Offset{}
 	g.mu.Lock()
 	waiting := map[string]map[types.TopicPartition]source.CommittedOffset{}
 	for name, s := range g.groups {
 		for tp := range s.pending {
-			if _, taken := ends[tp]; taken && !s.hasMembers {
-				if waiting[name] == nil {
-					waiting[name] = groupOffsets{}
-				}
-				waiting[name][tp] = s.source[tp]
+			i, isPromoted := index[tp]
+			if !isPromoted || s.hasMembers {
+				continue
 			}
+			if epoch := promoted[i].OwnEpoch; epoch > 0 && s.readIn[tp] >= epoch { // older brokers send no epoch
+				continue
+			}
+			if waiting[name] == nil {
+				waiting[name] = groupOffsets{}
+			}
+			waiting[name][tp], ends[tp] = s.source[tp], promoted[i].Offset
 		}
 	}
 	g.mu.Unlock()

@@ -171,9 +171,5 @@ func (h *handlers) groupsTakenHere(ctx context.Context, p peer.Request) error {
 	if r == nil {
 		return nil
 	}
-	ends := make(map[types.TopicPartition]types.Offset, len(p.Cuts))
-	for _, c := range p.Cuts {
-		ends[c.TopicPartition] = c.Offset
-	}
-	return r.writeWaiting(ctx, ends)
+	return r.writeWaiting(ctx, p.Cuts)
 }

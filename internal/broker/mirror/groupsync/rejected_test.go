@@ -1,0 +1,53 @@
+package groupsync
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+// recordingGroups is laggingGroups, and remembers the offsets that a failover writes.
+type recordingGroups struct {
+	laggingGroups
+	written []types.Offset
+}
+
+func (*recordingGroups) ClampAt(context.Context, []coordinator.Cut, []coordinator.Office) ([]coordinator.Lowered, error) {
+	return nil, nil
+}
+
+func (g *recordingGroups) SyncOffsetsWithin(_ context.Context, _ string, list []coordinator.OffsetAndMeta, _ map[types.TopicPartition]types.Offset) (coordinator.SyncResult, error) {
+	for _, o := range list {
+		g.written = append(g.written, o.Offset)
+	}
+	return coordinator.SyncResult{Applied: list}, nil
+}
+
+// A failback that was rejected or abandoned leaves pending offsets, and a later failover repeats the old promotion.
+func TestAPromotionWritesOnlyOffsetsThatWerePendingBeforeIt(t *testing.T) {
+	const pendingIn = 20
+	for promotedIn, want := range map[types.LeaderEpoch][]types.Offset{0: {5}, pendingIn - 1: nil, pendingIn + 1: {5}} {
+		n, groups, tp := replicaNode{mirrortest.NewNode(t, 1)}, &recordingGroups{}, types.TopicPartition{Topic: "t"}
+		n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+		fence := n.To(t, 0, meta.MirrorStarting)
+		fence.Record.LeaderEpoch = pendingIn
+		n.Write(t, fence)
+		env := mirrortest.NewEnv(t, host.Options{Node: n, Groups: groups})
+		g := New(mirrortest.NewLink(t, env, "m", &listingSource{}), peer.NewRouter(env))
+		if err := g.write(t.Context(), "g", groupOffsets{tp: {Offset: 7}}, 1); err != nil {
+			t.Fatal(err)
+		}
+		h := handlers{env: env, syncerOf: func(string) *Syncer { return g }}
+		err := h.groupsTakenHere(t.Context(), peer.Request{Mirror: "m", Cuts: []coordinator.Cut{{TopicPartition: tp, Offset: 5, OwnEpoch: promotedIn}}})
+		if err != nil || !slices.Equal(groups.written, want) {
+			t.Errorf("promoted in epoch %d: wrote %v, want %v: %v", promotedIn, groups.written, want, err)
+		}
+	}
+}
