@@ -82,13 +82,13 @@ func (c *DirCheckpoints) Shortened(e types.BrokerEpoch) ([]Short, error) {
 	c.sizes = note.Bytes
 	c.mu.Unlock()
 	folders := slices.Sorted(maps.Keys(note.Bytes))
-	all := make([]Short, len(folders))
+	all, modified := make([]Short, len(folders)), make([]int64, len(folders))
 	err = vfs.Each(c.fs, len(folders), func(i int) (err error) {
 		s := &all[i]
 		if s.Folder, s.Was = folders[i], note.Bytes[folders[i]]; s.Was <= 0 {
 			return nil
 		}
-		if s.Found, err = segmentBytes(c.fs, join(c.dir, s.Folder)); err != nil {
+		if s.Found, modified[i], err = segmentBytes(c.fs, join(c.dir, s.Folder)); err != nil {
 			return fmt.Errorf("inspect the segments in %s: %w", s.Folder, err)
 		}
 		return nil
@@ -96,17 +96,35 @@ func (c *DirCheckpoints) Shortened(e types.BrokerEpoch) ([]Short, error) {
 	if err != nil {
 		return nil, err
 	}
+	byFolder := make(map[string]int64, len(folders))
+	for i, folder := range folders {
+		byFolder[folder] = modified[i]
+	}
+	c.mu.Lock()
+	c.modified = byFolder
+	c.mu.Unlock()
 	return slices.Clone(slices.DeleteFunc(all, func(s Short) bool { return s.Found >= s.Was })), nil
 }
 
-// segmentBytes sums the lengths of a folder's segments; 0 where there is no folder.
-func segmentBytes(fsys vfs.FS, dir string) (sum int64, err error) {
+// TakeModified returns, once, the modification times that Shortened has read, by partition directory.
+// They are those of the last segments in Unix nanoseconds, and 0 for an empty log.
+func (c *DirCheckpoints) TakeModified() map[string]int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	modified := c.modified
+	c.modified = nil
+	return modified
+}
+
+// segmentBytes returns the total size of a directory's segments, and when the last one was modified.
+// Both are 0 if the directory is missing.
+func segmentBytes(fsys vfs.FS, dir string) (sum, modified int64, err error) {
 	names, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
+		return 0, 0, nil
 	}
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	for _, name := range names {
 		if !strings.HasSuffix(name, logSuffix) {
@@ -114,9 +132,9 @@ func segmentBytes(fsys vfs.FS, dir string) (sum int64, err error) {
 		}
 		info, err := fsys.Stat(join(dir, name))
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
-		sum += info.Size
+		sum, modified = sum+info.Size, info.ModTime.UnixNano()
 	}
-	return sum, nil
+	return sum, modified, nil
 }

@@ -40,6 +40,8 @@ type DirCheckpoints struct {
 	// of the same name must not be taken for one of them (Begin).
 	gone  map[types.TopicPartition]bool
 	sizes map[string]int64 // as the clean shutdown before the open noted them (Shortened)
+	// modified is kept from Shortened until TakeModified.
+	modified map[string]int64
 	// reorder is set when logs or found have changed since rows was built.
 	reorder bool
 

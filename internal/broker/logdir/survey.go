@@ -26,6 +26,10 @@ type survey struct {
 func (d *Dir) beginSurvey() {
 	d.survey.lastEpochs = sync.OnceValue(func() map[string]types.LeaderEpoch { return readEach(d, d.readLastEpoch) })
 	d.survey.lastWritten = sync.OnceValue(func() map[string]int64 { return readEach(d, d.readLastWritten) })
+	checked := d.Checkpoints.TakeModified()
+	if checked != nil { // the check after a clean shutdown has listed every directory already
+		d.survey.lastWritten = func() map[string]int64 { return checked }
+	}
 	if len(d.found) > surveyAhead { // concurrently with the start of the metadata store
 		d.survey.ahead.Go(func() {
 			d.survey.lastEpochs()

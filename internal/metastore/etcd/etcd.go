@@ -39,7 +39,7 @@ const (
 	DefaultAttemptTimeout = 2 * time.Second
 	// DefaultMaxTxnOps is etcd's own default of --max-txn-ops.
 	DefaultMaxTxnOps = 128
-	// DefaultPageKeys bounds the keys of one page of a range.
+	// DefaultPageKeys bounds the keys of the first page of a range.
 	DefaultPageKeys = 1000
 	// readAttempts bounds the attempts of a read, which can be repeated freely.
 	readAttempts = 3
@@ -51,7 +51,7 @@ type Options struct {
 	AttemptTimeout time.Duration
 	// MaxTxnOps is the server's limit (--max-txn-ops).
 	MaxTxnOps int
-	// PageKeys bounds the keys of one page of a range.
+	// PageKeys bounds the keys of the first page of a range.
 	PageKeys int
 	// AskProgress lets idle watches ask for progress. Servers before 3.5.8 may
 	// answer with a revision whose events they have not sent (etcd issue 15220); Dial looks.

@@ -42,12 +42,16 @@ func (s *Store) RangeAt(ctx context.Context, prefix string, at metastore.Revisio
 	return kvs, err
 }
 
+// maxPageGrowth bounds how far the pages of a long range grow. etcd counts all remaining keys for
+// each page, so pages of one size would take quadratic time.
+const maxPageGrowth = 16
+
 // rangePages reads at a revision; at 0 it reads the first page linearizably and the others at its revision.
 func (s *Store) rangePages(ctx context.Context, prefix string, revision int64) ([]metastore.KV, metastore.Revision, error) {
 	var kvs []metastore.KV
 	end := clientv3.GetPrefixRangeEnd(prefix)
-	for from := prefix; ; {
-		resp, err := s.read(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(int64(s.o.PageKeys)),
+	for from, limit := prefix, s.o.PageKeys; ; limit = min(2*limit, maxPageGrowth*s.o.PageKeys) {
+		resp, err := s.read(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(int64(limit)),
 			clientv3.WithSort(clientv3.SortByKey, clientv3.SortAscend), clientv3.WithRev(revision))
 		if err != nil {
 			return nil, 0, err
