@@ -86,8 +86,27 @@ func (w *writer) loop() {
 	}
 }
 
+// transaction is the plan of one or more changes.
+type transaction struct {
+	plan    meta.Plan
+	changes []*Change
+}
+
 // commit groups changes into transactions and starts them.
 func (w *writer) commit(queue []*Change) {
+	for _, t := range w.group(queue) {
+		if _, err := clock.Wait(w.env.Ctx, clock.Forever, w.slots); err != nil {
+			return
+		}
+		clock.Go(w.env.Ctx, &w.env.work, func() {
+			defer func() { w.slots <- struct{}{} }()
+			w.carryOut(w.env.Ctx, t.plan, t.changes)
+		})
+	}
+}
+
+// group rejects the changes that are out of date, and plans transactions for the others.
+func (w *writer) group(queue []*Change) (list []transaction) {
 	node := w.env.Node
 	image, me := node.Image(), node.Me()
 	byKey := make(map[string]*Change, len(queue))
@@ -108,14 +127,9 @@ func (w *writer) commit(queue []*Change) {
 				group = append(group, c)
 			}
 		}
-		if _, err := clock.Wait(w.env.Ctx, clock.Forever, w.slots); err != nil {
-			return
-		}
-		clock.Go(w.env.Ctx, &w.env.work, func() {
-			defer func() { w.slots <- struct{}{} }()
-			w.carryOut(w.env.Ctx, plan, group)
-		})
+		list = append(list, transaction{plan, group})
 	}
+	return list
 }
 
 // planOf makes the plan of one change; false if the record is another one by now,
@@ -143,13 +157,36 @@ func (w *writer) carryOut(ctx context.Context, plan meta.Plan, group []*Change) 
 		for _, c := range group {
 			c.Done(true)
 		}
+	case len(group) > 1 && errors.Is(err, metastore.ErrRefused):
+		w.retryRefused(ctx, group)
 	case len(group) > 1:
-		// One change that came too late must not take the others with it.
 		for _, c := range group {
-			w.alone(ctx, c, !errors.Is(err, metastore.ErrRefused))
+			w.alone(ctx, c, true)
 		}
 	default:
 		w.settle(ctx, plan, group[0], err, false)
+	}
+}
+
+// retryRefused repeats a refused transaction without the changes whose records have been replaced.
+// If there are none, another comparison has failed, and each change is tried alone.
+func (w *writer) retryRefused(ctx context.Context, group []*Change) {
+	var rest []*Change
+	for _, c := range group {
+		if decided, applied := w.outcome(c); decided {
+			c.Done(applied)
+		} else {
+			rest = append(rest, c)
+		}
+	}
+	if len(rest) == len(group) {
+		for _, c := range rest {
+			w.alone(ctx, c, false)
+		}
+		return
+	}
+	for _, t := range w.group(rest) {
+		w.carryOut(ctx, t.plan, t.changes)
 	}
 }
 

@@ -33,9 +33,10 @@ func TestWriterAnswersALateChangeAlone(t *testing.T) {
 }
 
 func TestWriterSplitsARefusedTransaction(t *testing.T) {
-	n := mirrortest.NewNode(t, 2)
-	changes := []*host.Awaited{n.Paused(t, 0), n.Paused(t, 1)}
-	first := true
+	n := mirrortest.NewNode(t, 3)
+	changes := []*host.Awaited{n.Paused(t, 0), n.Paused(t, 1), n.Paused(t, 2)}
+	first, commits := true, 0
+	n.After = func(meta.Plan) error { commits++; return nil }
 	n.Refuse = func(meta.Plan) error {
 		if !first {
 			return nil
@@ -46,8 +47,8 @@ func TestWriterSplitsARefusedTransaction(t *testing.T) {
 		}
 		return metastore.ErrRefused
 	}
-	if got := n.Write(t, changes...); !got[0] || got[1] {
-		t.Errorf("applied %v, want the first alone", got)
+	if got := n.Write(t, changes...); !got[0] || got[1] || !got[2] || commits != 1 {
+		t.Errorf("applied %v in %d transactions, want all but the second in one", got, commits)
 	}
 }
 
