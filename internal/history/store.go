@@ -76,8 +76,8 @@ type Store struct {
 	archive *archive
 	inbox   inbox
 
-	settingsMu      sync.Mutex               // guards the following
-	settings        map[string]meta.Revision // of each mirror's record when windows was made
+	settingsMu      sync.Mutex                    // guards the following
+	settings        map[string]*meta.MirrorRecord // the records that windows was last checked against
 	settingsChanged bool
 
 	// The partitions' owners take only this lock and the archive's, neither of which is held during I/O.
@@ -236,13 +236,17 @@ func (s *Store) commit(at types.Millis) {
 // readWindows updates windows if a mirror's record or the feature level has changed. The caller holds settingsMu.
 func (s *Store) readWindows() *meta.Image {
 	image := s.o.Image()
-	settings := map[string]meta.Revision{}
+	settings := map[string]*meta.MirrorRecord{}
 	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelHistory {
 		for e := range image.Mirrors() {
-			settings[e.ID] = e.ModRevision
+			settings[e.ID] = e.Record
 		}
 	}
-	if s.settings != nil && maps.Equal(settings, s.settings) {
+	same := func(before, after *meta.MirrorRecord) bool {
+		return before == after || meta.IsPromotionStep(before, after)
+	}
+	if s.settings != nil && maps.EqualFunc(s.settings, settings, same) {
+		s.settings = settings
 		return image
 	}
 	windows := map[string]config.HistoryWindow{}

@@ -47,6 +47,7 @@ type Mirrors struct {
 	runs    map[string]*run
 	changed map[meta.PartitionID]bool // partitions to look at again
 	all     bool                      // look at everything again
+	records bool                      // show the runs their records again
 	wake    chan struct{}
 }
 
@@ -71,9 +72,16 @@ func (m *Mirrors) ImageChanged(_ *meta.Image, delta meta.Delta) {
 			m.changed[c.Old.ID] = true
 		}
 	}
-	m.all = m.all || len(delta.Brokers) > 0 || len(delta.Mirrors) > 0
+	m.all = m.all || len(delta.Brokers) > 0 || slices.ContainsFunc(delta.Mirrors, concernsCopiers)
+	m.records = m.records || len(delta.Mirrors) > 0
 	m.mu.Unlock()
 	m.poke()
+}
+
+// concernsCopiers is false for the steps of a failover or switchover, during which applications
+// would wait for every copier to be stepped.
+func concernsCopiers(c meta.Change[meta.Mirror]) bool {
+	return c.Old == nil || c.New == nil || !meta.IsPromotionStep(c.Old.Record, c.New.Record)
 }
 
 // LookAgain has everything compared with the image once more: for whoever could
@@ -126,12 +134,14 @@ func (m *Mirrors) follow() {
 // reconcile looks at what has changed since the last time.
 func (m *Mirrors) reconcile() {
 	m.mu.Lock()
-	changed, all := m.changed, m.all
-	m.changed, m.all = map[meta.PartitionID]bool{}, false
+	changed, all, records := m.changed, m.all, m.records
+	m.changed, m.all, m.records = map[meta.PartitionID]bool{}, false, false
 	m.mu.Unlock()
 	image := m.env.Node.Image() // only now, so that it includes every change that was taken
-	if all {
+	if all || records {
 		m.reconcileRuns(image)
+	}
+	if all {
 		for p := range image.Partitions() {
 			if p.Record != nil && p.Record.Mirror != nil || opentxns.HasKept(p.Record) {
 				changed[p.ID] = true

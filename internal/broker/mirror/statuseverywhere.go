@@ -116,13 +116,14 @@ func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 // endsHere returns the high watermarks and open transactions of the mirror's partitions that are led here.
 // It leaves out those whose failback may still be rejected, because their logs are not the source's.
 func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
-	var list []peer.Outcome
-	for _, l := range m.env.LedHere(m.env.Node.Image(), p.IsOf) {
+	led, copiers := m.env.LedHere(m.env.Node.Image(), p.IsOf), m.copiersOf(p.Mirror)
+	list := make([]peer.Outcome, 0, len(led))
+	for _, l := range led {
 		v, open := l.Partition.View()
 		// After the view: a promoted log may have records of its own by then.
 		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting {
-			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: m.copiersOf(p.Mirror).IsStalled(l.ID)}
-			o.Busy = m.copiersOf(p.Mirror).IsBusy(l.ID)
+			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: copiers.IsStalled(l.ID)}
+			o.Busy, o.ConfirmedIn = copiers.IsBusy(l.ID), copiers.ConfirmedIn(l.ID)
 			if at := l.Partition.Log(); at != nil {
 				o.Open, o.Unchecked = peer.OpenOf(at), at.Unchecked()
 			}

@@ -70,6 +70,8 @@ type Source struct {
 	IsMirror  bool
 	LastEpoch types.LeaderEpoch
 	Path      []string
+	// Fenced is set if a Tidemark source has blocked its writes for a switchover.
+	Fenced bool
 	// Mirrored is what a source that speaks KIP-1279 and tells no timelines says that it
 	// copied from this cluster; nil if it wasn't asked.
 	Mirrored *Mirrored

@@ -3,7 +3,10 @@ package mirror
 import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/probe"
 )
+
+var probeFenceUnsaved = probe.New("mirror: the leader epoch of the source's fence waits for the promotion")
 
 // What a leader has seen of the source must reach the metadata within Policy.SeenEvery, so that
 // another leader can still say what a failover loses. With Policy.SharesFacts, the owner of the
@@ -51,8 +54,20 @@ func (p *Partition) seenDue(now types.Millis) bool {
 	}
 	// The first change after a quiet time can wait for the next shared save, unless it shows
 	// records that the log does not have yet.
-	canWait := now-p.unsavedSince < p.policy.SeenEvery && len(p.lag.sightings) == 0 && p.mayShareFacts()
+	canWait := now-p.unsavedSince < p.policy.SeenEvery && len(p.lag.sightings) == 0 && (p.mayShareFacts() || p.onlyFenceIsUnsaved())
 	return p.hasUnsavedFacts() && !canWait
+}
+
+// onlyFenceIsUnsaved reports whether nothing is new but the leader epoch of a switchover's fence.
+// That epoch has no records, and the promotion is about to store it.
+func (p *Partition) onlyFenceIsUnsaved() bool {
+	changed := p.facts
+	changed.SeenAt, changed.LeaderEpoch = p.persisted.SeenAt, p.persisted.LeaderEpoch
+	if !p.source.Fenced || changed != p.persisted || p.facts.LeaderEpoch == p.persisted.LeaderEpoch {
+		return false
+	}
+	probeFenceUnsaved.Reached()
+	return true
 }
 
 func (p *Partition) hasUnsavedFacts() bool {

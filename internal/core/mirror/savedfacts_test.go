@@ -149,3 +149,25 @@ func TestAReelectedLeaderKeepsItsUnsavedFacts(t *testing.T) {
 		t.Errorf("the end is %d instead of %d", w.machine.Facts().End, w.source.End)
 	}
 }
+
+func TestTheEpochOfAFenceWaitsForThePromotion(t *testing.T) {
+	for _, fenced := range []bool{false, true} {
+		w := newSharingWorld()
+		w.produceAfter(1000, 1)
+		w.save()
+		w.source.fenced = fenced
+		w.source.elect(2, w.source.End)
+		w.produceAfter(600_000, 0)
+		w.step(Tick{})
+		w.settle(200, false)
+		if written := w.rec.Mirror.SourceEpochMax == 2; written == fenced || w.machine.Facts().LeaderEpoch != 2 {
+			t.Errorf("fenced %v: the record has %+v, and the machine %+v", fenced, w.rec.Mirror, w.machine.Facts())
+		}
+		w.now += 60_000
+		w.step(Tick{})
+		w.settle(200, false)
+		if w.rec.Mirror.SourceEpochMax != 2 {
+			t.Errorf("fenced %v: a minute later, the record has %+v", fenced, w.rec.Mirror)
+		}
+	}
+}

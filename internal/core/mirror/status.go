@@ -19,6 +19,8 @@ type Status struct {
 	Lag   LagNow
 	// Quiet is set while neither a Tick nor an unchanged Refreshed would have any effect.
 	Quiet bool
+	// Waiting is set while the machine ignores every Tick and Refreshed: it is idle, or waits for another event.
+	Waiting bool
 }
 
 // Status gives the present status.
@@ -28,7 +30,8 @@ func (p *Partition) Status(now types.Millis, own *Own) Status {
 		return s
 	}
 	s.State = p.rec.Mirror.State
-	s.Quiet = p.phase == fetching && s.Reason == "" && s.Lag.Records == 0 && !p.hasUnsavedFacts() && !p.policy.Compacted
+	s.Quiet = p.phase == fetching && s.Reason == "" && s.Lag.Records == 0 && (!p.hasUnsavedFacts() || p.onlyFenceIsUnsaved()) && !p.policy.Compacted
+	s.Waiting = p.phase == idle || p.phase == lookingUp || p.phase == proposing || p.phase == backingOff
 	if p.phase == proposing && p.proposed == ForRaise {
 		s.State = meta.MirrorEpochFencing // the moment of R21
 	}

@@ -18,6 +18,7 @@ func view(l *modellog.Log) replica.Log {
 
 // modelSource is the source cluster's partition as its leader answers it.
 type modelSource struct {
+	fenced bool
 	modellog.Log
 	cluster   string
 	topic     types.TopicID
@@ -41,7 +42,7 @@ func (s *modelSource) look() Source {
 	v := view(&s.Log)
 	last, _ := v.LastEpoch()
 	return Source{ClusterID: s.cluster, TopicID: s.topic, LeaderEpoch: s.epoch, LogStart: s.Start, LogEnd: s.End,
-		Timelines: s.timelines, IsMirror: s.isMirror, LastEpoch: last, Path: s.path}
+		Timelines: s.timelines, IsMirror: s.isMirror, Fenced: s.fenced, LastEpoch: last, Path: s.path}
 }
 
 // answer is the reply to a fetch as H2's log and R5 give it, at most most records.

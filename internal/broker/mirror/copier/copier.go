@@ -171,6 +171,8 @@ type shown struct {
 	// end is the log end. isFinal is set if a promotion there would change nothing that clients read.
 	end     types.Offset
 	isFinal bool
+	// confirmedIn is the source's leader epoch that has confirmed the log and is being fetched from, or 0.
+	confirmedIn types.LeaderEpoch
 }
 
 // parsedCheckpoint remembers the parsed timeline checkpoint beside its text.
@@ -214,8 +216,17 @@ func (c *Copier) isQuiet(now types.Millis) bool {
 	return c.resting.Load() && s != nil && s.Quiet && now-s.at < quietFor && !c.isUnchecked()
 }
 
-// Refresh passes on what a poll of the source's metadata showed, unless an idle partition knows that already.
+// isWaiting reports whether a periodic step would be wasted on a follower, or on a partition that waits for another event.
+func (c *Copier) isWaiting(now types.Millis) bool {
+	s := c.status.Load()
+	return s != nil && s.Waiting && now-s.at < quietFor && !c.isUnchecked()
+}
+
+// Refresh passes on what a poll of the source's metadata showed, unless the partition would ignore it or knows it already.
 func (c *Copier) Refresh(s core.Source) {
+	if c.isWaiting(c.now()) {
+		return
+	}
 	next := refresh{s.ClusterID, s.TopicID, s.LeaderEpoch}
 	if last := c.lastRefresh.Load(); last != nil && *last == next && c.isQuiet(c.now()) {
 		return
@@ -352,6 +363,9 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.set.saver.notice(c)
 	own := c.own(o)
 	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now(), end: own.LogEnd, isFinal: c.isFinal(o, rec, &own)}
+	if !now.Waiting && c.machine.IsCopying(now.Facts.LeaderEpoch) {
+		now.confirmedIn = now.Facts.LeaderEpoch
+	}
 	if c.status.Store(now); !c.leading || now.Reason != "" || now.State == meta.MirrorPaused || c.seen.Load() != nil {
 		c.started()
 	}

@@ -42,6 +42,7 @@ func (k *looked) takeLineage(a source.Lineage) core.SourceFailed {
 		k.source.Timelines[i] = timeline.Entry{ID: t.ID, FirstEpoch: t.FirstEpoch, FirstOffset: t.FirstOffset}
 	}
 	k.source.IsMirror, k.source.LastEpoch, k.source.Path = a.IsMirror, a.LastEpoch, a.Path
+	k.source.Fenced = !a.IsMirror && !a.Writable
 	k.leader.isMirror, k.leader.isTidemark = a.IsMirror, true
 	return core.SourceFailed{}
 }

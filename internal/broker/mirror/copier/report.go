@@ -89,6 +89,23 @@ func (set *Set) IsStalled(id meta.PartitionID) bool {
 	return s == nil || s.Reason != "" && s.Reason != core.SourceThrottled
 }
 
+// ConfirmedIn returns the source's leader epoch in which a partition has been compared and is being fetched, or 0.
+// The set may be nil.
+func (set *Set) ConfirmedIn(id meta.PartitionID) types.LeaderEpoch {
+	if set == nil {
+		return 0
+	}
+	c := set.Copier(id)
+	if c == nil {
+		return 0
+	}
+	s := c.status.Load()
+	if s == nil {
+		return 0
+	}
+	return s.confirmedIn
+}
+
 // Progress adds what the copier knows to what the partition's record says: whether anything
 // was copied, and when the source was last seen.
 func (c *Copier) Progress(state *meta.MirrorState) (copied bool, seenAt types.Millis) {

@@ -185,7 +185,7 @@ func (set *Set) Copier(id meta.PartitionID) *Copier {
 func (set *Set) Tick() {
 	now := set.link.Node.Now()
 	for _, c := range set.All() {
-		if !c.isQuiet(now) {
+		if !c.isQuiet(now) && !c.isWaiting(now) {
 			c.tick()
 		}
 	}

@@ -41,6 +41,12 @@ func (s *sights) forget() {
 	s.seen.Forget()
 }
 
+func (s *sights) absentAt(offset types.Offset) types.Millis {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.seen.AbsentAt(offset)
+}
+
 func (s *sights) clone() core.Sightings {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,6 +124,32 @@ func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID strin
 	}
 	f.Refine(&seen)
 	return f, nil
+}
+
+// Earliest selects the partitions that determine how far back a consistent point can lie: the one that has gone
+// longest without being seen complete, and all that may have an open transaction. It does not wait for any shard.
+func (set *Set) Earliest(list []host.LedPartition) (selected []host.LedPartition) {
+	oldest, oldestAt := -1, core.Never
+	for i, l := range list {
+		c := set.Copier(l.ID)
+		if c == nil {
+			selected = append(selected, l)
+			continue
+		}
+		s := c.status.Load()
+		if s == nil || !s.isFinal {
+			selected = append(selected, l)
+			continue
+		}
+		c.noteStill()
+		if at := c.sights.absentAt(s.end); at < oldestAt {
+			oldest, oldestAt = i, at
+		}
+	}
+	if oldest >= 0 {
+		selected = append(selected, list[oldest])
+	}
+	return selected
 }
 
 // txnScan reads a log's tail for its transactions.

@@ -183,18 +183,21 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 
 // findCutHere asks all leaders twice: when the source was seen complete, then for the transactions since.
 func (svc *Service) findCutHere(ctx context.Context, name string, topics []string) (*consistent, error) {
-	p := peer.Request{Mirror: name, Topics: topics, StartID: svc.env.StartOf(name), Since: -1}
-	before := svc.env.Node.Now()
+	p := peer.Request{Mirror: name, Topics: topics, StartID: svc.env.StartOf(name), Since: -1, Earliest: true}
+	before, image := svc.env.Node.Now(), svc.env.Node.Image()
 	seen, err := svc.askTxns(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	after := svc.env.Node.Now()
 	ahead := svc.clocksAhead(seen, before, after)
-	p.Since = max(lookBack(shifted(seen, ahead))-sinceMargin, 0)
+	p.Since, p.Earliest = max(lookBack(shifted(seen, ahead))-sinceMargin, 0), false
 	looks, err := svc.askTxns(ctx, p)
 	if err != nil {
 		return nil, err
+	}
+	if !sameLeaders(image, svc.env.Node.Image(), name, topics) { // the first response would not cover the new leader
+		return nil, electionPending{fmt.Errorf("mirror %s: a leader has changed: %w", name, status.ErrState)}
 	}
 	c := &consistent{facts: shifted(looks, ahead)}
 	if len(c.facts) > cutsMax && svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLargeRecords {
@@ -212,14 +215,14 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 	return c, nil
 }
 
-// askTxns has every leader say what it knows; all partitions must be spoken for.
+// askTxns collects the leaders' facts. Unless p.Earliest is set, it fails if a partition is missing.
 func (svc *Service) askTxns(ctx context.Context, p peer.Request) ([]peer.TxnLook, error) {
 	list, err := svc.peers.Everywhere(ctx, peer.OpTxns, p, peer.OperationTimeout)
 	if err != nil {
 		return nil, electionPending{fmt.Errorf("mirror %s: %w", p.Mirror, err)}
 	}
-	told := map[types.TopicPartition]bool{}
-	var looks []peer.TxnLook
+	told := make(map[types.TopicPartition]bool, len(list))
+	looks := make([]peer.TxnLook, 0, len(list))
 	for _, o := range list {
 		if o.Reason != "" || o.Detail != "" {
 			err := fmt.Errorf("mirror %s: %s: %w", p.Mirror, o.Sentence(), status.ErrState)
@@ -232,6 +235,9 @@ func (svc *Service) askTxns(ctx context.Context, p peer.Request) ([]peer.TxnLook
 			told[o.TopicPartition] = true
 			looks = append(looks, *o.Txns)
 		}
+	}
+	if p.Earliest {
+		return looks, nil
 	}
 	for _, tp := range svc.env.UnpromotedOf(p.Mirror, p.Topics) {
 		if !told[tp] {

@@ -80,6 +80,9 @@ func (svc *Service) txnsHere(ctx context.Context, p peer.Request) ([]peer.Outcom
 		copiers = r.copiers
 	}
 	list := svc.env.LedHere(svc.env.Node.Image(), p.IsOf)
+	if p.Earliest && copiers != nil {
+		list = copiers.Earliest(list)
+	}
 	out := make([]peer.Outcome, len(list))
 	return out, peer.InParallel(ctx, svc.env.Logger, list, out, func(i int, l host.LedPartition) {
 		f, err := copiers.TxnFacts(ctx, l, p.StartID, p.Since)

@@ -37,6 +37,8 @@ type Outcome struct {
 	Unchecked bool `json:"unchecked,omitempty"`
 	// Busy, in the same part, reports that the partition has grown at the source lately.
 	Busy bool `json:"busy,omitempty"`
+	// ConfirmedIn, in the same part, is the source's leader epoch in which the log has been compared and is being fetched.
+	ConfirmedIn types.LeaderEpoch `json:"confirmedIn,omitempty"`
 	// Point and Restored belong to a consistent failover, and to no partition.
 	Point    *Point         `json:"point,omitempty"`
 	Restored *RestoredGroup `json:"restored,omitempty"`

@@ -59,6 +59,8 @@ type Request struct {
 	Since types.Millis            `json:"since,omitempty"`
 	Cut   map[string]types.Offset `json:"cut,omitempty"`
 	CutID string                  `json:"cutId,omitempty"`
+	// Earliest limits the response to the partitions that determine Since.
+	Earliest bool `json:"earliest,omitempty"`
 	// Settle are the partitions that transactions are to end in, for a switchover.
 	Settle []types.TopicPartition `json:"settle,omitempty"`
 	// Switchover is set if a promotion completes one.

@@ -51,9 +51,13 @@ func (router *Router) Everywhere(ctx context.Context, what string, p Request, pa
 func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what string, p Request, patience time.Duration) ([]Outcome, error) {
 	me := router.env.Node.Me()
 	p.Broker, p.Epoch = me.ID, me.Epoch
-	body, err := json.Marshal(p)
-	if err != nil {
-		return nil, err
+	var body []byte
+	if slices.ContainsFunc(brokers, func(id types.BrokerID) bool { return id != me.ID }) {
+		encoded, err := json.Marshal(p)
+		if err != nil {
+			return nil, err
+		}
+		body = encoded
 	}
 	var mu sync.Mutex
 	var all []Outcome

@@ -3,7 +3,9 @@ package switchover
 import (
 	"context"
 	"slices"
+	"time"
 
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
 )
@@ -35,8 +37,33 @@ func (s *sides) fenceQuiet(ctx context.Context) {
 			s.quietEnds[f.TopicPartition] = f.LogEnd
 		}
 	}
+	s.awaitCompared(ctx, responses, began.Add(s.timeout/2))
 	s.quietTook = clock.Since(ctx, began)
 	s.svc.env.Logger.Info("the source's quiet partitions are fenced", "mirror", s.name, "partitions", len(s.quietEnds))
+}
+
+// comparedPollPer is the part of the polling interval that each partition adds, because a poll lists them all.
+const comparedPollPer = 20 * time.Microsecond
+
+// comparedStalls is the number of polls in a row without progress after which awaitCompared gives up.
+const comparedStalls = 5
+
+// awaitCompared waits until the copies have been compared with the source in their fences' leader epochs (R26).
+// The busy partitions' last records and promotions would otherwise queue behind that work. It is only
+// for speed, so it ends at the deadline or when progress stops.
+func (s *sides) awaitCompared(ctx context.Context, fences []fenced, deadline time.Time) {
+	poll := switchLook + time.Duration(len(fences))*comparedPollPer
+	for stalls := 0; len(fences) > 0 && stalls < comparedStalls && clock.Now(ctx).Before(deadline); {
+		if !host.Sleep(ctx, poll) {
+			return
+		}
+		copies, before := s.ends(), len(fences)
+		fences = slices.DeleteFunc(fences, func(f fenced) bool { return copies[f.TopicPartition].confirmedIn >= f.LeaderEpoch })
+		stalls++
+		if len(fences) < before {
+			stalls = 0
+		}
+	}
 }
 
 // busy returns the partitions whose final ends fenceQuiet has not found.

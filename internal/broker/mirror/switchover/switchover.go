@@ -436,11 +436,11 @@ func (s *sides) behind(ends map[types.TopicPartition]types.Offset) string {
 // ends returns the state of each copy here, as its leader reports it. The partitions of a broker
 // that does not respond are missing.
 func (s *sides) ends() map[types.TopicPartition]copyState {
-	out := map[types.TopicPartition]copyState{}
+	out := make(map[types.TopicPartition]copyState, len(s.list))
 	list, _ := s.svc.peers.Everywhere(s.link.Ctx, peer.OpEnds, peer.Request{Mirror: s.name}, peer.QueryTimeout)
 	for _, o := range list {
 		if o.Plan != nil {
-			out[o.TopicPartition] = copyState{end: o.Plan.LogEnd, open: o.Open, unchecked: o.Unchecked, busy: o.Busy}
+			out[o.TopicPartition] = copyState{end: o.Plan.LogEnd, open: o.Open, unchecked: o.Unchecked, busy: o.Busy, confirmedIn: o.ConfirmedIn}
 		}
 	}
 	return out
@@ -448,10 +448,11 @@ func (s *sides) ends() map[types.TopicPartition]copyState {
 
 // copyState is a mirrored partition's high watermark and open transactions.
 type copyState struct {
-	end       types.Offset
-	open      []peer.OpenTxn
-	unchecked bool
-	busy      bool
+	end         types.Offset
+	open        []peer.OpenTxn
+	unchecked   bool
+	busy        bool
+	confirmedIn types.LeaderEpoch
 }
 
 // awaitStill waits until the source's ends stand still and are reached here.
