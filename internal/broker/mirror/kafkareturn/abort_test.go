@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
 )
 
 func replacement(phase string) *meta.Return {
@@ -56,6 +57,14 @@ func TestAnUndoDoesNotExposeACompactedTopicToRetention(t *testing.T) {
 	topic.Partitions[0].Trim = 5
 	if got = simplified(topic); got[0].During != "delete" || got[1].During != "" {
 		t.Errorf("padding needs the policy delete, but got %+v", got)
+	}
+	atKafka := source.TopicConfigs{Inherited: map[string]string{writeback.RetentionMs: "3000", writeback.RetentionBytes: "-1"}}
+	if !isExposed(meta.ReturnTopic{Settings: got}, atKafka) {
+		t.Error("the policy delete stays after the padding")
+	}
+	atKafka.Set = map[string]string{writeback.RetentionMs: "-1"}
+	if isExposed(topic, atKafka) {
+		t.Error("a topic with unlimited retention loses its temporary policy")
 	}
 }
 

@@ -215,6 +215,9 @@ func (d *driver) checkTopics() error {
 }
 
 func (d *driver) copy(ctx context.Context) error {
+	if err := d.padExposed(ctx); err != nil {
+		return err
+	}
 	if _, err := d.run(ctx, taskCopy, d.parts); err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	if kind == taskClose {
 		return c.Close(k, kafka, local, v.marks.LastStable)
 	}
-	if err := c.Resume(k, kafka, local); err != nil {
+	if err := c.Resume(k, kafka, local); err != nil || kind == taskPad {
 		return err
 	}
 	decided := local

@@ -2,8 +2,10 @@ package kafkareturn
 
 import (
 	"cmp"
+	"context"
 
 	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -93,11 +95,29 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 		markers[i].Kind = batch.Abort
 		markers[i].ProducerID, markers[i].CoordinatorEpoch = t.producers.Filler(at + types.Offset(i))
 	}
-	if err := t.appendMarkers(markers); err != nil || len(markers) == 1 {
+	err := t.appendMarkers(markers)
+	if err != nil && len(markers) > 1 {
+		awaitStill(t.ctx, at+types.Offset(len(markers)), func() *source.Bounds {
+			return t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+		})
+	}
+	if err != nil || len(markers) == 1 {
 		return 1, err
 	}
 	// The response has one code for all markers of a producer, so a failure can hide behind a success.
 	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
+}
+
+// awaitStill waits until a log reaches end, stops growing or cannot be read. Kafka appends a request's markers
+// one by one, also after the client has timed out, and those of a retry would be added to them.
+func awaitStill(ctx context.Context, end types.Offset, read func() *source.Bounds) {
+	for previous := types.NoOffset; ; {
+		now := read()
+		if now.Err != nil || now.End >= end || now.End <= previous || !host.Sleep(ctx, 2*retryPause) {
+			return
+		}
+		previous = now.End
+	}
 }
 
 func (t *target) appendMarkers(markers []batch.Marker) error {

@@ -46,6 +46,7 @@ const (
 const (
 	taskQuiesce = "quiesce"
 	taskSave    = "save"
+	taskPad     = "pad"
 	taskCopy    = "copy"
 	taskVerify  = "verify"
 	taskPrepare = "prepare-clients"

@@ -1,10 +1,14 @@
 package kafkareturn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
@@ -43,7 +47,7 @@ func (d *driver) recreateOrSimplify(ctx context.Context) error {
 // simplified returns a topic's settings without the temporary values that are the most dispensable.
 //
 // Retention must not apply to a compacted topic, so the temporary policy delete ends with the unlimited
-// retention. Only padding cannot do without it. The final check then finds what retention has deleted.
+// retention. Only padding cannot do without it; see padExposed.
 func simplified(t meta.ReturnTopic) []meta.ReturnSetting {
 	padded := slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Trim > 0 })
 	for _, isDispensable := range []func(key string) bool{
@@ -64,4 +68,48 @@ func simplified(t meta.ReturnTopic) []meta.ReturnSetting {
 		}
 	}
 	return t.Settings
+}
+
+// padExposed pads an undo's compacted topics to which Kafka's retention would apply during the copy,
+// and gives them their own cleanup.policy before any record is written.
+func (d *driver) padExposed(ctx context.Context) error {
+	if !d.ret.IsUndoing() {
+		return nil
+	}
+	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.existing(topicsOf(d.parts)))
+	if err != nil {
+		return err
+	}
+	var parts []part
+	policies := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		if isExposed(t, configs[t.Name]) {
+			parts = append(parts, partsOf(t)...)
+			policies[t.Name] = map[string]*string{writeback.CleanupPolicy: writeback.Values(t.Settings, writeback.After)[writeback.CleanupPolicy]}
+		}
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	if _, err := d.run(ctx, taskPad, parts); err != nil {
+		return err
+	}
+	if err := d.configure(ctx, view, policies); err != nil {
+		return err
+	}
+	host.Sleep(ctx, applyPause)
+	return ctx.Err()
+}
+
+// isExposed reports whether only a temporary cleanup.policy makes a retention limit apply to a topic.
+func isExposed(t meta.ReturnTopic, atKafka source.TopicConfigs) bool {
+	isLimited := func(key string) bool { return cmp.Or(atKafka.Set[key], atKafka.Inherited[key], "-1") != "-1" }
+	isTemporary := slices.ContainsFunc(t.Settings, func(s meta.ReturnSetting) bool {
+		return s.Key == writeback.CleanupPolicy && s.During != s.After && !strings.Contains(s.After, "delete")
+	})
+	return isTemporary && (isLimited(writeback.RetentionMs) || isLimited(writeback.RetentionBytes))
 }

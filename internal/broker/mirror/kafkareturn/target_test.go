@@ -1,0 +1,28 @@
+package kafkareturn
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"tidemark/internal/source"
+)
+
+func TestARetryWaitsForFillersThatAreStillBeingAppended(t *testing.T) {
+	for name, ends := range map[string][]source.Bounds{
+		"all arrive":         {{End: 10}, {End: 50}, {End: 100}},
+		"the request dies":   {{End: 10}, {End: 50}, {End: 50}},
+		"the leader is lost": {{End: 10}, {End: 50, Err: errors.New("not the leader")}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			reads := 0
+			awaitStill(t.Context(), 100, func() *source.Bounds {
+				reads++
+				return &ends[min(reads, len(ends))-1]
+			})
+			if reads != len(ends) {
+				t.Errorf("%s: read the log's end %d times, want %d", name, reads, len(ends))
+			}
+		})
+	}
+}
