@@ -184,7 +184,7 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 // findCutHere asks all leaders twice: when the source was seen complete, then for the transactions since.
 func (svc *Service) findCutHere(ctx context.Context, name string, topics []string) (*consistent, error) {
 	p := peer.Request{Mirror: name, Topics: topics, StartID: svc.env.StartOf(name), Since: -1, Earliest: true}
-	before, image := svc.env.Node.Now(), svc.env.Node.Image()
+	before := svc.env.Node.Now()
 	seen, err := svc.askTxns(ctx, p)
 	if err != nil {
 		return nil, err
@@ -196,10 +196,11 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 	if err != nil {
 		return nil, err
 	}
-	if !sameLeaders(image, svc.env.Node.Image(), name, topics) { // the first response would not cover the new leader
+	c := &consistent{facts: shifted(looks, ahead)}
+	isNewLeader := func(l peer.TxnLook) bool { _, known := ahead[l.Node]; return !known }
+	if slices.ContainsFunc(looks, isNewLeader) || lookBack(c.facts) < p.Since { // the first round missed a partition
 		return nil, electionPending{fmt.Errorf("mirror %s: a leader has changed: %w", name, status.ErrState)}
 	}
-	c := &consistent{facts: shifted(looks, ahead)}
 	if len(c.facts) > cutsMax && svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLargeRecords {
 		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: run `tidemark cluster upgrade`, or select fewer with --topic: %w",
 			name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)

@@ -33,25 +33,23 @@ func (svc *Service) promoteAndAnnounce(ctx context.Context, p peer.Request, usab
 		faults, err = svc.promoteEverywhere(ctx, p)
 	})
 	_, notReady := svc.peers.Everywhere(running, opAwaitUsable, peer.Request{Mirror: p.Mirror, StartID: p.StartID}, peer.OperationTimeout)
-	// A new leader has not lowered the groups' offsets to its own log end yet.
-	if notReady == nil && sameLeaders(before, svc.env.Node.Image(), p.Mirror, nil) {
+	if notReady == nil && sameLeaders(before, svc.env.Node.Image(), p.Mirror) {
 		usable()
 	}
 	clock.Join(ctx, &work)
 	return faults, err
 }
 
-// sameLeaders reports whether each partition of the topics that is still mirrored has the leader that it had before.
-func sameLeaders(before, now *meta.Image, mirror string, topics []string) bool {
+// sameLeaders reports whether each partition that is still mirrored has the leader that it had
+// before. Another one has not lowered the groups' offsets to its own log end yet.
+func sameLeaders(before, now *meta.Image, mirror string) bool {
 	for p := range now.Partitions() {
 		if p.Record == nil || !p.Record.IsMirror() || p.Record.Mirror.Name != mirror {
 			continue
 		}
 		old, _ := before.Partition(p.ID.Topic, p.ID.Number)
 		if old == nil || old.Leader == types.NoBroker || old.Leader != p.Record.Leader || old.LeaderBrokerEpoch != p.Record.LeaderBrokerEpoch {
-			if t, ok := now.Topic(p.ID.Topic); !ok || host.Selects(topics, t.Record.Name) {
-				return false
-			}
+			return false
 		}
 	}
 	return true

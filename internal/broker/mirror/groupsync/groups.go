@@ -263,7 +263,7 @@ func (g *Syncer) TellLowered(list []coordinator.Lowered) {
 }
 
 // writeWaiting writes the pending offsets of the groups coordinated here, up to the promoted ends.
-// It skips those that were read after the promotion, during a failback that was then undone.
+// It drops those that were read after the promotion, during a failback that was then undone.
 func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) error {
 	index := make(map[types.TopicPartition]int, len(promoted))
 	for i, c := range promoted {
@@ -273,12 +273,14 @@ func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) e
 	g.mu.Lock()
 	waiting := map[string]map[types.TopicPartition]source.CommittedOffset{}
 	for name, s := range g.groups {
+		s.pending = maps.Clone(s.pending) // List reads the old map without the lock
 		for tp := range s.pending {
 			i, isPromoted := index[tp]
 			if !isPromoted || s.hasMembers {
 				continue
 			}
 			if epoch := promoted[i].OwnEpoch; epoch > 0 && s.readIn[tp] >= epoch { // older brokers send no epoch
+				delete(s.pending, tp)
 				continue
 			}
 			if waiting[name] == nil {

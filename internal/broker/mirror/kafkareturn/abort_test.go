@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/source"
 )
 
 func replacement(phase string) *meta.Return {
@@ -58,13 +57,12 @@ func TestAnUndoDoesNotExposeACompactedTopicToRetention(t *testing.T) {
 	if got = simplified(topic); got[0].During != "delete" || got[1].During != "" {
 		t.Errorf("padding needs the policy delete, but got %+v", got)
 	}
-	atKafka := source.TopicConfigs{Inherited: map[string]string{writeback.RetentionMs: "3000", writeback.RetentionBytes: "-1"}}
-	if !isExposed(meta.ReturnTopic{Settings: got}, atKafka) {
-		t.Error("the policy delete stays after the padding")
+	if isExposed(got) {
+		t.Error("compaction would start during the copy")
 	}
-	atKafka.Set = map[string]string{writeback.RetentionMs: "-1"}
-	if isExposed(topic, atKafka) {
-		t.Error("a topic with unlimited retention loses its temporary policy")
+	topic.Settings = append(topic.Settings, meta.ReturnSetting{Key: writeback.CompactionLag, During: "9223372036854775807"})
+	if isExposed(topic.Settings) || !isExposed(simplified(topic)) {
+		t.Error("the policy delete must end after the padding exactly if retention applies")
 	}
 }
 

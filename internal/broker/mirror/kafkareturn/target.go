@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -55,7 +56,11 @@ func (t *target) Produce(raw []byte) (types.Offset, error) {
 }
 
 func (t *target) DeleteBefore(o types.Offset) error {
-	return t.client.DeleteRecords(t.ctx, t.leader(), t.TopicPartition, o)
+	err := t.client.DeleteRecords(t.ctx, t.leader(), t.TopicPartition, o)
+	if t.ret.IsUndoing() && source.CodeOf(err) == errcode.PolicyViolation { // after padExposed, only a new topic can be padded
+		return &logcopy.Stop{Reason: logcopy.Interference, Detail: "cannot delete the padding under the topic's cleanup.policy: " + err.Error()}
+	}
+	return err
 }
 
 func (t *target) Owns(id types.ProducerID) (bool, error) {
@@ -108,15 +113,22 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
 }
 
-// awaitStill waits until a log reaches end, stops growing or cannot be read. Kafka appends a request's markers
+// awaitStill waits until a log reaches end, stops growing or stays unreadable. Kafka appends a request's markers
 // one by one, also after the client has timed out, and those of a retry would be added to them.
 func awaitStill(ctx context.Context, end types.Offset, read func() *source.Bounds) {
-	for previous := types.NoOffset; ; {
-		now := read()
-		if now.Err != nil || now.End >= end || now.End <= previous || !host.Sleep(ctx, 2*retryPause) {
+	const maxFailures = 3
+	for previous, failures := types.NoOffset, 0; ; {
+		switch now := read(); {
+		case now.Err != nil:
+			failures++
+		case now.End >= end || now.End <= previous:
+			return
+		default:
+			previous = now.End
+		}
+		if failures == maxFailures || !host.Sleep(ctx, 2*retryPause) {
 			return
 		}
-		previous = now.End
 	}
 }
 

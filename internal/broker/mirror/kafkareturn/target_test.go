@@ -9,10 +9,12 @@ import (
 )
 
 func TestARetryWaitsForFillersThatAreStillBeingAppended(t *testing.T) {
+	failed := source.Bounds{Err: errors.New("timeout")}
 	for name, ends := range map[string][]source.Bounds{
 		"all arrive":         {{End: 10}, {End: 50}, {End: 100}},
 		"the request dies":   {{End: 10}, {End: 50}, {End: 50}},
-		"the leader is lost": {{End: 10}, {End: 50, Err: errors.New("not the leader")}},
+		"the leader is lost": {{End: 10}, failed, failed, failed},
+		"one read fails":     {{End: 10}, failed, {End: 100}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			reads := 0

@@ -156,7 +156,7 @@ func (v *visit) measure() error {
 	if err != nil {
 		return err
 	}
-	v.bounds, v.Rebuild, v.Final = nil, true, &writeback.Retention{Ms: -1, Bytes: -1}
+	v.bounds, v.Rebuild, v.Final = nil, true, cmp.Or(v.Final, &writeback.Retention{Ms: -1, Bytes: -1})
 	return v.surveyLog(local, false)
 }
 

@@ -1,7 +1,6 @@
 package kafkareturn
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -71,45 +70,51 @@ func simplified(t meta.ReturnTopic) []meta.ReturnSetting {
 }
 
 // padExposed pads an undo's compacted topics to which Kafka's retention would apply during the copy,
-// and gives them their own cleanup.policy before any record is written.
+// and gives them their own cleanup.policy before any record is written. A topic keeps the policy delete
+// if it has records without a key, or if Kafka refuses the change.
 func (d *driver) padExposed(ctx context.Context) error {
-	if !d.ret.IsUndoing() {
-		return nil
-	}
-	view, err := viewKafka(ctx, d.kafka, topicsOf(d.parts))
-	if err != nil {
-		return err
-	}
-	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.existing(topicsOf(d.parts)))
-	if err != nil {
-		return err
-	}
-	var parts []part
-	policies := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
-		if isExposed(t, configs[t.Name]) {
-			parts = append(parts, partsOf(t)...)
-			policies[t.Name] = map[string]*string{writeback.CleanupPolicy: writeback.Values(t.Settings, writeback.After)[writeback.CleanupPolicy]}
+		if !d.ret.IsUndoing() || !isExposed(t.Settings) {
+			continue
 		}
+		parts := partsOf(t)
+		for i := range parts {
+			parts[i].Final = &writeback.Retention{Compact: true, Ms: -1, Bytes: -1} // so that keys are checked
+		}
+		measured, err := d.inspect(ctx, taskMeasure, parts)
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(measured.Results, func(r result) bool { return r.Survey.Forecast.Keyless > 0 }) {
+			continue
+		}
+		if _, err := d.run(ctx, taskPad, partsOf(t)); err != nil {
+			return err
+		}
+		view, err := viewKafka(ctx, d.kafka, []string{})
+		if err != nil {
+			return err
+		}
+		policy := writeback.Values(t.Settings, writeback.After)[writeback.CleanupPolicy]
+		err = d.configure(ctx, view, source.ConfigValues{t.Name: {writeback.CleanupPolicy: policy}})
+		if err != nil && !kafkaadmin.IsRefusal(err) {
+			return err
+		}
+		host.Sleep(ctx, applyPause)
 	}
-	if len(parts) == 0 {
-		return nil
-	}
-	if _, err := d.run(ctx, taskPad, parts); err != nil {
-		return err
-	}
-	if err := d.configure(ctx, view, policies); err != nil {
-		return err
-	}
-	host.Sleep(ctx, applyPause)
 	return ctx.Err()
 }
 
-// isExposed reports whether only a temporary cleanup.policy makes a retention limit apply to a topic.
-func isExposed(t meta.ReturnTopic, atKafka source.TopicConfigs) bool {
-	isLimited := func(key string) bool { return cmp.Or(atKafka.Set[key], atKafka.Inherited[key], "-1") != "-1" }
-	isTemporary := slices.ContainsFunc(t.Settings, func(s meta.ReturnSetting) bool {
-		return s.Key == writeback.CleanupPolicy && s.During != s.After && !strings.Contains(s.After, "delete")
-	})
-	return isTemporary && (isLimited(writeback.RetentionMs) || isLimited(writeback.RetentionBytes))
+// isExposed reports whether a copy would be safer under the topic's own cleanup.policy than under the
+// temporary one: compaction is suspended, retention is not, and only the temporary policy deletes.
+func isExposed(settings []meta.ReturnSetting) bool {
+	temporary := map[string]bool{}
+	for _, s := range settings {
+		temporary[s.Key] = s.During != s.After
+		if s.Key == writeback.CleanupPolicy && strings.Contains(s.After, "delete") {
+			return false
+		}
+	}
+	suspendsRetention := temporary[writeback.RetentionMs] || temporary[writeback.RetentionBytes]
+	return temporary[writeback.CleanupPolicy] && temporary[writeback.CompactionLag] && !suspendsRetention
 }

@@ -143,7 +143,12 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 // It returns the source's end offsets.
 func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types.Offset, err error) {
 	s.fenceQuiet(ctx)
-	if err = s.cutAddresses(ctx); err == nil {
+	if s.quietTook >= s.timeout { // the clients would be disconnected for nothing
+		err = fmt.Errorf("the quiet partitions were not fenced within %s: raise --timeout", s.timeout)
+	} else {
+		err = s.cutAddresses(ctx)
+	}
+	if err == nil {
 		ends, err = s.fenceAndDrain(ctx)
 	}
 	if err == nil {
