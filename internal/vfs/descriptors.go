@@ -28,6 +28,11 @@ type descriptorTable struct {
 	// evictionFailed is set once a file holds an error that only its own Sync reports.
 	evictionFailed atomic.Bool
 
+	// opening has a token for each open that has found room and may not be counted in held yet.
+	// Without that bound, a burst of them could take the descriptors that etcd needs.
+	opening     chan struct{}
+	makeOpening sync.Once
+
 	// names is held shared to rename or remove, and exclusively to evict or reopen, which need a
 	// file's path to stay valid. So nothing waits for it while descriptors are plentiful.
 	names sync.RWMutex
@@ -70,6 +75,9 @@ func (t *descriptorTable) evictOne() bool {
 // withDescriptor runs an operation that needs a descriptor. If there is none, it frees one or
 // waits for one: callers would take the error for a failed disk.
 func (t *descriptorTable) withDescriptor(op func() error) error {
+	t.makeOpening.Do(func() { t.opening = make(chan struct{}, max(t.limit/16, 1)) })
+	t.opening <- struct{}{}
+	defer func() { <-t.opening }()
 	t.trim()
 	for {
 		if err := op(); !IsNoHandle(err) {

@@ -23,7 +23,7 @@ func (c *Copier) dispatch(e core.Effect, seq uint64) {
 	case core.AskVouch:
 		r.link.Spawn(func() { r.vouch(c, e) })
 	case core.Probe:
-		r.link.Spawn(func() { r.probe(c, e) })
+		r.probes.run(c.probeQueue(), r.link.Spawn, func() { r.probe(c, e) })
 	case proposal:
 		c.submit(e)
 	case core.Backoff:

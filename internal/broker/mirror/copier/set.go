@@ -53,6 +53,7 @@ type Set struct {
 	promoting  chan struct{} // one token; see LockPromotion
 	lanes      sync.Map      // *lanes by source broker
 	workers    workers
+	probes     workers
 	// starting counts the copiers that have not started yet, and lastStarted is when one last
 	// did, or the first of them appeared.
 	starting    atomic.Int32

@@ -58,3 +58,16 @@ func (w *workers) next(s *shardWorkers) (f func()) {
 
 // spawn runs f, which steps the copier, in the background.
 func (c *Copier) spawn(f func()) { c.set.workers.run(c.part.Shard(), c.link.Spawn, f) }
+
+// probeQueues is the number of queues for each source broker's probes. A probe reads a file and waits
+// for the source, and all partitions need one after a start or a failback.
+const probeQueues = 8
+
+// probeQueue keeps a source broker that hangs from delaying the probes of the others.
+func (c *Copier) probeQueue() int {
+	leader := c.leader.Load()
+	if leader == nil {
+		return -1
+	}
+	return int(leader.broker)*probeQueues + c.part.Shard()%probeQueues
+}
