@@ -35,7 +35,7 @@ func (s *Service) reportSplit(t *kept, parts adoption.Parts) {
 	say("will be aborted in %s unless its producer commits it", parts.Undecided)
 	say("also wrote to %s, which no mirror copies and a commit here does not cover", parts.Unmirrored)
 	if parts.Pending || parts.Copying {
-		states = append(states, "may be committed in partitions that are offline or still mirrored")
+		states = append(states, "may be committed in partitions that are still mirrored or cannot be examined")
 	}
 	message := fmt.Sprintf("the transaction of %q (producer %d) %s; restart its job first, and only if it is then committed in some partitions, write the others again with `tidemark mirror transactions replay %s --producer %d`",
 		t.TransactionalID, t.ProducerID, strings.Join(states, ", and "), t.made.Mirror, t.ProducerID)

@@ -157,7 +157,11 @@ func (s *Service) examine(ctx context.Context, t *kept) (transaction.Claim, adop
 		return transaction.Claim{}, adoption.Parts{}, err
 	}
 	if evidence == nil { // the mirror has been deleted, or has begun a new generation
-		return transaction.Claim{Generation: t.made.StartID}, adoption.Parts{}, nil
+		unknown := adoption.Parts{Pending: true} // no other partition can say whether it has committed
+		for _, l := range t.partitions {
+			unknown.Undecided = append(unknown.Undecided, l.Name)
+		}
+		return transaction.Claim{Generation: t.made.StartID}, unknown, nil
 	}
 	parts := adoption.PartsOf(p, evidence)
 	if parts.Pending && s.d.Node.Now()-t.made.At < evidenceWaitMs {
