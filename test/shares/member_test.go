@@ -145,6 +145,14 @@ func position(t *testing.T, client *kgo.Client) string {
 	return fmt.Sprintf("%d+%d", p.StartOffset, p.Lag)
 }
 
+// positionAt is position with a new client, because franz-go keeps sending this request to a coordinator that has stopped.
+func positionAt(t *testing.T, b *harness.Broker) string {
+	t.Helper()
+	client := b.Client(t)
+	defer client.Close()
+	return position(t, client)
+}
+
 func (m *member) reset(offset int64) errcode.Code {
 	resp := ask[*kmsg.AlterShareGroupOffsetsResponse](m.T, m.client, &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}},

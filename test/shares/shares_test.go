@@ -231,8 +231,8 @@ func TestConsumersContinueThroughTheLossOfEachNode(t *testing.T) {
 			c.Nodes[id].Stop(t)
 		}
 		c.ProduceAll(t, topic, kgo.AllISRAcks(), harness.Values("v", round)...)
-		observer := c.Client(t)
-		harness.Eventually(t, "every record is accepted", func() bool { return position(t, observer) == fmt.Sprint(round*(id+1), "+0") })
+		observer := c.Nodes[id%3+1]
+		harness.Eventually(t, "every record is accepted", func() bool { return positionAt(t, observer) == fmt.Sprint(round*(id+1), "+0") })
 		if id > 0 {
 			c.Restart(t, id)
 		}
@@ -261,10 +261,9 @@ func TestRecordsAtReusedOffsetsAreDelivered(t *testing.T) {
 	defer consumer.Wait()
 	defer stop()
 	consumer.Go(func() { y.consume(ctx, client) })
-	observer := c.Nodes[3].Client(t)
 	accepts := func(value string, count int, end string) {
 		c.ProduceAll(t, topic, kgo.AllISRAcks(), harness.Values(value, count)...)
-		harness.Eventually(t, "the group has accepted the records up to "+end, func() bool { return position(t, observer) == end+"+0" })
+		harness.Eventually(t, "the group has accepted the records up to "+end, func() bool { return positionAt(t, c.Nodes[3]) == end+"+0" })
 	}
 
 	accepts("kept", 10, "10")
