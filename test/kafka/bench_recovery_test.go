@@ -46,7 +46,10 @@ func TestRecovery(t *testing.T) {
 				results := newTable(t)
 				defer printRecovery(results)
 				for range option(t, "RUNS", 1) {
-					baseline := replaceFiles(t, n)
+					var baseline time.Duration
+					if c.name != "Busy" { // it is compared only with the release
+						baseline = replaceFiles(t, n)
+					}
 					for _, build := range []string{thisBuild, lastRelease} {
 						t.Run(build, func(t *testing.T) {
 							if binaries[build] == "" {
