@@ -5,9 +5,11 @@ package sweep
 import (
 	"context"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
@@ -35,6 +37,8 @@ type injector struct {
 	trial
 	// holdAt is a phase just before which the operation is aborted. Only the abort's steps are counted then.
 	holdAt string
+	// limitsRetention is the mode's.
+	limitsRetention bool
 
 	mu       sync.Mutex
 	counting bool
@@ -81,6 +85,9 @@ func (in *injector) intercept(key kmsg.Key, decode func() (kmsg.Request, error))
 	if err != nil {
 		panic(err)
 	}
+	if in.limitsRetention && in.counting && createsWithoutRetention(request) {
+		return relay.Treatment{Response: refuseWith(request, kerr.PolicyViolation)}
+	}
 	if validatesOnly(request) {
 		return relay.Treatment{}
 	}
@@ -96,6 +103,13 @@ func (in *injector) intercept(key kmsg.Key, decode func() (kmsg.Request, error))
 		return relay.Treatment{Response: refuse(request)}
 	}
 	return relay.Treatment{}
+}
+
+func createsWithoutRetention(request kmsg.Request) bool {
+	create, ok := request.(*kmsg.CreateTopicsRequest)
+	return ok && slices.ContainsFunc(create.Topics[0].Configs, func(c kmsg.CreateTopicsRequestTopicConfig) bool {
+		return c.Name == "retention.ms" && c.Value != nil && *c.Value == "-1"
+	})
 }
 
 // faultyStore treats each change of a stored return or restore as a step.

@@ -27,6 +27,8 @@ type mode struct {
 	recreates bool
 	// alone is set if the operation reads or changes something that belongs to the whole cluster.
 	alone bool
+	// limitsRetention makes the topic compacted, and has Kafka's policy reject unlimited retention during the abort.
+	limitsRetention bool
 }
 
 const (
@@ -59,6 +61,8 @@ var modes = []mode{
 	{name: "undelete", prepare: prepareUndelete, changes: restored, recreates: true},
 	{name: "replace", prepare: prepareReplace(true), changes: restored, recreates: true},
 	{name: "abort-replace", prepare: prepareReplace(false), changes: restored, recreates: true, holdAt: meta.ReturnMirroring},
+	{name: "abort-pad", prepare: prepareReplace(false), recreates: true, holdAt: meta.ReturnMirroring, limitsRetention: true,
+		changes: restored.with(state{"t settings": "cleanup.policy=compact min.compaction.lag.ms=9223372036854775807 " + originalSettings})},
 }
 
 // failOver promotes the standby, where a transaction is then written and read.

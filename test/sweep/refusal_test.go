@@ -26,8 +26,12 @@ func validatesOnly(request kmsg.Request) bool {
 
 // refuse builds the response that rejects every part of a request.
 func refuse(request kmsg.Request) kmsg.Response {
+	return refuseWith(request, refusals[kmsg.Key(request.Key())])
+}
+
+func refuseWith(request kmsg.Request, why *kerr.Error) kmsg.Response {
 	response := request.ResponseKind()
-	echo(reflect.ValueOf(response).Elem(), reflect.ValueOf(request).Elem(), refusals[kmsg.Key(request.Key())].Code)
+	echo(reflect.ValueOf(response).Elem(), reflect.ValueOf(request).Elem(), why.Code)
 	return response
 }
 

@@ -129,6 +129,21 @@ func (r *run) seed() {
 	deleted, err := r.admin.DeleteRecords(r.ctx, kadm.Offsets{r.topic: {0: {Topic: r.topic, At: 1}}})
 	r.must(errors.Join(err, deleted.Error()))
 	r.commit(r.admin, "g", 2)
+	if r.in.limitsRetention {
+		r.makeCompacted()
+	}
+}
+
+func (r *run) makeCompacted() {
+	results, err := r.admin.AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, r.topic)
+	r.must(err)
+	r.must(results[0].Err)
+	r.await("the topic is compacted", func() error {
+		if got := r.read()["t settings"]; got != "cleanup.policy=compact "+originalSettings {
+			return errors.New(got)
+		}
+		return nil
+	})
 }
 
 func (r *run) producer(address string, options ...kgo.Opt) *kgo.Client {
@@ -140,13 +155,13 @@ func (r *run) producer(address string, options ...kgo.Opt) *kgo.Client {
 func (r *run) write(value string) {
 	cl := r.producer(r.bootstrap)
 	defer cl.Close()
-	r.must(cl.ProduceSync(r.ctx, kgo.StringRecord(value)).FirstErr())
+	r.must(cl.ProduceSync(r.ctx, kgo.KeyStringRecord(value, value)).FirstErr())
 }
 
 func (r *run) transact(address, value string) {
 	cl := r.producer(address, kgo.TransactionalID(r.name+value))
 	defer cl.Close()
-	record := kgo.StringRecord(value)
+	record := kgo.KeyStringRecord(value, value)
 	r.must(errors.Join(cl.BeginTransaction(), cl.ProduceSync(r.ctx, record).FirstErr(), cl.EndTransaction(r.ctx, kgo.TryCommit)))
 	r.await("the transaction has its marker", func() error {
 		stable, err := kadm.NewClient(cl).ListCommittedOffsets(r.ctx, r.topic)

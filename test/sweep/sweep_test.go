@@ -91,6 +91,9 @@ func (s *sweep) sweepMode(t *testing.T, m mode, skew int) {
 	var steps []string
 	t.Run("no-fault", func(t *testing.T) { steps = s.try(t, m, trial{abort: m.holdAt != ""}) })
 	t.Logf("%d steps: %s", len(steps), strings.Join(steps, ", "))
+	if m.limitsRetention && !strings.Contains(strings.Join(steps, ", "), "DeleteRecords, IncrementalAlterConfigs") {
+		t.Error("the topic did not get its own cleanup.policy after the padding")
+	}
 	var trials []trial
 	for step := range steps {
 		for _, f := range []fault{crash, lost, refusal} {
@@ -126,7 +129,7 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	s.runs++
 	name := fmt.Sprintf("r%d-", s.runs)
 	s.mu.Unlock()
-	in := &injector{trial: tr}
+	in := &injector{trial: tr, limitsRetention: m.limitsRetention}
 	r := newRun(t, s.site, via, name, in)
 	keepsTopic := false
 	defer func() { r.clean(keepsTopic) }()

@@ -151,6 +151,8 @@ type ReturnTopic struct {
 	Replay *TailReplay `json:"replay,omitempty" level:"7"`
 	// LargestBatch is the size of the largest batch that the plan has to write.
 	LargestBatch int64 `json:"largestBatch,omitempty" level:"7"`
+	// Rejected holds an undo's planned settings while it does with simpler ones, because Kafka's policy rejected them.
+	Rejected []ReturnSetting `json:"rejected,omitempty" level:"7"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty" level:"6"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.

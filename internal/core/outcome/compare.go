@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
@@ -20,8 +21,8 @@ func Compare(got State, plan *meta.Return, commits []meta.RestoredOffset) (misma
 			mismatches = append(mismatches, fmt.Sprintf("topic %s is missing", name))
 			continue
 		}
-		policy, _ := t.Setting(writeback.CleanupPolicy)
-		retentionIsOff := !plan.IsUndoing() || policy == "compact"
+		policy, known := t.Setting(writeback.CleanupPolicy)
+		retentionIsOff := !plan.IsUndoing() || known && !strings.Contains(policy, "delete")
 		for _, m := range compareTopic(t, want.Topics[name], plan.ToSource != nil && retentionIsOff) {
 			mismatches = append(mismatches, fmt.Sprintf("topic %s %s", name, m))
 		}

@@ -163,8 +163,8 @@ func TestCompareFindsEveryKindOfMismatch(t *testing.T) {
 func TestAnUndoMayLoseOldRecordsOnlyToTheTopicsOwnRetention(t *testing.T) {
 	plan := replacement(100, 1000)
 	plan.Phase, plan.Undo, plan.Topics[0].Partitions[0].Verified = meta.ReturnMirroring, meta.UndoRunning, 1000
-	for policy, want := range map[string]int{"compact": 1, "compact,delete": 0, "delete": 0} {
-		plan.Topics[0].Settings = []meta.ReturnSetting{{Key: "cleanup.policy", After: policy}}
+	for policy, want := range map[string]int{"": 1, "compact": 1, "compact,delete": 0, "delete": 0} {
+		plan.Topics[0].Settings = []meta.ReturnSetting{{Key: "cleanup.policy", After: policy, EmptyAfter: policy == ""}}
 		got := kafka()
 		got.Topics["t"].Own["cleanup.policy"] = policy
 		got.Topics["t"].Starts[0]++

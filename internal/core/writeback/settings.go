@@ -202,6 +202,11 @@ func Changes(s meta.ReturnSetting) bool {
 	return s.Before != s.During || s.Before != s.After || s.EmptyBefore != s.EmptyDuring || s.EmptyBefore != s.EmptyAfter
 }
 
+// SuspendsCompaction reports whether a setting keeps the cleaner away during the copy.
+func SuspendsCompaction(s meta.ReturnSetting) bool {
+	return s.Key == CompactionLag && s.During == unlimited
+}
+
 // IsApplied reports whether Kafka's own value of a config is the wanted one. nil means not set.
 func IsApplied(have, want *string) bool {
 	return have == nil && want == nil || have != nil && want != nil && SameValue(*have, *want)

@@ -57,12 +57,46 @@ func TestAnUndoDoesNotExposeACompactedTopicToRetention(t *testing.T) {
 	if got = simplified(topic); got[0].During != "delete" || got[1].During != "" {
 		t.Errorf("padding needs the policy delete, but got %+v", got)
 	}
-	if isExposed(got) {
+	if avoidsCompaction(got) {
 		t.Error("compaction would start during the copy")
 	}
 	topic.Settings = append(topic.Settings, meta.ReturnSetting{Key: writeback.CompactionLag, During: "9223372036854775807"})
 	if isExposed(topic.Settings) || !isExposed(simplified(topic)) {
 		t.Error("the policy delete must end after the padding exactly if retention applies")
+	}
+}
+
+func TestWhichTopicsCanTakeTheirOwnPolicyBeforeTheCopy(t *testing.T) {
+	const forever = "9223372036854775807"
+	for name, settings := range map[string][]meta.ReturnSetting{
+		"an empty policy":       {{Key: writeback.CleanupPolicy, During: "delete", EmptyAfter: true}},
+		"an unfinished restore": {{Key: writeback.CleanupPolicy, During: "delete", After: "compact"}, {Key: writeback.CompactionLag, During: forever, After: forever}},
+	} {
+		if !isExposed(settings) || !avoidsCompaction(settings) {
+			t.Errorf("%s: the topic stays under retention", name)
+		}
+	}
+}
+
+func TestARepeatedAbortTriesThePlannedSettingsAgain(t *testing.T) {
+	planned := []meta.ReturnSetting{{Key: writeback.RetentionMs, During: "-1"}}
+	expired := checkStarts(meta.ReturnTopic{Partitions: []meta.ReturnPartition{{Trim: 5}}}, meta.SavedTopic{Starts: []types.Offset{6}})
+	for _, c := range []struct {
+		phase   string
+		cause   error
+		retries bool
+	}{
+		{meta.ReturnPreparing, haltf(meta.HaltRefused, "no"), true},
+		{meta.ReturnVerifying, expired, true},
+		{meta.ReturnCopying, haltf(meta.HaltRefused, "no"), false}, // the topic keeps the settings that it has
+	} {
+		ret := replacement(c.phase)
+		ret.Undo, ret.Topics[0].Rejected = meta.UndoRunning, planned
+		halt(ret, c.cause)
+		beginAbort("m", ret, false)
+		if slices.Equal(ret.Topics[0].Settings, planned) != c.retries {
+			t.Errorf("after a halt in the phase %s, the settings are %v", c.phase, ret.Topics[0].Settings)
+		}
 	}
 }
 

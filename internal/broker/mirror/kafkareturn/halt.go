@@ -87,6 +87,9 @@ func clearHalt(r *meta.Return) {
 	if startsOver(r) {
 		r.Phase = meta.ReturnSaving
 	}
+	if r.Halted != "" {
+		retryRejectedSettings(r)
+	}
 	r.Halted, r.HaltCode = "", ""
 	if r.ToSource != nil {
 		r.ToSource.Repeats = 0

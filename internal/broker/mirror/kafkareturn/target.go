@@ -3,10 +3,13 @@ package kafkareturn
 import (
 	"cmp"
 	"context"
+	"errors"
+	"time"
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -102,7 +105,11 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 	}
 	err := t.appendMarkers(markers)
 	if err != nil && len(markers) > 1 {
-		awaitStill(t.ctx, at+types.Offset(len(markers)), func() *source.Bounds {
+		var quiet time.Duration
+		if errors.Is(err, source.ErrTimeout) { // a stalled disk can hold the request up for long
+			quiet = t.client.Config().RequestTimeout
+		}
+		awaitStill(t.ctx, at+types.Offset(len(markers)), quiet, func() *source.Bounds {
 			return t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
 		})
 	}
@@ -113,18 +120,21 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
 }
 
-// awaitStill waits until a log reaches end, stops growing or stays unreadable. Kafka appends a request's markers
-// one by one, also after the client has timed out, and those of a retry would be added to them.
-func awaitStill(ctx context.Context, end types.Offset, read func() *source.Bounds) {
+// awaitStill waits until a log reaches end, has not grown for quiet, or stays unreadable. Kafka appends a request's
+// markers one by one, also after the client has timed out, and those of a retry would be added to them.
+func awaitStill(ctx context.Context, end types.Offset, quiet time.Duration, read func() *source.Bounds) {
 	const maxFailures = 3
+	grewAt := clock.Now(ctx)
 	for previous, failures := types.NoOffset, 0; ; {
 		switch now := read(); {
 		case now.Err != nil:
 			failures++
-		case now.End >= end || now.End <= previous:
+		case now.End >= end:
 			return
-		default:
-			previous = now.End
+		case now.End > previous:
+			previous, grewAt = now.End, clock.Now(ctx)
+		case clock.Since(ctx, grewAt) >= quiet:
+			return
 		}
 		if failures == maxFailures || !host.Sleep(ctx, 2*retryPause) {
 			return

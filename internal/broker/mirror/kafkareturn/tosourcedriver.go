@@ -144,7 +144,7 @@ func (d *driver) inspect(ctx context.Context, kind string, parts []part) (report
 	return r, cmp.Or(err, r.failure())
 }
 
-// measure surveys a local log alone. For an undo, it must reach the end of the deleted topic.
+// measure surveys a local log alone. For an undo, it begins at Newer.From and must reach Newer.End.
 func (v *visit) measure() error {
 	local, err := v.openLocal()
 	if err == nil && v.Newer != nil && local.End < v.Newer.End {
@@ -155,6 +155,9 @@ func (v *visit) measure() error {
 	}
 	if err != nil {
 		return err
+	}
+	if v.Newer != nil {
+		local.Start = min(max(local.Start, v.Newer.From), local.End)
 	}
 	v.bounds, v.Rebuild, v.Final = nil, true, cmp.Or(v.Final, &writeback.Retention{Ms: -1, Bytes: -1})
 	return v.surveyLog(local, false)
@@ -281,6 +284,9 @@ func (d *driver) verifyRestored(ctx context.Context) error {
 		if goal := d.ret.Topic(r.Topic).Partitions[r.Partition].Goal; r.Verified != goal {
 			return fmt.Errorf("%s is complete at the source up to offset %d instead of %d", r.TopicPartition, r.Verified, goal)
 		}
+	}
+	if err := d.protectVerified(ctx); err != nil {
+		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		r.Phase = meta.ReturnRestoring

@@ -3,11 +3,11 @@ package kafkareturn
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
@@ -33,6 +33,9 @@ func (d *driver) recreateOrSimplify(ctx context.Context) error {
 	topics, changed := slices.Clone(d.ret.Topics), false
 	for i, t := range topics {
 		if !named || t.Name == rejected.topic {
+			if t.Rejected == nil {
+				topics[i].Rejected = t.Settings
+			}
 			topics[i].Settings = simplified(t)
 			changed = changed || !slices.Equal(topics[i].Settings, t.Settings)
 		}
@@ -41,6 +44,19 @@ func (d *driver) recreateOrSimplify(ctx context.Context) error {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) { r.Topics = topics })
+}
+
+// retryRejectedSettings gives topics that are yet to be prepared their planned settings again.
+// The operator may have changed Kafka's policy since it rejected them.
+func retryRejectedSettings(r *meta.Return) {
+	if r.Phase != meta.ReturnSaving && r.Phase != meta.ReturnPreparing {
+		return
+	}
+	for i, t := range r.Topics {
+		if t.Rejected != nil {
+			r.Topics[i].Settings, r.Topics[i].Rejected = t.Rejected, nil
+		}
+	}
 }
 
 // simplified returns a topic's settings without the temporary values that are the most dispensable.
@@ -69,17 +85,18 @@ func simplified(t meta.ReturnTopic) []meta.ReturnSetting {
 	return t.Settings
 }
 
-// padExposed pads an undo's compacted topics to which Kafka's retention would apply during the copy,
-// and gives them their own cleanup.policy before any record is written. A topic keeps the policy delete
-// if it has records without a key, or if Kafka refuses the change.
+// padExposed pads an undo's exposed topics, and gives them their own cleanup.policy before any record is
+// written. A compacted topic keeps the policy delete if it has records without a key, or if it would be
+// compacted during the copy. So does any topic if Kafka's policy rejects the change.
 func (d *driver) padExposed(ctx context.Context) error {
 	for _, t := range d.ret.Topics {
-		if !d.ret.IsUndoing() || !isExposed(t.Settings) {
+		if !d.ret.IsUndoing() || !isExposed(t.Settings) || !avoidsCompaction(t.Settings) {
 			continue
 		}
 		parts := partsOf(t)
 		for i := range parts {
-			parts[i].Final = &writeback.Retention{Compact: true, Ms: -1, Bytes: -1} // so that keys are checked
+			parts[i].Newer = &newer{From: t.Partitions[i].Trim}
+			parts[i].Final = &writeback.Retention{Compact: !hasEmptyPolicy(t.Settings), Ms: -1, Bytes: -1} // Compact checks the keys
 		}
 		measured, err := d.inspect(ctx, taskMeasure, parts)
 		if err != nil {
@@ -91,22 +108,64 @@ func (d *driver) padExposed(ctx context.Context) error {
 		if _, err := d.run(ctx, taskPad, partsOf(t)); err != nil {
 			return err
 		}
-		view, err := viewKafka(ctx, d.kafka, []string{})
-		if err != nil {
+		_, err = d.applyOwnPolicy(ctx, t)
+		if code := source.CodeOf(err); err != nil && code != errcode.PolicyViolation && code != errcode.InvalidConfig {
 			return err
 		}
-		policy := writeback.Values(t.Settings, writeback.After)[writeback.CleanupPolicy]
-		err = d.configure(ctx, view, source.ConfigValues{t.Name: {writeback.CleanupPolicy: policy}})
-		if err != nil && !kafkaadmin.IsRefusal(err) {
-			return err
-		}
-		host.Sleep(ctx, applyPause)
 	}
 	return ctx.Err()
 }
 
-// isExposed reports whether a copy would be safer under the topic's own cleanup.policy than under the
-// temporary one: compaction is suspended, retention is not, and only the temporary policy deletes.
+// protectVerified ends the retention of an undo's exposed topics, and checks that it has deleted nothing.
+// This is the last phase from which the undo can start over.
+func (d *driver) protectVerified(ctx context.Context) error {
+	for _, t := range d.ret.Topics {
+		if !d.ret.IsUndoing() || !isExposed(t.Settings) {
+			continue
+		}
+		view, err := d.applyOwnPolicy(ctx, t)
+		if err != nil {
+			return err
+		}
+		spans, err := view.spans(ctx, d.kafka, []string{t.Name})
+		if err != nil {
+			return err
+		}
+		if err := checkStarts(t, spans[t.Name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkStarts(t meta.ReturnTopic, span meta.SavedTopic) error {
+	if len(span.Starts) < len(t.Partitions) {
+		return fmt.Errorf("the source does not list all partitions of topic %s", t.Name)
+	}
+	for n, p := range t.Partitions {
+		if span.Starts[n] > p.Trim {
+			return haltf(meta.HaltInterference, "%s-%d: the source's retention has deleted offsets %d to %d of the copy; allow retention.ms=-1 and retention.bytes=-1 there, and repeat --abort",
+				t.Name, n, p.Trim, span.Starts[n]-1)
+		}
+	}
+	return nil
+}
+
+// applyOwnPolicy gives a topic its final cleanup.policy.
+func (d *driver) applyOwnPolicy(ctx context.Context, t meta.ReturnTopic) (kafkaView, error) {
+	view, err := viewKafka(ctx, d.kafka, []string{t.Name})
+	if err != nil {
+		return view, err
+	}
+	policy := writeback.Values(t.Settings, writeback.After)[writeback.CleanupPolicy]
+	if err := d.configure(ctx, view, source.ConfigValues{t.Name: {writeback.CleanupPolicy: policy}}); err != nil {
+		return view, err
+	}
+	host.Sleep(ctx, applyPause)
+	return view, ctx.Err()
+}
+
+// isExposed reports whether retention applies to a topic only because of its temporary cleanup.policy.
 func isExposed(settings []meta.ReturnSetting) bool {
 	temporary := map[string]bool{}
 	for _, s := range settings {
@@ -116,5 +175,14 @@ func isExposed(settings []meta.ReturnSetting) bool {
 		}
 	}
 	suspendsRetention := temporary[writeback.RetentionMs] || temporary[writeback.RetentionBytes]
-	return temporary[writeback.CleanupPolicy] && temporary[writeback.CompactionLag] && !suspendsRetention
+	return temporary[writeback.CleanupPolicy] && !suspendsRetention
+}
+
+// avoidsCompaction reports whether a topic's own cleanup.policy would leave the copy uncompacted.
+func avoidsCompaction(settings []meta.ReturnSetting) bool {
+	return hasEmptyPolicy(settings) || slices.ContainsFunc(settings, writeback.SuspendsCompaction)
+}
+
+func hasEmptyPolicy(settings []meta.ReturnSetting) bool {
+	return slices.ContainsFunc(settings, func(s meta.ReturnSetting) bool { return s.Key == writeback.CleanupPolicy && s.EmptyAfter })
 }
