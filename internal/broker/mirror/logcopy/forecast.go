@@ -125,8 +125,8 @@ func FillersDisplace(l Log, r writeback.Retention, expired types.Offset, now typ
 	if !r.Compact || r.Bytes < 0 || expired <= l.Start {
 		return false, nil
 	}
-	var needed int64 // from the newest records that expire to the end
-	var recent bool  // those records
+	var needed int64 // from the newest records that expire although they are recent, to the end
+	var recent bool  // there are such records
 	open := map[types.ProducerID]bool{}
 	s := scan(l, l.Start)
 	for ; s.batch(); s.pos = s.header.NextOffset() {
@@ -137,8 +137,8 @@ func FillersDisplace(l Log, r writeback.Retention, expired types.Offset, now typ
 		if h.IsTransactional() {
 			open[h.ProducerID] = !h.IsControl()
 		}
-		if !h.IsControl() && h.RecordsCount > 0 && h.BaseOffset < expired {
-			needed, recent = 0, !r.IsTooOld(h.MaxTimestamp, now)
+		if !h.IsControl() && h.RecordsCount > 0 && h.BaseOffset < expired && !r.IsTooOld(h.MaxTimestamp, now) {
+			needed, recent = 0, true
 		}
 		needed += int64(len(s.raw))
 	}

@@ -89,6 +89,21 @@ func TestFillersDisplaceRecords(t *testing.T) {
 	}
 }
 
+func TestAnOldTimestampDoesNotHideTheRecordsThatFillersDisplace(t *testing.T) {
+	const recent, old = "long, and therefore recent", "old" // a record's timestamp is its length
+	l := logOf(recent).data(0, old)
+	for range 10 {
+		l.marker(7, batch.Abort)
+	}
+	l.data(0, recent)
+	retention, now := writeback.Retention{Ms: 10, Bytes: 500, Compact: true}, types.Millis(len(recent))
+	expired, err := ExpiredBelow(l.log(), retention, now)
+	displaces, failed := FillersDisplace(l.log(), retention, expired, now)
+	if !displaces || err != nil || failed != nil {
+		t.Errorf("got %v, %v, %v", displaces, err, failed)
+	}
+}
+
 func TestEmptyOffsetsAreNotRecordsThatExpire(t *testing.T) {
 	l := new(memoryLog).marker(7, batch.Abort).marker(7, batch.Abort).data(0, "a").marker(7, batch.Abort).data(0, "b").log()
 	for below, want := range map[types.Offset]types.Offset{0: 0, 2: 0, 3: 3, 4: 3, 5: 5} {
