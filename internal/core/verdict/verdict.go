@@ -48,7 +48,9 @@ type Sync struct {
 	Area Area
 	// LastSuccess is 0 if there was none; it counts as current for MaxAge.
 	LastSuccess, MaxAge types.Millis
-	Error               string
+	// Began is when that round began, so it may have missed later changes. Older nodes report 0.
+	Began types.Millis
+	Error string
 }
 
 // Assess returns the verdict and the readiness check that includes it.
@@ -83,14 +85,14 @@ func Assess(e Evidence) Check {
 	return newCheck(e.Mirror, v, notes)
 }
 
-// sync assesses one area by its worst node, and returns the time of its oldest success.
+// sync assesses one area by its worst node, and returns when its oldest successful round began.
 func (e Evidence) sync(area Area) ([]Note, types.Millis) {
 	asOf, why, found := e.At, "", false
 	for _, s := range e.Syncs {
 		if s.Area != area {
 			continue
 		}
-		found, asOf = true, min(asOf, s.LastSuccess)
+		found, asOf = true, min(asOf, cmp.Or(s.Began, s.LastSuccess))
 		if s.Error != "" {
 			why = "the last sync failed: " + Brief(s.Error)
 		} else if s.LastSuccess > 0 && e.At-s.LastSuccess > s.MaxAge {

@@ -67,3 +67,11 @@ func TestNames(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestASyncIsEvidenceOnlyForTheTimeAtWhichItBegan(t *testing.T) {
+	e := healthy()
+	e.Syncs[2].Began = 60_000
+	if v := Assess(e).Verdict; v.AsOf != 60_000 || v.State != Complete {
+		t.Errorf("after a slow round, the verdict is %+v", v)
+	}
+}

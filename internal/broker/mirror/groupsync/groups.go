@@ -100,6 +100,7 @@ func (g *Syncer) Loop() {
 		if _, met := g.link.Health.Last(host.SyncMetadata); !met {
 			continue // the source has not been reached yet
 		}
+		g.link.Health.Begin(host.SyncGroups)
 		if reached, err := g.sync(g.link.Ctx, false); err != nil {
 			g.link.NoteFault(host.SyncGroups, err)
 			if !reached {

@@ -29,12 +29,14 @@ const (
 type Health struct {
 	ctx   context.Context // for its clock
 	mu    sync.Mutex
-	syncs map[string]*health // guarded by mu
+	syncs map[string]*health   // guarded by mu
+	began map[string]time.Time // of each sync's latest round; guarded by mu
 }
 
 type health struct {
-	ok  time.Time
-	err string
+	ok      time.Time
+	okBegan time.Time // when the round that ended at ok began; may be zero
+	err     string
 	// Of a trouble that lasts: its latest cause, since when, which texts were new in it
 	// (textsMax at most), and when it is told again, every after that.
 	cause  error
@@ -48,7 +50,7 @@ type health struct {
 }
 
 func newHealthBook(ctx context.Context) *Health {
-	return &Health{ctx: ctx, syncs: map[string]*health{}}
+	return &Health{ctx: ctx, syncs: map[string]*health{}, began: map[string]time.Time{}}
 }
 
 func (b *Health) get(name string) *health {
@@ -68,12 +70,22 @@ const (
 	textsMax       = 64
 )
 
+// Begin notes that a round of each sync is about to read the source.
+func (b *Health) Begin(names ...string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, name := range names {
+		b.began[name] = clock.Now(b.ctx)
+	}
+}
+
 // OK notes a success and reports whether an error ended.
 func (b *Health) OK(name string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.get(name)
 	ended := h.err != ""
+	h.okBegan = b.began[name]
 	h.ok, h.err, h.cause, h.texts = clock.Now(b.ctx), "", nil, nil
 	return ended
 }
@@ -159,6 +171,9 @@ func (b *Health) List() []status.SyncHealth {
 		s := status.SyncHealth{Name: name, AgeMs: -1, Error: h.err, Detail: h.detail, Notes: h.notes}
 		if !h.ok.IsZero() {
 			s.LastSuccess, s.AgeMs = types.Millis(h.ok.UnixMilli()), clock.Since(b.ctx, h.ok).Milliseconds()
+		}
+		if !h.okBegan.IsZero() {
+			s.Began = types.Millis(h.okBegan.UnixMilli())
 		}
 		out = append(out, s)
 	}

@@ -66,7 +66,7 @@ func (c *Collector) syncEvidence(name string, area verdict.Area, interval types.
 	s := verdict.Sync{Area: area, MaxAge: 2*min(interval, 1<<40) + evidenceSlack}
 	for _, h := range c.link.Health.List() {
 		if h.Name == name {
-			s.LastSuccess, s.Error = h.LastSuccess, h.Error
+			s.LastSuccess, s.Began, s.Error = h.LastSuccess, h.Began, h.Error
 		}
 	}
 	return s

@@ -130,6 +130,8 @@ type SyncHealth struct {
 	LastSuccess types.Millis `json:"lastSuccess"` // 0: never
 	AgeMs       int64        `json:"ageMs"`       // since the last success; -1: never
 	Error       string       `json:"error,omitempty"`
+	// Began is when the last successful round began, or 0. Only the verdict reports it.
+	Began types.Millis `json:"-"`
 	// Detail says what the last round found, where there is something to say.
 	Detail string `json:"detail,omitempty"`
 	// Notes are what the sync left out or found missing.
