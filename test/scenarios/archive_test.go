@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ func (m *restoring) awaitArchive() {
 
 // compareWithArchive rebuilds the topic on an empty node, and compares it with the ledger and with its copy from the history.
 func (m *restoring) compareWithArchive(prefix string) {
-	n := process.NewNode(m.t, m.bin).SetCommand("serve").Set(nodeSettings...).Set(m.usersSetting(), "archive.url=file://"+m.node.archiveDir, "log.cleaner.enable=false")
+	n := process.NewNode(m.t, m.bin).SetCommand("serve").Set(nodeSettings...).Set(m.usersSetting(), archiveSetting(m.node.archiveDir), "log.cleaner.enable=false")
 	n.StartReady()
 	defer n.Kill()
 	n.Run("archive", "rebuild", "--archive", m.node.archiveID, "--topic", m.topic, "--at", time.UnixMilli(int64(m.archived)).Format(time.RFC3339Nano))
@@ -85,4 +86,9 @@ func (m *restoring) sameLog(number int32, ours, theirs judge.Log) error {
 		errorUnless(ours.Start == theirs.Start || trimmed, "the log starts at %d instead of %d", ours.Start, theirs.Start),
 		errorUnless(ours.End == theirs.End || trimmed, "the log ends at %d instead of %d", ours.End, theirs.End),
 		errorUnless(reflect.DeepEqual(a, b), "the records are %v instead of %v", a, b))
+}
+
+// archiveSetting escapes the directory, which has a "#" in every batch but the first.
+func archiveSetting(dir string) string {
+	return "archive.url=" + (&url.URL{Scheme: "file", Path: dir}).String()
 }

@@ -60,7 +60,7 @@ func (r *run) startStandby() {
 		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
 	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser), r.usersSetting())
 	if r.archives {
-		settings = append(settings, "archive.url=file://"+r.node.archiveDir, fmt.Sprint("archive.interval.ms=", historyInterval.Milliseconds()))
+		settings = append(settings, archiveSetting(r.node.archiveDir), fmt.Sprint("archive.interval.ms=", historyInterval.Milliseconds()))
 	}
 	if r.threeNodes {
 		r.startThreeNodes(settings)

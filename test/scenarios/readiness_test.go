@@ -69,13 +69,16 @@ func (r *run) awaitReady() (check checkResult) {
 	return check
 }
 
-// acceptGaps applies the manual's remedy where the source has deleted records that were not yet copied.
+// acceptGaps applies the manual's remedy where the source has deleted or compacted records that were not yet copied.
 func (r *run) acceptGaps() {
 	var status mirrorStatus
 	if r.get("", &status) != nil {
 		return // the caller polls
 	}
 	for _, p := range status.Partitions {
+		if strings.Contains(p.Reason, "--compacted --topic "+p.Topic) && slices.Contains(r.excluded, "cleanup.policy") {
+			r.coverIf(r.mirror(nil, "refetch", "--compacted", "--topic", p.Topic).code == 0, "announced: a repair needs consent")
+		}
 		if !strings.Contains(p.Reason, "SOURCE_GAP") {
 			continue
 		}
