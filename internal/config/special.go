@@ -16,6 +16,9 @@ func (b *Broker) special() []error {
 	fault := func(name, allowed string) {
 		s := b.text(index[name])
 		s.Key = name
+		if name == "archive.url" { // a rejected one may hold credentials
+			s.Value = "[hidden]"
+		}
 		faults = append(faults, &ValueError{Setting: s, Allowed: allowed})
 	}
 	b.ProtocolMap = parseProtocolMap(b.text(index["listener.security.protocol.map"]).Value)
