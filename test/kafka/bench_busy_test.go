@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 )
 
 const (
-	// busyShare is the number of partitions for each one that gets writes.
+	// busyShare is the default number of partitions for each one that gets writes.
 	busyShare = 100
 	// busyRounds is how many rounds a producer writes before and after an operation.
 	busyRounds = 20
@@ -25,6 +26,7 @@ const (
 type busyProducer struct {
 	r      *recoveryRun
 	client *kgo.Client
+	stride int // between the busy partitions
 	rounds atomic.Int64
 	// pause is the longest time between two accepted rounds since it was last reset.
 	pause atomic.Int64
@@ -34,7 +36,7 @@ type busyProducer struct {
 const followingClient, stayingClient = "application", "tidemark-bench"
 
 func (r *recoveryRun) busyProducer(s *system, id string) *busyProducer {
-	return &busyProducer{r: r, client: loadClient(r.t, s.bootstrap, kgo.ClientID(id),
+	return &busyProducer{r: r, stride: option(r.t, "BUSY_SHARE", busyShare), client: loadClient(r.t, s.bootstrap, kgo.ClientID(id),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(0),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.MetadataMinAge(100*time.Millisecond))}
 }
@@ -42,7 +44,7 @@ func (r *recoveryRun) busyProducer(s *system, id string) *busyProducer {
 // round reports whether every busy partition has accepted a record.
 func (p *busyProducer) round(ctx context.Context) bool {
 	var records []*kgo.Record
-	for i := 0; i < p.r.partitions; i += busyShare {
+	for i := 0; i < p.r.partitions; i += p.stride {
 		records = append(records, &kgo.Record{Topic: p.r.topics[i/topicPartitions], Partition: int32(i % topicPartitions), Value: []byte("v")})
 	}
 	return p.client.ProduceSync(ctx, records...).FirstErr() == nil
@@ -106,18 +108,65 @@ func (r *recoveryRun) busy() {
 	r.busyFailover("failover", b, a, "m-back", "--no-consistent")
 	r.awaitWriteBack(a.folders[0], b.folders[0])
 
-	producer = r.busyProducer(a, stayingClient)
-	stop = producer.run()
-	producer.awaitRounds(busyRounds)
-	began := time.Now()
-	b.operate("mirror", "failback", "m", "--yes")
-	r.record("failback, command", time.Since(began))
-	stop()
-	b.waitMirroring("m", r.partitions)
-	r.record("failback, until all are mirroring", time.Since(began))
+	r.busyFailback(a, b)
 	r.awaitWriteBack(a.folders[0], b.folders[0])
 
 	r.busyFailover("failover --consistent", a, b, "m", "--consistent")
+}
+
+// busyFailback times a failback while the primary is under load.
+func (r *recoveryRun) busyFailback(primary, former *system) {
+	producer, reader := r.busyProducer(primary, stayingClient), r.busyProducer(former, stayingClient)
+	defer reader.client.Close()
+	stop := producer.run()
+	producer.awaitRounds(busyRounds)
+	ctx, cancel := context.WithTimeout(r.t.Context(), process.Timeout)
+	defer cancel()
+
+	began := time.Now()
+	var work sync.WaitGroup
+	var mirrored time.Duration
+	work.Go(func() {
+		for !reader.seesRecordsSince(ctx, began) && ctx.Err() == nil {
+			time.Sleep(200 * time.Millisecond) // the resolution of the measurement
+		}
+		mirrored = time.Since(began)
+	})
+	r.record("failback, command", former.operate("mirror", "failback", "m", "--yes"))
+	stop()
+	former.waitMirroring("m", r.partitions)
+	r.record("failback, until all are mirroring", time.Since(began))
+	work.Wait()
+	if ctx.Err() != nil {
+		r.t.Fatal("the busy partitions were not mirrored")
+	}
+	r.record("failback, busy partitions", mirrored)
+}
+
+// seesRecordsSince reports whether every busy partition has a record from that time or later.
+func (p *busyProducer) seesRecordsSince(ctx context.Context, since time.Time) bool {
+	req := kmsg.NewPtrListOffsetsRequest()
+	for _, topic := range p.r.topics {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic})
+	}
+	missing := 0
+	for i := 0; i < p.r.partitions; i += p.stride {
+		t := &req.Topics[i/topicPartitions]
+		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: int32(i % topicPartitions), CurrentLeaderEpoch: -1, Timestamp: since.UnixMilli()})
+		missing++
+	}
+	resp, err := req.RequestWith(ctx, p.client.SeedBrokers()[0])
+	if err != nil {
+		return false
+	}
+	for _, t := range resp.Topics {
+		for _, found := range t.Partitions {
+			if found.ErrorCode == 0 && found.Offset >= 0 {
+				missing--
+			}
+		}
+	}
+	return missing == 0
 }
 
 // busyFailover times a failover from a source under load, and how long a producer at the standby waits for the busy partitions.

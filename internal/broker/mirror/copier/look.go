@@ -32,7 +32,7 @@ func ViewSource(ctx context.Context, env *host.Env, s *config.Mirror, client hos
 	for i := range md.Topics {
 		topics[md.Topics[i].Name] = &md.Topics[i]
 	}
-	out := &SourceView{client: client, asks: asksMirrored(env, s), at: map[types.TopicPartition]*looked{}, faults: map[types.TopicPartition]error{}}
+	out := &SourceView{client: client, asks: asksMirrored(env, s), at: make(map[types.TopicPartition]*looked, len(list)), faults: map[types.TopicPartition]error{}}
 	byLeader := map[types.BrokerID][]*looked{}
 	for _, l := range list {
 		k, failed := leaderOf(&Copier{tp: l.Name, gone: goneLooks}, md, topics[l.Name.Topic])
@@ -194,6 +194,12 @@ func (view *SourceView) DryRun(ctx context.Context, l host.LedPartition, pol cor
 
 // Source returns what was seen of a partition whose dry run succeeded.
 func (view *SourceView) Source(tp types.TopicPartition) core.Source { return view.at[tp].source }
+
+// EndDiffers reports whether a partition was seen at the source with another end offset.
+func (view *SourceView) EndDiffers(tp types.TopicPartition, end types.Offset) bool {
+	k := view.at[tp]
+	return k != nil && k.source.LogEnd != end
+}
 
 // Fault returns why a partition could not be seen, or nil.
 func (view *SourceView) Fault(tp types.TopicPartition) error { return view.faults[tp] }

@@ -61,8 +61,14 @@ func (svc *Service) AbandonOf(ctx context.Context, name string, topics []string,
 	return words, err
 }
 
-// abandonHere takes starts of partitions led here back.
+// abandonHere undoes the failback of the partitions led here. It waits for a failback that works
+// in steps, because it would miss the partitions that are still writable.
 func (svc *Service) abandonHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+	for svc.stepwise.Load() > 0 {
+		if !host.Sleep(ctx, startLook) {
+			return nil, ctx.Err()
+		}
+	}
 	list := svc.env.LedHere(svc.env.Node.Image(), p.IsOf)
 	out := make([]peer.Outcome, len(list))
 	r := svc.copiersOf(p.Mirror)

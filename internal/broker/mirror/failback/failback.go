@@ -57,7 +57,7 @@ func (svc *Service) start(ctx context.Context, p peer.Request) (message []string
 	list, err := svc.peers.Everywhere(ctx, peer.OpStart, p, peer.OperationTimeout)
 	message = startMessage(name, list)
 	if err != nil {
-		return message, fmt.Errorf("mirror %s: %w; partitions that have started continue, and another attempt starts the rest", name, err)
+		return message, fmt.Errorf("mirror %s: %w; partitions that have started continue, and the rest are still writable: preview and fail back again", name, err)
 	}
 	var refused []string
 	for _, o := range list {
@@ -138,44 +138,6 @@ func startMessage(mirror string, list []peer.Outcome) []string {
 		}
 	}
 	return []string{fmt.Sprintf("%d of %d partitions are now mirroring; `tidemark mirror status %s` shows their progress.", begun, len(list), mirror)}
-}
-
-// startHere starts the partitions that this node leads, in the order of R25:
-// look, fence, look again, adopt or go back.
-func (svc *Service) startHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
-	svc.starting.Add(1)
-	defer svc.starting.Add(-1)
-	p.Heard = svc.awaitStart(ctx, p)
-	image := svc.env.Node.Image()
-	// The first check only saves writers a needless fence. A switchover has fenced some partitions already.
-	skipsFirstCheck := func(l host.LedPartition) bool {
-		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
-		return rec != nil && rec.Fence != nil
-	}
-	s, err := preview.FindCandidatesExcept(ctx, svc.env, p, skipsFirstCheck)
-	if err != nil {
-		return nil, err
-	}
-	defer s.Done()
-	out := make([]peer.Outcome, len(s.List))
-	fences, err := svc.settle(ctx, s.List, out, func(l host.LedPartition) (peer.Outcome, *host.Awaited) {
-		if skipsFirstCheck(l) {
-			return peer.Outcome{TopicPartition: l.Name}, nil // the second check rejects it if it has been reopened
-		}
-		return svc.beginOne(ctx, s, l, p)
-	})
-	if err != nil {
-		return out, err
-	}
-	again, err := preview.FindCandidates(ctx, svc.env, p) // in the fenced epochs
-	if err != nil {
-		// Nothing is known of the source any more: what was fenced goes back.
-		svc.goBackAll(ctx, s.List, out, fences, core.Refusal{Reason: host.ReasonOf(err), Detail: err.Error()})
-		return out, nil
-	}
-	defer again.Done()
-	_, err = svc.settle(ctx, s.List, out, func(l host.LedPartition) (peer.Outcome, *host.Awaited) { return svc.adoptOne(ctx, again, l, p) })
-	return out, err
 }
 
 // A part is often asked before this node's image shows the start that it is of.

@@ -31,6 +31,8 @@ type Service struct {
 
 	// starting counts the requests that are starting partitions led here.
 	starting atomic.Int32
+	// stepwise counts those of them that block writes in more than one step.
+	stepwise atomic.Int32
 }
 
 // New returns the service and registers its operations with d.Peers.
