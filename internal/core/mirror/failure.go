@@ -27,6 +27,7 @@ func (p *Partition) fail(r Reason, detail string, out *Effects) {
 // written yet, and tries again later by itself.
 func (p *Partition) failWith(t trouble, out *Effects) {
 	t = p.asRecreated(t)
+	p.noteSessionEnd(t.reason)
 	p.endSession(out)
 	changed := t != p.trouble
 	p.trouble = t

@@ -20,7 +20,7 @@ func (p *Partition) Clone() *Partition {
 
 // AppendState appends what decides how the machine goes on. Left out are the
 // numbers of tickets and sessions (an answer to an overtaken question is dropped),
-// times, the lag, and how often it has tried.
+// times, the lag, how often it has tried, and the last session, which matters only with a fenced source.
 func (p *Partition) AppendState(b []byte) []byte {
 	b = append(b, byte(p.phase), bits(p.leading, p.allFetched, p.hasSource, p.restart, p.probed, p.owesAll, p.copied, p.doubting))
 	if p.phase == proposing {

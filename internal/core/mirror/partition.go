@@ -60,6 +60,7 @@ type Partition struct {
 	answer    replica.EpochEnd // that asked for the cut
 	probed    bool             // the last batch was found equal in this session
 	matched   bool             // the last probe found an equal batch, rather than none to compare
+	last      lastSession      // until the next session opens
 	probes    int              // batches compared so far
 	owesAll   bool             // the first cut is "everything", once the source is known to have it
 

@@ -150,11 +150,16 @@ func (p *Partition) open(own *Own, out *Effects) {
 	})
 	restart = restart || own.IsEmpty() && own.LogEnd < p.firstWanted()
 	p.look, p.restart, p.probed, p.matched = own.Log, restart, false, false
+	onlyFenced := p.wasOnlyFenced(own)
+	p.last = lastSession{}
 	switch {
 	case restart:
 		p.restartAt = p.firstWanted()
 		p.cutNow(own, out)
 	case own.IsEmpty() || p.policy.Rules.NoProbe:
+		p.ready(own, out)
+	case onlyFenced:
+		probeOnlyFenced.Reached()
 		p.ready(own, out)
 	default:
 		p.compare(out)
