@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
-	"tidemark/internal/core/meta"
+	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -96,14 +96,12 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicP
 	return all
 }
 
-// isMirrored reports whether what the log of a partition held a moment ago was the
-// source's: a promoted one may go on with records of its own, and a source's offset
-// that was read before the promotion, and comes late, would pass these. A log has none
-// of them before this node's image shows the promotion. A log that a failback has
-// yet to truncate also still has records of its own.
+// isMirrored reports whether the source's offsets apply to what a partition's log held a moment ago.
+// They do not after a promotion, which this node's image shows before the log has records of its own.
+// Nor do they during a failback that can still be rejected or abandoned.
 func (c *Coordinator) isMirrored(id types.TopicID, partition int32) bool {
 	rec, _ := c.o.Image().Partition(id, partition)
-	return rec == nil || !rec.Writable && (rec.Mirror == nil || rec.Mirror.State != meta.MirrorStarting)
+	return rec == nil || !rec.Writable && !mirror.MayGoBack(rec)
 }
 
 // Cut says that a partition's log was cut and now ends at Offset.

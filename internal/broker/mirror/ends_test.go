@@ -1,11 +1,13 @@
 package mirror
 
 import (
+	"slices"
 	"testing"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/testkit/mirrortest"
@@ -29,11 +31,15 @@ func (openPartition) View() (log.View, bool) { return log.View{HighWatermark: 9}
 func (openPartition) Log() *log.Log          { return nil }
 
 // A coordinator overwrites its groups' offsets with the source's up to any end that a leader reports.
-func TestAFailbackThatMayBeRejectedReportsNoEnd(t *testing.T) {
-	n := openNode{mirrortest.NewNode(t, 2)}
+func TestAFailbackThatMayBeUndoneReportsNoEnd(t *testing.T) {
+	n := openNode{mirrortest.NewNode(t, 3)}
 	n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
 	n.Write(t, n.To(t, 0, meta.MirrorStarting))
+	adopted := n.To(t, 2, meta.MirrorMirroring)
+	adopted.Record.Mirror.Before, adopted.Record.Mirror.Copied = timeline.List{timeline.Root(mirrortest.ClusterID, mirrortest.TopicID)}, false
+	n.Write(t, adopted)
 	ends := newTestMirrors(t, host.Options{Node: n}).endsHere(peer.Request{Mirror: "m"})
+	ends = slices.DeleteFunc(ends, func(o peer.Outcome) bool { return o.Plan == nil })
 	if len(ends) != 1 || ends[0].Partition != 1 {
 		t.Errorf("got the ends of %d partitions, want only the second one's", len(ends))
 	}

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/readiness"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -114,15 +115,22 @@ func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 }
 
 // endsHere returns the high watermarks and open transactions of the mirror's partitions that are led here.
-// It leaves out those whose failback may still be rejected, because their logs are not the source's.
+// It reports no end for those whose failback may still be rejected or abandoned, because their logs are not the source's.
 func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
-	led, copiers := m.env.LedHere(m.env.Node.Image(), p.IsOf), m.copiersOf(p.Mirror)
-	list := make([]peer.Outcome, 0, len(led))
+	only := make(map[meta.PartitionID]bool, len(p.Only))
+	for _, id := range p.Only {
+		only[id] = true
+	}
+	led := m.env.LedHere(m.env.Node.Image(), func(t *meta.Topic, e *meta.Partition) bool { return (len(only) == 0 || only[e.ID]) && p.IsOf(t, e) })
+	list, copiers := make([]peer.Outcome, 0, len(led)), m.copiersOf(p.Mirror)
 	for _, l := range led {
 		v, open := l.Partition.View()
 		// After the view: a promoted log may have records of its own by then.
 		if rec, _ := m.env.Node.Image().Partition(l.ID.Topic, l.ID.Number); open && rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting {
 			o := peer.Outcome{TopicPartition: l.Name, Plan: &status.PartitionPlan{LogEnd: v.HighWatermark}, Stalled: copiers.IsStalled(l.ID)}
+			if core.MayGoBack(rec) {
+				o.Plan = nil
+			}
 			o.Busy, o.ConfirmedIn = copiers.IsBusy(l.ID), copiers.ConfirmedIn(l.ID)
 			if at := l.Partition.Log(); at != nil {
 				o.Open, o.Unchecked = peer.OpenOf(at), at.Unchecked()

@@ -59,6 +59,8 @@ type Request struct {
 	Since types.Millis            `json:"since,omitempty"`
 	Cut   map[string]types.Offset `json:"cut,omitempty"`
 	CutID string                  `json:"cutId,omitempty"`
+	// Only, unless it is empty, lets a broker leave the other partitions out of its ends.
+	Only []meta.PartitionID `json:"only,omitempty"`
 	// Earliest limits the response to the partitions that determine Since.
 	Earliest bool `json:"earliest,omitempty"`
 	// Settle are the partitions that transactions are to end in, for a switchover.

@@ -74,7 +74,11 @@ func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what st
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			all = append(all, list...)
+			if all == nil && len(list) > 0 {
+				all = list // saves the copy of a large response
+			} else {
+				all = append(all, list...)
+			}
 			if err != nil {
 				faults = append(faults, fmt.Errorf("broker %d: %w", id, err))
 			}

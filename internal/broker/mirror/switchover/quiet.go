@@ -43,7 +43,7 @@ func (s *sides) fenceQuiet(ctx context.Context) {
 }
 
 // comparedPollPer is the part of the polling interval that each partition adds, because a poll lists them all.
-const comparedPollPer = 20 * time.Microsecond
+const comparedPollPer = 30 * time.Microsecond
 
 // comparedStalls is the number of polls in a row without progress after which awaitCompared gives up.
 const comparedStalls = 5
@@ -62,6 +62,21 @@ func (s *sides) awaitCompared(ctx context.Context, fences []fenced, deadline tim
 		stalls++
 		if len(fences) < before {
 			stalls = 0
+		}
+	}
+}
+
+// awaitBusy waits until the partitions that were fenced last have been copied, or ctx ends.
+// Polling only those keeps the pause short. The caller still checks every partition.
+func (s *sides) awaitBusy(ctx context.Context, ends map[types.TopicPartition]types.Offset) {
+	if len(s.quietEnds) == 0 {
+		return
+	}
+	for waiting := s.busy(); len(waiting) > 0; {
+		copies := s.ends(waiting...)
+		waiting = slices.DeleteFunc(waiting, func(p switched) bool { return copies[p.tp].end >= ends[p.tp] })
+		if len(waiting) > 0 && !host.Sleep(ctx, switchLook) {
+			return
 		}
 	}
 }

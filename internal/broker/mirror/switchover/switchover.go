@@ -363,6 +363,7 @@ func (s *sides) drainFenced(ctx context.Context) (map[types.TopicPartition]types
 			c = next
 		}
 	}
+	s.awaitBusy(ctx, c.ends)
 	for {
 		behind := s.behind(c.ends)
 		if behind == "" {
@@ -438,11 +439,15 @@ func (s *sides) behind(ends map[types.TopicPartition]types.Offset) string {
 	return ""
 }
 
-// ends returns the state of each copy here, as its leader reports it. The partitions of a broker
-// that does not respond are missing.
-func (s *sides) ends() map[types.TopicPartition]copyState {
-	out := make(map[types.TopicPartition]copyState, len(s.list))
-	list, _ := s.svc.peers.Everywhere(s.link.Ctx, peer.OpEnds, peer.Request{Mirror: s.name}, peer.QueryTimeout)
+// ends returns the state of the given copies, or else of all, as their leaders report it. The partitions
+// of a broker that does not respond are missing.
+func (s *sides) ends(only ...switched) map[types.TopicPartition]copyState {
+	request := peer.Request{Mirror: s.name}
+	for _, p := range only {
+		request.Only = append(request.Only, p.id)
+	}
+	list, _ := s.svc.peers.Everywhere(s.link.Ctx, peer.OpEnds, request, peer.QueryTimeout)
+	out := make(map[types.TopicPartition]copyState, len(list))
 	for _, o := range list {
 		if o.Plan != nil {
 			out[o.TopicPartition] = copyState{end: o.Plan.LogEnd, open: o.Open, unchecked: o.Unchecked, busy: o.Busy, confirmedIn: o.ConfirmedIn}
