@@ -144,8 +144,8 @@ type Point struct {
 // Point finds the newest provably consistent point of the partitions, whose times must be
 // on the history's clock and are refined in place. It has offsets only if Covered.
 func (h *History) Point(parts []mirror.TxnFacts) (Point, *mirror.Refusal) {
-	all := slices.Clone(parts)
-	index := map[types.TopicPartition]int{}
+	all := append(make([]mirror.TxnFacts, 0, len(parts)+len(h.Logs)), parts...)
+	index := make(map[types.TopicPartition]int, len(parts))
 	for i := range parts {
 		index[parts[i].TopicPartition] = i
 	}

@@ -171,6 +171,8 @@ type shown struct {
 	// end is the log end. isFinal is set if a promotion there would change nothing that clients read.
 	end     types.Offset
 	isFinal bool
+	// revision is that of the partition's record.
+	revision meta.Revision
 	// confirmedIn is the source's leader epoch that has confirmed the log and is being fetched from, or 0.
 	confirmedIn types.LeaderEpoch
 }
@@ -362,7 +364,7 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.queueCheck(o)
 	c.set.saver.notice(c)
 	own := c.own(o)
-	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now(), end: own.LogEnd, isFinal: c.isFinal(o, rec, &own)}
+	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now(), end: own.LogEnd, isFinal: c.isFinal(o, rec, &own), revision: rev}
 	if !now.Waiting && c.machine.IsCopying(now.Facts.LeaderEpoch) {
 		now.confirmedIn = now.Facts.LeaderEpoch
 	}

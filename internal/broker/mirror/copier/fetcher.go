@@ -152,6 +152,7 @@ const fetcherIdle = 5 * time.Minute
 
 func (f *fetcher) loop() {
 	for f.link.Ctx.Err() == nil {
+		f.set.awaitResumed()
 		f.apply()
 		if len(f.wants) > 0 {
 			f.offerQuiet()
@@ -236,9 +237,14 @@ func (f *fetcher) leave(tp types.TopicPartition) {
 	f.session.Remove(tp)
 }
 
-// detach notes until when the partition was watched in the session.
+// detach notes until when the session confirmed that the partition was unchanged. A consistent
+// failover needs that time after the source has gone.
 func (f *fetcher) detach(w *want) {
+	confirmed := f.answeredTo.Load() // first, because a later response may report a change
 	if w != nil && w.c.attached.Load() == f {
+		if w.c.resting.Load() && confirmed > w.c.joined.Load() {
+			w.c.sights.still(types.Millis(confirmed))
+		}
 		w.c.sighted.Store(int64(w.c.sightedAt()))
 		w.c.resting.Store(false)
 		w.c.lastRefresh.Store(nil) // a partition that is not fetching ignores refreshes

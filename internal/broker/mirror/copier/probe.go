@@ -49,7 +49,8 @@ func (set *Set) compareLast(ctx context.Context, c *Copier, leader *sourceLeader
 		return core.Probed{}, &source.Error{Kind: source.ErrUnreachable, Sentence: "the source's leader is not known"}
 	}
 	maxBytes := int32(len(own))
-	if set.isCompacted(c) || leader.noEpochs.Load() {
+	compacted := set.isCompacted(c)
+	if compacted || leader.noEpochs.Load() {
 		maxBytes += probeBytesOver
 	}
 	p, a, err := set.link.Client.FetchAt(ctx, leader.broker, source.FetchPartition{
@@ -72,7 +73,7 @@ func (set *Set) compareLast(ctx context.Context, c *Copier, leader *sourceLeader
 	}
 	// Either batch may have been compacted under an earlier cleanup.policy.
 	theirs, err := batch.ParseHeader(p.Records)
-	byRecord := set.isCompacted(c) || p.IsConverted(h.BaseOffset) || h.IsCompacted() || err == nil && theirs.IsCompacted()
+	byRecord := compacted || p.IsConverted(h.BaseOffset) || h.IsCompacted() || err == nil && theirs.IsCompacted()
 	out.Result, err = compareWith(own, h, p.Records, byRecord)
 	return out, err
 }

@@ -99,3 +99,18 @@ func TestQuietSessionIsNotUsedBlindly(t *testing.T) {
 		w.want(t, "while it does not respond", quietFrom-1, 1)
 	}
 }
+
+func TestAQuietPartitionKeepsItsLastConfirmationWhenItsSessionEnds(t *testing.T) {
+	w := newQuietWorld(t, &sourceLeader{})
+	confirmed := w.set.link.Node.Now()
+	w.busy.answeredTo.Store(int64(confirmed))
+	quiet, fetching := w.copiers[0], w.copiers[1]
+	fetching.resting.Store(false)
+	for c, want := range map[*Copier]types.Millis{quiet: confirmed, fetching: 1} {
+		c.sights.saw(1, 2, 5)
+		w.busy.leave(c.tp)
+		if got := c.sights.absentAt(5); got != want {
+			t.Errorf("%s was last seen complete at %d, want %d", c.tp, got, want)
+		}
+	}
+}

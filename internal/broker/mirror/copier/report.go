@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"maps"
 	"slices"
 
 	"tidemark/internal/broker/mirror/status"
@@ -132,7 +133,13 @@ func (set *Set) HasOpenTransactions() bool {
 
 // SourceIsMirror reports whether any source partition is itself a mirror.
 func (set *Set) SourceIsMirror() bool {
-	return slices.ContainsFunc(set.All(), func(c *Copier) bool {
+	set.mu.Lock()
+	copiers := set.sorted // never changed in place
+	if copiers == nil {   // sorting would cost more than the search
+		copiers = slices.Collect(maps.Values(set.copiers))
+	}
+	set.mu.Unlock()
+	return slices.ContainsFunc(copiers, func(c *Copier) bool {
 		leader := c.leader.Load()
 		return leader != nil && leader.isMirror
 	})

@@ -58,6 +58,8 @@ type Set struct {
 	// did, or the first of them appeared.
 	starting    atomic.Int32
 	lastStarted atomic.Pointer[time.Time]
+	// suspendedUntil is set by SuspendFetches.
+	suspendedUntil atomic.Pointer[time.Time]
 
 	mu sync.Mutex
 	// guards the following

@@ -75,26 +75,15 @@ func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID strin
 			seen = c.sights.clone()
 		}
 	}
-	var view log.View
-	var cleaned types.Offset
-	var producers []txn.Producer
-	err := l.Partition.Do(ctx, func(o host.Owned) error {
-		if o.Log() == nil || !o.Leading() {
-			return errors.New("this node does not lead the partition at the moment")
+	state, known := c.restingState(startID)
+	if !known {
+		var err error
+		state, err = c.stateOnShard(ctx, l.Partition, startID)
+		if err != nil {
+			return nil, err
 		}
-		own := c.own(o)
-		cleaned = own.Cleaned
-		if rec, _ := o.Record(); rec == nil {
-			return errors.New("the partition can't be read here")
-		} else if err := core.Promotable(rec, startID, &own); err != nil {
-			return err
-		}
-		view, producers = o.Log().View(), o.Log().Producers()
-		return nil
-	})
-	if err != nil {
-		return nil, err
 	}
+	view, cleaned, producers := state.view, state.cleaned, state.producers
 	f := &core.TxnFacts{
 		TopicPartition: l.Name, Start: view.LogStart, End: view.LogEnd, CompleteAt: seen.AbsentAt(view.LogEnd),
 		Cleaned: cleaned, From: view.LogEnd, FromKnown: seen.KnownBy(view.LogEnd - 1),
@@ -124,6 +113,52 @@ func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID strin
 	}
 	f.Refine(&seen)
 	return f, nil
+}
+
+// logState is a promotable log at one moment.
+type logState struct {
+	view      log.View
+	cleaned   types.Offset
+	producers []txn.Producer
+}
+
+func stateOf(l *log.Log) logState { return logState{l.View(), l.Cleaned(), l.Producers()} }
+
+func (c *Copier) stateOnShard(ctx context.Context, part host.Partition, startID string) (logState, error) {
+	var state logState
+	err := part.Do(ctx, func(o host.Owned) error {
+		if o.Log() == nil || !o.Leading() {
+			return errors.New("this node does not lead the partition at the moment")
+		}
+		rec, _ := o.Record()
+		if rec == nil {
+			return errors.New("the partition can't be read here")
+		}
+		own := c.own(o)
+		state = stateOf(o.Log())
+		return core.Promotable(rec, startID, &own)
+	})
+	if err != nil {
+		return logState{}, err // the shard may still be writing state
+	}
+	return state, nil
+}
+
+// restingState is stateOnShard without the wait for the shard. It succeeds if the last step has found
+// the log promotable under the present record, and no step runs during the read.
+func (c *Copier) restingState(startID string) (state logState, known bool) {
+	last := c.status.Load()
+	if last == nil || !last.isFinal || !c.resting.Load() || c.halted.Load() {
+		return state, false
+	}
+	rec, revision := c.link.Node.Image().Partition(c.id.Topic, c.id.Number)
+	l := c.part.Log()
+	if l == nil || revision != last.revision || rec.Mirror.StartID != startID {
+		return state, false
+	}
+	state = stateOf(l)
+	undisturbed := !c.stepping.Load() && c.status.Load() == last
+	return state, undisturbed && state.view.Offline == nil && state.view.LogEnd == last.end && !l.Unchecked()
 }
 
 // Earliest selects the partitions that determine how far back a consistent point can lie: the one that has gone

@@ -24,8 +24,7 @@ const maxRestoreBytes = control.DefaultBytes * 3 / 4
 // takes no part, because it would hold the point back at the time of the deletion.
 func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
 	image, loss := h.link.Node.Image(), h.link.SourceLoss()
-	var live []core.TxnFacts
-	var places []int
+	live, places := make([]core.TxnFacts, 0, len(facts)), make([]int, 0, len(facts))
 	for i := range facts {
 		ends = append(ends, facts[i].End)
 		if _, rec := host.PartitionByName(image, facts[i].TopicPartition); !sourceloss.IsOrphan(rec) || sourceloss.Includes(loss, facts[i].Topic) {
@@ -95,7 +94,7 @@ func (h *History) unrestored(facts []core.TxnFacts, groups meta.CutGroups) []str
 // groupsAt selects the offsets to restore.
 func (h *History) groupsAt(facts []core.TxnFacts, point txnhistory.Point) meta.CutGroups {
 	image, f := h.link.Node.Image(), h.link.Filter()
-	starts := map[types.TopicPartition]types.Offset{}
+	starts := make(map[types.TopicPartition]types.Offset, len(facts))
 	for i := range facts {
 		starts[facts[i].TopicPartition] = facts[i].Start
 	}

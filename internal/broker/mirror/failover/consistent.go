@@ -87,7 +87,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	if len(left) > 0 {
 		var c *consistent
 		err := afterElections(ctx, func() (err error) {
-			c, err = svc.orderCut(ctx, name, topics, start, plan)
+			c, err = svc.orderCutSuspended(ctx, name, order, start, len(left))
 			return err
 		})
 		if err != nil {

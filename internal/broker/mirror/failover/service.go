@@ -51,5 +51,7 @@ func New(d Deps) *Service {
 	d.Peers.Handle(peer.OpTxns, svc.txnsHere)
 	d.Peers.Handle(partPoint, svc.pointHere)
 	d.Peers.Handle(peer.OpCutSurvey, svc.surveyHere)
+	d.Peers.Handle(opSuspendFetches, svc.suspendHere(longestSuspension))
+	d.Peers.Handle(opResumeFetches, svc.suspendHere(0))
 	return svc
 }

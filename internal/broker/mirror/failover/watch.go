@@ -46,17 +46,31 @@ func NewWatcher(link *host.Link) *Watcher {
 	return &Watcher{link: link, seen: map[meta.PartitionID]*watched{}}
 }
 
-// Loop looks at the old source every mirror.watch.source.ms, as long as there is something promoted.
+// pacedFrom is the number of partitions from which a check can take a real share of a node's time.
+const pacedFrom = 5000
+
+// checkPause is the wait after a successful check. Checks of a large mirror take at most a tenth of the
+// time, so that they leave room for a recovery, but are never more than four intervals apart.
+func checkPause(interval, took time.Duration, partitions int) time.Duration {
+	if partitions < pacedFrom {
+		return interval
+	}
+	return min(max(interval, 9*took), 4*interval)
+}
+
+// Loop checks the old source every mirror.watch.source.ms while any partition is promoted.
 func (w *Watcher) Loop() {
-	nothingAt := meta.Revision(-1) // the revision at which nothing was promoted
+	nothingAt := meta.Revision(-1)       // the revision at which nothing was promoted
+	took, checked := time.Duration(0), 0 // of the last check, if it succeeded
 	for {
 		every := w.link.Settings().WatchSourceMs
 		if every < 0 {
 			every = 1000 // it may be asked for later
 		}
-		if !host.Sleep(w.link.Ctx, mirrorconfig.Duration(max(every, 50))) {
+		if !host.Sleep(w.link.Ctx, checkPause(mirrorconfig.Duration(max(every, 50)), took, checked)) {
 			return
 		}
+		checked = 0
 		revision := w.link.Node.Image().Revision()
 		if revision == nothingAt {
 			continue
@@ -70,12 +84,14 @@ func (w *Watcher) Loop() {
 			w.setSource("", nil)
 			continue
 		}
+		began := clock.Now(w.link.Ctx)
 		kind, err := w.look(w.link.Ctx, list)
 		if w.setSource(kind, err); err != nil {
 			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
 			continue
 		}
 		w.link.Health.OK(syncWatch)
+		took, checked = clock.Since(w.link.Ctx, began), len(list)
 	}
 }
 

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"testing"
+	"time"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/meta"
@@ -53,4 +54,20 @@ func TestTheOldSourceIsSearchedByTimeOncePerPromotion(t *testing.T) {
 	check("another promotion", 9, 1)
 	src.lineage = map[types.TopicPartition]source.Lineage{tp: {IsMirror: true}}
 	check("a source that has become a mirror", 12, 0)
+}
+
+func TestOnlySlowChecksOfALargeMirrorAreSpacedOut(t *testing.T) {
+	for _, c := range []struct {
+		partitions int
+		took, want time.Duration
+	}{
+		{100, time.Minute, 5 * time.Second},
+		{50_000, 100 * time.Millisecond, 5 * time.Second},
+		{50_000, time.Second, 9 * time.Second},
+		{50_000, time.Minute, 20 * time.Second},
+	} {
+		if got := checkPause(5*time.Second, c.took, c.partitions); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
 }
