@@ -7,10 +7,10 @@
 package clock
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -144,21 +144,19 @@ func Join(ctx context.Context, work *sync.WaitGroup) {
 // it has begun. It begins no more once ctx has ended, and then gives its error.
 func Each(ctx context.Context, n, most int, f func(i int)) error {
 	var work sync.WaitGroup
-	slots := make(chan struct{}, most)
-	for range most {
-		slots <- struct{}{}
-	}
-	var err error
-	for i := 0; i < n && err == nil; i++ {
-		if _, err = Wait(ctx, Forever, slots); err == nil {
-			Go(ctx, &work, func() {
-				defer func() { slots <- struct{}{} }()
+	var next atomic.Int64
+	workers := min(n, most)
+	next.Store(int64(workers))
+	for first := 0; first < workers && ctx.Err() == nil; first++ {
+		Go(ctx, &work, func() { // a worker keeps its grown stack for the next call
+			f(first)
+			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
 				f(i)
-			})
-		}
+			}
+		})
 	}
 	Join(ctx, &work)
-	return cmp.Or(err, ctx.Err())
+	return ctx.Err()
 }
 
 // WithTimeout is context.WithTimeout.

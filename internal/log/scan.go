@@ -18,6 +18,8 @@ const seekBuffer = 8 << 10
 
 var scanBuffers = sync.Pool{New: func() any { b := make([]byte, scanBuffer); return &b }}
 
+var seekBuffers = sync.Pool{New: func() any { b := make([]byte, seekBuffer); return &b }}
+
 // walker walks the batch headers of a file within [pos, end), reading in blocks
 // and leaping over the bodies of large batches.
 //
@@ -43,17 +45,19 @@ func walk(f vfs.File, pos, end int64) walker {
 
 // seek is a walk of few batches: a look-up from an index entry on.
 func seek(f vfs.File, pos, end int64) walker {
-	w := walk(f, pos, end)
-	w.chunk = seekBuffer
-	return w
+	return walker{f: f, pos: pos, end: end, chunk: seekBuffer, buf: seekBuffers.Get().(*[]byte)}
 }
 
 // done gives the buffer back. It may be called more than once.
 func (w *walker) done() {
-	if w.buf != nil {
+	switch {
+	case w.buf == nil:
+	case len(*w.buf) == seekBuffer:
+		seekBuffers.Put(w.buf)
+	default:
 		scanBuffers.Put(w.buf)
-		w.buf = nil
 	}
+	w.buf = nil
 }
 
 // errTail says that the bytes left are fewer than a batch needs.

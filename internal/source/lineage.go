@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -43,8 +44,10 @@ func (c *Client) Lineage(ctx context.Context, broker types.BrokerID, queries []L
 	}
 	answers := make(map[types.TopicPartition]Lineage, len(queries))
 	for left := queries; len(left) > 0; {
-		if err := cn.lineage(ctx, left[:min(len(left), wire.LineagePartitionsMax)], answers); err != nil {
-			return nil, err
+		for chunk := range slices.Chunk(left, wire.LineagePartitionsMax) {
+			if err := cn.lineage(ctx, chunk, answers); err != nil {
+				return nil, err
+			}
 		}
 		var rest []LineageQuery
 		for _, q := range left {

@@ -238,6 +238,8 @@ func (p *Partition) Log() *log.Log { return p.serving.Load().log }
 // errNoOutcome marks an event that was lost to the shutdown.
 var errNoOutcome = errors.Join(errStopped, errors.New("the event may or may not have run"))
 
+var errFailedWhileRunning = errors.New("the partition failed while it ran")
+
 // Do runs f on the shard that owns the partition and waits for it. f must not
 // block on anything but the partition's own disk: every other partition of the shard waits for it.
 // After a context's end f may still run.
@@ -247,7 +249,7 @@ var errNoOutcome = errors.Join(errStopped, errors.New("the event may or may not 
 // An error of f is passed on.
 func (p *Partition) Do(ctx context.Context, f func(o *Owned) error) error {
 	done := make(chan struct{})
-	result := errors.New("the partition failed while it ran") // until done is closed the shard's
+	result := errFailedWhileRunning // until done is closed the shard's
 	err := p.shard.send(ctx, event{p: p, f: func() {
 		err := result
 		defer func() { result = err; close(done) }()

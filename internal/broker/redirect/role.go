@@ -77,8 +77,10 @@ func roleOf(image *meta.Image) *role {
 			case rec == nil:
 			case rec.Writable, rec.IsMirror() && isBeingPromoted(image, rec):
 				return &role{image: image}
-			case rec.Fence != nil:
-				completed = completed || rec.Fence.Completed
+			case rec.Fence == nil, completed:
+			case rec.Fence.Completed:
+				completed = true
+			case rec.Fence.At+shortFence > r.leavingUntil:
 				r.leavingUntil = max(r.leavingUntil, undecidedUntil(image, t.ID, rec.Fence))
 			}
 		}

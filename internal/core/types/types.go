@@ -10,6 +10,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"strconv"
 )
 
 // Offset is the position of a record in a partition, counted from 0. Ranges
@@ -61,7 +62,7 @@ type TopicPartition struct {
 }
 
 // String gives Kafka's folder name of the partition: topic-partition.
-func (tp TopicPartition) String() string { return fmt.Sprintf("%s-%d", tp.Topic, tp.Partition) }
+func (tp TopicPartition) String() string { return tp.Topic + "-" + strconv.Itoa(int(tp.Partition)) }
 
 // TopicID is a topic's unique id (KIP-516). The zero value means "no id".
 type TopicID [16]byte

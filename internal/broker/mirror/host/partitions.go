@@ -21,11 +21,11 @@ func (env *Env) LedHere(image *meta.Image, fits func(*meta.Topic, *meta.Partitio
 	var list []LedPartition
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
-			if p.Record == nil || p.Record.Leader != me.ID || p.Record.LeaderBrokerEpoch != me.Epoch || !fits(t, p) {
+			if p.Record == nil || !fits(t, p) || p.Record.Leader != me.ID || p.Record.LeaderBrokerEpoch != me.Epoch {
 				continue
 			}
 			if part, held := env.Node.Partition(p.ID.Topic, p.ID.Number); held {
-				list = append(list, LedPartition{ID: p.ID, Name: part.Name(), Partition: part})
+				list = append(list, LedPartition{ID: p.ID, Name: types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}, Partition: part})
 			}
 		}
 	}
