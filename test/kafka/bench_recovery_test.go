@@ -45,12 +45,15 @@ func TestRecovery(t *testing.T) {
 			t.Run(fmt.Sprintf("%s-%d", c.name, n), func(t *testing.T) {
 				results := newTable(t)
 				defer printRecovery(results)
-				for range option(t, "RUNS", 1) {
+				for run := range runsOf(t, thisBuild, 1) {
 					var baseline time.Duration
 					if c.name != "Busy" { // it is compared only with the release
 						baseline = replaceFiles(t, n)
 					}
 					for _, build := range []string{thisBuild, lastRelease} {
+						if run >= runsOf(t, build, 1) {
+							continue
+						}
 						t.Run(build, func(t *testing.T) {
 							if binaries[build] == "" {
 								t.Skip("no binary: use make bench B=recovery")
@@ -63,6 +66,15 @@ func TestRecovery(t *testing.T) {
 			})
 		}
 	}
+}
+
+// runsOf returns how often a build is measured. The release is slow, so it may get fewer runs.
+func runsOf(t *testing.T, build string, standard int) int {
+	runs := option(t, "RUNS", standard)
+	if build == lastRelease {
+		return option(t, "RELEASE_RUNS", runs)
+	}
+	return runs
 }
 
 // replaceFiles times n serial durable replacements of a small file.
@@ -103,6 +115,7 @@ func (r *recoveryRun) start(nodes int) *system {
 		var paths []string
 		for i, node := range s.nodes {
 			node.kill()
+			r.keepIfAsked(s.folders[i])
 			for _, pattern := range []string{"many-*", "vault/many-*"} {
 				found, _ := filepath.Glob(filepath.Join(s.folders[i], pattern))
 				paths = append(paths, found...)
@@ -112,6 +125,21 @@ func (r *recoveryRun) start(nodes int) *system {
 		_ = clock.Each(context.Background(), len(paths), 32, func(i int) { _ = os.RemoveAll(paths[i]) })
 	})
 	return s
+}
+
+// keepIfAsked moves a data directory below TIDEMARK_PERF_KEEP, which must be on the same file system.
+func (r *recoveryRun) keepIfAsked(dir string) {
+	keep := os.Getenv("TIDEMARK_PERF_KEEP")
+	if keep == "" {
+		return
+	}
+	parent, err := os.MkdirTemp(keep, r.build)
+	if err == nil {
+		err = os.Rename(dir, filepath.Join(parent, "data"))
+	}
+	if err != nil {
+		r.t.Error(err)
+	}
 }
 
 // measure times an operation, and a new client's write to every partition of s after it.

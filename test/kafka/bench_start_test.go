@@ -31,7 +31,7 @@ func TestRecoveryStart(t *testing.T) {
 						t.Skip("no binary: use make bench B=recovery F=Start")
 					}
 					t.Setenv("TIDEMARK_BIN", binaries[build])
-					(&recoveryRun{t: t, build: build, partitions: n, results: results}).starts(option(t, "RUNS", 3))
+					(&recoveryRun{t: t, build: build, partitions: n, results: results}).starts(runsOf(t, build, 3))
 				})
 			}
 		})
