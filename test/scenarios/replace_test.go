@@ -19,6 +19,7 @@ const (
 	olderRecords  = "older-records"
 	erasedRecords = "erased-records"
 	unreadRecords = "unread-records"
+	newReaders    = "new-readers"
 	unrehearsed   = "unrehearsed"
 )
 

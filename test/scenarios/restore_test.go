@@ -188,6 +188,11 @@ func (m *restoring) copyToKafka() {
 		m.cover("announced: a policy blocks a copy")
 		return
 	}
+	if slices.ContainsFunc(m.access.rules, func(acl rule) bool { return acl.deny && !acl.group && m.name(acl.resource) == m.topic }) {
+		var plan struct{ Difference difference }
+		m.tryRestore(&plan, append(args, "--dry-run")...)
+		args = append(args, m.acceptHarms(plan.Difference, func(harm, _ string) bool { return harm == newReaders })...)
+	}
 	m.restore(nil, args...)
 	m.checkRestored(m.source, prefix)
 	_, err := m.source.client.Admin().DeleteTopic(m.ctx, prefix+m.topic)

@@ -179,8 +179,10 @@ func (r *run) createTopic(s *site, name string, spec topicSpec) {
 func (r *run) recreateTopic(name string, spec topicSpec) {
 	topic := r.name(name)
 	r.awaitReady()
+	old := r.source.ledger[topic]
 	r.deleteTopic(r.source, topic)
 	r.createTopic(r.source, name, spec)
+	r.source.ledger[topic].InheritReaders(old)
 	for _, op := range []kadm.IncrementalOp{kadm.SetConfig, kadm.DeleteConfig} {
 		var changes []kadm.AlterConfig
 		for _, c := range settingChoices {

@@ -121,3 +121,11 @@ func (t *Topic) InheritOffsets(old *Topic) {
 		p.transactionalInput = p.transactionalInput || old.Partitions[n].transactionalInput
 	}
 }
+
+// InheritReaders notes that transactional groups have read an earlier topic of this name. Committed
+// offsets go by name, so the standby defers the new topic's deletions too.
+func (t *Topic) InheritReaders(old *Topic) {
+	for n, p := range t.Partitions[:min(len(t.Partitions), len(old.Partitions))] {
+		p.transactionalInput = old.Partitions[n].transactionalInput
+	}
+}
