@@ -65,6 +65,8 @@ func (c *Coordinator) adopt(ctx context.Context, ev transaction.Adopt, bumps boo
 		return failed(errcode.CoordinatorLoadInProgress)
 	case claim.Generation == "":
 		return r, false
+	case c.isBehind(claim):
+		return failed(errcode.CoordinatorLoadInProgress)
 	case ev.Intent == transaction.ToInit:
 		claim.Timeout = ev.Timeout
 	}

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/transaction"
@@ -9,8 +10,17 @@ import (
 	"tidemark/internal/wire"
 )
 
+// isBehind reports whether this node's metadata does not show a promotion that a claim's leaders have seen.
+// The coordinator would take that partition for another cluster's, and abort the transaction.
+func (c *Coordinator) isBehind(claim transaction.Claim) bool {
+	return slices.ContainsFunc(claim.Open, c.lost)
+}
+
 // Keep takes over a transaction that a promotion left open, if this node coordinates its id.
 func (c *Coordinator) Keep(ctx context.Context, ev transaction.Keep) errcode.Code {
+	if c.isBehind(ev.Claim) {
+		return errcode.CoordinatorLoadInProgress
+	}
 	r, code := submit[transaction.CodeResponse](ctx, c.home(ev.ID), func(id transaction.RequestID) transaction.Event {
 		ev.Request = id
 		return ev
