@@ -23,10 +23,7 @@ func newChores(node context.Context) *chores {
 	return &chores{node: node, ctx: ctx, cancel: cancel}
 }
 
-func (c *chores) close() {
-	c.cancel()
-	clock.Join(c.node, &c.work)
-}
+func (c *chores) close() { clock.Stop(c.node, c.cancel, &c.work) }
 
 // every runs f each interval until the chores end. An interval of "never" starts nothing.
 func (c *chores) every(interval types.Millis, f func()) {
@@ -48,7 +45,7 @@ func (c *chores) every(interval types.Millis, f func()) {
 
 // after runs f once after a delay, unless the chores end first.
 func (c *chores) after(delay types.Millis, f func()) {
-	clock.Go(c.ctx, &c.work, func() {
+	clock.TryGo(c.ctx, &c.work, func() {
 		if clock.Sleep(c.ctx, time.Duration(delay)*time.Millisecond) == nil {
 			f()
 		}

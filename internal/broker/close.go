@@ -71,8 +71,7 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	if running != nil {
 		advanceNodeRecord(b.ctx, b)
 	}
-	b.cancel()
-	clock.Join(b.ctx, &b.work)
+	clock.Stop(b.ctx, b.cancel, &b.work)
 	clean := b.partitions.Close()
 	var image *meta.Image
 	if b.session != nil {

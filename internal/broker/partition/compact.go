@@ -33,11 +33,7 @@ const keyBytes = 50
 // StartCompaction starts log.cleaner.threads workers, which stop when ctx ends.
 func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup) {
 	c := &compactor{set: set, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time), changed: make(chan struct{})}
-	c.spawn = func() {
-		if ctx.Err() == nil {
-			clock.Go(ctx, work, func() { c.run(ctx) })
-		}
-	}
+	c.spawn = func() { clock.TryGo(ctx, work, func() { c.run(ctx) }) }
 	set.compactor.Store(c)
 	c.reconfigure()
 }

@@ -41,7 +41,7 @@ func (p *Partition) startFlush() {
 		return err
 	})}
 	p.flush = f
-	clock.Go(p.env.ctx, p.env.background, func() {
+	clock.TryGo(p.env.ctx, p.env.background, func() {
 		_ = f.sync() // endFlush gets the outcome
 		// A shard that has stopped has ended the flush itself (endFlush).
 		_ = p.shard.send(p.env.ctx, event{p: p, f: func() { p.flushEnded(f) }})

@@ -202,7 +202,7 @@ func (p *Partition) propose(c *replica.ISRChange) {
 	assert.That(p.leader.Pending() == c, "I-213: %s proposes an ISR beside the pending one", p.tp)
 	p.env.logger.Info("ISR change proposed", "partition", p.tp.String(), "from", p.record.ISRIDs(), "to", c.ISR)
 	from := p.revision
-	clock.Go(p.env.ctx, p.env.background, func() {
+	clock.TryGo(p.env.ctx, p.env.background, func() {
 		for maybe := false; ; maybe = true {
 			err := p.env.changeISR(p.env.ctx, p.id, p.tp.Partition, from, c.ISR)
 			unknown := err != nil && !isRefusedChange(err, maybe) && !p.env.rules.UnknownIsRefused

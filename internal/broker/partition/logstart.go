@@ -32,7 +32,7 @@ func (p *Partition) storeLogStart(v log.View) {
 	}
 	p.storingStart = true
 	dir := p.dir
-	clock.Go(p.env.ctx, p.env.background, func() {
+	clock.TryGo(p.env.ctx, p.env.background, func() {
 		switch err := dir.Checkpoints.Write(); {
 		case vfs.IsNoSpace(err):
 			dir.MarkFull()

@@ -187,7 +187,7 @@ func (set *Set) tellAside(changes []control.Change) {
 
 // DirFailed takes the partitions of a failed directory offline, in the background.
 func (set *Set) DirFailed(d *logdir.Dir, cause error) {
-	clock.Go(set.env.ctx, set.env.background, func() {
+	clock.TryGo(set.env.ctx, set.env.background, func() {
 		for p := range set.All() {
 			if p.dir == d {
 				set.tell(p, func() { p.goOffline(cause) })

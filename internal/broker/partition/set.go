@@ -86,7 +86,7 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
 	env.image = session.Image
 	env.keeper, env.history, env.fetching = vault, past, fetching
-	env.repairs = repair.NewQueue(env.ctx, func(f func()) { clock.Go(env.ctx, env.background, f) })
+	env.repairs = repair.NewQueue(env.ctx, func(f func()) { clock.TryGo(env.ctx, env.background, f) })
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
 		env.keeper = wrap(vault)
 	}

@@ -43,11 +43,11 @@ func NewEnv(o Options) *Env {
 // Start runs f in a goroutine that Close waits for.
 func (env *Env) Start(f func()) { clock.Go(env.Ctx, &env.work, f) }
 
+// TryStart is Start for a request, which may arrive during Close. It reports whether f was started.
+func (env *Env) TryStart(f func()) bool { return clock.TryGo(env.Ctx, &env.work, f) }
+
 // Close cancels the context and waits for the node's goroutines.
-func (env *Env) Close() {
-	env.cancel()
-	clock.Join(env.Ctx, &env.work)
-}
+func (env *Env) Close() { clock.Stop(env.Ctx, env.cancel, &env.work) }
 
 // Emit adds an event to the event log and logs it.
 func (env *Env) Emit(e status.Event) { env.Journal.Add(env.Logger, e) }

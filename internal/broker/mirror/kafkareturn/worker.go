@@ -102,7 +102,7 @@ func (w *worker) start(mirror, id string, t *task) {
 			return w.perform(ctx, mirror, s, j)
 		}
 	}
-	w.env.Start(func() {
+	started := w.env.TryStart(func() {
 		defer close(j.done)
 		defer cancel()
 		err := run()
@@ -112,6 +112,11 @@ func (w *worker) start(mirror, id string, t *task) {
 			}
 		})
 	})
+	if !started {
+		j.lease.Stop()
+		close(j.done)
+		delete(w.jobs, id)
+	}
 }
 
 func (j *job) stop() {
