@@ -2,6 +2,7 @@ package switchover
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"time"
 
@@ -38,9 +39,16 @@ func (s *sides) fenceQuiet(ctx context.Context) {
 		}
 	}
 	s.awaitCompared(ctx, responses, began.Add(s.timeout/2))
+	if len(s.list) >= collectFrom {
+		runtime.GC()
+	}
 	s.quietTook = clock.Since(ctx, began)
 	s.svc.env.Logger.Info("the source's quiet partitions are fenced", "mirror", s.name, "partitions", len(s.quietEnds))
 }
+
+// collectFrom is the number of partitions from which garbage is collected before the busy ones are fenced.
+// The final checks would otherwise trigger a collection, of up to a second, while producers wait.
+const collectFrom = 10_000
 
 // comparedPollPer is the part of the polling interval that each partition adds, because a poll lists them all.
 const comparedPollPer = 30 * time.Microsecond
