@@ -4,6 +4,8 @@ package kafka_test
 
 import (
 	"context"
+	"os"
+	"os/exec"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,8 +82,8 @@ func (r *recoveryRun) record(name string, d time.Duration) {
 	r.results.add(r.build, name, d.Seconds())
 }
 
-// busy takes two clusters through a switchover, a failover, a failback and a consistent failover,
-// while a producer writes to the primary.
+// busy takes two clusters through a switchover, a failover, a failback and two consistent failovers,
+// while a producer writes to the primary. The source is killed before the last one.
 func (r *recoveryRun) busy() {
 	a, b := r.start(1), r.start(1)
 	a.nodes[0].stop()
@@ -96,7 +98,7 @@ func (r *recoveryRun) busy() {
 	stop := producer.run()
 	producer.awaitRounds(busyRounds)
 	producer.pause.Store(0)
-	complete := b.operate("mirror", "switchover", "m", "--reverse", "--yes", "--timeout", "4m")
+	complete := b.operate("mirror", "switchover", "m", "--reverse", "--yes")
 	producer.awaitRounds(busyRounds)
 	r.record("switchover --reverse, pause", time.Duration(producer.pause.Load()))
 	r.record("switchover --reverse, complete", complete)
@@ -105,13 +107,21 @@ func (r *recoveryRun) busy() {
 	r.awaitWriteBack(a.folders[0], b.folders[0])
 
 	// The old primary stays up, and so the busy partitions diverge.
-	r.busyFailover("failover", b, a, "m-back", "--no-consistent")
+	r.busyFailover("failover", b, a, "m-back", "--no-consistent", nil)
 	r.awaitWriteBack(a.folders[0], b.folders[0])
 
 	r.busyFailback(a, b)
 	r.awaitWriteBack(a.folders[0], b.folders[0])
 
-	r.busyFailover("failover --consistent", a, b, "m", "--consistent")
+	r.busyFailover("failover --consistent", a, b, "m", "--consistent", nil)
+
+	a.operate("mirror", "failback", "m-back", "--yes")
+	a.waitMirroring("m-back", r.partitions)
+	r.awaitWriteBack(a.folders[0], b.folders[0])
+	r.busyFailover("failover --consistent, source killed", b, a, "m-back", "--consistent", func() {
+		b.nodes[0].kill()
+		_ = exec.CommandContext(r.t.Context(), os.Getenv("TIDEMARK_BIN"), "mirror", "status", "m-back", "--api", "http://"+a.http[0]).Run() // the operator's first look
+	})
 }
 
 // busyFailback times a failback while the primary is under load.
@@ -170,7 +180,8 @@ func (p *busyProducer) seesRecordsSince(ctx context.Context, since time.Time) bo
 }
 
 // busyFailover times a failover from a source under load, and how long a producer at the standby waits for the busy partitions.
-func (r *recoveryRun) busyFailover(name string, source, standby *system, mirror, flag string) {
+// If crash is not nil, it ends the source first.
+func (r *recoveryRun) busyFailover(name string, source, standby *system, mirror, flag string, crash func()) {
 	writer := r.busyProducer(source, stayingClient)
 	stopWriter := writer.run()
 	defer stopWriter()
@@ -179,6 +190,10 @@ func (r *recoveryRun) busyFailover(name string, source, standby *system, mirror,
 	defer cancel()
 	moved.round(ctx) // it is rejected, and leaves the client with its metadata
 	writer.awaitRounds(busyRounds)
+	if crash != nil {
+		crash()
+		stopWriter()
+	}
 
 	began := time.Now()
 	var work sync.WaitGroup

@@ -27,7 +27,7 @@ func (c *Copier) dispatch(e core.Effect, seq uint64) {
 	case proposal:
 		c.submit(e)
 	case core.Backoff:
-		r.link.After(r.backoff(e.Attempt), func() { c.step(core.BackoffOver{Ticket: e.Ticket}, nil) })
+		r.backOff(c, e)
 	case core.Tell:
 		c.tell(e)
 	}

@@ -64,16 +64,22 @@ func (l *lookups) loop() {
 	}
 }
 
+// sourceMetadata requests the topics' metadata, and fails if another cluster responds.
+func sourceMetadata(ctx context.Context, link *host.Link, topics []string) (host.Source, *source.Metadata, error) {
+	client, err := link.Source()
+	if err != nil {
+		return nil, nil, err
+	}
+	m, err := client.Metadata(ctx, topics)
+	if err != nil {
+		return nil, nil, err
+	}
+	return client, m, host.OtherCluster(link.Record().SourceClusterID, m.ClusterID)
+}
+
 // look is one look at the source for all that wait.
 func (l *lookups) look(ctx context.Context, batch map[*Copier]core.Ticket) {
-	client, err := l.link.Source()
-	var m *source.Metadata
-	if err == nil {
-		m, err = client.Metadata(ctx, topicsOf(batch))
-	}
-	if err == nil {
-		err = host.OtherCluster(l.link.Record().SourceClusterID, m.ClusterID)
-	}
+	client, m, err := sourceMetadata(ctx, l.link, topicsOf(batch))
 	if err != nil {
 		for _, c := range copiersOf(batch) {
 			c.Send(failure(batch[c], err))

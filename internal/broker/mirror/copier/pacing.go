@@ -11,25 +11,6 @@ import (
 // Timers of single partitions add up. These delays grow with the number of partitions, so that
 // their total rate stays bounded while a large cluster is least able to bear it.
 
-// pacedFrom is the number of partitions from which an outage of the source slows their retries.
-const pacedFrom = 1000
-
-// backoff is the pause before a partition's next attempt. While the whole source is down, a large
-// mirror makes about 1,000 attempts a second. Discovery ends all backoffs when the source returns.
-func (set *Set) backoff(attempt int) time.Duration {
-	pause := set.link.Backoff(attempt)
-	set.mu.Lock()
-	partitions := len(set.copiers)
-	set.mu.Unlock()
-	if partitions < pacedFrom {
-		return pause
-	}
-	if down, _ := set.link.Health.Last(host.SyncMetadata); down == "" {
-		return pause
-	}
-	return max(pause, time.Duration(partitions)*time.Millisecond)
-}
-
 // idleWait lengthens the wait of a large idle session, up to limit. Kafka reads every partition
 // of a session for each fetch, however few of them the request names.
 func idleWait(wait time.Duration, partitions int, limit time.Duration) time.Duration {

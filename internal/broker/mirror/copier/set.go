@@ -48,6 +48,7 @@ type Set struct {
 	promotions *Promotions
 	hooks      Hooks
 	looks      *lookups
+	outage     *outage
 	repairs    *repair.Queue
 	saver      *offsetSaver  // nil in a Stepper
 	promoting  chan struct{} // one token; see LockPromotion
@@ -75,6 +76,7 @@ func NewSet(link *host.Link, promotions *Promotions, hooks Hooks) *Set {
 	set := &Set{
 		link: link, promotions: promotions, hooks: hooks, promoting: make(chan struct{}, 1),
 		repairs: repair.NewQueue(link.Ctx, func(f func()) { link.Spawn(f) }),
+		outage:  newOutage(link),
 		saver:   &offsetSaver{link: link},
 		looks:   newLookups(link), copiers: map[meta.PartitionID]*Copier{}, fetchers: map[fetcherKey]*fetcher{},
 	}
