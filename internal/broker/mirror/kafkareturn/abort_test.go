@@ -88,7 +88,8 @@ func TestARepeatedAbortTriesThePlannedSettingsAgain(t *testing.T) {
 	}{
 		{meta.ReturnPreparing, haltf(meta.HaltRefused, "no"), true},
 		{meta.ReturnVerifying, expired, true},
-		{meta.ReturnCopying, haltf(meta.HaltRefused, "no"), false}, // the topic keeps the settings that it has
+		{meta.ReturnCopying, haltf(meta.HaltRefused, "no"), true},
+		{meta.ReturnVerifying, haltf(meta.HaltRefused, "no"), false}, // the topic keeps the settings that it has
 	} {
 		ret := replacement(c.phase)
 		ret.Undo, ret.Topics[0].Rejected = meta.UndoRunning, planned
@@ -96,6 +97,9 @@ func TestARepeatedAbortTriesThePlannedSettingsAgain(t *testing.T) {
 		beginAbort("m", ret, false)
 		if slices.Equal(ret.Topics[0].Settings, planned) != c.retries {
 			t.Errorf("after a halt in the phase %s, the settings are %v", c.phase, ret.Topics[0].Settings)
+		}
+		if recreates := ret.Phase == meta.ReturnSaving; recreates != c.retries {
+			t.Errorf("after a halt in the phase %s, it resumes with %s", c.phase, ret.Phase)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package kafkareturn
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"tidemark/internal/broker/mirror/kafkaadmin"
@@ -71,6 +72,10 @@ func spoils(code string) bool {
 
 // startsOver reports whether resuming a restore must recreate its topics.
 func startsOver(ret *meta.Return) bool {
+	wasSimplified := slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return t.Rejected != nil })
+	if wasSimplified && ret.Phase == meta.ReturnCopying && ret.HaltCode == meta.HaltRefused {
+		return true // the simplified settings may be what rejects the records
+	}
 	isWriting := ret.Phase == meta.ReturnCopying || ret.Phase == meta.ReturnVerifying
 	return ret.ToSource != nil && isWriting && spoils(storedCode(ret.HaltCode, ret.Halted))
 }

@@ -55,6 +55,7 @@ func retryRejectedSettings(r *meta.Return) {
 	for i, t := range r.Topics {
 		if t.Rejected != nil {
 			r.Topics[i].Settings, r.Topics[i].Rejected = t.Rejected, nil
+			r.Phase = meta.ReturnSaving // only a rejected creation names its topic; a rejected change simplifies them all
 		}
 	}
 }
