@@ -37,6 +37,9 @@ func (s *system) many(n int, led int32) []string {
 	s.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
+	if n > topicPartitions && n%topicPartitions != 0 {
+		s.tb.Fatalf("%d partitions are not a multiple of %d", n, topicPartitions)
+	}
 	var topics []string
 	for at := 0; at < n; at += topicPartitions {
 		name := fmt.Sprint("many-", at/topicPartitions)
