@@ -48,7 +48,7 @@ func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string,
 		return nil, fmt.Errorf("broker %d is not registered on the inter-broker listener", id)
 	}
 	n.peerClient.SetBroker(peer)
-	return n.peerClient.Verb(ctx, id, verb, body, patience)
+	return n.peerClient.PeerVerb(ctx, id, verb, body, patience)
 }
 
 // EndWithin implements host.Node.

@@ -43,6 +43,8 @@ type Client struct {
 	budget *Budget
 	agent  string
 	sharer fetchSharer
+	// peerVerbs selects the connections of PeerVerb.
+	peerVerbs verbLoad
 	// remembered is Options.Remembered.
 	remembered func(clusterID string) []string
 	// over, if not nil, takes the place of connections: the simulator's network.
@@ -70,7 +72,8 @@ const (
 	purposeUsers
 	purposeShareOffsets
 	purposeSingleFetches
-	purposeFetches
+	purposePeerVerbs
+	purposeFetches = purposePeerVerbs + peerVerbConnections
 )
 
 type linkKey struct {

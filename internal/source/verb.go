@@ -12,7 +12,11 @@ import (
 // docs/internals/format/mirror-verb-api.md), for at most patience. A broker that doesn't offer the key is
 // ErrTooOld. A refusal is an ErrAnswer with the broker's sentence.
 func (c *Client) Verb(ctx context.Context, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
-	cn, err := c.brokerConn(ctx, broker, purposeRequests)
+	return c.verbOn(ctx, purposeRequests, broker, verb, body, patience)
+}
+
+func (c *Client) verbOn(ctx context.Context, p purpose, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
+	cn, err := c.brokerConn(ctx, broker, p)
 	if err != nil {
 		return nil, err
 	}

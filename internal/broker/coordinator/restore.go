@@ -29,6 +29,9 @@ func (c *Coordinator) RestoreOffsets(ctx context.Context, groupID string, offset
 	if _, err := c.topic.Ensure(ctx); err != nil {
 		return err
 	}
+	if c.home(groupID) == nil { // every node is given every group
+		return errcode.NotCoordinator
+	}
 	list := c.withLogEnds(offsets, nil)
 	for i := range list {
 		list[i].LogEnd, list[i].Delete = list[i].Offset, list[i].Offset < 0
