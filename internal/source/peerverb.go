@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -18,7 +19,15 @@ const peerVerbConnections = 8
 func (c *Client) PeerVerb(ctx context.Context, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
 	n, release := c.peerVerbs.take(broker)
 	defer release()
-	return c.verbOn(ctx, purposePeerVerbs+purpose(n), broker, verb, body, patience)
+	cn, err := c.brokerConn(ctx, broker, purposePeerVerbs+purpose(n))
+	refused := err != nil && !errors.Is(err, ErrTimeout)
+	if refused && n > 0 { // the broker may have reached max.connections
+		cn, err = c.brokerConn(ctx, broker, purposePeerVerbs)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return sendVerb(ctx, cn, verb, body, patience)
 }
 
 // verbLoad counts the requests in progress on each connection of PeerVerb.

@@ -51,3 +51,28 @@ func TestALongPeerOperationDelaysNoOtherRequest(t *testing.T) {
 		t.Errorf("the long operation: %v", err)
 	}
 }
+
+func TestPeerOperationsShareAConnectionIfNoOtherIsAccepted(t *testing.T) {
+	var full atomic.Bool
+	l := newLiar(t, func(l *liar, key, version int16, correlation []byte) []byte {
+		switch {
+		case key == int16(wire.KeyMirrorVerb):
+			return (&wire.MirrorVerbResponse{}).AppendTo(append(slices.Clone(correlation), 0))
+		case full.Load():
+			return nil
+		}
+		return l.honest(key, version, correlation)
+	})
+	c := openTo(t, []string{l.ln.Addr().String()}, nil, Options{})
+	m, err := c.Metadata(t.Context(), []string{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if _, err := c.PeerVerb(t.Context(), m.Brokers[0].ID, "status", nil, 20*time.Second); err != nil {
+			t.Fatalf("at the limit: %v: %v", full.Load(), err)
+		}
+		full.Store(true)
+		c.peerVerbs.take(m.Brokers[0].ID) // the open connection now counts as busy
+	}
+}

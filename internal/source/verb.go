@@ -12,14 +12,14 @@ import (
 // docs/internals/format/mirror-verb-api.md), for at most patience. A broker that doesn't offer the key is
 // ErrTooOld. A refusal is an ErrAnswer with the broker's sentence.
 func (c *Client) Verb(ctx context.Context, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
-	return c.verbOn(ctx, purposeRequests, broker, verb, body, patience)
-}
-
-func (c *Client) verbOn(ctx context.Context, p purpose, broker types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
-	cn, err := c.brokerConn(ctx, broker, p)
+	cn, err := c.brokerConn(ctx, broker, purposeRequests)
 	if err != nil {
 		return nil, err
 	}
+	return sendVerb(ctx, cn, verb, body, patience)
+}
+
+func sendVerb(ctx context.Context, cn *conn, verb string, body []byte, patience time.Duration) ([]byte, error) {
 	req := &wire.MirrorVerbRequest{Verb: verb, Body: body}
 	version, err := cn.versions.choose(cn.address, req.Key())
 	if err != nil {

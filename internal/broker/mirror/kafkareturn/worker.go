@@ -62,6 +62,9 @@ func (w *worker) serve(_ context.Context, p peer.Request) ([]peer.Outcome, error
 		if q.Start.Revision != 0 && p.Broker != controllerOf(w.env.Node.Image()) {
 			return nil, errors.New("the controller has changed")
 		}
+		if w.isSuperseded(p.Mirror, q.Start) {
+			return nil, errors.New("a later step has replaced the task")
+		}
 		w.start(p.Mirror, q.ID, q.Start)
 	}
 	j := w.jobs[q.ID]
@@ -77,6 +80,12 @@ func (w *worker) serve(_ context.Context, p peer.Request) ([]peer.Outcome, error
 		return encodeOutcome(report{})
 	}
 	return encodeOutcome(j.report)
+}
+
+// isSuperseded reports whether a later driver's task has overtaken t on another connection. It is called with mu held.
+func (w *worker) isSuperseded(mirror string, t *task) bool {
+	s := w.sessions[mirror]
+	return t.Revision != 0 && s != nil && t.Revision < s.last.Revision
 }
 
 // start is called with mu held.
