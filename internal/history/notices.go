@@ -132,6 +132,12 @@ func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
 	was, is := old.settings, next.settings
 	report := func(kind, detail string) {
 		n := Notice{Mirror: next.Mirror, Kind: kind, Topic: next.Name, Detail: detail, Follower: !s.isController()}
+		if effect := s.recentDeletion(next, now); effect != nil && kind != TopicDeleted {
+			n.Before = effect.Before
+			for part, size := range effect.Sizes {
+				s.notice(n, part, size, now)
+			}
+		}
 		s.notice(n, "0", 0, now)
 		for number := range next.Partitions {
 			if m, ok := decodeMark(s.journal.state[markKeys+partitionKey(meta.PartitionID{Topic: next.ID, Number: number})]); ok {
@@ -150,6 +156,17 @@ func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
 	case shorter(was.RetentionBytes, is.RetentionBytes):
 		report(RetentionShortened, fmt.Sprintf("retention.bytes changed from %d to %d", was.RetentionBytes, is.RetentionBytes))
 	}
+}
+
+// recentDeletion returns the notice of a deletion that a setting which arrives now may have caused, or nil.
+// Log starts come with every fetch, but settings are polled.
+func (s *Store) recentDeletion(t *seenTopic, now types.Millis) *Notice {
+	subject := Notice{Mirror: t.Mirror, Kind: RecordsDeleted, Topic: t.Name}
+	last := s.notices[s.newest[subject.Subject()]]
+	if last == nil || now-last.At > s.o.Config.Mirror.ConfigSyncMs+s.o.Config.Mirror.MetadataRefreshMs+pollsWithin {
+		return nil
+	}
+	return last
 }
 
 func (s *Store) isController() bool {

@@ -98,3 +98,27 @@ func TestADeletionIsDatedBeforeTheSourceMadeIt(t *testing.T) {
 		t.Errorf("at the suggested time the source had %+v", seen)
 	}
 }
+
+// Settings are polled, so a deletion can arrive before the setting that caused it.
+func TestASettingIsDatedBeforeTheDeletionThatItCaused(t *testing.T) {
+	for delay, caused := range map[types.Millis]bool{0: true, hour / 2: false} {
+		n := newNode(t)
+		l := n.newLog("orders", nil)
+		l.write(make([]int, 20)...)
+		n.tick()
+		l.deleteBefore(10)
+		for until := n.tick() + delay; n.clock <= until; {
+			n.tick()
+		}
+		n.setTopic(l.id.Topic, "orders", map[string]string{"retention.ms": "1"})
+		n.tick()
+		byKind := map[string]Notice{}
+		for _, notice := range n.Report("m").Notices {
+			byKind[notice.Kind] = notice
+		}
+		setting, deletion := byKind[RetentionShortened], byKind[RecordsDeleted]
+		if len(byKind) != 2 || (setting.Before == deletion.Before) != caused || (setting.Sizes["0"] == 20) != caused {
+			t.Errorf("%d ms after the deletion: %+v", delay, byKind)
+		}
+	}
+}
