@@ -11,9 +11,17 @@ import (
 )
 
 // isBehind reports whether this node's metadata does not show a promotion that a claim's leaders have seen.
-// The coordinator would take that partition for another cluster's, and abort the transaction.
+// While it catches up, the coordinator could take that partition for another cluster's, and abort the transaction.
 func (c *Coordinator) isBehind(claim transaction.Claim) bool {
-	return slices.ContainsFunc(claim.Open, c.lost)
+	image := c.o.Image()
+	return slices.ContainsFunc(claim.Open, func(tp types.TopicPartition) bool {
+		t, ok := image.TopicByName(tp.Topic)
+		if !ok {
+			return true
+		}
+		rec, _ := image.Partition(t.ID, tp.Partition)
+		return rec == nil || rec.IsMirror()
+	})
 }
 
 // Keep takes over a transaction that a promotion left open, if this node coordinates its id.
