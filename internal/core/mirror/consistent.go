@@ -258,7 +258,7 @@ func sinceWhen(at types.Millis) string {
 	if at < 0 {
 		return "never seen caught up by this node"
 	}
-	return fmt.Sprintf("last seen caught up at %d ms", at)
+	return "last seen caught up before the retained transaction history begins"
 }
 
 // follow gives up the other parts of a part's transaction.
