@@ -83,11 +83,29 @@ func (set *Set) IsStalled(id meta.PartitionID) bool {
 		return true
 	}
 	c := set.Copier(id)
-	if c == nil || c.seen.Load() == nil {
+	return c == nil || c.isStalled(c.status.Load())
+}
+
+func (c *Copier) isStalled(s *shown) bool {
+	if s == nil || c.seen.Load() == nil {
 		return true
 	}
+	return s.Reason != "" && s.Reason != core.SourceThrottled
+}
+
+// RecordSourceRange gives the history the offsets of the last fetch response. The source sends one
+// whenever the log start moves, also for an idle partition.
+func (c *Copier) RecordSourceRange() {
 	s := c.status.Load()
-	return s == nil || s.Reason != "" && s.Reason != core.SourceThrottled
+	if s == nil || s.offline != "" {
+		return
+	}
+	fetched := s.Facts.SeenAt >= 0 && s.Facts.Start >= 0
+	if s.Reason == core.SourceUnreachable {
+		c.link.Past.SeeSource(c.id, types.NoOffset, types.NoOffset)
+	} else if fetched && !c.isStalled(s) {
+		c.link.Past.SeeSource(c.id, s.Facts.Start, max(s.Facts.End, 0))
+	}
 }
 
 // ConfirmedIn returns the source's leader epoch in which a partition has been compared and is being fetched, or 0.

@@ -137,10 +137,10 @@ func (syncer *Syncer) refreshed(m *source.Metadata) {
 	if back {
 		syncer.link.Logger.Info("reconnected to the source", "mirror", syncer.link.Name, "after", lasted.Round(time.Millisecond).String())
 	}
-	image, recording := syncer.link.Node.Image(), syncer.link.Past.IsOn(syncer.link.Name)
+	recording := syncer.link.Past.IsOn(syncer.link.Name)
 	for _, c := range syncer.copiers.All() {
 		if recording {
-			syncer.recordSourceRange(image, c)
+			c.RecordSourceRange()
 		}
 		if back {
 			c.Send(core.RetryNow{})

@@ -73,7 +73,7 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 	values, own := inForce(at)
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		value, cause := values[key], ""
-		nodeValue, explicit := p.Node.TopicText(nil, key), p.Node.SetsTopicDefault(key)
+		nodeValue := p.Node.TopicText(nil, key)
 		kept, stored := current[key]
 		switch _, chosen := p.chosen(key); {
 		case chosen:
@@ -85,11 +85,14 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 			continue
 		case slices.Contains(p.Mirror.ConfigExclude, key):
 			cause = "mirror.config.exclude"
-		case !own[key] && explicit && value != nodeValue && slices.Contains(storageKeys, key):
+		case !own[key] && value != nodeValue && slices.Contains(storageKeys, key) && p.Node.SetsTopicDefault(key):
 			cause = "a node setting"
 		case own[key] || value != nodeValue || value != builtIn().TopicText(nil, key) || stored && kept == value ||
-			(explicit || p.KeepsHistory()) && IsRetention(key):
+			IsRetention(key) && (p.Node.SetsTopicDefault(key) || p.KeepsHistory()):
 			r.Configs[key] = value
+		}
+		if cause == "" && !IsRetention(key) {
+			continue
 		}
 		if cause != "" && IsRetention(key) {
 			if r.SourceRetention == nil {
@@ -158,7 +161,10 @@ func (p Policy) chosen(key string) (string, bool) {
 	case RetentionBytes:
 		value = p.Mirror.RetentionBytes
 	}
-	return strconv.FormatInt(value, 10), value != config.SourceRetention
+	if value == config.SourceRetention {
+		return "", false
+	}
+	return strconv.FormatInt(value, 10), true
 }
 
 // limit parses a retention limit; no limit is the largest.
