@@ -58,12 +58,7 @@ func (c *Coordinator) leaderOf(tp types.TopicPartition) (leader types.BrokerID, 
 
 // lost is the table's: the partition has become a mirror, and stays one.
 func (c *Coordinator) lost(tp types.TopicPartition) bool {
-	image := c.o.Image()
-	t, ok := image.TopicByName(tp.Topic)
-	if !ok {
-		return false
-	}
-	rec, _ := image.Partition(t.ID, tp.Partition)
+	rec := c.recordOf(tp)
 	return rec != nil && isLost(rec)
 }
 

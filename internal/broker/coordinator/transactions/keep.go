@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -13,15 +14,41 @@ import (
 // isBehind reports whether this node's metadata does not show a promotion that a claim's leaders have seen.
 // While it catches up, the coordinator could take that partition for another cluster's, and abort the transaction.
 func (c *Coordinator) isBehind(claim transaction.Claim) bool {
-	image := c.o.Image()
 	return slices.ContainsFunc(claim.Open, func(tp types.TopicPartition) bool {
-		t, ok := image.TopicByName(tp.Topic)
-		if !ok {
-			return true
-		}
-		rec, _ := image.Partition(t.ID, tp.Partition)
+		rec := c.recordOf(tp)
 		return rec == nil || rec.IsMirror()
 	})
+}
+
+// recordOf returns nil for a partition that this node's metadata lacks.
+func (c *Coordinator) recordOf(tp types.TopicPartition) *meta.PartitionRecord {
+	image := c.o.Image()
+	t, ok := image.TopicByName(tp.Topic)
+	if !ok {
+		return nil
+	}
+	rec, _ := image.Partition(t.ID, tp.Partition)
+	return rec
+}
+
+// route is leaderOf for a marker, in which it notes a failback that holds it up. If that failback ends in a
+// promotion that keeps the transaction, an abort is dropped: the other cluster may have committed the
+// transaction meanwhile, and the partition's leader examines that before it ends it.
+func (c *Coordinator) route(e *errand) (leader types.BrokerID, gone bool) {
+	leader, gone = c.leaderOf(e.tp)
+	if e.m.Commit {
+		return leader, gone
+	}
+	rec := c.recordOf(e.tp)
+	if rec != nil && rec.IsMirror() {
+		e.heldBy = rec.Mirror.StartID
+	}
+	made := rec.LastPromotion()
+	promotedSince := e.heldBy != "" && made != nil && made.StartID == e.heldBy
+	if promotedSince && rec.KeptTransactions[e.m.ProducerID] != "" {
+		return types.NoBroker, true
+	}
+	return leader, gone
 }
 
 // Keep takes over a transaction that a promotion left open, if this node coordinates its id.

@@ -25,6 +25,8 @@ type errand struct {
 	life int64
 	m    transaction.Markers
 	tp   types.TopicPartition
+	// heldBy is the generation of the mirror during whose failback the marker has had to wait.
+	heldBy string
 }
 
 // isOver reports whether who sent the errand has ended. What it leaves is not brought,
@@ -69,7 +71,7 @@ func (k *couriers) assign(errands []errand) {
 		if e.isOver() {
 			continue
 		}
-		leader, _ := k.c.leaderOf(e.tp)
+		leader, _ := k.c.route(&e)
 		k.mu.Lock()
 		k.waiting[leader] = append(k.waiting[leader], e)
 		start := !k.running[leader] && k.c.ctx.Err() == nil
@@ -160,7 +162,8 @@ func (k *couriers) deliver(broker types.BrokerID, errands []errand) []errand {
 func (k *couriers) wait(errands []errand) []errand {
 	var left []errand
 	for _, e := range errands {
-		if _, gone := k.c.leaderOf(e.tp); gone {
+		_, gone := k.c.route(&e)
+		if gone {
 			k.written(e)
 			continue
 		}
