@@ -216,7 +216,7 @@ func (p *Plan) Consent(rec *meta.PartitionRecord, r StartRequest, rules Rules) R
 		return Refusal{}
 	}
 	wasWritable := rec.Writable || rec.Fence != nil || rec.Mirror != nil && rec.Mirror.WasWritable
-	needed := p.ownEntry || p.noRoot && !rules.NoRootConsent || p.Takes() && wasWritable
+	needed := p.ownEntry || p.noRoot && !rules.NoRootConsent || p.Takes() && wasWritable || p.removesOwnRecords(rec)
 	facts := fmt.Sprintf("%s: %d offsets starting at %d would be truncated", p.Relation, p.offsets(), p.CutAt)
 	switch {
 	case p.ownEntry && p.Relation == timeline.Ahead.String() && !r.Rollback:
@@ -233,6 +233,20 @@ func (p *Plan) Consent(rec *meta.PartitionRecord, r StartRequest, rules Rules) R
 		return Refusal{PlanStale, fmt.Sprintf("plan %s is out of date, the current plan is %s (%s)", r.PlanID, p.ID, facts)}
 	}
 	return Refusal{}
+}
+
+// removesOwnRecords reports whether the plan truncates a timeline that this cluster began. The source can
+// share that timeline, and have been promoted before it had copied all of it.
+func (p *Plan) removesOwnRecords(rec *meta.PartitionRecord) bool {
+	for i, e := range rec.Timelines {
+		for _, cut := range p.Cuts {
+			endsBefore := i+1 < len(rec.Timelines) && rec.Timelines[i+1].FirstEpoch <= cut.First
+			if isOwnEntry(rec, e) && e.FirstEpoch <= cut.Last && !endsBefore {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (p *Plan) offsets() (n types.Offset) {

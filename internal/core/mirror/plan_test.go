@@ -3,6 +3,7 @@ package mirror
 import (
 	"testing"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
@@ -37,4 +38,23 @@ func TestDryRunCutsWhereTheLogDoes(t *testing.T) {
 	f("above the batch that holds the log start", 6, 10, 8)
 	f("within it", 6, 7, 6)
 	f("at the log start", 6, 6, 6)
+}
+
+func TestAMirrorNeedsAPlanToTruncateItsOwnTimeline(t *testing.T) {
+	rec := &meta.PartitionRecord{
+		Timelines:  timeline.List{{ID: "root"}, {ID: "ours", FirstEpoch: 10}, {ID: "theirs", FirstEpoch: 20}},
+		Promotions: []meta.PromotionRecord{{PromotedEpoch: 10}},
+		Mirror:     &meta.MirrorState{Copied: true},
+	}
+	for cut, want := range map[PlannedCut]Reason{
+		{First: 0, Last: 9}: "", {First: 0, Last: 10}: PlanRequired, {First: 19, Last: 25}: PlanRequired, {First: 20, Last: 25}: "",
+	} {
+		plan := Plan{ID: "p", Cuts: []PlannedCut{cut}}
+		if got := plan.Consent(rec, StartRequest{}, Rules{}).Reason; got != want {
+			t.Errorf("epochs %d to %d: %q, want %q", cut.First, cut.Last, got, want)
+		}
+		if got := plan.Consent(rec, StartRequest{PlanID: "p"}, Rules{}).Reason; got != "" {
+			t.Errorf("epochs %d to %d with the plan: %q", cut.First, cut.Last, got)
+		}
+	}
 }
