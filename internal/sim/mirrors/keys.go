@@ -65,6 +65,9 @@ func (f kafkaFar) rawOf(id meta.PartitionID) (raws [][]byte, start types.Offset)
 		if marker, err := batch.ParseMarker(b.Raw); err == nil {
 			aborted = marker.Kind == batch.Abort
 		}
+		if b.Compacted { // the model compacts any batch, and the mirror may have copied a replica that lacks this one
+			continue
+		}
 		if b.Next <= r.HighWatermark && !(aborted && h.IsTransactional()) {
 			raws = append(raws, b.Raw)
 		}
