@@ -31,6 +31,8 @@ type driver struct {
 	*Service
 	rec       *meta.MirrorRecord
 	revision  meta.Revision
+	id        string
+	tasks     int // started so far
 	ret       *meta.Return
 	parts     []part
 	kafka     source.Writer
@@ -49,7 +51,7 @@ type driver struct {
 
 // drive repeats the phase until it succeeds, halts or is replaced.
 func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
-	d := &driver{Service: svc, rec: e.Record, revision: e.ModRevision, ret: e.Record.Writing(), shown: svc.progressOf(e.ID, e.Record.Writing())}
+	d := &driver{Service: svc, id: svc.env.IDs.Fresh(), rec: e.Record, revision: e.ModRevision, ret: e.Record.Writing(), shown: svc.progressOf(e.ID, e.Record.Writing())}
 	for _, t := range d.ret.Topics {
 		d.parts = append(d.parts, partsOf(t)...)
 	}
@@ -106,6 +108,12 @@ func (d *driver) operation() string {
 }
 
 func (d *driver) attempt(ctx context.Context) (err error) {
+	// Workers reject revisions below one that another controller has sent in between.
+	e, exists := d.env.Node.Image().Mirror(d.rec.Name)
+	unchanged := exists && d.isCurrent(e.Record.Writing())
+	if unchanged {
+		d.revision = e.ModRevision
+	}
 	// No broker may still be writing when a partition is given to its new leader.
 	if _, err := d.run(ctx, taskQuiesce, nil); err != nil {
 		return err
@@ -144,7 +152,8 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 
 func (d *driver) run(ctx context.Context, kind string, parts []part) (report, error) {
 	began := clock.Now(ctx)
-	r, err := d.dispatch(ctx, d.rec.Name, task{Kind: kind, Revision: d.revision, Parts: parts}, d.shown.observe)
+	d.tasks++
+	r, err := d.dispatch(ctx, d.rec.Name, task{Kind: kind, Revision: d.revision, Driver: d.id, Sequence: d.tasks, Parts: parts}, d.shown.observe)
 	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
 		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", clock.Since(ctx, began).Round(time.Millisecond))
 	}

@@ -68,6 +68,9 @@ type task struct {
 	Kind string
 	// Revision is that of the mirror's record, for a driver's task.
 	Revision meta.Revision
+	// Driver identifies the task's driver, and Sequence numbers its tasks. Older releases send neither.
+	Driver   string
+	Sequence int
 	Kafka    connection // only for a task without a return
 	Parts    []part
 	Topics   []string

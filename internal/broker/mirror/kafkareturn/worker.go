@@ -82,10 +82,13 @@ func (w *worker) serve(_ context.Context, p peer.Request) ([]peer.Outcome, error
 	return encodeOutcome(j.report)
 }
 
-// isSuperseded reports whether a later driver's task has overtaken t on another connection. It is called with mu held.
+// isSuperseded reports whether a later task has overtaken t on another connection. It is called with mu held.
 func (w *worker) isSuperseded(mirror string, t *task) bool {
 	s := w.sessions[mirror]
-	return t.Revision != 0 && s != nil && t.Revision < s.last.Revision
+	if t.Revision == 0 || s == nil {
+		return false
+	}
+	return t.Revision < s.last.Revision || t.Driver == s.last.Driver && t.Sequence < s.last.Sequence
 }
 
 // start is called with mu held.

@@ -16,9 +16,18 @@ func TestAWorkerStartsNoOutdatedTask(t *testing.T) {
 	for _, c := range []struct {
 		id       string
 		revision meta.Revision
+		driver   string
+		sequence int
 		starts   bool
-	}{{"first", 5, true}, {"same driver", 5, true}, {"earlier driver", 4, false}, {"later driver", 6, true}} {
-		body, err := json.Marshal(poll{ID: c.id, Start: &task{Kind: taskQuiesce, Revision: c.revision}})
+	}{
+		{"first", 5, "a", 1, true},
+		{"same driver", 5, "a", 3, true},
+		{"its overtaken task", 5, "a", 2, false},
+		{"another driver of that revision", 5, "b", 1, true},
+		{"earlier driver", 4, "c", 9, false},
+		{"later driver of an older release", 6, "", 0, true},
+	} {
+		body, err := json.Marshal(poll{ID: c.id, Start: &task{Kind: taskQuiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence}})
 		if err != nil {
 			t.Fatal(err)
 		}
