@@ -31,6 +31,10 @@ func (b *Broker) openHistory(context.Context) (err error) {
 	o.Window = func(rec *meta.MirrorRecord) config.HistoryWindow {
 		return mirrorconfig.HistoryWindow(b.cfg.Mirror, rec)
 	}
+	o.SettingsDelay = func(rec *meta.MirrorRecord) types.Millis {
+		settings, _ := mirrorconfig.SettingsOf(b.cfg.Mirror, rec.Settings) // the node's, if they are invalid
+		return settings.ConfigSyncMs + settings.MetadataRefreshMs
+	}
 	if b.history, err = history.Open(o); err != nil {
 		b.logger.Error("cannot read the history; this node records none until it is restarted", "err", err)
 	}

@@ -84,6 +84,9 @@ func (n *node) open() {
 		Image: func() *meta.Image { return n.image }, Now: func() types.Millis { return n.clock }, Logger: slog.New(slog.DiscardHandler),
 		Elapsed: func() types.Millis { return n.clock - n.jumped }, Inodes: func(string) (int64, int64) { return n.disk.freeInodes, 1000 },
 		Window: func(*meta.MirrorRecord) config.HistoryWindow { return must(n.cfg.Mirror.HistoryWindow()) },
+		SettingsDelay: func(*meta.MirrorRecord) types.Millis {
+			return n.cfg.Mirror.ConfigSyncMs + n.cfg.Mirror.MetadataRefreshMs
+		},
 	}))
 }
 

@@ -72,7 +72,7 @@ func (s *Store) notice(n Notice, part string, size int64, now types.Millis) {
 	since := n.Before
 	isSetting := n.Kind == RetentionShortened || n.Kind == PolicyChanged
 	if isSetting {
-		since -= s.o.Config.Mirror.ConfigSyncMs + s.o.Config.Mirror.MetadataRefreshMs
+		since = s.lastKnown(n.Mirror, types.Millis(s.recorded.Load())) - s.settingsDelay(n.Mirror)
 	}
 	ours := s.writerSince(n.Mirror, since)
 	if n.Topic != "" && ours.Topic(n.Topic) != nil || isSetting && finishes(ours, n.Topic) {
@@ -132,9 +132,10 @@ func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
 	was, is := old.settings, next.settings
 	report := func(kind, detail string) {
 		n := Notice{Mirror: next.Mirror, Kind: kind, Topic: next.Name, Detail: detail, Follower: !s.isController()}
-		if effect := s.recentDeletion(next, now); effect != nil && kind != TopicDeleted {
-			n.Before = effect.Before
-			for part, size := range effect.Sizes {
+		if kind != TopicDeleted {
+			var deleted map[string]int64
+			n.Before, deleted = s.recentDeletions(next, now)
+			for part, size := range deleted {
 				s.notice(n, part, size, now)
 			}
 		}
@@ -156,17 +157,6 @@ func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
 	case shorter(was.RetentionBytes, is.RetentionBytes):
 		report(RetentionShortened, fmt.Sprintf("retention.bytes changed from %d to %d", was.RetentionBytes, is.RetentionBytes))
 	}
-}
-
-// recentDeletion returns the notice of a deletion that a setting which arrives now may have caused, or nil.
-// Log starts come with every fetch, but settings are polled.
-func (s *Store) recentDeletion(t *seenTopic, now types.Millis) *Notice {
-	subject := Notice{Mirror: t.Mirror, Kind: RecordsDeleted, Topic: t.Name}
-	last := s.notices[s.newest[subject.Subject()]]
-	if last == nil || now-last.At > s.o.Config.Mirror.ConfigSyncMs+s.o.Config.Mirror.MetadataRefreshMs+pollsWithin {
-		return nil
-	}
-	return last
 }
 
 func (s *Store) isController() bool {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
@@ -119,6 +120,48 @@ func TestASettingIsDatedBeforeTheDeletionThatItCaused(t *testing.T) {
 		setting, deletion := byKind[RetentionShortened], byKind[RecordsDeleted]
 		if len(byKind) != 2 || (setting.Before == deletion.Before) != caused || (setting.Sizes["0"] == 20) != caused {
 			t.Errorf("%d ms after the deletion: %+v", delay, byKind)
+		}
+	}
+}
+
+func TestASettingIsDatedBeforeTheSourceDeletedAnything(t *testing.T) {
+	for name, c := range map[string]struct {
+		earlier, followed bool
+		wait, delay       types.Millis
+	}{
+		"the log has not followed yet":          {delay: 10_000},
+		"the log has just followed":             {followed: true, delay: 10_000},
+		"the mirror polls slowly":               {followed: true, wait: 40_000, delay: 60_000},
+		"it joins an earlier deletion's notice": {earlier: true, followed: true, wait: 2000, delay: 10_000},
+	} {
+		n := newNode(t)
+		n.o.SettingsDelay = func(*meta.MirrorRecord) types.Millis { return c.delay }
+		pass := func(d types.Millis) {
+			for until := n.clock + d; n.clock < until; {
+				n.tick()
+			}
+		}
+		l := n.newLog("orders", nil)
+		l.write(make([]int, 20)...)
+		n.SeeSource(l.id, 0, 20)
+		written := n.tick()
+		if c.earlier {
+			l.deleteBefore(1)
+			pass(22_000)
+		}
+		intact := n.tick()
+		n.SeeSource(l.id, 10, 20)
+		n.tick()
+		if c.followed {
+			l.deleteBefore(10)
+		}
+		pass(c.wait)
+		n.setTopic(l.id.Topic, "orders", map[string]string{"retention.ms": "1"})
+		n.tick()
+		notices := n.Report("m").Notices
+		i := slices.IndexFunc(notices, func(n Notice) bool { return n.Kind == RetentionShortened })
+		if i < 0 || notices[i].Before <= written || notices[i].Before > intact {
+			t.Errorf("%s: want a time after %d and up to %d: %+v", name, written, intact, notices)
 		}
 	}
 }

@@ -58,7 +58,9 @@ type Options struct {
 	Image   func() *meta.Image
 	// Window returns a mirror's history settings.
 	Window func(*meta.MirrorRecord) config.HistoryWindow
-	Now    func() types.Millis
+	// SettingsDelay returns how long a mirror's polls can take to find a changed topic config.
+	SettingsDelay func(*meta.MirrorRecord) types.Millis
+	Now           func() types.Millis
 	// Elapsed is a clock that is never set.
 	Elapsed func() types.Millis
 	Logger  *slog.Logger
@@ -104,6 +106,8 @@ type Store struct {
 	clock        clockWatch
 	// gapCache has the gaps of the mirrors that this Record has looked up.
 	gapCache map[string][]Gap
+	// delayCache has each mirror's SettingsDelay during one Record.
+	delayCache map[string]types.Millis
 }
 
 // Open reads the node's history. It creates no file until there is something to record.
@@ -177,6 +181,7 @@ func (s *Store) Record() types.Millis {
 	began, interruption := s.readClock(types.Millis(s.recorded.Load()))
 	s.recordGaps(image, interruption, began)
 	clear(s.gapCache)
+	s.delayCache = map[string]types.Millis{}
 	if settingsChanged {
 		s.recordRestores(image, began)
 		s.touchAll()
