@@ -94,14 +94,16 @@ func (p *Partition) Guard(ctx context.Context, id types.ProducerID, epoch int16)
 // isOpenToWrites reports whether a producer's transaction is open, and accepts batches without its coordinator.
 // One that a promotion kept accepts none, because they could follow a lost batch (R37).
 func (s *serving) isOpenToWrites(id types.ProducerID, epoch int16) bool {
-	if s.log == nil || !s.log.InTransaction(id, epoch) {
+	return s.log != nil && s.log.InTransaction(id, epoch) && !s.hasKept(id)
+}
+
+// hasKept reports whether a producer has a transaction that has been open since before the promotion.
+func (s *serving) hasKept(id types.ProducerID) bool {
+	if s.keptBelow == 0 || s.log == nil {
 		return false
 	}
-	if s.keptBelow == 0 {
-		return true
-	}
 	state, _, _ := s.log.Producer(id)
-	return state.TxnFirstOffset >= s.keptBelow
+	return s.log.InTransaction(id, state.Epoch) && state.TxnFirstOffset < s.keptBelow
 }
 
 // Producers implements api.Partition.
@@ -124,6 +126,8 @@ func (p *Partition) mayJoin(op *appendOp) error {
 		return nil // the log judges it
 	case op.req.Origin == api.OriginCoordinator && h.IsControl():
 		return nil // a marker; what else a coordinator writes for a transaction are a group's offsets
+	case p.serving.Load().hasKept(h.ProducerID): // one marker would end both transactions; every client retries this code
+		return wire.Errorf(wire.ErrNotEnoughReplicas, "The previous transaction of producer %d is still being ended in %s.", h.ProducerID, p.tp)
 	}
 	if p.log.InTransaction(h.ProducerID, h.ProducerEpoch) || p.guards.admits(h.ProducerID, h.ProducerEpoch, op.req.Guard) {
 		return nil
