@@ -201,6 +201,13 @@ var exemptionCases = []struct {
 	}},
 	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(pick(within, batch.Commit, batch.Abort), 1) }},
 	{kernel.CommitUnreplicated, "NoAbortedRead", func(s *scene, within bool) { s.readBefore(batch.Commit, pick[types.BrokerID](within, 1, 2)) }},
+	{kernel.TransactionLost, "Convergence", func(s *scene, within bool) {
+		s.l.unclean = 0
+		data, _ := batch.ParseHeader(s.acked.Raw)
+		marker, _ := batch.ParseHeader(batch.NewMarker(batch.Commit, data.ProducerID, 0, 0, 1))
+		marker.PartitionLeaderEpoch = data.PartitionLeaderEpoch + pick[types.LeaderEpoch](within, 1, 0)
+		s.failUnless(newShareLedger(s.c, "read_committed").mayHaveSeenAborted(0, []batch.Header{data, marker}), "Convergence")
+	}},
 	{kernel.MemberEpochReused, "CommitFenced", func(s *scene, within bool) {
 		s.ledger(s.c.offsetsPartition("g")).unclean = pick[time.Duration](within, 0, -1)
 		s.consumersOf("g").gone["m"] = goneMember{epoch: 4}

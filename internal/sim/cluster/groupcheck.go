@@ -61,6 +61,10 @@ func (j *Judge) forgetGroups(id meta.PartitionID) {
 		if j.c.offsetsPartition(name) == id {
 			clear(g.owners)
 			clear(g.acked)
+		}
+	}
+	for name := range j.consumers {
+		if j.c.offsetsPartition(name) == id {
 			delete(j.consumers, name)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/sim/kernel"
 )
 
 // shareLedger checks what one share group receives.
@@ -143,18 +144,27 @@ func (l *shareLedger) unfinished(number int32) string {
 	if _, chosen := l.targets[number]; !chosen {
 		l.targets[number] = stable
 	}
-	for _, h := range headers {
+	for i, h := range headers {
 		hidden := h.IsControl() || l.group == "read_committed" && aborted[h.BaseOffset]
 		for o := h.BaseOffset; o < min(h.NextOffset(), l.targets[number]); o++ {
 			switch r := l.records[sharePlace{number, o}]; {
 			case hidden && r != nil && !l.mayHaveLost(number):
 				l.c.Check.fail("NoAbortedRead", "%s has received offset %d of partition %d", l.group, o, number)
+			case !hidden && r == nil && l.mayHaveSeenAborted(number, headers[i:]):
 			case !hidden && (r == nil || !r.mayBeDone):
 				return fmt.Sprintf("offset %d of partition %d is not consumed", o, number)
 			}
 		}
 	}
 	return ""
+}
+
+// mayHaveSeenAborted reports whether the group can have skipped the first batch for an abort marker that an unclean election then removed.
+func (l *shareLedger) mayHaveSeenAborted(number int32, headers []batch.Header) bool {
+	first := headers[0]
+	marker := slices.IndexFunc(headers, func(h batch.Header) bool { return h.IsControl() && h.ProducerID == first.ProducerID })
+	endedByAnotherLeader := first.IsTransactional() && marker >= 0 && headers[marker].PartitionLeaderEpoch != first.PartitionLeaderEpoch
+	return l.c.Kernel.Exempts(kernel.TransactionLost, l.group == "read_committed" && l.mayHaveLost(number) && endedByAnotherLeader)
 }
 
 // readStable returns the batches below the leader's last stable offset, and the base offsets of
