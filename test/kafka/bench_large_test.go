@@ -74,7 +74,8 @@ func fillQuietTopics(b *testing.B, source *node, from, to int) {
 }
 
 func measureLargeMirror(b *testing.B, source *node, bin string, topics int, idle bool, report func(string, float64)) {
-	const settle, window = 15 * time.Second, time.Minute
+	// The first copy's checkpoints are written back up to a minute after it. Go forces a collection every two minutes.
+	const settle, window = 90 * time.Second, 2 * time.Minute
 	n := newNode(b, "standby", "--source", source.kafka)
 	defer discard(n)
 	n.Bin, n.CLI = bin, bin
