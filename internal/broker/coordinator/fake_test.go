@@ -169,6 +169,7 @@ type fakeNode struct {
 	// dataID is the id of the topic "data", zero if there is none; restored: the metadata came from a backup.
 	dataID   types.TopicID
 	promoted bool // the topic "data" is no mirror any more
+	fenced   bool // "data" is read-only for a switchover
 	starting bool // "data" is read-only for a failback that has not truncated it yet
 	restored bool
 	// fresh, if set, is what the image becomes when it has to be a fresh one.
@@ -203,6 +204,9 @@ func (n *fakeNode) setTopics(offsets bool) {
 			rec := meta.PartitionRecord{
 				Replicas: []types.BrokerID{7}, ISR: []meta.ISRMember{{ID: 7, BrokerEpoch: 1}}, Leader: 7, LeaderBrokerEpoch: 1, LeaderEpoch: 1,
 				MinISR: 1, Writable: id == offsetsTopicID || n.promoted, Timelines: timeline.List{{ID: "root"}},
+			}
+			if n.fenced && id != offsetsTopicID {
+				rec.Fence = &meta.Fence{ClusterID: "other", StartID: "start"}
 			}
 			if n.starting && id != offsetsTopicID {
 				rec.Mirror = &meta.MirrorState{Name: "m", State: meta.MirrorStarting, StartID: "start"}

@@ -98,10 +98,10 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicP
 
 // isMirrored reports whether the source's offsets apply to what a partition's log held a moment ago.
 // They do not after a promotion, which this node's image shows before the log has records of its own.
-// Nor do they during a failback that can still be rejected or abandoned.
+// Nor do they while a switchover has fenced it, or during a failback that can still be rejected or abandoned.
 func (c *Coordinator) isMirrored(id types.TopicID, partition int32) bool {
 	rec, _ := c.o.Image().Partition(id, partition)
-	return rec == nil || !rec.Writable && !mirror.MayGoBack(rec)
+	return rec == nil || !rec.IsOwn() && !mirror.MayGoBack(rec)
 }
 
 // Cut says that a partition's log was cut and now ends at Offset.

@@ -194,3 +194,17 @@ func TestClampFails(t *testing.T) {
 		t.Fatalf("again: %+v, %v", lowered, err)
 	}
 }
+
+// A switchover that is canceled makes the partition writable again, with this cluster's own offsets.
+func TestSyncOffsetsLeaveAFencedPartitionAlone(t *testing.T) {
+	n, ctx := newFakeNode(2), testContext(t)
+	c := n.start(t)
+	n.lead(t, c)
+	n.fenced = true
+	n.setTopics(true)
+	n.setLogEnd(0, 30)
+	r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 25)})
+	if err != nil || len(r.Pending) != 1 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+}

@@ -142,11 +142,11 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 }
 
 // targetsOf returns, for each partition that is being mirrored, when its local topic was created. Offsets must
-// be written again when that changes: a writable partition does not take them, and a deleted topic loses them.
+// be written again when that changes: a writable or fenced partition does not take them, and a deleted topic loses them.
 func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.Revision {
 	image, targets := g.link.Node.Image(), make(map[types.TopicPartition]meta.Revision, len(offsets))
 	for tp := range offsets {
-		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.Writable {
+		if _, rec := host.PartitionByName(image, tp); rec != nil && !rec.IsOwn() {
 			topic, _ := image.TopicByName(tp.Topic)
 			targets[tp] = topic.CreateRevision
 		}
@@ -159,7 +159,7 @@ func (g *Syncer) targetsOf(offsets groupOffsets) map[types.TopicPartition]meta.R
 func (g *Syncer) awaitAgain(lowered []coordinator.Lowered) {
 	for _, l := range lowered {
 		_, rec := host.PartitionByName(g.link.Node.Image(), l.TopicPartition)
-		if rec == nil || rec.Writable || len(rec.Promotions) == 0 {
+		if rec == nil || rec.IsOwn() || len(rec.Promotions) == 0 {
 			continue
 		}
 		g.note(l.Group, func(s *syncedGroup) {

@@ -16,7 +16,7 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 	for name, s := range g.groups {
 		for tp := range s.pending {
 			_, rec := host.PartitionByName(image, tp)
-			if rec != nil && !rec.Writable && !s.emptied {
+			if rec != nil && !rec.IsOwn() && !s.emptied {
 				names = append(names, name)
 				break
 			}

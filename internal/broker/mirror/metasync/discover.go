@@ -310,7 +310,7 @@ func (syncer *Syncer) follows(image *meta.Image, id types.TopicID) (follows, pro
 		if p.Record == nil || p.Record.Mirror == nil || p.Record.Mirror.Name != syncer.link.Name {
 			return false, false
 		}
-		promoted = promoted || p.Record.Writable
+		promoted = promoted || p.Record.IsOwn()
 	}
 	return true, promoted
 }
