@@ -126,7 +126,7 @@ func (p *Partition) mayJoin(op *appendOp) error {
 		return nil // the log judges it
 	case op.req.Origin == api.OriginCoordinator && h.IsControl():
 		return nil // a marker; what else a coordinator writes for a transaction are a group's offsets
-	case p.serving.Load().hasKept(h.ProducerID): // one marker would end both transactions; every client retries this code
+	case p.serving.Load().hasKept(h.ProducerID): // one marker would end both transactions; the error is retriable
 		return wire.Errorf(wire.ErrNotEnoughReplicas, "The previous transaction of producer %d is still being ended in %s.", h.ProducerID, p.tp)
 	}
 	if p.log.InTransaction(h.ProducerID, h.ProducerEpoch) || p.guards.admits(h.ProducerID, h.ProducerEpoch, op.req.Guard) {
