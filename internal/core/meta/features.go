@@ -71,6 +71,10 @@ const (
 // tagged level:"7", and files may use the formats documented for that level.
 const LevelCheckedPlans = 7
 
+// LevelLongRunning is the level of FeatureMetadata from which records may hold the fields
+// tagged level:"8", and files may use the formats documented for that level.
+const LevelLongRunning = 8
+
 // FeatureTransactions is Kafka's level of the transactions' protocol (KIP-890): with 2
 // producers leave it to the brokers to add partitions, and get a new epoch with every end.
 const FeatureTransactions = "transaction.version"
@@ -84,11 +88,12 @@ func KnownFeatures() []Feature {
 	return []Feature{
 		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1,
 			Tells: []string{"groups of the consumer protocol (KIP-848)"}},
-		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelCheckedPlans}, Absent: 1, Fresh: LevelCheckedPlans,
+		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelLongRunning}, Absent: 1, Fresh: LevelLongRunning,
 			Tells: []string{"topics, partitions, mirrors, nodes", "ACLs, SCRAM credentials, consistent failovers", "drills of any size",
 				"automatic rollback of a switchover whose node has died", "mirrors that record more of their source's state",
 				"repair of compacted topics, kept copies of deleted topics, safer returns to Kafka",
-				"restores that an abort can undo, gaps in the history"}},
+				"restores that an abort can undo, gaps in the history",
+				"incremental storage of transactional ids, more mirror state that survives a restart"}},
 		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2,
 			Tells: []string{"flexible fields in the state of transactions", "an epoch for each transaction, partitions added by the brokers (KIP-890)"}},
 	}
