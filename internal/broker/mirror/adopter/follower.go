@@ -28,6 +28,8 @@ const (
 	// saveEvery spaces checkpoints, and saveStartsEvery those that record a new instance.
 	saveEvery       = 10 * time.Second
 	saveStartsEvery = time.Second
+	// saveSpacing keeps slow saves to a fraction of the time, so that reading continues.
+	saveSpacing = 4
 	// finishTimeout bounds the last read of a source that may be gone.
 	finishTimeout = 3 * time.Second
 	idlePoll      = 250 * time.Millisecond
@@ -70,6 +72,7 @@ type generation struct {
 	checkpoint txnlog.Checkpoint
 
 	savedAt, readAt time.Time
+	saveTook        time.Duration
 	readErr         error
 	checkpointErr   error
 	// transactional is set once a mirrored transaction was seen while the source showed no state topic.
@@ -257,10 +260,20 @@ func (f *Follower) finish(g *generation) {
 	f.set(g, false)
 }
 
+// save writes the checkpoint if it has changed, and either now is set or a save is due.
 func (f *Follower) save(g *generation, now bool) {
-	changed, started := g.reader.Unsaved()
-	if age := clock.Since(f.link.Ctx, g.savedAt); changed && (now || age >= saveEvery || started && age >= saveStartsEvery) {
-		g.savedAt, g.checkpointErr = clock.Now(f.link.Ctx), g.reader.Save(g.checkpoint)
+	ctx := f.link.Ctx
+	g.checkpoint.Snapshots = f.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning
+	changed, started := g.reader.Unsaved(g.checkpoint)
+	interval := saveEvery
+	if started {
+		interval = saveStartsEvery
+	}
+	due := now || clock.Since(ctx, g.savedAt) >= max(interval, saveSpacing*g.saveTook)
+	if changed && due {
+		g.savedAt = clock.Now(ctx)
+		g.checkpointErr = g.reader.Save(g.checkpoint)
+		g.saveTook = clock.Since(ctx, g.savedAt)
 	}
 }
 
@@ -293,13 +306,16 @@ func (f *Follower) note() {
 
 func (g *generation) coverage() verdict.Note {
 	n := verdict.Note{Area: verdict.Producers, Level: verdict.Warn}
-	switch ids, skipped := g.reader.Counts(); {
+	switch counts := g.reader.Counts(); {
 	case g.checkpointErr != nil:
 		n.Detail, n.Fix = fmt.Sprintf("the checkpoint of the source's transactional ids is unusable: %v", g.checkpointErr), "check the node's first log directory"
-	case skipped > 0:
-		n.Detail = fmt.Sprintf("%d records of the source's %s were unreadable or beyond the limit of ids; older instances of those ids may not stay fenced", skipped, transactions.StateTopic)
+	case counts.Skipped > 0:
+		n.Detail = fmt.Sprintf("%d records of the source's %s were unreadable or beyond the limit of ids; older instances of those ids may not stay fenced", counts.Skipped, transactions.StateTopic)
 	default:
-		n.Level, n.Detail = verdict.Pass, fmt.Sprintf("running producers can continue after a failover; %d transactional ids are known", ids)
+		n.Level, n.Detail = verdict.Pass, fmt.Sprintf("running producers can continue after a failover; %d transactional ids are known", counts.IDs)
+		if counts.Evicted > 0 {
+			n.Detail += fmt.Sprintf(", and the %d oldest finished ones were evicted at the limit", counts.Evicted)
+		}
 	}
 	return n
 }

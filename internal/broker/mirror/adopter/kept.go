@@ -39,11 +39,7 @@ func (s *Service) Instances(ctx context.Context, mirror string, final bool) (Ins
 	if g == nil {
 		return func(types.ProducerID) (string, *adoption.Instance) { return "", nil }, nil
 	}
-	names := g.reader.Names()
-	return func(producer types.ProducerID) (string, *adoption.Instance) {
-		in, _ := g.reader.Instance(names[producer])
-		return names[producer], in
-	}, nil
+	return g.reader.Producer, nil
 }
 
 // lastRead returns the present generation, and whether a switchover's last read is still to come.

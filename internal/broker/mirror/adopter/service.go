@@ -140,18 +140,20 @@ func (s *Service) Evidence(ctx context.Context, p adoption.Producer) (*adoption.
 	return evidence, nil
 }
 
-// TransactionalIDs returns those of a mirror's source by producer id, as far as this node knows them.
-func (s *Service) TransactionalIDs(mirror string) map[types.ProducerID]string {
-	f := s.d.Follower(mirror)
-	if f == nil {
-		return nil
+// TransactionalIDs returns a lookup of those of a mirror's source. It yields "" for a producer that this node does not know.
+func (s *Service) TransactionalIDs(mirror string) func(types.ProducerID) string {
+	var g *generation
+	if f := s.d.Follower(mirror); f != nil {
+		f.mu.Lock()
+		g = f.generation
+		f.mu.Unlock()
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.generation == nil {
-		return nil
+	return func(producer types.ProducerID) (id string) {
+		if g != nil {
+			id, _ = g.reader.Producer(producer)
+		}
+		return id
 	}
-	return f.generation.reader.Names()
 }
 
 // Rejected records that a producer got a fatal error.

@@ -42,7 +42,7 @@ type Deps struct {
 	// Dial connects to a source.
 	Dial func(bootstrap []string, props map[string]string, clusterID string) (source.Writer, error)
 	// TransactionalIDs returns those of a mirror's source by producer id.
-	TransactionalIDs func(mirror string) map[types.ProducerID]string
+	TransactionalIDs func(mirror string) func(types.ProducerID) string
 }
 
 // Service builds the reports.

@@ -17,7 +17,7 @@ func urgency(state string) int {
 	return slices.Index([]string{status.ArrivalAtSource, status.ArrivalMissing, status.ArrivalArrived, status.ArrivalIdle}, state)
 }
 
-func summarize(sc scope, since types.Millis, all seen, there atSource, names map[types.ProducerID]string) status.Arrivals {
+func summarize(sc scope, since types.Millis, all seen, there atSource, names func(types.ProducerID) string) status.Arrivals {
 	r := status.Arrivals{Mirror: sc.mirror.Name, FailoverAt: sc.failoverAt, Since: since, Fenced: sc.mirror.SourceFence != nil, Incomplete: all.Incomplete,
 		Groups: append([]status.GroupArrival{}, all.Groups...), Connected: append([]clients.Client{}, clients.Merge(all.Connected)...),
 		SourceWrites: sourceWrites(all.Writes, there.offsets)}
@@ -48,7 +48,7 @@ func groupState(g status.GroupArrival, atSource, promoted bool, since types.Mill
 
 // producers combines the writes of each producer id. A transactional producer may have got a new
 // id here, so it has also arrived if its transactional id is connected.
-func producers(sc scope, writes []write, names map[types.ProducerID]string, connected []clients.Client) []status.ProducerArrival {
+func producers(sc scope, writes []write, names func(types.ProducerID) string, connected []clients.Client) []status.ProducerArrival {
 	byID, after, present := map[types.ProducerID]status.ProducerArrival{}, map[types.ProducerID]types.Millis{}, map[string]bool{}
 	for _, c := range connected {
 		present[c.TransactionalID] = c.TransactionalID != ""
@@ -61,7 +61,7 @@ func producers(sc scope, writes []write, names map[types.ProducerID]string, conn
 	}
 	list := []status.ProducerArrival{}
 	for id, p := range byID {
-		p.ProducerID, p.TransactionalID, p.Topics = id, names[id], slices.Compact(slices.Sorted(slices.Values(p.Topics)))
+		p.ProducerID, p.TransactionalID, p.Topics = id, names(id), slices.Compact(slices.Sorted(slices.Values(p.Topics)))
 		switch {
 		case after[id] > p.HereAt:
 			p.State = status.ArrivalAtSource

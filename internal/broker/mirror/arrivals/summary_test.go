@@ -22,7 +22,9 @@ func TestWhereProducersAre(t *testing.T) {
 		{Producer: 5, Topic: "promoted", After: 130}, {Producer: 5, Topic: "promoted", Here: 120},
 		{Producer: -1, Topic: "promoted", After: 140},
 	}}
-	r := summarize(sc, 0, all, atSource{offsets: map[string]int64{"promoted": 7}}, map[types.ProducerID]string{2: "adopted"})
+	r := summarize(sc, 0, all, atSource{offsets: map[string]int64{"promoted": 7}}, func(id types.ProducerID) string {
+		return map[types.ProducerID]string{2: "adopted"}[id]
+	})
 	got := make([]string, 5)
 	for _, p := range r.Producers {
 		got[p.ProducerID-1] = p.State

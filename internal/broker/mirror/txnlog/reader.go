@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/source"
 )
@@ -36,8 +37,12 @@ const (
 	// requestTimeout bounds how long one silent broker delays the others.
 	requestTimeout = 10 * time.Second
 	maxThrottle    = time.Minute
-	// maxIDs bounds the memory of a reader.
-	maxIDs = 1_000_000
+	// maxIDs and maxLiveBytes bound the memory of a reader.
+	maxIDs       = 1_000_000
+	maxLiveBytes = 256 << 20
+	// skippedMatters is Kafka's default transactional.id.expiration.ms. By then, the id of a skipped
+	// record has either expired or had another record.
+	skippedMatters = types.Millis(7 * 24 * 60 * 60 * 1000)
 )
 
 // position is where the next fetch of a partition begins.
@@ -46,13 +51,16 @@ type position struct {
 	LastEpoch types.LeaderEpoch
 }
 
-// state is what a checkpoint holds.
-type state struct {
+// progress is what a checkpoint holds apart from the ids.
+type progress struct {
 	TopicID   types.TopicID
 	Positions map[int32]position
-	Instances map[string]*adoption.Instance
-	// Skipped counts the records that were unreadable or beyond maxIDs.
-	Skipped int
+	// Skipped counts the records that were unreadable or found no room. SkippedAt is the source's
+	// time of the last one, or 0 until a batch has dated it.
+	Skipped   int
+	SkippedAt types.Millis `json:",omitempty"`
+	// Evicted counts the finished ids that made room for newer ones.
+	Evicted int `json:",omitempty"`
 	// Final is set once the topic was read to its end after the promotion.
 	Final bool
 }
@@ -64,10 +72,13 @@ type Reader struct {
 	charge   func(ctx context.Context, bytes int64)
 	topic    source.Topic // no partitions while the leaders are unknown
 	sessions map[types.BrokerID]*session
+	limit    int // of ids
 
 	mu sync.Mutex
 	// guards the following
-	state
+	progress
+	ids  *table
+	file savedFile
 	// changed and started say whether any record, or that of a new instance, is not saved yet.
 	changed, started bool
 }
@@ -79,32 +90,31 @@ type session struct {
 
 // NewReader returns a reader that knows nothing yet.
 func NewReader(from Source, charge func(ctx context.Context, bytes int64)) *Reader {
-	return &Reader{source: from, charge: charge, state: state{Positions: map[int32]position{}, Instances: map[string]*adoption.Instance{}}}
+	return &Reader{source: from, charge: charge, limit: maxIDs, ids: newTable(0), progress: progress{Positions: map[int32]position{}}}
 }
 
 // Instance returns the newest instance of a transactional id or nil, and whether the state is final.
 func (r *Reader) Instance(id string) (in *adoption.Instance, final bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.Instances[id], r.Final
+	return r.ids.get(id), r.Final
 }
 
-// Names returns the transactional ids by their present producer ids.
-func (r *Reader) Names() map[types.ProducerID]string {
+// Producer returns the transactional id that now has a producer id, and its instance, or "" and nil.
+func (r *Reader) Producer(producer types.ProducerID) (string, *adoption.Instance) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	names := make(map[types.ProducerID]string, len(r.Instances))
-	for id, in := range r.Instances {
-		names[in.ProducerID] = id
-	}
-	return names
+	return r.ids.ofProducer(producer)
 }
 
-// Counts returns the number of transactional ids and of skipped records.
-func (r *Reader) Counts() (ids, skipped int) {
+// Counts are the numbers of known ids, of skipped records and of evicted ids.
+type Counts struct{ IDs, Skipped, Evicted int }
+
+// Counts returns the present numbers.
+func (r *Reader) Counts() Counts {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.Instances), r.Skipped
+	return Counts{len(r.ids.byID), r.Skipped, r.Evicted}
 }
 
 // HasTopic reports whether the last Poll found the state topic.
@@ -242,6 +252,7 @@ func (r *Reader) take(ctx context.Context, leader types.BrokerID, p *source.Fetc
 		}
 		if !it.Header.IsControl() {
 			r.applyBatch(it.Raw, next, &scratch)
+			r.ageSkipped(it.Header.MaxTimestamp)
 		}
 		next = max(next, it.Header.NextOffset())
 		r.Positions[p.Partition], r.changed = position{next, it.Header.PartitionLeaderEpoch}, true
@@ -257,20 +268,52 @@ func (r *Reader) applyBatch(raw []byte, from types.Offset, scratch *batch.Scratc
 			continue
 		}
 		record, err := transactions.DecodeRecord(it.Record.Key, it.Record.Value)
-		switch old := r.Instances[record.ID]; {
-		case err != nil, record.Value != nil && old == nil && len(r.Instances) >= maxIDs:
-			r.Skipped++
-			delete(r.Instances, record.ID) // what is known of it is out of date
-		case record.Value == nil:
-			delete(r.Instances, record.ID)
-		default:
-			in := adoption.Apply(old, it.Record.Offset, record.Value)
-			r.Instances[record.ID] = in
-			r.started = r.started || old == nil || old.StartedBy != in.StartedBy
+		if err != nil {
+			r.skip()
+			record.Value = nil // what is known of the id is out of date
 		}
+		r.apply(record.ID, it.Record.Offset, record.Value)
 	}
 	if it.Err() != nil {
-		r.Skipped++
+		r.skip()
+	}
+}
+
+// apply takes one record, whose value is nil if the id has expired. The caller holds mu.
+func (r *Reader) apply(id string, offset types.Offset, value *transaction.Metadata) {
+	old := r.ids.get(id)
+	if value == nil {
+		if old != nil {
+			r.ids.put(id, nil)
+		}
+		return
+	}
+	for old == nil && r.isFull() {
+		evicted := r.ids.evict()
+		if !evicted {
+			r.skip()
+			return
+		}
+		r.Evicted++
+	}
+	in := adoption.Apply(old, offset, value)
+	r.ids.put(id, in)
+	r.started = r.started || old == nil || old.StartedBy != in.StartedBy
+}
+
+func (r *Reader) isFull() bool { return len(r.ids.byID) >= r.limit || r.ids.liveBytes >= maxLiveBytes }
+
+func (p *progress) skip() { p.Skipped, p.SkippedAt = p.Skipped+1, 0 }
+
+// ageSkipped forgets skipped records that no longer matter. It goes by the timestamps of the
+// source's batches, so no time passes while the source is away.
+func (p *progress) ageSkipped(batchTime types.Millis) {
+	switch {
+	case p.Skipped == 0:
+	case p.SkippedAt <= 0:
+		p.SkippedAt = batchTime
+	case batchTime-p.SkippedAt > skippedMatters:
+		p.Skipped, p.SkippedAt = 0, 0
 	}
 }
 

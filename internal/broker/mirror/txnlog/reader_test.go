@@ -83,13 +83,13 @@ func TestReaderFollowsAndResumes(t *testing.T) {
 		t.Errorf("after a restart: offset %d, %v, %v", s.asked.Offset, atEnd, err)
 	}
 	in, final := r.Instance("kept")
-	if ids, skipped := r.Counts(); ids != 1 || skipped != 1 || in.MinEpoch != 2 || !final {
-		t.Errorf("%d ids, %d skipped, %+v, final %v", ids, skipped, in, final)
+	if n := r.Counts(); n.IDs != 1 || n.Skipped != 1 || in.MinEpoch != 2 || !final {
+		t.Errorf("%d ids, %d skipped, %+v, final %v", n.IDs, n.Skipped, in, final)
 	}
 
 	r, file.Generation = newReader(s), "next"
-	if err := r.Load(file); err != nil || len(r.Instances) > 0 {
-		t.Errorf("another generation's checkpoint: %v, %v", r.Instances, err)
+	if err := r.Load(file); err != nil || r.Counts().IDs > 0 {
+		t.Errorf("another generation's checkpoint: %v, %v", r.Counts(), err)
 	}
 	if err := vfs.WriteAtomic(file.FS, file.File, []byte("damaged")); err != nil || r.Load(file) == nil {
 		t.Errorf("a damaged checkpoint is accepted (%v)", err)
