@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
+	"tidemark/test/streams"
 )
 
 const returnPartitions = 6
@@ -59,7 +60,7 @@ func BenchmarkReturn(b *testing.B) {
 		r := failedOver(b, "wide", 1000)
 		r.load(r.here, "wide", 1000, 10_000, 16<<10)
 		r.commit(r.here, "wide", "wide", 1)
-		feedWords(b, r.here, "wide", 2000)
+		streams.FeedWords(b, r.here, "wide", 2000)
 		r.start(status.ReturnRequest{})
 		b.ReportMetric(float64(r.watch(nil, isDone).PauseMs), "pause-ms")
 		for line := range strings.Lines(r.nodes[0].LogEnd(16 << 20)) {

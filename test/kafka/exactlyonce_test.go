@@ -17,6 +17,7 @@ import (
 
 	"tidemark/test/copier"
 	"tidemark/test/kafka/cluster"
+	"tidemark/test/streams"
 )
 
 // sourceKill is one failover of two exactly-once applications under load.
@@ -58,7 +59,7 @@ func TestExactlyOnceMatrix(t *testing.T) {
 
 func (k sourceKill) run(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)
-	count := streamsCount{id: "count", input: "words", output: "counts"}
+	count := streams.Count{ID: "count", Input: "words", Output: "counts"}
 	copies := copier.Copier{Group: "copier", Input: "words", Output: "copies", PerTransaction: 100, ValueBytes: 2000}
 	kafka := cluster.Start(t, cluster.Options{Version: k.version, Props: map[string]string{"broker.session.timeout.ms": "60000", "quota.window.num": "3"}})
 	cl := client(t, kafka.Bootstrap())
@@ -70,11 +71,11 @@ func (k sourceKill) run(t *testing.T) {
 	if k.purge {
 		purgeMs = "30000"
 	}
-	killCount := count.start(t, kafka.Bootstrap(), "repartition.purge.interval.ms="+purgeMs)
+	killCount := count.Start(t, kafka.Bootstrap(), "repartition.purge.interval.ms="+purgeMs)
 	nodes := k.startStandby(t, kafka)
 	stopCopier := copies.Start(t, []string{kafka.Bootstrap()})
 	awaitMirrored(t, nodes[0], 0, "count-counts-changelog", "count-words-repartition")
-	stopFeed := feedWords(t, kafka.Bootstrap(), "words", wordsPerSecond)
+	stopFeed := streams.FeedWords(t, kafka.Bootstrap(), "words", wordsPerSecond)
 	awaitMirrored(t, nodes[0], 100, "counts")
 	if k.purge {
 		pauseAcrossPurge(ctx, t, nodes[0], kafka.Bootstrap(), "count-words-repartition")
@@ -100,15 +101,15 @@ func (k sourceKill) run(t *testing.T) {
 	if code != 0 || !strings.Contains(said, "were set to the consistent point: copier, count.") {
 		t.Fatalf("failover: exit %d\n%s\n%s", code, out, said)
 	}
-	copied, counted := committedTotal(ctx, t, standby, copies.Group), committedTotal(ctx, t, standby, count.id)
+	copied, counted := committedTotal(ctx, t, standby, copies.Group), committedTotal(ctx, t, standby, count.ID)
 	kept := totalEnd(ctx, t, standby, "copies")
 	if kept < target/2 || copied == 0 || counted == 0 {
 		t.Errorf("the point keeps %d of %d mirrored offsets of the copier and %d counted records\n%s", kept, mirrored, counted, said)
 	}
-	count.start(t, standby)
+	count.Start(t, standby)
 	copies.Start(t, []string{standby})
 	requireCopiedOnce(ctx, t, standby, copies)
-	input := count.requireExact(ctx, t, standby)
+	input := count.RequireExact(ctx, t, standby)
 	t.Logf("%d input records; the copier resumed at %d (source: %d) with %d of %d mirrored offsets, Streams at %d", input, copied, atSource, kept, mirrored, counted)
 }
 
@@ -204,10 +205,10 @@ func committedTotal(ctx context.Context, t *testing.T, bootstrap, group string) 
 func requireCopiedOnce(ctx context.Context, t testing.TB, bootstrap string, c copier.Copier) {
 	t.Helper()
 	surplus := map[string]int{}
-	for _, r := range awaitProcessed(ctx, t, bootstrap, c.Group, c.Input) {
+	for _, r := range streams.AwaitProcessed(ctx, t, bootstrap, c.Group, c.Input) {
 		surplus[copier.Key(r)]--
 	}
-	for _, r := range committedRecords(ctx, t, bootstrap, c.Output) {
+	for _, r := range streams.CommittedRecords(ctx, t, bootstrap, c.Output) {
 		surplus[string(r.Key)]++
 	}
 	extra, skipped := 0, 0

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/kafka/cluster"
+	"tidemark/test/streams"
 )
 
 // awaitDescribed waits until `mirror describe` contains a text.
@@ -90,9 +91,9 @@ func TestStreamsGroupOffsetsAreCopied(t *testing.T) {
 		"group.streams.min.heartbeat.interval.ms": "500", "group.streams.heartbeat.interval.ms": "500"}})
 	createWords(ctx, t, kafka.Bootstrap(), 50)
 	createTopic(ctx, t, client(t, kafka.Bootstrap()), "counts", 1, 1)
-	app := streamsCount{id: "count", input: "words", output: "counts"}
-	kill := app.start(t, kafka.Bootstrap(), "group.protocol=streams")
-	app.requireExact(ctx, t, kafka.Bootstrap())
+	app := streams.Count{ID: "count", Input: "words", Output: "counts"}
+	kill := app.Start(t, kafka.Bootstrap(), "group.protocol=streams")
+	app.RequireExact(ctx, t, kafka.Bootstrap())
 	kill()
 	standby := startStandby(t, kafka.Bootstrap())
 	standby.awaitDescribed("though its offsets are copied: count")
@@ -104,6 +105,6 @@ func TestStreamsGroupOffsetsAreCopied(t *testing.T) {
 	if err := client(t, standby.kafka).ProduceSync(ctx, &kgo.Record{Topic: "words", Value: []byte("w0")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	app.start(t, standby.kafka)
-	app.requireExact(ctx, t, standby.kafka)
+	app.Start(t, standby.kafka)
+	app.RequireExact(ctx, t, standby.kafka)
 }

@@ -32,13 +32,7 @@ func testContext(t testing.TB, limit time.Duration) context.Context {
 // was just made: brokers of a busy machine hear of it later than a client tries four times.
 func client(t testing.TB, bootstrap string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	all := append([]kgo.Opt{kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.UnknownTopicRetries(300)}, opts...)
-	cl, err := kgo.NewClient(all...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cl.Close)
-	return cl
+	return cluster.Client(t, bootstrap, opts...)
 }
 
 // createTopic makes a topic with configs given as key, value, key, value.

@@ -25,6 +25,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/test/kafka/cluster"
+	"tidemark/test/streams"
 )
 
 // production is a Kafka configured as real ones are, and its standby.
@@ -45,14 +46,14 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		p.grantStepByStep()
 
 		// exactly_once_v2 needs Kafka 2.5.
-		app, streams, stopApp := streamsCount{"count", "words", "counts"}, version != cluster.V21, func() {}
+		app, hasStreams, stopApp := streams.Count{ID: "count", Input: "words", Output: "counts"}, version != cluster.V21, func() {}
 		p.kafka.SetFetchQuota("user", "mirror", 200_000)
-		stopFeed := feedWords(t, p.kafka.AdminBootstrap(), "words", 200)
+		stopFeed := streams.FeedWords(t, p.kafka.AdminBootstrap(), "words", 200)
 		failover := "mirror failover standby --yes -o json"
-		if streams {
+		if hasStreams {
 			// A consistent failover is rejected while a mirror lags behind a purge.
 			const noPurge = "repartition.purge.interval.ms=9000000000000"
-			stopApp, failover = app.start(t, p.kafka.AdminBootstrap(), noPurge), failover+" --consistent"
+			stopApp, failover = app.Start(t, p.kafka.AdminBootstrap(), noPurge), failover+" --consistent"
 			p.await("the counts are mirrored", func(s status.PartitionStatus) bool { return s.Topic == "counts" && s.End > 300 })
 		}
 		for range 40 { // more than the quota lets through before the kill
@@ -76,9 +77,9 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		p.compareSettings(report)
 		p.compareOffsets()
 		p.write(client(t, p.standby.kafka, kgo.ProducerBatchMaxBytes(4<<20)), "archive", 2<<20, time.Now())
-		if streams {
-			app.start(t, p.standby.kafka)
-			t.Logf("%d records counted exactly once", app.requireExact(p.ctx, t, p.standby.kafka))
+		if hasStreams {
+			app.Start(t, p.standby.kafka)
+			t.Logf("%d records counted exactly once", app.RequireExact(p.ctx, t, p.standby.kafka))
 		}
 	})
 }
@@ -178,7 +179,7 @@ func (p *production) compareLogs(report status.Status, srcStarts kadm.ListedOffs
 			p.t.Errorf("%s: reported %+v", s.Topic, *s.Loss)
 		}
 		if s.Topic == "words" { // stamped by this process: nothing unreported may predate the evidence by long
-			for _, r := range committedRecords(p.ctx, p.t, p.kafka.AdminBootstrap(), s.Topic) {
+			for _, r := range streams.CommittedRecords(p.ctx, p.t, p.kafka.AdminBootstrap(), s.Topic) {
 				if r.Offset >= int64(taken)+s.Loss.Records && r.Timestamp.UnixMilli() < int64(s.Loss.SeenAt)-10_000 {
 					p.t.Fatalf("offset %d of %s is lost, and not counted in %+v", r.Offset, r.Timestamp, *s.Loss)
 				}

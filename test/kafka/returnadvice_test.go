@@ -23,6 +23,7 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/test/copier"
+	"tidemark/test/streams"
 )
 
 func TestReturnAdviceIsRight(t *testing.T) {
@@ -54,7 +55,7 @@ func (r returnCase) exact() {
 		for _, app := range apps {
 			stop := app.Start(r.t, []string{bootstrap}, kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second))
 			defer stop()
-			awaitProcessed(r.ctx, r.t, bootstrap, app.Group, app.Input)
+			streams.AwaitProcessed(r.ctx, r.t, bootstrap, app.Group, app.Input)
 			r.awaitStable(bootstrap, app.Output)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/test/kafka/cluster"
+	"tidemark/test/streams"
 )
 
 func (r *roundTrip) start(request status.ReturnRequest) {
@@ -112,7 +113,7 @@ func TestReturnMatrix(t *testing.T) {
 func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 	kafka := cluster.Start(t, cluster.Options{Version: v, Brokers: 3, Combined: true, Props: map[string]string{"default.replication.factor": "3", "min.insync.replicas": "2",
 		"offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3", "broker.session.timeout.ms": "60000", "controller.quorum.fetch.timeout.ms": "20000"}})
-	r, count := newRoundTrip(t, kafka.Bootstrap(), nodes), streamsCount{id: "count", input: "words", output: "counts"}
+	r, count := newRoundTrip(t, kafka.Bootstrap(), nodes), streams.Count{ID: "count", Input: "words", Output: "counts"}
 	topics := []string{"words", "counts", "ledger", "count-counts-changelog", "count-words-repartition"}
 	for _, topic := range topics[:3] {
 		createTopic(r.ctx, t, client(t, r.kafka), topic, 3, 3)
@@ -120,15 +121,15 @@ func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 	r.mirror("create", "--source", r.kafka)
 	// run starts the applications and returns once they have produced output. Nothing is purged, so that all can be compared.
 	run := func(bootstrap string) (stopFeed, killCount func()) {
-		before := committedTotal(r.ctx, t, bootstrap, count.id)
-		killCount = count.start(t, bootstrap, "repartition.purge.interval.ms=9000000000000", "session.timeout.ms=10000", "transaction.timeout.ms=20000", "commit.interval.ms=500")
-		stopFeed = feedWords(t, bootstrap, "words", 20)
+		before := committedTotal(r.ctx, t, bootstrap, count.ID)
+		killCount = count.Start(t, bootstrap, "repartition.purge.interval.ms=9000000000000", "session.timeout.ms=10000", "transaction.timeout.ms=20000", "commit.interval.ms=500")
+		stopFeed = streams.FeedWords(t, bootstrap, "words", 20)
 		adm := r.admin(bootstrap)
 		pace := time.NewTicker(500 * time.Millisecond)
 		defer pace.Stop()
 		eventually(t, 5*time.Minute, "Streams makes progress", func() error {
 			<-pace.C
-			offsets, err := adm.FetchOffsets(r.ctx, count.id)
+			offsets, err := adm.FetchOffsets(r.ctx, count.ID)
 			if words := offsets["words"]; len(offsets) < 2 || words[0].At+words[1].At+words[2].At < before+50 {
 				return fmt.Errorf("%v: %v", offsets, err)
 			}
@@ -136,12 +137,12 @@ func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 		})
 		return stopFeed, killCount
 	}
-	r.must(r.admin(r.kafka).CommitAllOffsets(r.ctx, count.id, kadm.Offsets{"words": {0: {Topic: "words", LeaderEpoch: -1}}}))
+	r.must(r.admin(r.kafka).CommitAllOffsets(r.ctx, count.ID, kadm.Offsets{"words": {0: {Topic: "words", LeaderEpoch: -1}}}))
 	killed := map[string]bool{}
 	for round := 1; ; round++ {
 		stopFeed, killCount := run(r.kafka)
 		stopFeed()
-		t.Logf("Streams has counted %d records exactly", count.requireExact(r.ctx, t, r.kafka))
+		t.Logf("Streams has counted %d records exactly", count.RequireExact(r.ctx, t, r.kafka))
 		if killCount(); round > 3 {
 			break
 		}

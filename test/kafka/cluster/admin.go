@@ -5,6 +5,8 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,6 +14,18 @@ import (
 
 	"tidemark/internal/testkit/await"
 )
+
+// Client returns a client that is closed with the test. It keeps retrying a topic that the brokers do not know yet.
+func Client(t testing.TB, bootstrap string, opts ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	all := append([]kgo.Opt{kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.UnknownTopicRetries(300)}, opts...)
+	cl, err := kgo.NewClient(all...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	return cl
+}
 
 // admin returns a super user's client, which the caller closes.
 func (c *Cluster) admin() *kadm.Client {

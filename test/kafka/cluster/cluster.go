@@ -55,6 +55,8 @@ type Options struct {
 	// Relayed adds a listener like the client listener to a single broker for each address, and advertises it
 	// at that address. A test can then disconnect some clients without the others. See Node.Relayed.
 	Relayed []string
+	// RoundTrip adds a listener like the client listener to every broker, behind that delay. See DistantBootstrap.
+	RoundTrip time.Duration
 	// Host is the name that clients are told (default 127.0.0.1); it must resolve to loopback.
 	Host string
 	// ClusterID, if set, is the cluster's id (22 characters).
@@ -103,8 +105,9 @@ type Cluster struct {
 	dir       string
 	opts      Options
 	ClusterID string
-	nodes     []*Node // brokers, and a controller at the end if it is apart
-	zooKeeper string  // its address, if the cluster has one
+	nodes     []*Node  // brokers, and a controller at the end if it is apart
+	zooKeeper string   // its address, if the cluster has one
+	distant   []string // the addresses behind Options.RoundTrip
 }
 
 // Node is one JVM.
@@ -254,6 +257,7 @@ func (c *Cluster) newNode(id, port int, controllers []int) *Node {
 	props["process.roles"], props["listeners"] = strings.Join(roles, ","), strings.Join(listeners, ",")
 	c.adaptProps(id, props)
 	c.addRelayedListeners(n, props)
+	c.addDistantListener(n, props)
 	for k, v := range c.opts.Props {
 		props[k] = v
 	}

@@ -1,6 +1,7 @@
 //go:build kafka
 
-package kafka_test
+// Package streams runs an exactly-once Kafka Streams application for tests, and checks its output.
+package streams
 
 import (
 	"bytes"
@@ -19,26 +20,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/testkit/await"
 	"tidemark/test/kafka/cluster"
 )
 
-// streamsCount is a Kafka Streams word count with exactly_once_v2. The test creates its
-// input and output topics; its group and internal topics are named after id.
-type streamsCount struct{ id, input, output string }
+const timeout = 3 * time.Minute
 
-// start runs the application with empty local state. props are extra key=value lines,
+// Count is a Kafka Streams word count with exactly_once_v2. The test creates its
+// input and output topics; its group and internal topics are named after ID.
+type Count struct{ ID, Input, Output string }
+
+// Start runs the application with empty local state. props are extra key=value lines,
 // for example SASL settings. The returned function kills it, as does the end of the test.
-func (s streamsCount) start(t testing.TB, bootstrap string, props ...string) (kill func()) {
+func (s Count) Start(t testing.TB, bootstrap string, props ...string) (kill func()) {
 	t.Helper()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "streams.properties")
-	lines := append([]string{"bootstrap.servers=" + bootstrap, "application.id=" + s.id, "state.dir=" + dir, "transaction.timeout.ms=60000"}, props...)
+	lines := append([]string{"bootstrap.servers=" + bootstrap, "application.id=" + s.ID, "state.dir=" + dir, "transaction.timeout.ms=60000"}, props...)
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	cmd := cluster.Java(ctx, t, "StreamsCount", file, s.input, s.output)
+	cmd := cluster.Java(ctx, t, "StreamsCount", file, s.Input, s.Output)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	_, err := cmd.StdinPipe() // closes, and so stops the JVM, if the test binary dies
@@ -57,17 +61,17 @@ func (s streamsCount) start(t testing.TB, bootstrap string, props ...string) (ki
 	return kill
 }
 
-// requireExact waits until the running application has processed all input, which must no
+// RequireExact waits until the running application has processed all input, which must no
 // longer grow, and compares each count with the input. It returns the number of input records.
-func (s streamsCount) requireExact(ctx context.Context, t testing.TB, bootstrap string, opts ...kgo.Opt) int {
+func (s Count) RequireExact(ctx context.Context, t testing.TB, bootstrap string, opts ...kgo.Opt) int {
 	t.Helper()
-	input := awaitProcessed(ctx, t, bootstrap, s.id, s.input, opts...)
-	awaitProcessed(ctx, t, bootstrap, s.id, s.id+"-words-repartition", opts...)
+	input := AwaitProcessed(ctx, t, bootstrap, s.ID, s.Input, opts...)
+	AwaitProcessed(ctx, t, bootstrap, s.ID, s.ID+"-words-repartition", opts...)
 	want, got := map[string]int{}, map[string]int{}
 	for _, r := range input {
 		want[string(r.Value)]++
 	}
-	for _, r := range committedRecords(ctx, t, bootstrap, s.output, opts...) {
+	for _, r := range CommittedRecords(ctx, t, bootstrap, s.Output, opts...) {
 		n, err := strconv.Atoi(string(r.Value))
 		if err != nil || n <= got[string(r.Key)] {
 			t.Fatalf("count of %s is %q after %d", r.Key, r.Value, got[string(r.Key)])
@@ -80,13 +84,13 @@ func (s streamsCount) requireExact(ctx context.Context, t testing.TB, bootstrap 
 	return len(input)
 }
 
-// awaitProcessed waits until a group has committed past every committed record of a topic,
+// AwaitProcessed waits until a group has committed past every committed record of a topic,
 // and returns those records.
-func awaitProcessed(ctx context.Context, t testing.TB, bootstrap, group, topic string, opts ...kgo.Opt) []*kgo.Record {
+func AwaitProcessed(ctx context.Context, t testing.TB, bootstrap, group, topic string, opts ...kgo.Opt) []*kgo.Record {
 	t.Helper()
-	records := committedRecords(ctx, t, bootstrap, topic, opts...)
-	adm := kadm.NewClient(client(t, bootstrap, opts...))
-	eventually(t, time.Minute, group+" has processed "+topic, func() error {
+	records := CommittedRecords(ctx, t, bootstrap, topic, opts...)
+	adm := kadm.NewClient(cluster.Client(t, bootstrap, opts...))
+	await.NoError(t, timeout, group+" has processed "+topic, func() error {
 		offsets, err := adm.FetchOffsets(ctx, group)
 		if err != nil {
 			return err
@@ -101,15 +105,15 @@ func awaitProcessed(ctx context.Context, t testing.TB, bootstrap, group, topic s
 	return records
 }
 
-// committedRecords reads a topic with read_committed up to its present high watermarks.
-func committedRecords(ctx context.Context, t testing.TB, bootstrap, topic string, opts ...kgo.Opt) []*kgo.Record {
+// CommittedRecords reads a topic with read_committed up to its present high watermarks.
+func CommittedRecords(ctx context.Context, t testing.TB, bootstrap, topic string, opts ...kgo.Opt) []*kgo.Record {
 	t.Helper()
-	cl := client(t, bootstrap, append([]kgo.Opt{kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	cl := cluster.Client(t, bootstrap, append([]kgo.Opt{kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), kgo.FetchMaxWait(100 * time.Millisecond)}, opts...)...)
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	var ends kadm.ListedOffsets
-	eventually(t, time.Minute, "end offsets of "+topic, func() (err error) {
+	await.NoError(t, timeout, "end offsets of "+topic, func() (err error) {
 		ends, err = adm.ListEndOffsets(ctx, topic)
 		return errors.Join(err, ends.Error())
 	})
@@ -139,12 +143,12 @@ func committedRecords(ctx context.Context, t testing.TB, bootstrap, topic string
 	}
 }
 
-// feedWords writes about perSecond records a second, each with a unique key and one of 20
+// FeedWords writes about perSecond records a second, each with a unique key and one of 20
 // words as its value, until the returned function is called or the test ends.
-func feedWords(t testing.TB, bootstrap, topic string, perSecond int, opts ...kgo.Opt) (stop func()) {
+func FeedWords(t testing.TB, bootstrap, topic string, perSecond int, opts ...kgo.Opt) (stop func()) {
 	t.Helper()
 	const perTick = 10
-	cl := client(t, bootstrap, opts...)
+	cl := cluster.Client(t, bootstrap, opts...)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
