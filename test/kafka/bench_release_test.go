@@ -55,13 +55,48 @@ func compareCatchUp(b *testing.B, configure func(n *node, side int)) {
 			}
 		}
 	}
-	for name, runs := range map[string][2][]float64{"speed": speed, "memory": memory, "cpu": cpu} {
+	reportRatios(b, map[string][2][]float64{"speed": speed, "memory": memory, "cpu": cpu})
+}
+
+// reportRatios reports for each figure the median of the rounds' ratios of side 1 to side 0.
+func reportRatios(b *testing.B, figures map[string][2][]float64) {
+	for name, runs := range figures {
 		var ratios []float64
 		for i, peer := range runs[0] {
 			ratios = append(ratios, runs[1][i]/peer)
 		}
 		slices.Sort(ratios)
 		b.Logf("%s: peer %.2f, measured %.2f, ratios %.2f", name, runs[0], runs[1], ratios)
-		b.ReportMetric(ratios[len(ratios)/2], name+"-ratio")
+		b.ReportMetric(median(ratios), name+"-ratio")
 	}
+}
+
+// BenchmarkProduceAgainstRelease reports a node's CPU time and the producer's latency under a steady load, as ratios
+// to the last release. The two nodes run one after the other, so that one's syncs do not delay the other, and for
+// long enough to include the background syncs.
+func BenchmarkProduceAgainstRelease(b *testing.B) {
+	binaries := [2]string{os.Getenv("TIDEMARK_OLD_BIN"), binary(b)}
+	if binaries[0] == "" {
+		b.Skip("run make bench B=release")
+	}
+	length, rate := time.Duration(option(b, "SECONDS", 75))*time.Second, option(b, "RATE", 20_000)
+	var cpu, p99, p999 [2][]float64
+	for b.Loop() {
+		for run := range 2 * option(b, "RUNS", 3) {
+			side := (run + run/2) % 2
+			b.Setenv("TIDEMARK_BIN", binaries[side])
+			s := startTidemark(b, 1)
+			s.createTopic("load", loadPartitions, 1, nil)
+			syscall.Sync()
+			before := s.cpu()
+			times := steady(b, s, "load", rate, 5*time.Millisecond, length)
+			cpu[side] = append(cpu[side], s.cpu()-before)
+			p99[side], p999[side] = append(p99[side], times.at(0.99)), append(p999[side], times.at(0.999))
+			s.nodes[0].kill()
+			if err := os.RemoveAll(s.folders[0]); err != nil {
+				b.Fatal(err)
+			}
+		}
+	}
+	reportRatios(b, map[string][2][]float64{"cpu": cpu, "p99": p99, "p99.9": p999})
 }
