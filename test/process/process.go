@@ -195,3 +195,17 @@ func ResidentMiB(t testing.TB, pid int) float64 {
 	}
 	return 0
 }
+
+// ReadMiB is how much a process has read from files and sockets so far, whether it was cached or not.
+func ReadMiB(t testing.TB, pid int) float64 {
+	t.Helper()
+	counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	var read float64
+	if err == nil {
+		_, err = fmt.Sscanf(string(counters), "rchar: %f", &read)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return read / (1 << 20)
+}

@@ -1,0 +1,190 @@
+//go:build bench && kafka
+
+package kafka_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/test/process"
+	"tidemark/test/relay"
+)
+
+// partitionsPerGroup gives 50,000 partitions 2,000 groups.
+const partitionsPerGroup = 25
+
+// TestRecoveryTakeover times a consistent failover from a dead source until every exactly-once application has
+// committed at the standby. docs/internals/benchmarks.md describes the method.
+func TestRecoveryTakeover(t *testing.T) {
+	binaries := map[string]string{thisBuild: binary(t), lastRelease: os.Getenv("TIDEMARK_OLD_BIN")}
+	partitions := option(t, "PARTITIONS", 50000)
+	t.Run(fmt.Sprint("Takeover-", partitions), func(t *testing.T) {
+		results := newTable(t)
+		defer printRecovery(results)
+		source := newTakeoverSource(t, partitions, cmp.Or(os.Getenv("TIDEMARK_PERF_STATE"), t.TempDir()))
+		for _, build := range []string{thisBuild, lastRelease} {
+			t.Run(build, func(t *testing.T) {
+				k := takeover{source: source, bin: binaries[build], dir: filepath.Join(source.state, build)}
+				if _, err := os.Stat(k.snapshot()); err != nil {
+					k.prepare(t)
+				}
+				measure := func(name string, run func(*testing.T) time.Duration) {
+					for range runsOf(t, build, 3) {
+						t.Run(name, func(t *testing.T) { results.add(build, name, run(t).Seconds()) })
+					}
+				}
+				measure("both killed", k.bothKilled)
+				measure("source dead", k.sourceDead)
+			})
+		}
+	})
+}
+
+// takeoverSource is a source that dies many times. Its connections are closed and its process is
+// stopped, which to the standby is a crash, and which saves a start of all its partitions.
+type takeoverSource struct {
+	node       *process.Node
+	front      *relay.Relay
+	state      string
+	partitions int // the quiet ones
+	counters   counters
+}
+
+func newTakeoverSource(t *testing.T, partitions int, state string) *takeoverSource {
+	s := &takeoverSource{state: state, partitions: partitions, counters: counters(partitions / busyShare / counterPartitions)}
+	addressFile := filepath.Join(state, "source-address") // the standbys have stored it
+	address, _ := os.ReadFile(addressFile)
+	s.front = relay.StartAt(t, cmp.Or(string(address), "127.0.0.2:0"))
+	if err := errors.Join(os.MkdirAll(state, 0o700), os.WriteFile(addressFile, []byte(s.front.Addr()), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	s.node = takeoverNode(t, binary(t), filepath.Join(state, "source"), "--advertise", s.front.Addr())
+	s.node.Set("broker.session.timeout.ms=3600000")
+	return s
+}
+
+func takeoverNode(t *testing.T, bin, dir string, args ...string) *process.Node {
+	n := process.NewNode(t, bin)
+	n.Dir = dir
+	return n.SetCommand("serve", args...).Set("group.initial.rebalance.delay.ms=0")
+}
+
+func (s *takeoverSource) die() {
+	s.front.Point("")
+	s.node.Signal(syscall.SIGSTOP)
+}
+
+func (s *takeoverSource) revive(t *testing.T) {
+	_, err := os.Stat(s.node.Dir)
+	s.node.Signal(syscall.SIGCONT)
+	s.node.StartReady()
+	s.front.Point(s.node.Addr)
+	if err != nil {
+		s.fill(t)
+	}
+}
+
+func (s *takeoverSource) fill(t *testing.T) {
+	sys := &system{tb: t, bootstrap: []string{s.front.Addr()}, nodes: make([]systemNode, 1)}
+	sys.connect()
+	topics := sys.many(s.partitions, 0)
+	for group := range s.partitions/partitionsPerGroup - int(s.counters) {
+		var offsets kadm.Offsets
+		for i := group * partitionsPerGroup; i < (group+1)*partitionsPerGroup; i++ {
+			offsets.AddOffset(topics[i/topicPartitions], int32(i%topicPartitions), 1, -1)
+		}
+		if err := sys.adm.CommitAllOffsets(t.Context(), fmt.Sprint("idle-", group), offsets); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.counters.create(t, s.front.Addr())
+}
+
+// takeover is the standby of one binary. Each run restores its data directory from the same snapshot.
+type takeover struct {
+	source   *takeoverSource
+	bin, dir string
+}
+
+func (k takeover) snapshot() string { return k.dir + "-killed" }
+
+// prepare makes the first copy, kills both clusters under load, and takes the snapshot.
+func (k takeover) prepare(t *testing.T) {
+	k.source.revive(t)
+	n := takeoverNode(t, k.bin, k.dir)
+	n.StartReady()
+	n.Run("mirror", "create", "m", "--source", k.source.front.Addr())
+	stop := k.load(t, n, option(t, "SECONDS", 90)) // until the first copy has been synced
+	n.Kill()
+	k.source.die()
+	stop()
+	if err := process.CopyChanges(k.snapshot(), k.dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// load waits until all partitions are mirroring, and then until each application has made some commits at the source.
+func (k takeover) load(t *testing.T, n *process.Node, commits int) (stop func()) {
+	sys := &system{tb: t, http: []string{n.HTTP}}
+	sys.waitMirroring("m", k.source.partitions+int(k.source.counters)*counterPartitions)
+	(&recoveryRun{t: t}).awaitWriteBack(k.dir)
+	return k.source.counters.run(t, k.source.front.Addr(), commits)
+}
+
+func (k takeover) restored(t *testing.T) *process.Node {
+	if err := process.CopyChanges(k.dir, k.snapshot()); err != nil {
+		t.Fatal(err)
+	}
+	syscall.Sync()
+	return takeoverNode(t, k.bin, k.dir)
+}
+
+func (k takeover) sourceDead(t *testing.T) time.Duration {
+	n := k.restored(t)
+	k.source.revive(t)
+	n.StartReady()
+	stop := k.load(t, n, 15)
+	k.source.die()
+	stop()
+	n.Command("mirror", "status", "m") // the operator's first look
+	return k.failOver(t, n, time.Now())
+}
+
+func (k takeover) bothKilled(t *testing.T) time.Duration {
+	n, began := k.restored(t), time.Now()
+	n.MustStart()
+	if err := n.AwaitLog("HTTP API is up"); err != nil {
+		t.Fatal(err)
+	}
+	return k.failOver(t, n, began)
+}
+
+// failOver starts the applications when the command says that they can work, or else when it ends.
+func (k takeover) failOver(t *testing.T, n *process.Node, began time.Time) time.Duration {
+	step := func(name string) time.Duration {
+		took := time.Since(began)
+		t.Logf("%s after %.2f s; the standby has used %.2f CPU seconds", name, took.Seconds(), process.CPUSeconds(t, n.PID()))
+		return took
+	}
+	step("the command starts")
+	command := process.NewNode(t, k.bin)
+	command.Args = []string{"mirror", "failover", "m", "--consistent", "--yes", "--api", "http://" + n.HTTP}
+	command.MustStart()
+	if err := command.AwaitLog("Applications can work now"); command.ExitCode() != 0 {
+		t.Fatalf("the failover has failed: %v", err)
+	}
+	step("the applications start")
+	stop := k.source.counters.run(t, n.Addr, 1)
+	took := step("all have committed")
+	k.source.counters.requireExact(t, n.Addr)
+	stop()
+	return took
+}
