@@ -1,0 +1,236 @@
+//go:build kafka
+
+package production
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/await"
+	"tidemark/test/kafka/cluster"
+	"tidemark/test/process"
+	"tidemark/test/streams"
+)
+
+// Mirror is the name of the standby's mirror.
+const Mirror = "standby"
+
+const (
+	// timeout allows for the first copy of 20 GiB on a busy machine.
+	timeout = 15 * time.Minute
+	// statePartitions is the partition count of the coordinators' topics.
+	statePartitions = 5
+)
+
+// Streams is the application of a site with Profile.Shape.
+var Streams = streams.Count{ID: "count", Input: "words", Output: "counts"}
+
+// Site is a Kafka cluster, its applications and its standby. They end with the test.
+type Site struct {
+	Profile
+	Kafka *cluster.Cluster
+	// Nodes are the standby's. Their commands run as Admin.
+	Nodes []*process.Node
+
+	t     testing.TB
+	admin *kadm.Client       // at Kafka
+	ca    *authtest.Identity // nil without Shape
+	// stopFeeds and killStreams end the applications that were started last.
+	stopFeeds   []func()
+	killStreams func()
+}
+
+// Start returns a site whose standby has made its first copy, while the applications keep running at Kafka.
+func Start(t testing.TB, p Profile) *Site {
+	t.Helper()
+	s, began := &Site{Profile: p, t: t, killStreams: func() {}}, time.Now()
+	s.startKafka()
+	if p.isAged() {
+		s.writeAge()
+	}
+	if p.SizeMiB > 0 {
+		s.writeBulk()
+	}
+	if p.Shape {
+		s.grant()
+		s.CreateTopic(Streams.Input, 3, nil)
+		s.CreateTopic(Streams.Output, 3, nil)
+	}
+	s.StartApplications(s.Kafka.Bootstrap())
+	s.startStandby()
+	t.Logf("the mirror was created after %s", time.Since(began).Round(time.Second))
+	if p.Shape {
+		s.AwaitOutput(s.Kafka.Bootstrap())
+	}
+	s.AwaitCopy()
+	if p.isAged() {
+		s.leaveKeptCopy()
+	}
+	t.Logf("the first copy was complete after %s", time.Since(began).Round(time.Second))
+	return s
+}
+
+// commonSettings are those of both clusters.
+func (s *Site) commonSettings() map[string]string {
+	replicas, inSync := fmt.Sprint(s.brokers()), fmt.Sprint(min(s.brokers(), 2))
+	return map[string]string{
+		"default.replication.factor": replicas, "min.insync.replicas": inSync,
+		"offsets.topic.replication.factor": replicas, "offsets.topic.num.partitions": fmt.Sprint(statePartitions),
+		"transaction.state.log.replication.factor": replicas, "transaction.state.log.min.isr": inSync,
+		"transaction.state.log.num.partitions": fmt.Sprint(statePartitions), "group.initial.rebalance.delay.ms": "0",
+	}
+}
+
+func (s *Site) startKafka() {
+	o := cluster.Options{Brokers: s.brokers(), Combined: true, RoundTrip: s.RoundTrip, Props: s.commonSettings(),
+		JVM: []string{"-Xmx2g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}}
+	// All processes share a few cores.
+	o.Props["broker.session.timeout.ms"], o.Props["controller.quorum.fetch.timeout.ms"] = "60000", "20000"
+	if s.Shape {
+		s.secureKafka(&o)
+	}
+	maps.Copy(o.Props, s.KafkaSettings)
+	s.Kafka = cluster.Start(s.t, o)
+	s.admin = kadm.NewClient(cluster.Client(s.t, s.Kafka.AdminBootstrap()))
+}
+
+func (s *Site) startStandby() {
+	for id := 1; id <= s.brokers(); id++ {
+		n := process.NewNode(s.t, process.Binary(s.t, "production")).SetCommand("serve", "--node-id", fmt.Sprint(id))
+		settings := s.commonSettings()
+		if s.Shape {
+			s.secureNode(n, settings)
+		}
+		maps.Copy(settings, s.StandbySettings)
+		for key, value := range settings {
+			n.Set(key + "=" + value)
+		}
+		if token := settings["http.token.file"]; token != "" {
+			n.Env = append(n.Env, "TIDEMARK_TOKEN_FILE="+token)
+		}
+		if id > 1 {
+			n.Args = append(n.Args, "--join", s.Nodes[0].HTTP)
+		}
+		n.StartReady()
+		s.Nodes = append(s.Nodes, n)
+	}
+	if s.Shape {
+		s.addUsers()
+	}
+	s.Run("mirror", "create", Mirror, "--source", s.Kafka.DistantBootstrap(), "--source-config", s.ClientFile(MirrorUser))
+}
+
+// Standby returns the standby's bootstrap addresses.
+func (s *Site) Standby() string {
+	var addresses []string
+	for _, n := range s.Nodes {
+		addresses = append(addresses, n.Addr)
+	}
+	return strings.Join(addresses, ",")
+}
+
+// Run runs a command at the standby that must succeed, and returns its standard output.
+func (s *Site) Run(args ...string) string {
+	s.t.Helper()
+	return s.Nodes[0].Run(args...)
+}
+
+// Client returns a client of App at either cluster.
+func (s *Site) Client(bootstrap string, opts ...kgo.Opt) *kgo.Client {
+	return cluster.Client(s.t, bootstrap, append(s.ClientOptions(App), opts...)...)
+}
+
+// Status returns the mirror's status.
+func (s *Site) Status() (st status.Status, err error) {
+	_, stdout, stderr := s.Nodes[0].Command("mirror", "status", Mirror, "-o", "json")
+	if err := json.Unmarshal([]byte(stdout), &st); err != nil {
+		return st, fmt.Errorf("mirror status: %w: %s", err, stderr)
+	}
+	return st, nil
+}
+
+// AwaitCopy waits until the standby has every record that Kafka has now. A failed partition fails the test.
+func (s *Site) AwaitCopy() {
+	s.t.Helper()
+	ends := s.ends(s.admin)
+	s.await("the standby has Kafka's records", func() error {
+		st, err := s.Status()
+		for _, p := range st.Partitions {
+			if p.ShownState() == "FAILED" {
+				s.t.Fatalf("%s-%d has failed: %s", p.Topic, p.Partition, p.Reason)
+			}
+			if p.State == "MIRRORING" && int64(p.End) >= ends[p.Topic][p.Partition].Offset {
+				delete(ends[p.Topic], p.Partition)
+			}
+		}
+		ends.Each(func(o kadm.ListedOffset) { err = errors.Join(err, fmt.Errorf("%s-%d is behind", o.Topic, o.Partition)) })
+		return err
+	})
+}
+
+// AwaitCheck waits until mirror check passes, and returns its report.
+func (s *Site) AwaitCheck() (report string) {
+	s.t.Helper()
+	await.NoErrorEvery(s.t, time.Second, process.Timeout, "mirror check passes", func() (err error) {
+		report, err = s.Nodes[0].Try("mirror", "check", Mirror)
+		return err
+	})
+	return report
+}
+
+// KillAll kills the standby, Kafka and the applications together.
+func (s *Site) KillAll() {
+	for i, n := range s.Nodes {
+		n.Signal(syscall.SIGKILL)
+		s.Kafka.Signal(i+1, syscall.SIGKILL, false)
+	}
+	s.Kafka.KillAll()
+	for _, n := range s.Nodes {
+		n.Kill()
+	}
+	s.KillApplications()
+}
+
+// StartNodes starts the standby's stopped nodes together, and waits until all are ready.
+func (s *Site) StartNodes() {
+	s.t.Helper()
+	for _, n := range s.Nodes {
+		n.MustStart()
+	}
+	for _, n := range s.Nodes {
+		n.AwaitReady()
+	}
+}
+
+// ends returns the end offsets of topics, or of all but the internal ones.
+func (s *Site) ends(admin *kadm.Client, topics ...string) (ends kadm.ListedOffsets) {
+	s.t.Helper()
+	s.await("every partition has an end offset", func() (err error) {
+		ends, err = admin.ListEndOffsets(s.t.Context(), topics...)
+		return errors.Join(err, ends.Error())
+	})
+	return ends
+}
+
+func (s *Site) await(what string, condition func() error) {
+	s.t.Helper()
+	await.NoErrorEvery(s.t, 500*time.Millisecond, timeout, what, condition)
+}
+
+func (s *Site) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
