@@ -276,39 +276,8 @@ func (c *Client) brokerConn(ctx context.Context, id types.BrokerID, p purpose) (
 	if !ok {
 		return nil, &Error{Kind: ErrUnreachable, Sentence: "broker " + strconv.Itoa(int(id)) + " is not among the source's live brokers"}
 	}
-	return c.connection(ctx, b.Address(), p)
-}
-
-// anyBroker calls f with connections to broker after broker until one isn't unreachable.
-func (c *Client) anyBroker(ctx context.Context, f func(*conn) error) error {
-	return c.anyBrokerFor(ctx, purposeRequests, f)
-}
-
-// anyBrokerFor is anyBroker on the connections of one purpose.
-func (c *Client) anyBrokerFor(ctx context.Context, p purpose, f func(*conn) error) error {
-	var failures []string
-	var last error
-	candidates := c.candidates()
-	for i, address := range append(candidates, c.fallbacks(candidates)...) {
-		cn, err := c.connection(ctx, address, p)
-		if err == nil {
-			err = f(cn)
-		} else if i >= len(candidates) && errors.Is(err, ErrOtherCluster) {
-			continue // the address has been reused since
-		}
-		if err == nil || ctx.Err() != nil || !(errors.Is(err, ErrUnreachable) || errors.Is(err, ErrTimeout)) {
-			return err
-		}
-		c.mu.Lock()
-		c.rotation++
-		c.mu.Unlock()
-		failures = append(failures, err.Error())
-		last = err
-	}
-	if len(failures) <= 1 {
-		return last
-	}
-	return &Error{Kind: ErrUnreachable, Sentence: "no broker of the source can be reached: " + strings.Join(failures, "; ")}
+	cn, err := c.connection(ctx, b.Address(), p)
+	return cn, asMoved(err)
 }
 
 // candidates lists the known brokers from a moving start, then the bootstrap addresses.
