@@ -3,6 +3,7 @@ package source
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -26,6 +27,24 @@ func Resources(kind string, names []string) Resource {
 		options = append(options, "--"+kind+separator+ShellWord(name))
 	}
 	return Resource(strings.Join(options, " "))
+}
+
+// NamesPerGrant bounds the resources in one command.
+const NamesPerGrant = 20
+
+// WildcardCaveat accompanies every grant on all resources of a kind. Under that setting, a resource
+// is open only while no ACL matches it.
+const WildcardCaveat = "a grant on '*' locks other users out if allow.everyone.if.no.acl.found is true"
+
+// Denied names resources that the source has denied, as the end of a command. They are closed
+// already, so unlike a grant on a wildcard, a grant on them takes nothing from other users.
+func Denied(kind string, names []string) Resource {
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	on := Resources(kind, names[:min(len(names), NamesPerGrant)])
+	if more := len(names) - NamesPerGrant; more > 0 {
+		on += Resource(fmt.Sprintf("  # and %d more; %s", more, WildcardCaveat))
+	}
+	return on
 }
 
 // Principal returns the mirror's principal at the source. Without SASL the broker

@@ -27,9 +27,6 @@ type GroupListing struct {
 	Type string
 }
 
-// AllGroups is the ACL resource that matches every group.
-const AllGroups Resource = "--group '*'"
-
 // listGroupsGrace is how long the other brokers may take once one has listed its groups.
 const listGroupsGrace = 5 * time.Second
 

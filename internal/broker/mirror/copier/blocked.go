@@ -45,13 +45,9 @@ func (set *Set) noteBlockedReads() {
 	cfg := set.link.Client.Config()
 	var notes []verdict.Note
 	if denied = slices.Compact(denied); len(denied) > 0 {
-		topic := "*"
-		if len(denied) == 1 {
-			topic = denied[0]
-		}
 		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Fail,
 			Detail: fmt.Sprintf("%s lacks READ on %s: %s", cfg.Principal(), verdict.Count(len(denied), "topic"), verdict.Names(denied)),
-			Fix:    cfg.GrantCommand("Read", source.TopicResource(topic))})
+			Fix:    cfg.GrantCommand("Read", source.Denied("topic", denied))})
 	}
 	if len(throttled) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Data, Level: verdict.Warn,

@@ -175,7 +175,7 @@ func (r *groupRound) reportShareGroups(add func(names []string, area verdict.Are
 	}
 	add(r.uncopied, verdict.Features, verdict.Fail, "share groups are not copied at this cluster's feature level", "tidemark cluster upgrade")
 	add(denied, verdict.Features, verdict.Fail, "the mirror's user may not read the settings, such as the isolation level, of share groups",
-		r.link.Client.Config().GrantCommand("DescribeConfigs", source.AllGroups))
+		r.link.Client.Config().GrantCommand("DescribeConfigs", source.Denied("group", denied)))
 	add(differing, verdict.Features, verdict.Warn, "share groups have other settings here than at the source",
 		"compare them with kafka-configs.sh --entity-type groups; the mirror leaves a group alone whose configs were changed here")
 	add(deadLetters, verdict.Features, verdict.Warn, "dead-letter queues are not served, so rejected records are only skipped after a failover, in share groups",

@@ -60,7 +60,15 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) ([]
 	default:
 		notes = append(notes, denials(c.Config(), entries, scope)...)
 	}
-	if !slices.ContainsFunc(notes, func(n verdict.Note) bool { return n.Kind != "" }) {
+	limitsView := func(n verdict.Note) bool { return n.Kind != "" }
+	if !slices.ContainsFunc(notes, limitsView) {
+		closed, err := closedTopics(ctx, c, entries, scope)
+		if err != nil {
+			return nil, err
+		}
+		notes = append(notes, closed...)
+	}
+	if !slices.ContainsFunc(notes, limitsView) {
 		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Pass, Detail: "the mirror's user sees every topic and group in scope"})
 	}
 	return append(notes, features(ctx, c, md, node)...), nil
@@ -83,7 +91,7 @@ func topicNotes(cfg *source.Config, md *source.Metadata, names []string) (notes 
 		case named && t.Code == errcode.UnknownTopicOrPartition:
 			absent = append(absent, t.Name)
 		case denied:
-			on := source.TopicResource("*")
+			on := source.TopicResource("*") + "  # " + source.WildcardCaveat
 			if prefix != "" {
 				on = source.TopicResource(prefix) + " --resource-pattern-type prefixed"
 			}

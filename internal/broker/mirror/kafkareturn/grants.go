@@ -10,9 +10,6 @@ import (
 	"tidemark/internal/source"
 )
 
-// namesPerGrant bounds the resources in one command. With more, it grants on all of their kind.
-const namesPerGrant = 20
-
 // grantTarget is a resource at Kafka. kind is its option of kafka-acls.sh.
 type grantTarget struct{ kind, name string }
 
@@ -44,7 +41,7 @@ func (g *grants) add(on grantTarget, operations ...acl.Operation) {
 	}
 }
 
-// commands returns one command for each kind of resource and set of operations.
+// commands returns the commands for each kind of resource and set of operations.
 func (g grants) commands(user *source.Config) (lines []string) {
 	names := map[[2]string][]string{}
 	for on, operations := range g {
@@ -52,22 +49,25 @@ func (g grants) commands(user *source.Config) (lines []string) {
 		names[key] = append(names[key], on.name)
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(names), func(a, b [2]string) int { return slices.Compare(b[:], a[:]) }) {
-		kind, list := key[0], slices.Sorted(slices.Values(names[key]))
-		if len(list) > namesPerGrant {
-			list = []string{acl.Wildcard}
+		for list := range slices.Chunk(slices.Sorted(slices.Values(names[key])), source.NamesPerGrant) {
+			lines = append(lines, grantCommand(user, key[1], key[0], list))
 		}
-		on := source.Resources(kind, list)
-		switch kind {
-		case onCluster.kind:
-			on = source.ClusterResource
-		case onTransactional.kind:
-			on += " --resource-pattern-type prefixed"
-		case onAllTransactional.kind:
-			on = source.Resources(onTransactional.kind, []string{acl.Wildcard})
-		}
-		lines = append(lines, user.GrantCommand(key[1], on))
 	}
 	return lines
+}
+
+func grantCommand(user *source.Config, operations, kind string, names []string) string {
+	on := source.Resources(kind, names)
+	switch kind {
+	case onCluster.kind:
+		on = source.ClusterResource
+	case onTransactional.kind:
+		on += " --resource-pattern-type prefixed"
+	case onAllTransactional.kind: // no denial has shown that it is safe, so pasting it must do nothing
+		on = source.Resources(onTransactional.kind, []string{acl.Wildcard})
+		return "# " + source.WildcardCaveat + "; otherwise: " + user.GrantCommand(operations, on)
+	}
+	return user.GrantCommand(operations, on)
 }
 
 // anticipateGrants adds what a user who cannot even read the topics will need next, so that one

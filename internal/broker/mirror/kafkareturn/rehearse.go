@@ -77,7 +77,7 @@ func (p *planner) planRehearsal(ctx context.Context) (grants []string, err error
 		p.blockers.add(refusal(outlook.Rejected))
 	}
 	p.notes.about(noteUnrehearsed, outlook.Denied...)
-	for topics := range slices.Chunk(outlook.Denied, namesPerGrant) {
+	for topics := range slices.Chunk(outlook.Denied, source.NamesPerGrant) {
 		prefixes := make([]string, len(topics))
 		for i, name := range topics {
 			prefixes[i] = kafkaadmin.Prefix(name)

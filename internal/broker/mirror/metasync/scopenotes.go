@@ -81,11 +81,8 @@ func (syncer *Syncer) MissingTopics(image *meta.Image) (notes []verdict.Note) {
 		}
 	}
 	if len(denied) > 0 {
-		cfg, on := syncer.link.Client.Config(), "*"
-		if len(denied) == 1 {
-			on = denied[0]
-		}
-		fix := cfg.GrantCommand("DescribeConfigs", source.TopicResource(on))
+		cfg := syncer.link.Client.Config()
+		fix := cfg.GrantCommand("DescribeConfigs", source.Denied("topic", denied))
 		notes = append(notes,
 			verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: verdict.Names(denied) + ": not mirrored: the source denies reading the topic's configs", Fix: fix},
 			verdict.Note{Area: verdict.Permissions, Level: verdict.Fail, Detail: fmt.Sprintf("%s needs DESCRIBE_CONFIGS on %s", cfg.Principal(), verdict.Names(denied)), Fix: fix})
