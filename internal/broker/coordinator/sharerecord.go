@@ -19,6 +19,8 @@ const (
 
 	// deliveryTag is the tagged field of an offset's value that holds a group.Delivery.
 	deliveryTag = 10000
+	// firstAddedTag holds its FirstAdded. Releases that do not know the tag skip it.
+	firstAddedTag = 10010
 )
 
 func encodeShare(groupID string, r share.Record) (key, value []byte) {
@@ -76,6 +78,9 @@ func addDelivery(v *kmsg.OffsetCommitValue, d *group.Delivery) {
 	b = append(kbin.AppendInt32(b, int32(d.LeaderEpoch)), d.Ranges...)
 	v.Version = offsetValueVersion
 	v.UnknownTags.Set(deliveryTag, b)
+	if d.FirstAdded > 0 {
+		v.UnknownTags.Set(firstAddedTag, kbin.AppendInt32(nil, d.FirstAdded))
+	}
 }
 
 // deliveryOf returns the delivery state in an offset's value, or nil.
@@ -86,6 +91,11 @@ func deliveryOf(v *kmsg.OffsetCommitValue) (found *group.Delivery) {
 		if tag == deliveryTag && r.Ok() {
 			d.Ranges = string(r.Src)
 			found = &d
+		}
+	})
+	v.UnknownTags.Each(func(tag uint32, b []byte) {
+		if tag == firstAddedTag && found != nil {
+			found.FirstAdded = (&kbin.Reader{Src: b}).Int32()
 		}
 	})
 	return found

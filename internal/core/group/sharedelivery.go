@@ -2,6 +2,7 @@ package group
 
 import (
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/types"
 )
 
@@ -17,6 +18,9 @@ type Delivery struct {
 	LeaderEpoch types.LeaderEpoch
 	// Ranges is the stored form of package delivery.
 	Ranges string
+	// FirstAdded is the topic's partition count when the group began to read it, or 0 if that is
+	// not known. The coordinator sets it.
+	FirstAdded int32
 }
 
 // DeliveryEntry is the start offset and delivery state of one partition.
@@ -111,7 +115,12 @@ func (t *Table) deliveryWrite(g *group, now types.Millis, e DeliveryEntry, anyOw
 			w.value.Offset = min(stored.Offset, e.PromotedEnd)
 		}
 	case e.Claim && e.Start >= 0 && g.share.Subscribes(topic.Name):
-		w.value = claimed(*t.startOffset(now, e.TopicID, e.Start), e)
+		start, firstAdded := e.Start, g.firstAdded(topic)
+		if e.Partition >= firstAdded {
+			start = 0
+		}
+		w.value = claimed(*t.startOffset(now, e.TopicID, start), e)
+		w.value.Delivery.FirstAdded = firstAdded
 	case e.Claim:
 		return w, errcode.OffsetNotAvailable
 	case e.Start < 0:
@@ -121,10 +130,31 @@ func (t *Table) deliveryWrite(g *group, now types.Millis, e DeliveryEntry, anyOw
 	case !anyOwner && stored.Delivery.Sequence == e.Sequence && o.inFlight == 0: // the owner only checks its claim
 	default:
 		state := e.Delivery
+		if stored != nil && stored.Delivery != nil {
+			state.FirstAdded = stored.Delivery.FirstAdded
+		}
 		w.value = t.startOffset(now, e.TopicID, e.Start)
 		w.value.Delivery = &state
 	}
 	return w, errcode.None
+}
+
+// firstAdded returns the first partition that was added after the group began to read a topic. As in
+// Kafka, such partitions start at offset 0 whatever share.auto.offset.reset says. Positions that were
+// mirrored or reset do not record it; then the partitions above the last position count as added.
+func (g *group) firstAdded(topic consumer.Topic) int32 {
+	first := topic.Partitions
+	for n := range topic.Partitions {
+		o := g.offsets[types.TopicPartition{Topic: topic.Name, Partition: n}]
+		if o == nil || o.latest() == nil || !o.latest().isOf(topic.ID) {
+			continue
+		}
+		if d := o.latest().Delivery; d != nil && d.FirstAdded > 0 {
+			return d.FirstAdded
+		}
+		first = n + 1
+	}
+	return first
 }
 
 // accepts reports whether a write comes from the owner and was not overtaken by a later one.
@@ -136,7 +166,7 @@ func (c *Committed) accepts(d Delivery) bool {
 func claimed(v Committed, e DeliveryEntry) *Committed {
 	d := Delivery{Owner: e.Owner, LeaderEpoch: e.LeaderEpoch}
 	if v.Delivery != nil {
-		d.LeaderEpoch, d.Ranges = v.Delivery.LeaderEpoch, v.Delivery.Ranges
+		d.LeaderEpoch, d.Ranges, d.FirstAdded = v.Delivery.LeaderEpoch, v.Delivery.Ranges, v.Delivery.FirstAdded
 	}
 	v.Metadata, v.Delivery = ShareStart, &d
 	return &v

@@ -169,7 +169,7 @@ func (t *Table) followMirroredType(g *group, writes []offsetWrite, out *Effects)
 // StartOffset is a share group's position in one partition.
 type StartOffset struct {
 	types.TopicPartition
-	// Offset is types.NoOffset until a member first fetches from the partition.
+	// Offset is types.NoOffset until a member first fetches from the partition, or 0 in an added partition.
 	Offset types.Offset
 	// Finished counts the offsets above Offset that will not be delivered again.
 	Finished int64
@@ -184,9 +184,13 @@ func (t *Table) StartOffsets(id string) []StartOffset {
 	}
 	found := map[types.TopicPartition]StartOffset{}
 	for _, topic := range g.share.Topics() {
+		firstAdded := g.firstAdded(topic)
 		for n := range topic.Partitions {
 			tp := types.TopicPartition{Topic: topic.Name, Partition: n}
 			found[tp] = StartOffset{TopicPartition: tp, Offset: types.NoOffset}
+			if n >= firstAdded {
+				found[tp] = StartOffset{TopicPartition: tp, Offset: 0}
+			}
 		}
 	}
 	for _, e := range t.Offsets(id) {
