@@ -190,6 +190,16 @@ type MirrorState struct {
 	// ChosenStart is the offset below which records were deliberately not copied
 	// (mirror.start.position); 0 if the whole log is mirrored.
 	ChosenStart types.Offset `json:"chosenStart,omitempty" level:"5"`
+	// Backfill is what the source had when the log began or last restarted here (R28).
+	Backfill Backfill `json:"backfill,omitzero" level:"8"`
+	// KeptSince is when the source was found to have deleted the topic. It applies only while Reason says so.
+	KeptSince types.Millis `json:"keptSince,omitempty" level:"8"`
+}
+
+// Backfill is a range of the source's offsets. End is exclusive.
+type Backfill struct {
+	Start types.Offset `json:"start"`
+	End   types.Offset `json:"end"`
 }
 
 // PromotionRecord is what a promotion leaves behind (R23).

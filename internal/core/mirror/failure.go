@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 )
 
 // isLasting reports whether a reason is written into the record as FAILED. The
@@ -44,12 +45,20 @@ func (p *Partition) failWith(t trouble, out *Effects) {
 		return
 	}
 	text := t.text()
-	if m := p.rec.Mirror; m.State == meta.MirrorFailed && m.Reason == text {
+	stored := p.rec.Mirror.State == meta.MirrorFailed && p.rec.Mirror.Reason == text
+	needsDate := t.reason == SourceTopicGone && p.policy.LongRunning && (!stored || p.rec.Mirror.KeptSince == 0)
+	if stored && !needsDate {
 		p.backOff(out)
 		return
 	}
-	out.add(Tell{Code: Failed, Reason: t.reason, Detail: t.detail, From: t.from, To: t.to})
-	p.propose(ForFailure, failed(p.rec, text, p.facts), out)
+	if !stored {
+		out.add(Tell{Code: Failed, Reason: t.reason, Detail: t.detail, From: t.from, To: t.to})
+	}
+	rec := failed(p.rec, text, p.facts)
+	if needsDate {
+		rec.Mirror.KeptSince = p.failedAt
+	}
+	p.propose(ForFailure, rec, out)
 }
 
 // regressedInsists is how many looks in a row must show a lower leader epoch
@@ -76,9 +85,9 @@ func (p *Partition) backOff(out *Effects) {
 	out.add(Backoff{Ticket: p.ask(backingOff), Attempt: p.attempt, Reason: p.trouble.reason})
 }
 
-func (p *Partition) sourceFailed(own *Own, ev SourceFailed, out *Effects) {
+func (p *Partition) sourceFailed(now types.Millis, ev SourceFailed, out *Effects) {
+	p.failedAt = now
 	p.failWith(trouble{reason: ev.Reason, detail: ev.Detail}, out)
-	_ = own
 }
 
 // logFailed: nothing after the failed effect was done. R1 is repeatable, so the

@@ -78,8 +78,9 @@ type Partition struct {
 	throttledUntil types.Millis
 	unsavedSince   types.Millis // no later than when facts began to differ from persisted
 
-	attempt int
-	trouble trouble
+	failedAt types.Millis // of the last SourceFailed
+	attempt  int
+	trouble  trouble
 	// regressed and contradictions count in a row what a source must insist on
 	// before it is believed (R26).
 	regressed, contradictions int
@@ -127,7 +128,7 @@ func (p *Partition) Step(now types.Millis, own *Own, ev Event, out *Effects) {
 		}
 	case SourceFailed:
 		if p.isDue(ev.Ticket, lookingUp, comparing, probing, fetching, vouching) {
-			p.sourceFailed(own, ev, out)
+			p.sourceFailed(now, ev, out)
 		}
 	case Fetched:
 		p.fetched(now, own, ev, out)

@@ -49,7 +49,10 @@ func Adopt(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, now types.
 	m.SourceClusterID, m.SourceTopicID, m.SourcePath = s.ClusterID, s.TopicID, slices.Clone(s.Path)
 	m.SourceEpochMax = max(m.SourceEpochMax, s.LeaderEpoch)
 	m.SourceStart, m.SourceEnd, m.SourceSeenAt = s.LogStart, s.LogEnd, now
-	m.Copied = false
+	m.Copied, m.Backfill = false, meta.Backfill{}
+	if len(rec.Timelines) == 0 {
+		m.Backfill = backfillOf(pol, s)
+	}
 	if from, ok := timeline.GivenUpFrom(rec.Timelines, list); ok && len(rec.Timelines) > 0 {
 		if m.GivenUpFrom != nil { // of an adoption that no accepted fetch has followed
 			from = min(from, *m.GivenUpFrom)

@@ -179,8 +179,8 @@ func (p *Partition) localEpoch() types.LeaderEpoch {
 	return p.rec.LeaderEpoch
 }
 
-// gap judges a source whose log start is above our log end (R28): restart if it
-// may be jumped, a failure if not.
+// gap describes the offsets between the local log end and the source's log start, if they count as
+// missed, and reports whether the log may restart after them (R28).
 func (p *Partition) gap(own *Own) (trouble, bool) {
 	if p.source.LogStart <= own.LogEnd {
 		return trouble{}, false
@@ -202,7 +202,7 @@ func (p *Partition) gap(own *Own) (trouble, bool) {
 	return trouble{
 		reason: SourceGap, from: own.LogEnd, to: p.source.LogStart,
 		detail: fmt.Sprintf("%d-%d: the source's log starts at %d, the local log ends at %d", own.LogEnd, p.source.LogStart-1, p.source.LogStart, own.LogEnd),
-	}, p.policy.ContinueOverGaps || p.rec.Mirror.GapAccepted
+	}, p.policy.ContinueOverGaps || p.rec.Mirror.GapAccepted || p.isBackfilling(own)
 }
 
 // mindGap fails on a gap that may not be jumped, and tells one that may.
@@ -213,6 +213,9 @@ func (p *Partition) mindGap(own *Own, out *Effects) (restart, ok bool) {
 		p.failWith(gap, out)
 		return false, false
 	case gap.reason != "" && !p.isRealigned():
+		if p.isBackfilling(own) {
+			gap.detail += "; the source deleted these records before the first copy reached them"
+		}
 		out.add(Tell{Code: GapAccepted, Detail: gap.detail, From: gap.from, To: gap.to})
 	}
 	return restart, true
@@ -409,7 +412,6 @@ func (p *Partition) isRealigned() bool {
 func (p *Partition) cutDone(own *Own, out *Effects) {
 	if p.restart {
 		out.add(Tell{Code: LogReset, From: p.restartAt, To: p.restartAt, Detail: fmt.Sprintf("the log starts at %d", p.restartAt)})
-		p.restart = false
 		p.look = own.Log
 		p.ready(own, out)
 		return
@@ -426,14 +428,17 @@ func (p *Partition) cutDone(own *Own, out *Effects) {
 
 // ready begins to copy, once the record says that it may.
 func (p *Partition) ready(own *Own, out *Effects) {
+	backfill := p.backfillNow(p.restart)
+	p.restart = false
 	if p.stopIfRecreated(own, out) {
 		return
 	}
-	if gained := p.gainedID(p.source); gained || p.rec.Mirror.State != meta.MirrorMirroring {
+	if gained := p.gainedID(p.source); gained || p.rec.Mirror.State != meta.MirrorMirroring || backfill != p.rec.Mirror.Backfill {
 		if p.rec.Mirror.State == meta.MirrorFailed {
 			out.add(Tell{Code: Recovered, Detail: "was " + p.rec.Mirror.Reason})
 		}
 		rec := mirroring(p.rec, p.facts)
+		rec.Mirror.Backfill = backfill
 		if gained {
 			rec.Mirror.SourceTopicID = p.source.TopicID
 			rec.LeaderEpoch++ // as for any change of the source (R22)

@@ -586,6 +586,9 @@ func (s *siteJudge) jumped(m *cluster.Machine, h *cluster.Held, l *siteLog, oldE
 	if rec == nil || rec.Leader != m.ID || rec.Mirror == nil || rec.Writable || s.a.w.o.ContinueOverGap || oldEnd == 0 || l.start <= oldEnd {
 		return
 	}
+	if oldEnd < rec.Mirror.Backfill.End { // the log had not reached what the source had at its start
+		return
+	}
 	if s.a.w.k.Exempts(kernel.GapAccepted, s.adoptedAt[h.ID] >= l.grewAt || s.a.accepted[s.c.ID+rec.Mirror.Name] >= l.grewAt) {
 		return
 	}

@@ -383,6 +383,7 @@ func (c *Copier) setPolicy(topic config.Topic) {
 		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: s.GapPolicy == "continue" || txnhistory.IsRepartition(c.tp.Topic),
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
 		KeepHistory: topic.Delete && c.link.ConfigPolicy().KeepsHistory(), Rules: c.rules.Core,
+		LongRunning: c.policy.LongRunning || c.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning,
 		SharesFacts: c.policy.SharesFacts || c.set.saver != nil && c.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts,
 	}
 	switch {

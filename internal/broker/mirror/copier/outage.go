@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/broker/mirror/host"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 )
 
@@ -24,8 +25,21 @@ func newOutage(link *host.Link) *outage {
 	return &outage{link: link, release: (*Copier).retryLater, waiting: map[*Copier]core.Backoff{}}
 }
 
-// backOff schedules a partition's next attempt.
+// RetryIfKept wakes a kept copy, because the source lists its partition again.
+func (c *Copier) RetryIfKept() {
+	if s := c.status.Load(); s != nil && s.Reason == core.SourceTopicGone {
+		c.Send(core.RetryNow{})
+	}
+}
+
+// backOff schedules a partition's next attempt. A kept copy whose deletion is recorded makes none until RetryIfKept.
 func (set *Set) backOff(c *Copier, b core.Backoff) {
+	if b.Reason == core.SourceTopicGone {
+		rec, _ := set.link.Node.Image().Partition(c.id.Topic, c.id.Number)
+		if sourceloss.IsKept(nil, c.tp.Topic, rec) && rec.Mirror.KeptSince != 0 {
+			return
+		}
+	}
 	set.mu.Lock()
 	large := len(set.copiers) > int(set.link.Settings().PromotionBatch)
 	set.mu.Unlock()

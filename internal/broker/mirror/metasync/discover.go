@@ -153,6 +153,7 @@ func (syncer *Syncer) refreshed(m *source.Metadata) {
 			ClusterID: m.ClusterID, TopicID: t.ID, LeaderEpoch: t.Partitions[c.Name().Partition].LeaderEpoch,
 			LogStart: types.NoOffset, LogEnd: types.NoOffset, LastEpoch: types.NoLeaderEpoch,
 		}
+		c.RetryIfKept()
 		c.Refresh(s)
 	}
 }
