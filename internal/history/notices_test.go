@@ -17,6 +17,16 @@ func TestNotices(t *testing.T) {
 	deleteAfter := func(age types.Millis) func(*testLog) {
 		return func(l *testLog) { l.n.clock += age; l.deleteBefore(10) }
 	}
+	deleteWhile := func(sourceEnd, firstStart types.Offset) func(*testLog) {
+		return func(l *testLog) {
+			r := l.n.replica(l.id)
+			rec := r.open.Record.Clone()
+			rec.Mirror.SourceEnd, rec.Mirror.Backfill.Start = sourceEnd, firstStart
+			r.open.Record = &rec
+			l.deleteBefore(10)
+		}
+	}
+	large := configs{"retention.bytes": "50000"}
 	commits := func(idle bool, offsets ...Offset) func(*testLog) {
 		return func(l *testLog) {
 			for _, o := range offsets {
@@ -45,6 +55,10 @@ func TestNotices(t *testing.T) {
 		"retention by age":      {configs: short, do: deleteAfter(hour)},
 		"retention by size":     {configs: configs{"retention.bytes": "800"}, do: deleteAfter(0)},
 		"young records deleted": {configs: short, do: deleteAfter(hour / 2), want: RecordsDeleted},
+		"size, while lagging":   {configs: large, do: deleteWhile(1000, 0)},
+		"far below the size":    {configs: large, do: deleteWhile(25, 0), want: RecordsDeleted},
+		"before the mirror":     {do: deleteWhile(20, 10)},
+		"after the mirror":      {do: deleteWhile(20, 9), want: RecordsDeleted},
 		"a purge by Streams":    {topic: "a-repartition", do: deleteAfter(0)},
 		"a reset backward":      {do: commits(true, Offset{Offset: 9}, Offset{Offset: 1}), want: OffsetsReset},
 		"a reset forward":       {do: commits(true, Offset{Offset: 1, HasEpoch: true}, Offset{Offset: 9}), want: OffsetsReset},

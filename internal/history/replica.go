@@ -112,6 +112,7 @@ type observed struct {
 	attached bool // since the node started
 	seen     mark
 	end      types.Offset
+	size     int64
 	epochs   *epoch.History
 	// source is what the replica has seen since it last became the leader, or nil.
 	source *SourceRange
@@ -215,7 +216,7 @@ func (r *Replica) see(v log.View) (changed bool) {
 		}
 	}
 	changed = m != r.seen || v.History != r.epochs
-	r.seen, r.end, r.epochs = m, v.LogEnd, v.History
+	r.seen, r.end, r.size, r.epochs = m, v.LogEnd, v.Size, v.History
 	return changed
 }
 
@@ -277,6 +278,13 @@ const maxDeletions = 64
 func (r *Replica) Deleting(d log.Deletion) {
 	r.mu.Lock()
 	before := r.followSource(d)
+	if rec := r.open.Record; rec != nil && rec.IsMirror() {
+		if d.To <= rec.Mirror.Backfill.Start { // only the first batch's head, which the source had deleted before the copy
+			r.unlockChanged()
+			return
+		}
+		d.Remaining += r.uncopiedBytes(rec.Mirror)
+	}
 	if n := len(r.deletions); n == maxDeletions {
 		d.From = r.deletions[n-1].From
 		r.deletions[n-1].Deletion = d
@@ -284,4 +292,14 @@ func (r *Replica) Deleting(d log.Deletion) {
 		r.deletions = append(r.deletions, deletion{d, before})
 	}
 	r.unlockChanged()
+}
+
+// uncopiedBytes estimates the size of the source's records above the log end, which count towards
+// its retention.bytes. The caller holds mu.
+func (r *Replica) uncopiedBytes(m *meta.MirrorState) int64 {
+	sourceEnd := max(r.sourceEnd, r.store.o.Image().SourceOffsets(r.id, m).End)
+	if sourceEnd <= r.end || r.end <= r.seen.Start {
+		return 0
+	}
+	return int64(float64(sourceEnd-r.end) * float64(r.size) / float64(r.end-r.seen.Start))
 }
