@@ -120,7 +120,7 @@ var mirrorLayers = [][]string{
 	{"host"},
 	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},
-	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview"},
+	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},

@@ -195,6 +195,8 @@ type Mirror struct {
 	GroupSyncMs         types.Millis
 	ConfigSyncMs        types.Millis
 	ThrottleBytesPerSec int64 // -1: none
+	TotalBytesPerSec    int64 // of all nodes; -1: none
+	KeptRetentionMs     types.Millis
 	FetchMaxBytes       int32
 	PartitionFetchBytes int32
 	FetchMinBytes       int32

@@ -26,6 +26,7 @@ type run struct {
 	evidence  *readiness.Collector
 	promoter  *failover.Promoter
 	watch     *failover.Watcher
+	limits    *limits
 
 	// finishing, starting, turning and returning end failovers, starts, pauses or resumptions,
 	// and the ways back of switchovers that were begun.
@@ -43,6 +44,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 		Transactional: func() bool { return r.history.Transactional() },
 	})
 	r.metadata = metasync.New(link, r.copiers)
+	r.limits = newLimits(link, m.peers, r.metadata)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)
 	r.producers = adopter.NewFollower(link, r.copiers.HasOpenTransactions)
 	r.evidence = readiness.NewCollector(link, r.metadata, r.groups.WaitingNotes)
@@ -70,6 +72,7 @@ func (r *run) start() {
 	r.metadata.StartSecurity()
 	r.link.Spawn(func() { r.m.verifier.Loop(r.link) })
 	r.link.Spawn(r.watch.Loop)
+	r.limits.apply()
 	if r.link.Record().Want == meta.WantStopped {
 		// A failover that a restart interrupted goes on: it was decided.
 		r.finishFailover()
@@ -85,6 +88,7 @@ func (r *run) close() {
 func (r *run) setRecord(rec *meta.MirrorRecord) {
 	before := r.link.Record()
 	r.link.SetRecord(rec)
+	r.limits.apply()
 	if rec.Want == meta.WantStopped && before.Want != meta.WantStopped {
 		// A failover began, perhaps at another node: each promotes what it leads (R23).
 		r.finishFailover()

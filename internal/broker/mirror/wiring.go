@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/preview"
+	"tidemark/internal/broker/mirror/rateshare"
 	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/route"
 	"tidemark/internal/broker/mirror/switchover"
@@ -46,6 +47,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.arrivals = arrivals.New(arrivals.Deps{
 		Node: env.Node, Peers: peers, Groups: env.GroupTable, Clients: env.Clients, LedHere: env.LedHere, Dial: env.DialWriter, TransactionalIDs: m.producers.TransactionalIDs,
 	})
+	rateshare.Register(peers, m.dividerOf)
 	groupsync.Register(env, peers, m.groupsOf)
 	peers.Handle(peer.OpState, m.stateHere)
 	peers.Handle(peer.OpGap, m.acceptGapHere)

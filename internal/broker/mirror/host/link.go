@@ -53,6 +53,7 @@ func NewLink(env *Env, rec *meta.MirrorRecord) *Link {
 	link.Ctx, link.cancel = context.WithCancel(env.Ctx)
 	link.SetRecord(rec)
 	link.Throttle = NewThrottle(link.Ctx, link.Settings().ThrottleBytesPerSec)
+	link.ResetShare()
 	cfg, err := mirrorconfig.ClientConfig(rec, link.Settings())
 	if err != nil {
 		link.trouble = err
@@ -89,7 +90,7 @@ func (link *Link) SetRecord(rec *meta.MirrorRecord) {
 	if err != nil {
 		link.Logger.Error("invalid mirror settings", "mirror", link.Name, "err", err)
 	}
-	link.settings.Store(s)
+	before := link.settings.Swap(s)
 	f, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
 		link.Logger.Error("invalid mirror filters", "mirror", link.Name, "err", err)
@@ -99,7 +100,20 @@ func (link *Link) SetRecord(rec *meta.MirrorRecord) {
 	link.record.Store(rec)
 	if link.Throttle != nil {
 		link.Throttle.Set(s.ThrottleBytesPerSec)
+		if before.TotalBytesPerSec != s.TotalBytesPerSec {
+			link.ResetShare()
+		}
 	}
+}
+
+// ResetShare gives this node an equal part of the whole mirror's rate limit, if there is one.
+func (link *Link) ResetShare() {
+	share := link.Settings().TotalBytesPerSec
+	if share > 0 {
+		nodes := len(slices.Collect(link.Node.Image().Brokers()))
+		share = max(share/int64(max(nodes, 1)), 1)
+	}
+	link.Throttle.SetShare(share)
 }
 
 // Fits reports whether the link serves the mirror that the record now describes.

@@ -17,22 +17,50 @@ type Throttle struct {
 	perSecond int64 // below 0: no bound
 	tokens    float64
 	filledAt  time.Time
+	// own and share are the limits of Set and SetShare. taken and limited are for Usage.
+	own, share, taken int64
+	limited           bool
 }
 
 // NewThrottle returns a throttle with a full bucket.
 func NewThrottle(ctx context.Context, perSecond int64) *Throttle {
-	return &Throttle{perSecond: perSecond, tokens: float64(perSecond), filledAt: clock.Now(ctx)}
+	return &Throttle{own: perSecond, perSecond: perSecond, tokens: float64(perSecond), filledAt: clock.Now(ctx)}
 }
 
-// Set changes the bound.
+// Set changes the node's own limit. A value below 1 removes it.
 func (t *Throttle) Set(perSecond int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.own = perSecond
+	t.applyLimits()
+}
+
+// SetShare changes the node's part of the whole mirror's limit. A value below 1 removes it.
+func (t *Throttle) SetShare(perSecond int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.share = perSecond
+	t.applyLimits()
+}
+
+// applyLimits puts the lower of the two limits in force.
+func (t *Throttle) applyLimits() {
 	if t.perSecond <= 0 {
 		t.tokens = 0 // bytes fetched without a limit are no debt
 	}
-	t.perSecond = perSecond
-	t.tokens = min(t.tokens, float64(perSecond))
+	t.perSecond = t.own
+	if t.share > 0 && (t.own <= 0 || t.share < t.own) {
+		t.perSecond = t.share
+	}
+	t.tokens = min(t.tokens, float64(t.perSecond))
+}
+
+// Usage returns the bytes paid for so far, and whether a fetch has had to wait since the last call.
+func (t *Throttle) Usage() (bytes int64, limited bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	limited, t.limited = t.limited, false
+	return t.taken, limited
 }
 
 // Rate gives the bound in bytes per second, below 0 for none.
@@ -47,6 +75,7 @@ func (t *Throttle) Take(n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.tokens -= float64(n)
+	t.taken += n
 }
 
 // TakeSpare pays for n bytes in advance if the bucket is at least half full. Backfills use it,
@@ -56,9 +85,11 @@ func (t *Throttle) TakeSpare(ctx context.Context, n int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.perSecond > 0 && t.tokens < float64(t.perSecond)/2 {
+		t.limited = true
 		return false
 	}
 	t.tokens -= float64(n)
+	t.taken += n
 	return true
 }
 
@@ -74,6 +105,7 @@ func (t *Throttle) due(now time.Time) time.Duration {
 	if t.tokens > 0 {
 		return 0
 	}
+	t.limited = true
 	return time.Duration((1 - t.tokens) / float64(t.perSecond) * float64(time.Second))
 }
 

@@ -39,6 +39,8 @@ type Job struct {
 	Mirror Mirror
 	// Source lists all topics, and was read for this job.
 	Source *source.Metadata
+	// allows, if not nil, is a further condition for each deletion.
+	allows func(*meta.Image, *meta.Topic) bool
 }
 
 // comparedPartitions bounds the partition records that one deletion is conditional on.
@@ -47,12 +49,7 @@ const comparedPartitions = 50
 // Run deletes the kept copies, or the requested topics. A topic that the source has recreated,
 // or lost with the rest of its state, is deleted only if the request names it.
 func (j Job) Run(ctx context.Context, req status.RemovalRequest) (status.Removal, error) {
-	image, listed := j.Node.Image(), map[string]*source.Topic{}
-	for i, t := range j.Source.Topics {
-		if t.Code != source.CodeUnknownTopicOrPartition {
-			listed[t.Name] = &j.Source.Topics[i]
-		}
-	}
+	image, listed := j.Node.Image(), j.listed()
 	var items []status.RemovedItem
 	var ids []types.TopicID
 	var skipped []string
@@ -87,10 +84,25 @@ func (j Job) Run(ctx context.Context, req status.RemovalRequest) (status.Removal
 		if err := j.drop(ctx, ids[i], listed[item.Name]); err != nil {
 			return out, fmt.Errorf("dropped %d of %d copies; cannot drop %s: %w", i, len(items), item.Name, err)
 		}
-		j.Mirror.Emit(status.Event{At: j.Node.Now(), Mirror: j.Name, Kind: eventlog.KeptCopyDropped, Topic: item.Name, Partition: -1, From: types.NoOffset, To: types.NoOffset,
-			Message: fmt.Sprintf("the copy of topic %s was dropped (%s)", item.Name, item.Detail)})
+		j.announce(item.Name, item.Detail)
 	}
 	return out, nil
+}
+
+// listed returns the source's topics by name.
+func (j Job) listed() map[string]*source.Topic {
+	listed := map[string]*source.Topic{}
+	for i, t := range j.Source.Topics {
+		if t.Code != source.CodeUnknownTopicOrPartition {
+			listed[t.Name] = &j.Source.Topics[i]
+		}
+	}
+	return listed
+}
+
+func (j Job) announce(topic, detail string) {
+	j.Mirror.Emit(status.Event{At: j.Node.Now(), Mirror: j.Name, Kind: eventlog.KeptCopyDropped, Topic: topic, Partition: -1,
+		From: types.NoOffset, To: types.NoOffset, Message: fmt.Sprintf("the copy of topic %s was dropped (%s)", topic, detail)})
 }
 
 // isOrphan reports whether every partition has found its source deleted or recreated, and the
@@ -116,6 +128,9 @@ func (j Job) drop(ctx context.Context, id types.TopicID, at *source.Topic) error
 		mirror, ok := image.Mirror(j.Name)
 		if !exists || !ok || mirror.Record.Want == meta.WantStopped || !j.isOrphan(image, t, at) {
 			return nil, fmt.Errorf("it is no longer a kept copy: %w", status.ErrState)
+		}
+		if j.allows != nil && !j.allows(image, t) {
+			return nil, fmt.Errorf("the copy of %s is needed again: %w", t.Record.Name, status.ErrState)
 		}
 		plan, err := control.DeleteTopic(image, id, j.Node.Me())
 		plan.If = append(slices.Clip(plan.If), meta.ModRevisionIs(image.Keys().Mirror(j.Name), mirror.ModRevision))

@@ -40,4 +40,6 @@ var settingLevels = map[string]int16{
 	"mirror.transaction.sample.ms":             meta.LevelSourceState,
 	"mirror.transaction.keep.ids":              meta.LevelCheckedPlans,
 	"mirror.transaction.abort.ids":             meta.LevelCheckedPlans,
+	"mirror.total.throttle.bytes.per.second":   meta.LevelLongRunning,
+	"mirror.kept.retention.ms":                 meta.LevelLongRunning,
 }

@@ -52,6 +52,8 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	"mirror.replication.factor":         func(to, from *config.Mirror) { to.ReplicationFactor = from.ReplicationFactor },
 
 	"mirror.max.connections.per.source.broker": func(to, from *config.Mirror) { to.MaxConnections = from.MaxConnections },
+	"mirror.total.throttle.bytes.per.second":   func(to, from *config.Mirror) { to.TotalBytesPerSec = from.TotalBytesPerSec },
+	"mirror.kept.retention.ms":                 func(to, from *config.Mirror) { to.KeptRetentionMs = from.KeptRetentionMs },
 }
 
 // SettingsOf lays a mirror's own settings over the node's. With an error the node's are given.

@@ -55,6 +55,8 @@ type Outcome struct {
 	// Transactions and Code are the results of the operations of package opentxns.
 	Transactions []status.OpenTransaction `json:"transactions,omitempty"`
 	Code         errcode.Code             `json:"code,omitempty"`
+	// Demand is the result of the operation of package rateshare.
+	Demand int64 `json:"demand,omitempty"`
 	// Arrivals is the result of the operation of package arrivals.
 	Arrivals json.RawMessage `json:"arrivals,omitempty"`
 	// Return is the result of an operation of package kafkareturn.

@@ -85,7 +85,7 @@ func (r *sourceReader) next(ctx context.Context, to types.Offset) ([]byte, error
 }
 
 func (r *sourceReader) fetch(ctx context.Context) error {
-	if t := r.v.throttle; t != nil && !t.Wait(ctx) {
+	if !r.v.awaitThrottles(ctx) {
 		return ctx.Err()
 	}
 	ask := source.FetchPartition{
@@ -114,9 +114,7 @@ func (r *sourceReader) fetch(ctx context.Context) error {
 		return fmt.Errorf("%w: %s", errLookAgain, p.Code)
 	}
 	r.buf, r.p.converted = bytes.Clone(p.Records), p.Converted
-	if t := r.v.throttle; t != nil {
-		t.Take(int64(len(r.buf)))
-	}
+	r.v.charge(int64(len(r.buf)))
 	return nil
 }
 

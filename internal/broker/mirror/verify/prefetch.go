@@ -59,7 +59,7 @@ func (f *prefetcher) prepare(ctx context.Context, list []*verified, i int) {
 }
 
 func (f *prefetcher) maxBytes() int32 {
-	if f.v.throttle != nil {
+	if len(f.v.throttles()) > 0 {
 		return verifyBytes
 	}
 	return prefetchBytes
@@ -82,7 +82,7 @@ func (f *prefetcher) read(ctx context.Context, client host.RangeSource, group []
 	for _, p := range group {
 		topics[p.tp.Topic] = append(topics[p.tp.Topic], p)
 	}
-	if t := f.v.throttle; t != nil && !t.Wait(ctx) {
+	if !f.v.awaitThrottles(ctx) {
 		return ctx.Err()
 	}
 	md, err := f.v.client.Metadata(ctx, slices.Sorted(maps.Keys(topics)))
@@ -143,9 +143,7 @@ func (f *prefetcher) readLeader(ctx context.Context, client host.RangeSource, br
 		ahead := wanted[p.TopicPartition]
 		ahead.records, ahead.converted = bytes.Clone(p.Records), p.Converted
 	}
-	if t := f.v.throttle; t != nil {
-		t.Take(response.RecordBytes)
-	}
+	f.v.charge(response.RecordBytes)
 	if response.Throttle > 0 {
 		return source.ErrThrottled // single fetches adapt to a quota
 	}

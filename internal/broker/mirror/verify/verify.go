@@ -31,6 +31,8 @@ type verification struct {
 	reported time.Time
 	// throttle bounds what is fetched from the source; nil for no bound.
 	throttle *host.Throttle
+	// link is nil if the mirror does not run on this node.
+	link *host.Link
 	// background: only what is led here, one partition's failure ends no other's
 	// comparison, and a difference is looked at twice.
 	background bool
@@ -71,7 +73,7 @@ func (verifier *Verifier) newVerification(name string) (*verification, error) {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, mirrorconfig.ErrSpec, err)
 	}
 	return &verification{
-		verifier: verifier, client: verifier.env.Dial(cfg, e.Record.SourceClusterID),
+		verifier: verifier, link: verifier.linkOf(name), client: verifier.env.Dial(cfg, e.Record.SourceClusterID),
 		result: status.Verify{Mirror: name, Equal: true, Partitions: []status.VerifyPartition{}},
 	}, nil
 }
