@@ -3,6 +3,8 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/readiness"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/telemetry"
 )
@@ -13,7 +15,14 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 	if r := m.run(name); r != nil && r.link.IsRunning() {
 		r.evidence.Resync(ctx)
 	}
+	began := clock.Now(ctx)
 	st, err := m.StatusEverywhere(ctx, name)
+	for err == nil && readiness.IsTransient(&st) && clock.Since(ctx, began) < readiness.TransientWait {
+		if err := clock.Sleep(ctx, readiness.TransientPoll); err != nil {
+			return verdict.Check{}, err
+		}
+		st, err = m.StatusEverywhere(ctx, name)
+	}
 	if err != nil {
 		return verdict.Check{}, err
 	}

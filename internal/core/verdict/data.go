@@ -13,6 +13,8 @@ type Partition struct {
 	// Unavailable says why the partition cannot serve here; Doubt why its source's offsets
 	// are unknown or its log is not known to agree with them.
 	Unavailable, Doubt string
+	// Moving is set if the doubt is only that the partition's leader at the source is being looked up.
+	Moving bool
 	// Recreated is set if the source has a new topic of this name, which is not copied.
 	Recreated bool
 	// Unchecked is set if the log may have missed tombstones or transaction markers.
@@ -50,6 +52,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	var below, omitted tally
 	explained := tally{explained: true}
 	unavailable, recreated, behind, deleting, doubted, unchecked, stale := explained, explained, explained, explained, explained, explained, explained
+	moving := explained
 	var lag, age types.Millis
 	asOf = e.At
 	for _, p := range e.Partitions {
@@ -62,7 +65,9 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 		below.add(p.BelowStart > 0, p.Name, p.BelowStart, "")
 		behind.add(p.Behind > 0, p.Name, p.Behind, "")
 		deleting.add(p.PendingDeletion > 0, p.Name, p.PendingDeletion, "")
-		doubted.add(serves && p.Doubt != "", p.Name, 0, p.Doubt)
+		justMoved := p.Moving && p.SeenAt >= 0 && p.Age <= min(e.MaxAge, e.RPO)
+		moving.add(serves && justMoved, p.Name, 0, p.Doubt)
+		doubted.add(serves && p.Doubt != "" && !justMoved, p.Name, 0, p.Doubt)
 		unchecked.add(serves && p.Unchecked, p.Name, 0, "")
 		stale.add(serves && p.Doubt == "" && p.Age > e.MaxAge, p.Name, 0, "")
 		omitted.add(p.Omitted > 0, p.Name, p.Omitted, "")
@@ -83,6 +88,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", Count(behind.records, "record"), Span(lag), Span(e.RPO))
 	say(deleting, Pass, Lagging, status, "up to %s deleted at the source and not yet here", Count(deleting.records, "record"))
 	say(doubted, Fail, Unproven, status, "%s", doubted.why)
+	say(moving, Warn, Unproven, status, "%s", moving.why)
 	say(unchecked, Fail, Unproven, status, "may hold deleted keys or aborted records, because the source compacted offsets before they were mirrored; not compared with the source since")
 	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", Span(age))
 	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", Count(omitted.records, "older record"))

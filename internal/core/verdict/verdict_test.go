@@ -3,6 +3,8 @@ package verdict
 import (
 	"strings"
 	"testing"
+
+	"tidemark/internal/core/types"
 )
 
 func healthy() Evidence {
@@ -14,6 +16,11 @@ func healthy() Evidence {
 }
 
 func TestAssess(t *testing.T) {
+	moved := func(age types.Millis) func(*Evidence) {
+		return func(e *Evidence) {
+			e.Partitions[0].Moving, e.Partitions[0].Doubt, e.Partitions[0].Age = true, "moved", age
+		}
+	}
 	note := func(n Note) func(*Evidence) { return func(e *Evidence) { e.Notes = []Note{n} } }
 	for name, c := range map[string]struct {
 		change        func(*Evidence)
@@ -25,6 +32,8 @@ func TestAssess(t *testing.T) {
 		"no partition":    {func(e *Evidence) { e.Partitions = nil }, Unknown, false, true, "no partition"},
 		"never fetched":   {func(e *Evidence) { e.Partitions[0].SeenAt = -1 }, Unknown, false, true, "nothing has been fetched"},
 		"stale offsets":   {func(e *Evidence) { e.Partitions[0].Age = 25_000 }, Unknown, false, true, "25 s old"},
+		"leader moved":    {moved(500), Unknown, true, true, "moved"},
+		"leader missing":  {moved(25_000), Unknown, false, true, "moved"},
 		"lost head":       {func(e *Evidence) { e.Partitions[0].BelowStart = 100 }, Incomplete, false, true, "100 records below"},
 		"chosen head":     {func(e *Evidence) { e.Partitions[0].Omitted = 7 }, Complete, true, false, "7 older records"},
 		"lag within RPO":  {func(e *Evidence) { e.Partitions[0].Behind = 1 }, Incomplete, true, false, "1 record behind"},

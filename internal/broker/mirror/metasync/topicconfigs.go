@@ -85,6 +85,9 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 		configs := syncer.sourceConfigs(ctx, chunk)
 		for _, name := range chunk {
 			c := configs[name]
+			if errors.Is(c.err, configsDenied(source.CodeUnknownTopicOrPartition)) {
+				continue // deleted since it was listed
+			}
 			if c.err == nil && recording {
 				syncer.recordOriginal(listed[name], c.at)
 			}

@@ -174,6 +174,7 @@ func partitionEvidence(p *status.PartitionStatus, at types.Millis) verdict.Parti
 	case p.Promotion != nil || reason == core.SourceThrottled || reason == core.UncheckedGaps: // the source's offsets are dated either way
 	case p.Reason != "" || p.State != meta.MirrorMirroring && p.State != meta.MirrorEpochFencing:
 		e.Doubt = strings.TrimSpace(p.State + " " + p.Reason)
+		e.Moving = reason == core.SourceLeaderMoved && p.State == meta.MirrorMirroring
 	}
 	l := p.Loss
 	e.Unchecked = l != nil && l.Unchecked

@@ -40,6 +40,9 @@ func (f Facts) causes(sourceAway bool) []status.Cause {
 // partitionCauses groups the partitions by their reason codes.
 func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 	var list []status.Cause
+	unproven := slices.ContainsFunc(f.Status.Readiness, func(n verdict.Note) bool {
+		return n.Area == verdict.Data && n.Level == verdict.Fail && n.Kind != verdict.Lagging
+	})
 	index := map[core.Reason]int{}
 	for i := range f.Status.Partitions {
 		p := &f.Status.Partitions[i]
@@ -56,7 +59,9 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 			}
 		}
 		c := &list[at]
-		if c.Partitions++; !p.Kept && code != core.SourceThrottled {
+		c.Partitions++
+		routine := p.Kept || code == core.SourceThrottled || code == core.SourceLeaderMoved && !unproven
+		if !routine {
 			c.Level = verdict.Fail
 		}
 	}

@@ -78,6 +78,16 @@ func (f Facts) justReturned() bool {
 	return f.Return != nil && f.Return.Phase == meta.ReturnDone && f.Now-f.ReturnedAt < firstSyncs
 }
 
+// excuseFirstSyncs turns the causes into warnings that only say that evidence is missing just after a return.
+func (f Facts) excuseFirstSyncs(causes []status.Cause) {
+	for i, c := range causes {
+		isUnproven := func(n verdict.Note) bool { return n.Kind == verdict.Unproven && n.Detail == c.Detail }
+		if f.justReturned() && slices.ContainsFunc(f.Status.Readiness, isUnproven) {
+			causes[i].Level = verdict.Warn
+		}
+	}
+}
+
 // afterReturn amends the situation of a mirror whose source responds, if a return has made it the standby.
 func (f Facts) afterReturn(s *status.Situation) {
 	r := f.Return
@@ -94,12 +104,16 @@ func (f Facts) afterReturn(s *status.Situation) {
 	case recent && !broken:
 		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Warn, primary+", and this standby is catching up"
 		s.Next, s.Command = "Clients can use that cluster already. Wait until the standby is complete.", f.command("wait")
-		if f.Status.Loss == nil {
-			s.Risk = "This cluster cannot take over again until it has found Kafka's topics."
-		}
 		for i := range s.Causes {
 			s.Causes[i].Level = verdict.Warn
 		}
+	case recent: // the heading must not depend on whether the first syncs have found the problem yet
+		s.Happening = primary + ", and this standby is not ready for a failover"
+		s.Next = "Clients can use that cluster already. Fix the causes below."
+		f.excuseFirstSyncs(s.Causes)
+	}
+	if recent && f.Status.Loss == nil {
+		s.Risk = "This cluster cannot take over again until it has found Kafka's topics."
 	}
 	if len(r.ToReview) > 0 {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault export " + r.ToReview[0].Entry})

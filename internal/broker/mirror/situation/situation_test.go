@@ -230,3 +230,25 @@ func TestTheFixForADeletedTopicBeginsWithTheNextStep(t *testing.T) {
 		}
 	}
 }
+
+func TestAReturnLeadsWithThePrimaryWhateverTheSyncsHaveFound(t *testing.T) {
+	unenforced := verdict.Note{Area: verdict.ACLs, Level: verdict.Fail, Detail: "not enforced"}
+	s := describe(returning(status.ReturnStatus{Phase: meta.ReturnDone}), syncsFail, notes(unenforced), func(f *Facts) { f.Status.Partitions = nil })
+	if !strings.HasPrefix(s.Happening, "Kafka at kafka:9092 is the primary, ") || s.State != status.SituationNotReady {
+		t.Errorf("%+v", s)
+	}
+	for _, c := range s.Causes {
+		if (c.Level == verdict.Fail) != (c.Detail == unenforced.Detail) {
+			t.Errorf("%+v", c)
+		}
+	}
+}
+
+func TestALeaderChangeAtTheSourceIsNoProblemUntilItLasts(t *testing.T) {
+	moved := each(func(p *status.PartitionStatus) { p.Reason = "SOURCE_LEADER_MOVED: fenced" })
+	for level, want := range map[verdict.Level]string{verdict.Warn: status.SituationHealthy, verdict.Fail: status.SituationNotReady} {
+		if s := describe(moved, notes(verdict.Note{Area: verdict.Data, Level: level, Kind: verdict.Unproven, Summary: true})); s.State != want {
+			t.Errorf("%s: %+v", level, s)
+		}
+	}
+}
