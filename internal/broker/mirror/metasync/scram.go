@@ -57,7 +57,7 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 			own++
 		}
 	}
-	syncer.link.Health.Note(host.SyncScram, userNotes(len(users), missing))
+	syncer.link.Health.Note(host.SyncScram, userNotes(len(users), missing, usersOnlyHere(image, users)))
 	detail := fmt.Sprintf("%d copied, %d set here", copied, own)
 	if len(missing) > 0 {
 		slices.Sort(missing)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 )
@@ -43,8 +44,23 @@ func (d aclDifference) notes() []verdict.Note {
 	return []verdict.Note{note}
 }
 
-// userNotes reports the source's SCRAM users that could not authenticate here.
-func userNotes(credentials int, missing []string) []verdict.Note {
+// usersOnlyHere lists the users that were added or imported here and that the source does not have.
+func usersOnlyHere(image *meta.Image, atSource []source.ScramUser) (names []string) {
+	seen := map[string]bool{}
+	for _, u := range atSource {
+		seen[u.User] = true
+	}
+	for e := range image.Scrams() {
+		if !seen[e.ID.User] && e.Record.Mirror == "" {
+			seen[e.ID.User], names = true, append(names, e.ID.User)
+		}
+	}
+	return names
+}
+
+// userNotes reports the source's SCRAM users that could not authenticate here. It names the users that
+// only this cluster has without a warning, because they may be its own rather than deleted ones.
+func userNotes(credentials int, missing, onlyHere []string) []verdict.Note {
 	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "every SCRAM user of the source has a credential here"}
 	switch {
 	case len(missing) > 0:
@@ -52,6 +68,9 @@ func userNotes(credentials int, missing []string) []verdict.Note {
 		note.Fix = "tidemark user add USER, with the password it has at the source, or tidemark user import"
 	case credentials == 0:
 		note.Detail = "the source has no SCRAM users"
+	}
+	if len(onlyHere) > 0 {
+		note.Detail += "; not SCRAM users at the source, but able to authenticate here: " + verdict.Names(onlyHere)
 	}
 	return []verdict.Note{note}
 }
