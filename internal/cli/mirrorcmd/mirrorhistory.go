@@ -85,10 +85,14 @@ func printReach(s cmdenv.Streams, h status.History) {
 	}
 }
 
-// printChanges lists each change with the commands that undo it. A table would wrap them.
+// changesInFull is the number of changes that are printed with their commands.
+const changesInFull = 20
+
+// printChanges lists each change, and for the newest the commands that undo it. A table would wrap them.
 func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.DestructiveChange) error {
 	var text strings.Builder
-	for _, change := range changes {
+	older := len(changes) - changesInFull
+	for i, change := range changes {
 		subject, unit := "ACLs", "ACL"
 		if change.Topic != "" {
 			subject, unit = "topic "+change.Topic, "offset"
@@ -96,6 +100,9 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 			subject, unit = "group "+change.Group, "offset"
 		}
 		text.WriteString(cmdenv.Wrap(cmdenv.MillisText(int64(change.At))+"  ", fmt.Sprintf("%s: %s (%s)", subject, change.Detail, verdict.Count(change.Size, unit))))
+		if i < older {
+			continue
+		}
 		if change.Topic == "" {
 			text.WriteString("    " + cmdenv.Escape(c.Runnable(change.Command)) + "\n")
 			continue
@@ -103,6 +110,9 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 		replace := commandLine("mirror", "restore", c.Name).flag("--at", status.TimeText(change.Before)).toggle("--to-source", true).flag("--replace", change.Topic)
 		text.WriteString("  To read a copy on this cluster:\n    " + cmdenv.Escape(c.Runnable(change.Command)) + "\n")
 		text.WriteString("  To put it back at the source, after a preview:\n    " + cmdenv.Escape(c.Runnable(replace.String())) + "\n")
+	}
+	if older > 0 {
+		fmt.Fprintf(&text, "Add -o json for the commands of the %s.\n", verdict.Count(older, "older change"))
 	}
 	_, err := io.WriteString(w, cmp.Or(text.String(), "No destructive changes. Bad writes are not listed: restore to a time before the first of them.\n"))
 	return err
