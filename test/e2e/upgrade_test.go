@@ -287,6 +287,12 @@ func gates() []gate {
 		}, within: func(u *upgrade) {
 			u.command(u.nodes[0], 1, "no restored topic is waiting", "mirror", "restore", "m", "--to-source", "--finish", "--yes")
 		}},
+		{level: meta.LevelLongRunning, below: func(u *upgrade) {
+			u.checkForms(u.nodes[0], meta.LevelLongRunning-1)
+			u.command(u.nodes[0], 1, "needs feature level 8", "mirror", "alter", "m", "-c", "mirror.kept.retention.ms=60000", "--yes")
+		}, within: func(u *upgrade) {
+			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.kept.retention.ms=60000", "--yes")
+		}},
 	}
 }
 

@@ -24,10 +24,11 @@ type node struct {
 	t *testing.T
 }
 
-func startNode(t *testing.T, bin string) *node {
-	n := &node{t: t, Process: harness.NewProcess(t, 1, nil, "authorizer=acl", "super.users=User:ANONYMOUS",
+func startNode(t *testing.T, bin string, settings ...string) *node {
+	settings = append(settings, "authorizer=acl", "super.users=User:ANONYMOUS",
 		"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "mirror.group.sync.ms=100",
-		"log.flush.offset.checkpoint.interval.ms=500")}
+		"log.flush.offset.checkpoint.interval.ms=500")
+	n := &node{t: t, Process: harness.NewProcess(t, 1, nil, settings...)}
 	n.start(bin)
 	return n
 }
