@@ -123,7 +123,7 @@ func measure(node Node, mirrors []status.Status, copied map[string]float64, at t
 			}
 			s.Mirroring++
 			s.LagRecords += max(p.LagRecords, 0)
-			if err != nil || p.Loss == nil || !p.Loss.Known || s.LossMs < 0 {
+			if err != nil || p.Loss == nil || !p.Loss.Known || p.Loss.Ms < 0 || s.LossMs < 0 {
 				s.LossMs = -1
 			} else {
 				s.LossMs = max(s.LossMs, p.Loss.Ms)

@@ -142,6 +142,10 @@ func TestConsistentFailover(t *testing.T) {
 	src := newTxnSource(t, 3)
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	harness.Eventually(t, "the source is seen before the writes", func() bool {
+		l := status(t, standby).Loss
+		return l != nil && l.Ms >= 0
+	})
 	src.halfMirrored(t)
 	written := standby.Now()
 	commit(t, src.Admin(t), "readers", "tx", 7, 6, 3)

@@ -113,6 +113,9 @@ func (r *run) failOver(d disaster, check checkResult) {
 	if err := r.mirror(&status, "failover", args...).err(); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
 	}
+	for _, p := range status.Partitions {
+		r.checkRecoveryPoint(before, p, ends[p.Topic][p.Partition], p.Promotion.At)
+	}
 	r.promoted(before, ends, d.consistent, unchecked)
 	r.coverIf(!d.consistent, "failover: plain")
 	r.coverIf(d.consistent, "failover: consistent")
@@ -124,15 +127,28 @@ func (r *run) failOver(d disaster, check checkResult) {
 	}
 }
 
+// checkRecoveryPoint compares MAX-LOST-MS with the ledger. at is no later than the time from which it counts back.
+func (r *run) checkRecoveryPoint(l judge.Ledger, p partitionStatus, end, at int64) {
+	t := l[p.Topic]
+	if t == nil || !p.Loss.Known || p.Loss.Ms < 0 {
+		return
+	}
+	if err := t.Partitions[p.Partition].CheckRecoveryPoint(end, time.UnixMilli(at-p.Loss.Ms)); err != nil {
+		r.t.Fatalf("WRONG: MAX-LOST-MS of %s-%d is %d: %v", p.Topic, p.Partition, p.Loss.Ms, err)
+	}
+}
+
 // previewFailover returns the offsets at which a plain failover says that it would promote, and the topics
 // that it says may have missed what compaction removed. It waits until the standby has noticed the
 // loss of its source, so that the offsets are final.
 func (r *run) previewFailover(l judge.Ledger) (ends judge.Ends, unchecked []string) {
 	r.poll("the standby notices that the source is lost", func() error {
 		var status mirrorStatus
+		asked := time.Now().UnixMilli()
 		err := r.mirror(&status, "failover", "--dry-run").err()
 		ends, unchecked = judge.Ends{}, nil
 		for _, p := range status.Partitions {
+			r.checkRecoveryPoint(l, p, p.End, asked)
 			if ends.Set(p.Topic, p.Partition, p.End); p.Loss.Unchecked {
 				unchecked = append(unchecked, p.Topic)
 			}

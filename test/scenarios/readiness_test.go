@@ -36,7 +36,11 @@ type (
 		Topic, State, Reason string
 		Partition            int32
 		End                  int64
-		Loss                 struct{ Unchecked bool }
+		Loss                 struct {
+			Unchecked, Known bool
+			Ms               int64
+		}
+		Promotion struct{ At int64 }
 	}
 )
 

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/broker/mirror/switchover"
@@ -112,18 +113,20 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 	}
 	var cov meta.Coverage
 	copied, seenAt := mi.Copied, seen.SeenAt
+	var c *copier.Copier
 	if r := m.run(mi.Name); r != nil {
-		if c := r.copiers.Copier(e.ID); c != nil {
-			c.Describe(&p)
-			cov = c.Coverage(mi, p.Start)
-			copied, seenAt = c.Progress(mi)
-		}
+		c = r.copiers.Copier(e.ID)
+	}
+	if c != nil {
+		c.Describe(&p)
+		cov = c.Coverage(mi, p.Start)
+		copied, seenAt = c.Progress(mi)
 	}
 	p.Kept = m.isKept(topic, rec)
 	if cov.SourceDeleted = p.Kept; p.Kept {
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 	}
-	p.Loss = status.LossNow(&p, copied, seenAt, m.env.Node.Now()).Covering(cov)
+	p.Loss = status.LossNow(&p, copied, seenAt, c.CompleteAt(p.End, seen), m.env.Node.Now()).Covering(cov)
 	if r, _ := core.ReasonOf(p.Reason); r == core.TopicIDMismatch || core.MadeAgain(mi) {
 		p.Loss = p.Loss.OfRecreatedTopic()
 	}

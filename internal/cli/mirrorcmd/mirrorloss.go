@@ -15,7 +15,11 @@ func lossColumns(p status.PartitionStatus) []string {
 	if p.Loss == nil || !p.Loss.Known {
 		return []string{"?", "?", "-"}
 	}
-	return []string{fmt.Sprint(missing(p)), fmt.Sprint(p.Loss.Ms), cmdenv.MillisText(int64(p.Loss.SeenAt))}
+	age := "?"
+	if p.Loss.Ms != status.UnknownMs {
+		age = fmt.Sprint(p.Loss.Ms)
+	}
+	return []string{fmt.Sprint(missing(p)), age, cmdenv.MillisText(int64(p.Loss.SeenAt))}
 }
 
 // lossTable shows what a failover of the topics, or of all, would lose.

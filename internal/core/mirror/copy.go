@@ -171,6 +171,9 @@ func (p *Partition) see(now types.Millis, own *Own, epoch types.LeaderEpoch, sta
 		p.facts.Start = start
 	}
 	if end >= 0 {
+		if p.facts.End <= own.LogEnd {
+			p.lag.held = p.facts.DatedEnd()
+		}
 		p.facts.End, p.facts.SeenAt = end, now // SeenAt dates the end, so nothing else advances it
 		p.lag.seen(now, end, own.LogEnd)
 	}

@@ -13,6 +13,26 @@ type LagNow struct {
 	Millis types.Millis
 }
 
+// DatedEnd is the source's end offset in a response, and when that arrived. The zero value is unknown.
+type DatedEnd struct {
+	End    types.Offset
+	SeenAt types.Millis
+}
+
+// transit allows for the time that a response was under way. The metadata does not store when its request was sent.
+const transit types.Millis = 5000
+
+// AbsentAt returns a time at which the source had no record at or above an offset, or -1 if d shows none.
+func (d DatedEnd) AbsentAt(offset types.Offset) types.Millis {
+	if d.SeenAt < transit || d.End < 0 || d.End > offset {
+		return types.NoTimestamp
+	}
+	return d.SeenAt - transit
+}
+
+// DatedEnd returns the source's end as last seen.
+func (f Facts) DatedEnd() DatedEnd { return DatedEnd{f.End, f.SeenAt} }
+
 // sightingsMax bounds the memory of a partition that is far behind. Beyond it
 // neighbours are merged, which makes the age too high, never too low.
 const sightingsMax = 32
@@ -30,6 +50,8 @@ type lagBook struct {
 	end       types.Offset
 	known     bool
 	perOffset float64 // bytes, smoothed
+	// held is the latest earlier end of the source that the log had reached.
+	held DatedEnd
 }
 
 // seen takes note of the source's end; own is ours.

@@ -33,7 +33,7 @@ type PromoteRequest struct {
 	Saved *meta.SavedOffsets
 	// TellsMadeAgain: the cluster's records may say so (meta.LevelAttempts).
 	TellsMadeAgain bool
-	// MissingMs is the age of the oldest source record that the log lacks, 0 if that is not known.
+	// MissingMs bounds the age of every source record that the promoted log may lack; 0 if there is no bound.
 	MissingMs types.Millis
 }
 

@@ -50,20 +50,22 @@ func (s *Sightings) Saw(sent, answered types.Millis, mark types.Offset) {
 	case n > 1 && answered-s.list[n-2].known < marksSeenApart:
 		s.list = s.list[:n-1]
 	case n == marksSeenMax:
-		s.thin()
+		s.thin(answered)
 	}
 	s.list = append(s.list, markSeen{end: mark, known: answered, sent: sent})
 }
 
-// thin forgets every other one of the older half, so that what is long ago is remembered less sharply.
-func (s *Sightings) thin() {
-	kept := s.list[:0]
-	for i, x := range s.list {
-		if i >= marksSeenMax/2 || i%2 == 0 {
-			kept = append(kept, x)
+// thin removes the entry of the older half that leaves the smallest gap for its age. The error of a
+// time therefore stays a small share of its age, however far a mirror lags.
+func (s *Sightings) thin(now types.Millis) {
+	best, least := 1, math.Inf(1)
+	for i := 1; i < marksSeenMax/2; i++ {
+		next := s.list[i+1].known
+		if gap := float64(next-s.list[i-1].sent) / float64(max(now-next, 1)); gap < least {
+			best, least = i, gap
 		}
 	}
-	s.list = kept
+	s.list = slices.Delete(s.list, best, best+1)
 }
 
 // Forget drops everything: the log was cut, or follows another source.

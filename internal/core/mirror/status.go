@@ -17,6 +17,8 @@ type Status struct {
 	// Facts are the source's as last seen.
 	Facts Facts
 	Lag   LagNow
+	// Held is the latest end before that of Facts which the log had reached.
+	Held DatedEnd
 	// Quiet is set while neither a Tick nor an unchanged Refreshed would have any effect.
 	Quiet bool
 	// Waiting is set while the machine ignores every Tick and Refreshed: it is idle, or waits for another event.
@@ -26,6 +28,7 @@ type Status struct {
 // Status gives the present status.
 func (p *Partition) Status(now types.Millis, own *Own) Status {
 	s := Status{Reason: p.trouble.reason, Detail: p.trouble.detail, Phase: phaseNames[p.phase], Facts: p.facts, Lag: p.lag.now(now, own.LogEnd)}
+	s.Held = p.lag.held
 	if p.rec == nil || p.rec.Mirror == nil {
 		return s
 	}

@@ -22,7 +22,7 @@ type Partition struct {
 	// SeenAt is when the source's offsets were last confirmed, -1 if never; Age is how long
 	// that was before the assessment, or before the partition's failover.
 	SeenAt, Age types.Millis
-	// Behind counts the source's offsets above the log end, the oldest missing for BehindMs.
+	// Behind counts the source's offsets above the log end, and BehindMs bounds their age; -1 if nothing does.
 	Behind   int64
 	BehindMs types.Millis
 	// BelowStart counts the source's offsets below the log start; Omitted counts those left
@@ -53,6 +53,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	explained := tally{explained: true}
 	unavailable, recreated, behind, deleting, doubted, unchecked, stale := explained, explained, explained, explained, explained, explained, explained
 	moving := explained
+	undated := explained
 	var lag, age types.Millis
 	asOf = e.At
 	for _, p := range e.Partitions {
@@ -63,7 +64,8 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 		unavailable.add(p.Unavailable != "", p.Name, 0, p.Unavailable)
 		recreated.add(p.Recreated, p.Name, 0, "")
 		below.add(p.BelowStart > 0, p.Name, p.BelowStart, "")
-		behind.add(p.Behind > 0, p.Name, p.Behind, "")
+		undated.add(p.Behind > 0 && p.BehindMs < 0, p.Name, p.Behind, "")
+		behind.add(p.Behind > 0 && p.BehindMs >= 0, p.Name, p.Behind, "")
 		deleting.add(p.PendingDeletion > 0, p.Name, p.PendingDeletion, "")
 		justMoved := p.Moving && p.SeenAt >= 0 && p.Age <= min(e.MaxAge, e.RPO)
 		moving.add(serves && justMoved, p.Name, 0, p.Doubt)
@@ -86,6 +88,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	say(recreated, Fail, Missing, status, "the source recreated the topic, and the new one is not mirrored")
 	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", Count(below.records, "record"))
 	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", Count(behind.records, "record"), Span(lag), Span(e.RPO))
+	say(undated, Fail, Lagging, status, "up to %s behind, of unknown age (RPO %s)", Count(undated.records, "record"), Span(e.RPO))
 	say(deleting, Pass, Lagging, status, "up to %s deleted at the source and not yet here", Count(deleting.records, "record"))
 	say(doubted, Fail, Unproven, status, "%s", doubted.why)
 	say(moving, Warn, Unproven, status, "%s", moving.why)

@@ -54,6 +54,8 @@ type entry struct {
 	forfeited bool
 	// written is a time before the record was written, and settled that of the first check after its transaction ended.
 	written, settled time.Time
+	// acknowledged is a time after the record was written.
+	acknowledged time.Time
 	// tombstoneExpired is set once compaction may have removed a tombstone.
 	tombstoneExpired bool
 	// overtaken is set if the source may have compacted the record before it was mirrored.
@@ -159,6 +161,7 @@ func (t *Topic) Clone() *Topic {
 // anything up to latest. startsBatch is set if it may be the first record of a batch.
 func (p *Partition) Append(r Record, latest int64, txn int, startsBatch bool) {
 	e := entry{Record: r, written: p.aged, latest: latest, txn: txn, size: int64(len(r.Key)+len(r.Value)+2*len(r.Header)) + recordOverhead}
+	e.acknowledged = time.Now()
 	if txn != 0 {
 		e.outcome = Open
 	}

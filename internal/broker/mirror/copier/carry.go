@@ -187,6 +187,7 @@ func (c *Copier) append(o host.Owned, e core.Append, data []byte) error {
 	if err != nil {
 		return err
 	}
+	c.set.noteTransactions(data[:size])
 	leader := c.leader.Load()
 	if err := o.Log().NoteGaps(data[:size], leader != nil && !leader.isMirror); err != nil {
 		return err

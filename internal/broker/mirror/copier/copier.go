@@ -145,16 +145,6 @@ func (c *Copier) noteStill() {
 	}
 }
 
-// missingMs is the age of the oldest record that the source was seen to have
-// beyond end, 0 if there is none or that is not known.
-func (c *Copier) missingMs(end types.Offset) types.Millis {
-	s := c.status.Load()
-	if s == nil || s.Facts.End <= end || s.Lag.Records == 0 {
-		return 0
-	}
-	return s.Lag.Millis + c.now() - s.at
-}
-
 // sourceTopicID is the topic's id at the source, zero if it has none.
 func (c *Copier) sourceTopicID() types.TopicID {
 	if l := c.leader.Load(); l != nil {

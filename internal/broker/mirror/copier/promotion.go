@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/broker/mirror/logread"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -133,12 +132,6 @@ func (c *Copier) Promote(o host.Owned, req core.PromoteRequest) (core.Promotion,
 	c.holding = false
 	own := c.own(o)
 	c.addFacts(&req, rec, own.LogEnd)
-	if req.At != nil && *req.At < own.LogEnd {
-		req.MissingMs = max(req.MissingMs, c.ageOf(o, *req.At))
-	}
-	if req.MissingMs > 0 { // the loss is counted up to req.Now, which precedes a wait for a batch
-		req.MissingMs = max(req.MissingMs-max(c.now()-req.Now, 0), 1)
-	}
 	o.Hold(false)
 	req.Own = &own
 	done, err := core.Promote(rec, req)
@@ -154,26 +147,22 @@ func (c *Copier) Rehearse(o host.Owned, req core.PromoteRequest) (core.Promotion
 	return core.Promote(rec, req)
 }
 
-// addFacts adds what was last seen of the source; end is the log's.
+// addFacts adds what was last seen of the source, and how far back the loss can reach. end is the log's.
 func (c *Copier) addFacts(req *core.PromoteRequest, rec *meta.PartitionRecord, end types.Offset) {
+	if req.At != nil {
+		end = min(end, *req.At)
+	}
+	if rec.Mirror != nil {
+		if at := c.CompleteAt(end, rec.Mirror.SourceOffsets(req.Saved)); at >= 0 {
+			req.MissingMs = max(req.Now-at, 1)
+		}
+	}
 	if c.machine == nil {
 		return
 	}
 	facts, own := c.machine.FactsAsLeader(rec.Mirror, req.Saved)
-	if req.Facts = &facts; own {
-		facts.SeenAt, req.MissingMs = max(facts.SeenAt, c.sightedAt()), c.missingMs(end)
+	if own {
+		facts.SeenAt = max(facts.SeenAt, c.sightedAt())
 	}
-}
-
-// ageOf bounds how long ago the source accepted a mirrored offset. If this copier never saw
-// the source without it, the batch's own timestamp is all there is.
-func (c *Copier) ageOf(o host.Owned, offset types.Offset) types.Millis {
-	seen := c.sights.clone()
-	if absent := seen.AbsentAt(offset); absent >= 0 {
-		return c.now() - absent
-	}
-	if _, h, ok, err := logread.LastBatchBelow(o.Log(), offset+1); ok && err == nil && h.MaxTimestamp >= 0 {
-		return c.now() - h.MaxTimestamp
-	}
-	return 0
+	req.Facts = &facts
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -133,6 +134,33 @@ func (c *Copier) Progress(state *meta.MirrorState) (copied bool, seenAt types.Mi
 	}
 	return state.Copied, state.SourceSeenAt
 }
+
+// CompleteAt returns the recovery point of a log that ends at an offset: everything that the source had
+// committed by then lies below it. It is -1 if unknown. stored is what the metadata has, and c may be nil.
+func (c *Copier) CompleteAt(end types.Offset, stored meta.SourceOffsets) types.Millis {
+	at := core.DatedEnd{End: stored.End, SeenAt: stored.SeenAt}.AbsentAt(end)
+	if c == nil {
+		return at
+	}
+	if s := c.status.Load(); s != nil {
+		at = max(at, s.Held.AbsentAt(end), s.Facts.DatedEnd().AbsentAt(end))
+	}
+	c.noteStill()
+	return max(at, c.sights.absentAt(end))
+}
+
+// noteTransactions looks for the mirror's first transactional batch. A short transaction arrives
+// together with its marker, so it is never seen open.
+func (set *Set) noteTransactions(batches []byte) {
+	for it := batch.Iterate(batches); !set.copiedTransaction.Load() && it.Next(); {
+		if it.Header.IsTransactional() {
+			set.copiedTransaction.Store(true)
+		}
+	}
+}
+
+// CopiedTransaction reports whether this node has copied a transactional batch since it started.
+func (set *Set) CopiedTransaction() bool { return set.copiedTransaction.Load() }
 
 // HasOpenTransactions reports whether a replica on this node holds an open transaction.
 func (set *Set) HasOpenTransactions() bool {

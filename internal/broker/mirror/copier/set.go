@@ -59,6 +59,8 @@ type Set struct {
 	// did, or the first of them appeared.
 	starting    atomic.Int32
 	lastStarted atomic.Pointer[time.Time]
+	// copiedTransaction is set once a transactional batch has been appended.
+	copiedTransaction atomic.Bool
 	// suspendedUntil is set by SuspendFetches.
 	suspendedUntil atomic.Pointer[time.Time]
 

@@ -99,6 +99,9 @@ func (f Facts) mirroring(s *status.Situation, active int) {
 		s.Next = "Fix the causes below. A failover is still possible in an emergency."
 	case lagging:
 		s.State, s.Happening = status.SituationLagging, "Mirroring is "+span(types.Millis(f.Status.Loss.Ms))+" behind the source"
+		if f.Status.Loss.Ms == status.UnknownMs {
+			s.Happening = "Mirroring is " + verdict.Count(f.Status.Loss.Records, "record") + " behind the source"
+		}
 		s.Next, s.Command = "Watch the lag. If it does not shrink, check the network, the source's quotas and the mirror's throttle.", f.command("status", "--watch")
 	default:
 		s.State, s.Level, s.Happening = status.SituationHealthy, verdict.Pass, "Ready for a failover: mirroring "+verdict.Count(active, "partition")

@@ -22,6 +22,7 @@ type Loss struct {
 	Records int64 `json:"records"`
 	// Ms is how long before the failover, or before now, the oldest write that may
 	// be missing was made: everything that the source had taken earlier is here.
+	// It is UnknownMs if the source was never seen without the oldest missing record.
 	Ms int64 `json:"ms"`
 	// Known is false where nothing was fetched since the mirror adopted the source's
 	// history: then Records and Ms say nothing.
@@ -40,10 +41,13 @@ type Loss struct {
 	Unchecked bool `json:"unchecked,omitempty"`
 }
 
+// UnknownMs is the age of a loss that can reach back any time.
+const UnknownMs = -1
+
 // LossSum is the loss of all partitions of a mirror.
 type LossSum struct {
 	Records int64 `json:"records"`
-	Ms      int64 `json:"ms"` // of the worst partition
+	Ms      int64 `json:"ms"` // of the worst partition; UnknownMs if that of any is unknown
 	// Behind and Unknown count the partitions that lack something, and those of which nothing is known.
 	Behind  int `json:"behind"`
 	Unknown int `json:"unknown"`
@@ -61,14 +65,14 @@ type LossSum struct {
 	Statement string `json:"statement"`
 }
 
-// LossNow is what a failover at this moment would lack: p has the partition's ends and lag.
-func LossNow(p *PartitionStatus, copied bool, seenAt, now types.Millis) *Loss {
+// LossNow is what a failover at this moment would lose. completeAt is the partition's recovery point, or -1.
+func LossNow(p *PartitionStatus, copied bool, seenAt, completeAt, now types.Millis) *Loss {
 	l := &Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: seenAt, Known: (copied || p.SrcEnd == 0) && p.SrcEnd >= 0 && p.End >= 0 && seenAt >= 0}
 	if l.Known {
 		l.Records = max(int64(p.SrcEnd-p.End), 0)
-		l.Ms = max(int64(now-seenAt), 0)
-		if l.Records > 0 {
-			l.Ms = max(l.Ms, p.LagMs)
+		l.Ms = max(int64(now-completeAt), 0)
+		if completeAt < 0 {
+			l.Ms = UnknownMs
 		}
 	}
 	return l
@@ -81,8 +85,11 @@ func LossOf(made *meta.PromotionRecord) *Loss {
 		Known: (!made.NeverFetched || made.SourceEnd == 0) && made.SourceEnd >= 0 && made.SourceSeenAt >= 0,
 	}
 	if l.Known {
-		l.Records = max(int64(made.SourceEnd-made.LogEnd), 0)
+		l.Records = max(int64(max(made.SourceEnd, made.EndBefore)-made.LogEnd), 0)
 		l.Ms = max(int64(made.At-made.SourceSeenAt), int64(made.MissingMs), 0)
+		if l.Records > 0 && made.MissingMs == 0 {
+			l.Ms = UnknownMs
+		}
 	}
 	if made.SourceMadeAgain {
 		return l.OfRecreatedTopic()
@@ -99,7 +106,7 @@ func (l *Loss) OfRecreatedTopic() *Loss {
 // SumLoss adds up what the partitions say; nil if none says anything.
 func SumLoss(list []PartitionStatus) *LossSum {
 	sum := &LossSum{SeenAt: types.NoTimestamp}
-	said := 0
+	said, undated := 0, false
 	for _, p := range list {
 		l := p.Loss
 		if l == nil {
@@ -127,6 +134,7 @@ func SumLoss(list []PartitionStatus) *LossSum {
 		sum.BelowStart += l.BelowStart
 		sum.Omitted += l.Omitted
 		sum.Ms = max(sum.Ms, l.Ms)
+		undated = undated || l.Ms == UnknownMs
 		if sum.SeenAt < 0 || l.SeenAt < sum.SeenAt {
 			sum.SeenAt = l.SeenAt
 		}
@@ -134,7 +142,13 @@ func SumLoss(list []PartitionStatus) *LossSum {
 	if said == 0 {
 		return nil
 	}
+	if undated {
+		sum.Ms = UnknownMs
+	}
 	sum.Statement = sum.words(said)
+	if sum.Unknown > 0 { // the statement gives the age for the other partitions
+		sum.Ms = UnknownMs
+	}
 	return sum
 }
 
@@ -151,7 +165,8 @@ func (s *LossSum) words(partitions int) string {
 	say(s.MadeAgain > 0, "The source recreated the topics of %s; writes to the new topics are not here and not counted.", verdict.Count(s.MadeAgain, "partition"))
 	say(s.Records > 0, "At most %d records in %d of %d partitions are missing (transaction markers count too).", s.Records, s.Behind, partitions)
 	say(s.BelowStart > 0, "%d of them are below the log start here.", s.BelowStart)
-	say(s.Records > s.BelowStart, "The lag is %s.", SpanText(s.Ms))
+	say(s.Records > s.BelowStart && s.Ms == UnknownMs, "Their age is not known.")
+	say(s.Records > s.BelowStart && s.Ms != UnknownMs, "The lag is %s.", SpanText(s.Ms))
 	say(s.Records > 0, "Writes to the source after %s are not counted.", UTC(s.SeenAt))
 	say(known > 0 && s.Records == 0, "%s caught up as of %s (%s earlier); a failover can lose later writes.", verdict.Count(known, "mirrored partition"), UTC(s.SeenAt), SpanText(s.Ms))
 	say(s.Omitted > 0, "Up to %d older records are left out by the chosen start position or retention.", s.Omitted)
@@ -174,8 +189,12 @@ func LossLine(name types.TopicPartition, end types.Offset, l *Loss) string {
 	case l.BelowStart > 0:
 		return fmt.Sprintf("%s: at most %d records are missing, %d of them below the log start", name, l.Records, l.BelowStart)
 	case l.Records > 0:
-		return fmt.Sprintf("%s: mirrored up to offset %d; the source had records up to %d (epoch %d) at %s: at most %d records are missing, the oldest written %s before the failover",
-			name, end-1, l.SrcEnd-1, l.SrcEpoch, UTC(l.SeenAt), l.Records, SpanText(l.Ms))
+		age := "of unknown age"
+		if l.Ms != UnknownMs {
+			age = "the oldest written up to " + SpanText(l.Ms) + " before the failover"
+		}
+		return fmt.Sprintf("%s: mirrored up to offset %d; the source had records up to %d (epoch %d) at %s: at most %d records are missing, %s",
+			name, end-1, l.SrcEnd-1, l.SrcEpoch, UTC(l.SeenAt), l.Records, age)
 	}
 	return ""
 }

@@ -153,7 +153,7 @@ type GroupSync struct {
 	// AgeMs is since the source's offset was last read and written here; -1: not since the start.
 	AgeMs int64 `json:"ageMs"`
 	// Reason says why the two differ: PENDING (our log hasn't got there),
-	// LOCAL_MEMBERS, GROUP_CUT, CLAMPED, DIFFERS (written here by somebody else), or an error.
+	// LOCAL_MEMBERS, GROUP_CUT, CLAMPED, SOURCE_DELETED, DIFFERS (written here by somebody else), or an error.
 	Reason string `json:"reason,omitempty"`
 }
 
