@@ -46,7 +46,8 @@ type Machine struct {
 	// lateKept are removals that a mutation still holds back.
 	lateKept int
 	// followedTo is how far the folder had followed the metadata before the start.
-	followedTo meta.Revision
+	followedTo      meta.Revision
+	followedRestore string // the restore in whose history followedTo counts
 	// provenTo is the latest revision of the present history whose loss the node must detect (R35).
 	provenTo meta.Revision
 	provenIn int // the Life in which it last served

@@ -174,6 +174,20 @@ func (c *Cluster) restoreID() string {
 	return "restore-" + strconv.Itoa(c.restores.ids)
 }
 
+// restoreNumber orders the ids of restoreID. It is 0 for metadata that was never restored.
+func restoreNumber(id string) int {
+	n, _ := strconv.Atoi(strings.TrimPrefix(id, "restore-"))
+	return n
+}
+
+func restoreOf(kvs []metastore.KV, rev meta.Revision) string {
+	image, _ := meta.Load("cluster", kvs, rev)
+	if c, ok := image.Cluster(); ok {
+		return c.Record.RestoreID()
+	}
+	return ""
+}
+
 func (c *Cluster) must(what string, err error) {
 	c.Kernel.Note("operator", "%s: %v", what, err)
 	if err != nil {
@@ -326,6 +340,7 @@ func (m *Machine) noteFollowed() {
 		}
 		m.followedTo, sweptFor = max(m.followedTo, meta.Revision(n)), lines[1]
 	}
+	m.followedRestore = sweptFor
 }
 
 // noteRead takes note of the metadata that a process reads before it registers: at which
@@ -333,6 +348,10 @@ func (m *Machine) noteFollowed() {
 // the store still knows what it was when this folder last followed it.
 func (m *Machine) noteRead(kvs []metastore.KV, rev meta.Revision) {
 	r := &m.Cluster.restores
+	if r.wentBack && restoreNumber(m.followedRestore) < restoreNumber(restoreOf(kvs, rev)) {
+		// The node has not run since before the snapshot's restore, so its revision is of another history.
+		m.followedTo = 0
+	}
 	m.bootedOn, m.since, m.pastGone = rev, 0, r.pastFrom > m.followedTo
 	m.joinedBack = m.joinedBack || r.wentBack && (m.followedTo <= r.to || m.checkpointRepeated(rev))
 	keys := meta.KeysOf("cluster")
