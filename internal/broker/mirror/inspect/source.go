@@ -3,11 +3,13 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"tidemark/internal/config"
@@ -133,6 +135,9 @@ func features(ctx context.Context, c Client, md *source.Metadata, node *config.B
 		for _, what := range unserved(settings, node) {
 			warn("the source enables "+what+", which clients cannot use here", "")
 		}
+		if settingsErr == nil {
+			notes = append(notes, offsetsRetention(settings, node)...)
+		}
 		err, rights = errors.Join(settingsErr, err), superUsers(settings, node)
 	}
 	switch {
@@ -144,6 +149,19 @@ func features(ctx context.Context, c Client, md *source.Metadata, node *config.B
 		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no delegation tokens or other SASL mechanisms at the source"}}
 	}
 	return append(notes, rights...)
+}
+
+// offsetsRetention warns if an idle group would lose its offsets sooner after a failover than at the source.
+func offsetsRetention(settings map[string]string, node *config.Broker) []verdict.Note {
+	const key, kafkaDefault = "offsets.retention.minutes", "10080"
+	minutes, err := strconv.ParseInt(cmp.Or(settings[key], kafkaDefault), 10, 64)
+	if err != nil || minutes <= int64(node.Offsets.RetentionMinutes) {
+		return nil
+	}
+	return []verdict.Note{{Area: verdict.Features, Level: verdict.Warn,
+		Detail: fmt.Sprintf("%s is %d at the source and %d here, so idle groups lose their offsets sooner after a failover",
+			key, minutes, node.Offsets.RetentionMinutes),
+		Fix: fmt.Sprintf("set %s=%d on every node", key, minutes)}}
 }
 
 func unserved(settings map[string]string, node *config.Broker) []string {
