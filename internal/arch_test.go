@@ -115,6 +115,7 @@ func commandDeps(more ...string) []string {
 // earlier layers. "." is the root.
 var mirrorLayers = [][]string{
 	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
+	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
 	{"eventlog", "situation"},
 	{"host"},

@@ -4,14 +4,14 @@ import (
 	"errors"
 
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror"
+	"tidemark/internal/broker/mirror/expiry"
 	"tidemark/internal/core/types"
 )
 
 // startChores starts what happens by the clock.
 func (b *Broker) startChores() {
 	c, cfg := b.chores, b.cfg
-	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, mirror.Retention(b.Image(), cfg)) })
+	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, expiryRules(b).Retention()) })
 	c.every(flushEvery(cfg.LogFlushSchedulerMs), func() { b.partitions.FlushDue(c.ctx) })
 	c.every(cfg.LogFlushCheckpointMs, func() { b.dirs.WriteCheckpoints(b.Image()) })
 	c.every(nodeRecordEvery, func() { advanceNodeRecord(c.ctx, b) })
@@ -20,8 +20,14 @@ func (b *Broker) startChores() {
 	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })
 	c.every(b.partitions.ISRTickInterval(), b.partitions.TickISRs)
 	if cfg.LogCleanerEnable {
-		b.partitions.StartCompaction(c.ctx, &c.work)
+		b.partitions.StartCompaction(c.ctx, &c.work, expiryRules(b).CompactionTime)
 	}
+}
+
+func expiryRules(b *Broker) expiry.Rules {
+	return expiry.Rules{Image: b.Image, Config: b.cfg, Mirror: func(name string) expiry.Mirror {
+		return b.Mirrors().Observed(name)
+	}}
 }
 
 // registerMetrics adds the figures that are taken when somebody asks for them.

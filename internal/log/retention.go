@@ -21,11 +21,36 @@ func (l *Log) EnforceRetention(now types.Millis) (RetentionResult, error) {
 	return l.EnforceLimits(now, Limits{Age: true, Size: true})
 }
 
-// Limits says which of retention.ms and retention.bytes may raise the log start.
-type Limits struct{ Age, Size bool }
+// Limits says what may expire.
+type Limits struct {
+	// Age and Size let retention.ms and retention.bytes raise the log start.
+	Age, Size bool
+	// Pause applies to records and idempotent producers, and TxnPause to transactional producers.
+	Pause, TxnPause Pause
+}
 
 // EnforceLimits (W) is EnforceRetention with only some of the limits in force.
 func (l *Log) EnforceLimits(now types.Millis, limits Limits) (RetentionResult, error) {
+	res, err := l.removeExpired(now, limits)
+	if err != nil || l.cfg.ProducerIDExpirationMs <= 0 {
+		return res, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	res.Producers = l.producers.Expire(func(lastWrite types.Millis, transactional bool) bool {
+		pause := limits.Pause
+		if transactional {
+			pause = limits.TxnPause
+		}
+		if l.o.Rules.IgnorePauses {
+			pause = Pause{}
+		}
+		return pause.age(lastWrite, now) >= l.cfg.ProducerIDExpirationMs
+	})
+	return res, nil
+}
+
+func (l *Log) removeExpired(now types.Millis, limits Limits) (RetentionResult, error) {
 	if err := l.usable(); err != nil {
 		return RetentionResult{}, err
 	}
@@ -40,11 +65,6 @@ func (l *Log) EnforceLimits(now types.Millis, limits Limits) (RetentionResult, e
 		l.log.Debug("segments removed by retention", "partition", l.o.TopicPartition.String(), "segments", n, "bytes", res.Bytes, "log_start", int64(l.marks.start))
 	}
 	res.LogStart = l.marks.start
-	if l.cfg.ProducerIDExpirationMs > 0 {
-		l.mu.Lock()
-		res.Producers = l.producers.Expire(now, l.cfg.ProducerIDExpirationMs)
-		l.mu.Unlock()
-	}
 	return res, nil
 }
 
@@ -56,7 +76,7 @@ func (l *Log) RemoveDeletedSegments() error {
 			return err
 		}
 	}
-	_, err := l.EnforceLimits(l.now(), Limits{})
+	_, err := l.removeExpired(l.now(), Limits{})
 	return err
 }
 
@@ -79,7 +99,7 @@ func (l *Log) expired(now types.Millis, limits Limits) (n int, start types.Offse
 		byStart := !last && end <= l.marks.start
 		deleted := end <= l.marks.start
 		bySize := (limits.Size || deleted) && excess >= s.size && l.cfg.RetentionBytes >= 0
-		byAge := (limits.Age || deleted) && l.cfg.Delete && l.cfg.RetentionMs >= 0 && l.tooOld(s, now)
+		byAge := (limits.Age || deleted) && l.cfg.Delete && l.cfg.RetentionMs >= 0 && l.tooOld(s, now, limits.Pause)
 		if !(byStart || bySize && l.cfg.Delete || byAge) || end > l.marks.high && !l.o.Rules.RetainAboveMark {
 			break
 		}
@@ -92,12 +112,12 @@ func (l *Log) expired(now types.Millis, limits Limits) (n int, start types.Offse
 
 // tooOld judges a segment by its newest record, unless that claims to be from
 // the future: then by the file's last change (KAFKA-20609).
-func (l *Log) tooOld(s *segment, now types.Millis) bool {
+func (l *Log) tooOld(s *segment, now types.Millis, pause Pause) bool {
 	newest := s.maxTs
 	if newest < 0 || newest > now {
 		newest = l.lastModified(s)
 	}
-	return now-newest > l.cfg.RetentionMs
+	return pause.age(newest, now) > l.cfg.RetentionMs
 }
 
 // removeHead takes the first n segments out of the log. Their files are

@@ -143,8 +143,8 @@ func TestConsistentFailover(t *testing.T) {
 	standby := startStandby(t)
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	harness.Eventually(t, "the source is seen before the writes", func() bool {
-		l := status(t, standby).Loss
-		return l != nil && l.Ms >= 0
+		rec := standby.RecordOf("tx", 0)
+		return rec != nil && rec.Mirror.Copied
 	})
 	src.halfMirrored(t)
 	written := standby.Now()

@@ -88,7 +88,7 @@ func TestGroupsOfPartitionsElsewhere(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, s := range list {
-				if s.Reason == "PENDING" && s.Source == 1000 && s.Standby == 3 {
+				if s.Reason == "PENDING" && s.Source == 1000 && s.Standby == 4 {
 					waiting[fmt.Sprint(s.Group, s.Partition)] = true
 				}
 			}

@@ -58,7 +58,7 @@ func TestGroupsShowAClamp(t *testing.T) {
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.throttle.bytes.per.second": "1000"}})
 	harness.Eventually(t, "the group waits", func() bool {
 		g := groupOf(t, standby, "ahead", "big")
-		return g.Source == bigRecords && g.Standby == -1 && g.Reason == "PENDING"
+		return g.Source == bigRecords && g.Standby == statusOf(t, standby, "big", 0).End && g.Reason == "PENDING"
 	})
 	source.Stop(t)
 	st := failover(t, standby)

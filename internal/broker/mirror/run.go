@@ -4,6 +4,7 @@ import (
 	"tidemark/internal/broker/mirror/adopter"
 	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/broker/mirror/exactlyonce"
+	"tidemark/internal/broker/mirror/expiry"
 	"tidemark/internal/broker/mirror/failover"
 	"tidemark/internal/broker/mirror/groupsync"
 	"tidemark/internal/broker/mirror/host"
@@ -115,4 +116,19 @@ func (r *run) resumeDecided(rec *meta.PartitionRecord) {
 
 func (r *run) finishFailover() {
 	r.finishing.Ask(r.link.Spawn, func() { r.promoter.FinishFailover(r.link.Ctx) })
+}
+
+// Observed returns what this node has seen of a mirror's source, or nil if the mirror does not run here. m may be nil.
+func (m *Mirrors) Observed(name string) expiry.Mirror {
+	if m == nil {
+		return nil
+	}
+	r := m.run(name)
+	if r == nil {
+		return nil
+	}
+	return struct {
+		*groupsync.Syncer
+		*exactlyonce.History
+	}{r.groups, r.history}
 }

@@ -7,14 +7,17 @@ import (
 	"time"
 
 	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 )
 
 // compactor chooses which partition to compact next: the one with the largest
 // dirty part among those that are due. Its workers share it.
 type compactor struct {
-	set   *Set
-	spawn func()
+	set    *Set
+	spawn  func()
+	timeOf CompactionTime
 
 	mu sync.Mutex // guards the following
 	// busy are being compacted; resting failed and are left alone until then.
@@ -30,9 +33,12 @@ const compactionRest = 10 * time.Minute
 // keyBytes is what the map from keys to offsets takes for one key, about.
 const keyBytes = 50
 
+// CompactionTime returns the time at which to judge whether a partition is due for compaction.
+type CompactionTime func(id meta.PartitionID, now types.Millis) types.Millis
+
 // StartCompaction starts log.cleaner.threads workers, which stop when ctx ends.
-func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup) {
-	c := &compactor{set: set, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time), changed: make(chan struct{})}
+func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup, timeOf CompactionTime) {
+	c := &compactor{set: set, timeOf: timeOf, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time), changed: make(chan struct{})}
 	c.spawn = func() { clock.TryGo(ctx, work, func() { c.run(ctx) }) }
 	set.compactor.Store(c)
 	c.reconfigure()
@@ -89,9 +95,10 @@ func (c *compactor) choose(ctx context.Context) *Partition {
 			continue
 		}
 		var what log.Cleanable
+		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
 		err := p.Do(ctx, func(o *Owned) error {
 			if o.Log() != nil {
-				what = o.Log().Cleanable(p.env.now())
+				what = o.Log().Cleanable(at)
 			}
 			return nil
 		})

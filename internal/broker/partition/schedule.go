@@ -6,7 +6,6 @@ import (
 
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 )
 
@@ -41,7 +40,7 @@ func (set *Set) onEach(ctx context.Context, f func(p *Partition) error) {
 // EnforceRetention removes what is older or larger than the topics keep. A
 // mirror's log start follows its source's; its own retention works beside that,
 // as it does on a follower.
-func (set *Set) EnforceRetention(ctx context.Context, limits func(types.TopicID, *meta.PartitionRecord) log.Limits) {
+func (set *Set) EnforceRetention(ctx context.Context, limits func(meta.PartitionID, *meta.PartitionRecord) log.Limits) {
 	if set.HasBacklog() {
 		return // the history and the archive have not started
 	}
@@ -51,7 +50,7 @@ func (set *Set) EnforceRetention(ctx context.Context, limits func(types.TopicID,
 		if p.log == nil {
 			return nil
 		}
-		r, err := p.log.EnforceLimits(p.env.now(), limits(p.id, p.record))
+		r, err := p.log.EnforceLimits(p.env.now(), limits(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record))
 		if err != nil {
 			return p.storageFault(err)
 		}

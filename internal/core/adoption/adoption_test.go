@@ -139,7 +139,7 @@ func TestGather(t *testing.T) {
 	}
 	p := Producer{ProducerID: 7, Ending: true}
 	gather := func(now types.Millis, promotions []Promotion, reports ...Report) (string, *Evidence) {
-		return Gather(p, Cluster{Promotions: promotions, Now: now, ProducerExpiration: 1000}, reports)
+		return Gather(p, Cluster{Image: meta.Empty("c"), Promotions: promotions, Now: now, ProducerExpiration: 1000}, reports)
 	}
 	older, newer := &Instance{ProducerID: 7, Offset: 1}, &Instance{ProducerID: 7, Offset: 2}
 	a := []Promotion{promotion("a", "A", 2, 0)}

@@ -38,6 +38,16 @@ func (c Cluster) partition(tp types.TopicPartition) (rec *meta.PartitionRecord) 
 	return rec
 }
 
+// mayHaveExpired reports whether the logs may have forgotten a producer that was active at the last contact
+// with the source. Half of the expiration leaves room for a commit that was sent well before that.
+func (c Cluster) mayHaveExpired(p *Promotion) bool {
+	since := p.At
+	if c.Image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
+		since = p.SourceSeenAt // older nodes expire producers during an outage too
+	}
+	return p.SourceSeenAt >= 0 && c.Now-since > c.ProducerExpiration/2
+}
+
 // source is one mirror with the reports about it.
 type source struct {
 	*Promotion
@@ -61,8 +71,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 	e = &Evidence{
 		Generation: origin.StartID, PromotedAt: from.At, Instance: from.Instance, Final: from.Final, Reading: from.Reading,
 		Lossless: from.Lossless(), Consistent: from.Consistent,
-		// Half of the time leaves room for a commit that was sent well before the last contact.
-		Unreliable: from.SourceSeenAt >= 0 && c.Now-from.SourceSeenAt > c.ProducerExpiration/2,
+		Unreliable: c.mayHaveExpired(from.Promotion),
 	}
 	var copies []*Promotion
 	for _, s := range sources {

@@ -161,11 +161,8 @@ func (t *Table) sweep(now types.Millis, out *Effects) {
 		if g.deleting || len(g.pending) > 0 {
 			continue // a transaction is about to bring it offsets
 		}
-		if g.share != nil && (g.share.IsStored() || !g.isVacant()) {
-			continue // as in Kafka, share groups do not expire
-		}
 		var tps []types.TopicPartition
-		kept := false
+		kept := g.share != nil && g.share.IsStored() // as in Kafka, a share group that was used here never expires
 		for _, tp := range g.held() {
 			if t.isExpired(g, tp, now) {
 				tps = append(tps, tp)
@@ -191,18 +188,41 @@ func (g *group) writing() bool {
 	return false
 }
 
+// Ageing says how mirroring affects the retention of one offset. The zero value leaves Kafka's rules.
+type Ageing struct {
+	// Mirrored is set while the partition is a mirror. The offset then ages only up to AbsentAt, when
+	// the source was last seen without it. That is 0 if the source may still have it.
+	Mirrored bool
+	AbsentAt types.Millis
+	// PromotedAt is when the partition was last promoted, which starts the retention again.
+	PromotedAt types.Millis
+}
+
+func (t *Table) ageing(g *group, tp types.TopicPartition) Ageing {
+	if t.cfg.Ageing == nil {
+		return Ageing{}
+	}
+	return t.cfg.Ageing(g.id, tp)
+}
+
 // isExpired applies Kafka's retention rules (KIP-211): from when the group
 // became empty; in a live consumer group from the commit, for topics that it
 // no longer reads; for a group that only keeps offsets from the commit. An
-// offset whose commit is on its way is not old.
+// offset whose commit is on its way is not old. A start offset expires only while it is mirrored.
 func (t *Table) isExpired(g *group, tp types.TopicPartition, now types.Millis) bool {
 	o := g.offsets[tp]
 	if o.inFlight > 0 {
 		return false
 	}
 	v := o.durable
-	since := v.CommittedAt
+	ageing := t.ageing(g, tp)
+	if ageing.Mirrored {
+		now = min(now, ageing.AbsentAt)
+	}
+	since := max(v.CommittedAt, ageing.PromotedAt)
 	switch {
+	case g.share != nil && !ageing.Mirrored:
+		return false
 	case g.consumer != nil && g.subscribes(tp.Topic):
 		return false
 	case g.consumer != nil && g.isEmpty():

@@ -9,10 +9,8 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// mirrorOffsets writes what a mirrored cluster's group has committed. A group
-// with members here is theirs (R §6.3); an offset beyond the local log end
-// waits until the data is here, else a consumer that starts from it would be
-// out of range, or, after a failover, skip what comes to stand there.
+// mirrorOffsets stores what a group has committed at the source, unless it has members here. An offset beyond the
+// local log end would skip records after a failover, so the log end is stored until its records have arrived.
 func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) {
 	fail := func(code errcode.Code) { out.reply(ev.Request, MirrorOffsetsResponse{Code: code}) }
 	g := t.group(ev.Group)
@@ -36,16 +34,17 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 			writes = append(writes, offsetWrite{tp: tp})
 		case m.Offset < 0 || m.Offset > m.LogEnd:
 			results[i] = MirrorPending
+			if g.advancesToLogEnd(tp, m) {
+				m.Offset, m.LeaderEpoch = m.LogEnd, types.NoLeaderEpoch
+				writes = append(writes, offsetWrite{tp: tp, value: m.committed(t.wall(now))})
+			}
 		case t.holdsAlready(g, tp, m, now):
 			results[i] = MirrorUnchanged
 		default:
 			// Invariant I-74 (GroupNotAhead): no mirrored offset is beyond the log end it was synced to.
 			assert.That(m.Offset <= m.LogEnd, "I-74: group %q at %v would be set to %d beyond the log end %d", ev.Group, tp, m.Offset, m.LogEnd)
 			results[i] = MirrorApplied
-			writes = append(writes, offsetWrite{tp: tp, value: &Committed{
-				TopicID: m.TopicID, Offset: m.Offset, LeaderEpoch: m.LeaderEpoch, Metadata: m.Metadata,
-				CommittedAt: t.wall(now), ExpiresAt: types.NoTimestamp,
-			}})
+			writes = append(writes, offsetWrite{tp: tp, value: m.committed(t.wall(now))})
 		}
 	}
 	if len(writes) == 0 {
@@ -62,6 +61,25 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 		}
 		out.reply(ev.Request, MirrorOffsetsResponse{Results: results})
 	})
+}
+
+func (m MirrorOffset) committed(at types.Millis) *Committed {
+	return &Committed{
+		TopicID: m.TopicID, Offset: m.Offset, LeaderEpoch: m.LeaderEpoch, Metadata: m.Metadata,
+		CommittedAt: at, ExpiresAt: types.NoTimestamp,
+	}
+}
+
+// advancesToLogEnd reports whether the log end is closer to a waiting offset than what is stored. g may be nil.
+func (g *group) advancesToLogEnd(tp types.TopicPartition, m MirrorOffset) bool {
+	if !m.Mirrored || m.Offset < 0 || m.LogEnd < 0 {
+		return false
+	}
+	if g == nil || g.offsets[tp] == nil {
+		return true
+	}
+	stored := g.offsets[tp].latest()
+	return stored == nil || stored.Offset < m.LogEnd || stored.IsShareStart() != (m.Metadata == ShareStart)
 }
 
 // replaced is an offset that a lower one of the source took the place of. Where a mirror
@@ -106,9 +124,8 @@ func (o *offset) atMost(now types.Millis) types.Offset {
 	return at
 }
 
-// holdsAlready reports whether the group has just this offset. One that nears
-// its retention counts as not held, so that it is written again: the source
-// still keeps it, and a live group that reads a quiet topic must find it here.
+// holdsAlready reports whether the group has exactly this offset. It is written again after half of its
+// retention, so that it stays for at least the other half once the source has dropped it.
 func (t *Table) holdsAlready(g *group, tp types.TopicPartition, m MirrorOffset, now types.Millis) bool {
 	if g == nil || g.offsets[tp] == nil {
 		return false

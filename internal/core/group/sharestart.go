@@ -137,6 +137,7 @@ func (g *group) takesMirroredDespiteMembers(offsets []MirrorOffset) bool {
 
 // followMirroredType gives a group without members the type of the mirrored offsets that are
 // about to be written. It returns the writes together with those that convert its other offsets.
+// Those on mirrored partitions are deleted instead, because the source has deleted the group that they were copied from.
 func (t *Table) followMirroredType(g *group, writes []offsetWrite, out *Effects) []offsetWrite {
 	i := slices.IndexFunc(writes, func(w offsetWrite) bool { return w.value != nil })
 	if i < 0 || writes[i].value.IsShareStart() == (g.share != nil) {
@@ -158,7 +159,18 @@ func (t *Table) followMirroredType(g *group, writes []offsetWrite, out *Effects)
 		t.append(tombstones, out, func(types.Millis, errcode.Code, *Effects) {})
 	}
 	var converted []offsetWrite
+	written := make(map[types.TopicPartition]bool, len(writes))
+	for _, w := range writes {
+		written[w.tp] = true
+	}
 	for _, tp := range g.held() {
+		if written[tp] {
+			continue
+		}
+		if t.ageing(g, tp).Mirrored {
+			converted = append(converted, offsetWrite{tp: tp})
+			continue
+		}
 		v := *g.offsets[tp].latest()
 		v.Metadata, v.LeaderEpoch, v.Delivery = metadata, types.NoLeaderEpoch, nil
 		converted = append(converted, offsetWrite{tp: tp, value: &v})

@@ -26,6 +26,8 @@ type Config struct {
 	Migration Migration
 	// Share returns the settings of a share group (KIP-932).
 	Share func(group string) share.Settings
+	// Ageing returns how mirroring affects the retention of an offset. If it is nil, nothing is mirrored.
+	Ageing func(group string, tp types.TopicPartition) Ageing
 }
 
 // newMemberJoinTimeout is how long a member in its first join may wait for the

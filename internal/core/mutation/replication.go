@@ -11,6 +11,8 @@ type Log struct {
 	EpochUnsynced bool
 	// RetainAboveMark: retention doesn't stop at the high watermark.
 	RetainAboveMark bool
+	// IgnorePauses: producers expire by the wall clock while a mirror has no contact with its source.
+	IgnorePauses bool
 	// IgnoreGaps (R31): a log that copies a compaction gap is not marked as unchecked.
 	IgnoreGaps bool
 	// IgnoreRelaxedCompaction (R31): a compacted mirror is not marked when its settings change to keep more.

@@ -382,12 +382,11 @@ func (s *State) Reset(end types.Offset) {
 	}
 }
 
-// Expire forgets producers without an open transaction that wrote nothing for
-// the given time (producer.id.expiration.ms), and says how many went.
-func (s *State) Expire(now, after types.Millis) int {
+// Expire removes the producers that have no open transaction and that isExpired selects, and returns their number.
+func (s *State) Expire(isExpired func(lastWrite types.Millis, transactional bool) bool) int {
 	n := 0
 	for id, p := range s.producers {
-		if !p.txnOpen && now-p.lastTimestamp >= after {
+		if !p.txnOpen && isExpired(p.lastTimestamp, p.coordinatorEpoch >= 0) {
 			delete(s.producers, id)
 			n++
 		}

@@ -218,7 +218,7 @@ func TestExpireSparesOpenTransactions(t *testing.T) {
 	s.Append(Batch{ProducerID: 1, FirstOffset: 0, LastOffset: 0, MaxTimestamp: 100})
 	s.Append(Batch{ProducerID: 2, FirstOffset: 1, LastOffset: 1, MaxTimestamp: 100, Transactional: true})
 	s.Append(Batch{ProducerID: 3, FirstOffset: 2, LastOffset: 2, MaxTimestamp: 150})
-	if n := s.Expire(200, 100); n != 1 || s.Len() != 2 {
+	if n := s.Expire(func(at types.Millis, _ bool) bool { return at <= 100 }); n != 1 || s.Len() != 2 {
 		t.Errorf("%d expired, %d left", n, s.Len())
 	}
 }

@@ -138,3 +138,19 @@ func TestNoPointBeforeASkippedPurge(t *testing.T) {
 		}
 	}
 }
+
+func TestADelayedDeletionWaitsForAnHourOfContact(t *testing.T) {
+	const minute, back = 60_000, 30 * 24 * 3_600_000
+	var h History
+	h.SetAbsent()
+	write(h.Logs[0], Transactional, 1)
+	h.LogStart(minute, partition(0), 20)
+	for now := types.Millis(back); now <= back+maxStartDelay-maxStartStep; now += minute {
+		if got := h.LogStart(now, partition(0), 20); got != 0 {
+			t.Fatalf("%d ms after an outage, the log start moves to %d", now-back, got)
+		}
+	}
+	if got := h.LogStart(back+maxStartDelay, partition(0), 20); got != 20 {
+		t.Errorf("after an hour, the log start moves to %d", got)
+	}
+}

@@ -7,12 +7,16 @@ const (
 	startMargin types.Millis = 60_000
 	// maxStartDelay keeps a stalled partition from filling the disk with the others' records.
 	maxStartDelay types.Millis = 60 * 60_000
+	// maxStartStep is the most that the time between two fetches adds to that delay, so an outage does not use it up.
+	maxStartStep types.Millis = 10 * 60_000
 )
 
 // pendingStart is a source log start that the standby has not applied yet.
 type pendingStart struct {
 	offset types.Offset
-	seen   types.Millis
+	// seen and asked are when the source first and last reported it.
+	seen, asked types.Millis
+	delay       types.Millis
 }
 
 // LogStart returns how far the standby may advance a log start that the source has moved to
@@ -20,18 +24,21 @@ type pendingStart struct {
 // records as soon as it has committed them, and a failover that drops that commit needs them.
 func (h *History) LogStart(now types.Millis, tp types.TopicPartition, start types.Offset) types.Offset {
 	pending, waiting := h.starts[tp]
+	pending.delay += min(now-pending.asked, maxStartStep)
+	pending.asked = now
 	switch {
-	case waiting && (len(h.Logs) == 0 || h.CaughtUp > pending.seen+startMargin || now > pending.seen+maxStartDelay):
+	case waiting && (len(h.Logs) == 0 || h.CaughtUp > pending.seen+startMargin || pending.delay > maxStartDelay):
 		delete(h.starts, tp)
 		return min(pending.offset, start)
 	case waiting:
+		h.starts[tp] = pending
 		return 0
 	case !h.mayReread(tp, start):
 		return start
 	case h.starts == nil:
 		h.starts = map[types.TopicPartition]pendingStart{}
 	}
-	h.starts[tp] = pendingStart{start, now}
+	h.starts[tp] = pendingStart{offset: start, seen: now, asked: now}
 	return 0
 }
 

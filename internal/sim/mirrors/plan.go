@@ -85,6 +85,7 @@ func init() {
 		{Name: "kafka-relax", Rate: 0, Do: (*world).relax},
 		{Name: "kafka-contradict", Rate: 0, Do: kafka((*kafkamodel.Source).Contradict)},
 		{Name: "kafka-refill", Rate: 0, Do: kafka((*kafkamodel.Source).RecreateAndRefill)},
+		{Name: "outage", Rate: 0, Do: (*world).beginOutage},
 	}
 }
 

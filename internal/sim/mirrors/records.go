@@ -348,6 +348,7 @@ func (a *arbiter) compareGroup(c *site, m *cluster.Machine, name string) {
 	if code != 0 {
 		return
 	}
+	a.checkOffsetsKept(c, name, list)
 	after := ends()
 	for _, o := range list {
 		from, ok := before[o.Partition]

@@ -68,6 +68,9 @@ func (c *site) Configure(cfg *config.Broker) {
 	if o.RetentionBytes > 0 {
 		m.RetentionBytes, cfg.LogRetentionCheckIntervalMs = o.RetentionBytes, 4000
 	}
+	if o.ExpiryCheckMs > 0 {
+		cfg.LogRetentionCheckIntervalMs, cfg.Offsets.RetentionCheckMs = o.ExpiryCheckMs, o.ExpiryCheckMs
+	}
 	cfg.Vault.MaxBytes = o.VaultBytes
 	cfg.Offsets.TopicPartitions, cfg.Offsets.TopicReplicationFactor = 1, int16(c.Options.Replicas)
 }

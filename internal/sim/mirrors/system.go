@@ -18,7 +18,7 @@ func (System) Profiles() []string {
 
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
-	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation()}, drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations())
+	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(), outageMutation()}, drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations())
 }
 
 // Build draws a run's options and plan and creates its world.
@@ -53,6 +53,8 @@ func (System) Probes(profile string) []string {
 		return knownTwoPhaseProbes
 	case "mirrors-relax":
 		return []string{probeRestored}
+	case outageProfile:
+		return []string{probeOffsetsKept, "promotion: judged for its transactions"}
 	case "mirrors-txn":
 		return knownCutProbes
 	case "mirrors-switch-txn":

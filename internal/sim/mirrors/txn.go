@@ -223,6 +223,10 @@ func (w *world) failoverConsistent(d kernel.Dice) string {
 	if c == nil {
 		return ""
 	}
+	return w.failoverConsistentAt(d, c, name)
+}
+
+func (w *world) failoverConsistentAt(d kernel.Dice, c *site, name string) string {
 	if !w.verb(d, c, "failover "+name+" --consistent", func(ctx context.Context, m *mirror.Mirrors) error {
 		if w.o.PlainFailovers {
 			_, err := m.Failover(ctx, name, nil)

@@ -33,6 +33,7 @@ type world struct {
 	crossings *crossings
 	// adoption is nil unless running producers follow promotions.
 	adoption *adoption
+	outage   *outage // nil until one begins
 
 	pids     types.ProducerID
 	relaxed  bool // Kafka has turned compaction off

@@ -134,6 +134,14 @@ func (h *History) Transactional() bool {
 	return reader == nil || reader.Transactional()
 }
 
+// CaughtUp implements expiry.Mirror.
+func (h *History) CaughtUp() (at types.Millis, tracked bool) {
+	if reader := h.reader.Load(); reader != nil {
+		return reader.CaughtUp()
+	}
+	return types.NoTimestamp, h.Enabled()
+}
+
 // Now implements offsetlog.Mirror.
 func (h *History) Now() types.Millis { return h.link.Node.Now() }
 
@@ -168,7 +176,7 @@ func (h *History) HasOffsets() bool { return len(h.groups.WithOffsets()) > 0 }
 
 // MayHaveTransactions implements offsetlog.Mirror for the replicas on this node.
 func (h *History) MayHaveTransactions() bool {
-	return h.copiers.HasOpenTransactions()
+	return h.copiers.CopiedTransaction() || h.copiers.HasOpenTransactions()
 }
 
 // Ends implements offsetlog.Mirror.

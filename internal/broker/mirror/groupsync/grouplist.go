@@ -90,7 +90,7 @@ func describeGroup(name string, s syncedGroup, here map[types.TopicPartition]typ
 	var out []status.GroupSync
 	for _, tp := range tps {
 		e := status.GroupSync{Group: name, Type: s.kind, Topic: tp.Topic, Partition: tp.Partition, Source: types.NoOffset, Standby: types.NoOffset, Clamped: types.NoOffset, AgeMs: -1}
-		if o, ok := s.source[tp]; ok {
+		if o, ok := s.source[tp]; ok && !s.emptied {
 			e.Source = o.Offset
 		}
 		if o, ok := here[tp]; ok {
@@ -108,6 +108,8 @@ func describeGroup(name string, s syncedGroup, here map[types.TopicPartition]typ
 			e.Reason = groupLocalMembers
 		case s.err != "":
 			e.Reason = s.err
+		case s.emptied:
+			e.Reason = groupDeleted
 		case s.pending[tp]:
 			e.Reason = groupPending
 		case taken && e.Standby == note.to:

@@ -37,6 +37,7 @@ const faultsShown = 5
 // sync runs one round and reports whether any broker listed its groups.
 func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error) {
 	r := &groupRound{Syncer: g, number: g.rounds.Add(1), final: final, idle: map[string]bool{}, committedTopics: map[string]bool{}}
+	began := g.link.Node.Now()
 	listed, err := g.link.Client.Groups(ctx)
 	if err != nil && len(listed) == 0 {
 		return false, err
@@ -45,6 +46,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	names := r.selectGroups(listed)
 	if r.fail(err); err == nil {
 		g.forgetOthers(names)
+		g.noteContact(began)
 		g.link.Past.SeeGroupList(g.link.Name, names)
 	}
 	g.beginRound()

@@ -38,6 +38,8 @@ type Syncer struct {
 	told   toldEnds
 	// topicIDs has the source's ids of the topics with committed offsets, as last described.
 	topicIDs map[string]types.TopicID
+	// contactSince and contactUntil are wall-clock times; see Contact.
+	contactSince, contactUntil types.Millis
 
 	owed owedCuts
 }
@@ -63,11 +65,12 @@ type syncedGroup struct {
 
 // The reasons of GroupSync.
 const (
-	groupPending      = "PENDING"       // our log hasn't got there
-	groupLocalMembers = "LOCAL_MEMBERS" // the group is in use here: it is left alone
-	groupCut          = "GROUP_CUT"     // the log was cut below it
-	groupClamped      = "CLAMPED"       // a failover took the log with less
-	groupDiffers      = "DIFFERS"       // something else wrote it here
+	groupPending      = "PENDING"        // our log hasn't got there
+	groupLocalMembers = "LOCAL_MEMBERS"  // the group is in use here: it is left alone
+	groupCut          = "GROUP_CUT"      // the log was cut below it
+	groupClamped      = "CLAMPED"        // a failover took the log with less
+	groupDiffers      = "DIFFERS"        // something else wrote it here
+	groupDeleted      = "SOURCE_DELETED" // the source no longer has it
 )
 
 // groupOfferedAnew is how often offsets are offered that haven't changed. What was
@@ -95,6 +98,7 @@ func (g *Syncer) Loop() {
 	fails := 0
 	for host.Sleep(g.link.Ctx, mirrorconfig.Duration(g.link.Settings().GroupSyncMs)) {
 		if !g.link.IsRunning() || g.link.Client == nil {
+			g.advanceWaiting(g.link.Ctx)
 			continue
 		}
 		if _, met := g.link.Health.Last(host.SyncMetadata); !met {
@@ -104,6 +108,7 @@ func (g *Syncer) Loop() {
 		if reached, err := g.sync(g.link.Ctx, false); err != nil {
 			g.link.NoteFault(host.SyncGroups, err)
 			if !reached {
+				g.advanceWaiting(g.link.Ctx)
 				fails++
 				host.Sleep(g.link.Ctx, g.link.Backoff(fails))
 			}

@@ -55,6 +55,11 @@ func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.Offs
 	for _, o := range more.Applied {
 		g.told.doubted[o.TopicPartition] = max(g.told.doubted[o.TopicPartition], o.Offset)
 	}
+	for _, o := range more.Pending { // the end may have been stored in its place
+		if end, known := ends[o.TopicPartition]; known {
+			g.told.doubted[o.TopicPartition] = max(g.told.doubted[o.TopicPartition], end)
+		}
+	}
 	g.mu.Unlock()
 	res.Applied = append(res.Applied, more.Applied...)
 	res.Unchanged += more.Unchanged

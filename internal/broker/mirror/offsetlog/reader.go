@@ -31,7 +31,7 @@ type Mirror interface {
 	SourceIntact(ctx context.Context) bool
 	// HasOffsets reports whether polling has found committed offsets at the source.
 	HasOffsets() bool
-	// MayHaveTransactions is false if no mirrored partition has an open transaction.
+	// MayHaveTransactions is false if no mirrored partition has shown a transaction.
 	MayHaveTransactions() bool
 	// Ends returns the standby's log ends, NoOffset where a leader did not respond.
 	Ends(ctx context.Context) map[types.TopicPartition]types.Offset
@@ -185,6 +185,13 @@ func (r *Reader) Transactional() bool {
 	}
 	defer r.mu.Unlock()
 	return r.transactional
+}
+
+// CaughtUp returns the time up to which every partition is mirrored. It is tracked once transactions have been seen.
+func (r *Reader) CaughtUp() (at types.Millis, tracked bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.history.CaughtUp, r.transactional
 }
 
 // Keys lists the offsets that are known to be committed in transactions. Some may be listed twice.
