@@ -71,12 +71,16 @@ func TestReleasedDataOfARestore(t *testing.T) {
 	}
 }
 
-// writeBeforeNextProduce has another client's record arrive first.
+// writeBeforeNextProduce has another client's record arrive first. It ignores a rehearsal on a scratch topic.
 func writeBeforeNextProduce(via *relay.Relay, source *node) {
-	var written atomic.Bool
+	var written, rehearsing atomic.Bool
 	stray := source.Client(kgo.ProducerBatchCompression(kgo.NoCompression()))
-	via.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
-		if key != kmsg.Produce || written.Swap(true) {
+	via.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+		if key == kmsg.CreateTopics {
+			req, err := decode()
+			rehearsing.Store(err == nil && req.(*kmsg.CreateTopicsRequest).Topics[0].Topic != "mirrored")
+		}
+		if key != kmsg.Produce || rehearsing.Load() || written.Swap(true) {
 			return relay.Treatment{}
 		}
 		if err := stray.ProduceSync(source.t.Context(), &kgo.Record{Topic: "mirrored", Value: []byte("stray")}).FirstErr(); err != nil {
