@@ -33,10 +33,14 @@ func (c *Copier) Describe(p *status.PartitionStatus) {
 		p.State = s.State
 	}
 	if s.Reason != "" && p.State != meta.MirrorPaused {
-		if !passing[s.Reason] {
+		reason := s.Reason
+		if reason == core.SourceTopicGone && p.State != meta.MirrorFailed {
+			reason = core.SourceLeaderMoved // it is no failure, and becomes a kept copy once the deletion is recorded
+		}
+		if !passing[reason] {
 			p.State = meta.MirrorFailed // not worth a write of the record, but a failure all the same
 		}
-		p.Reason = string(s.Reason)
+		p.Reason = string(reason)
 		if s.Detail != "" {
 			p.Reason += ": " + s.Detail
 		}
