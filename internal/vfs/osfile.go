@@ -66,13 +66,21 @@ func (t *descriptorTable) openUntracked(name string, flag int) (f *os.File, err 
 
 // openFile is os.OpenFile without the five system calls that try to add a file to the network poller.
 func openFile(name string, flag int) (*os.File, error) {
+	fd, err := openDescriptor(name, flag)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
+func openDescriptor(name string, flag int) (int, error) {
 	for {
 		fd, err := syscall.Open(name, flag|syscall.O_CLOEXEC, fileMode)
 		if err == nil {
-			return os.NewFile(uintptr(fd), name), nil
+			return fd, nil
 		}
 		if err != syscall.EINTR {
-			return nil, &fs.PathError{Op: "open", Path: name, Err: err}
+			return -1, &fs.PathError{Op: "open", Path: name, Err: err}
 		}
 	}
 }

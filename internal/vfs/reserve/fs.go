@@ -104,6 +104,11 @@ type measurement struct {
 // SyncAll implements vfs.BulkSyncer.
 func (r *FS) SyncAll(dirs []string) bool { return vfs.SyncAll(r.Disk, dirs) }
 
+// ReadFile implements vfs.FileReader.
+func (r *FS) ReadFile(name string, limit int64) ([]byte, error) {
+	return vfs.ReadFile(r.Disk, name, limit)
+}
+
 // Create implements vfs.FS.
 func (r *FS) Create(name string) (vfs.File, error) { return r.open(name, r.Disk.Create) }
 
