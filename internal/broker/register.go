@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"tidemark/internal/clock"
@@ -50,17 +52,34 @@ func (b *Broker) startController(ctx context.Context) error {
 // openBacklog elects the leaders of the deferred partitions and opens their logs, while the node serves the others.
 func (b *Broker) openBacklog(ctx context.Context) error {
 	if b.partitions.HasBacklog() {
-		b.logger.Info("serving the most recently written partitions while the others are opened", "partitions", len(b.partitions.OpenedFirst()),
-			"of", b.partitions.Len(), "took", clock.Since(b.ctx, b.started).Round(time.Millisecond))
-		if err := b.startController(ctx); err != nil {
+		if err := b.electAndOpen(ctx); err != nil {
 			return err
 		}
-		if err := b.partitions.OpenBacklog(ctx); err != nil {
+		if err := b.partitions.EndBacklog(ctx); err != nil {
 			return err
 		}
 	}
 	b.dirs.EndRecovery()
 	return nil
+}
+
+// electAndOpen does one after the other if clients are writing meanwhile, which leaves them a share of the CPU.
+// A standby does both at once, because a failover needs every leader and every log.
+func (b *Broker) electAndOpen(ctx context.Context) error {
+	if b.partitions.TakesWritesEarly() {
+		b.logger.Info("serving the most recently written partitions while the others are opened", "partitions", len(b.partitions.OpenedFirst()),
+			"of", b.partitions.Len(), "took", clock.Since(b.ctx, b.started).Round(time.Millisecond))
+		if err := b.startController(ctx); err != nil {
+			return err
+		}
+		return b.partitions.OpenBacklog(ctx)
+	}
+	var opening sync.WaitGroup
+	var openErr error
+	clock.Go(ctx, &opening, func() { openErr = b.partitions.OpenBacklog(ctx) })
+	err := b.startController(ctx)
+	clock.Join(ctx, &opening)
+	return cmp.Or(err, openErr)
 }
 
 // keptSince names the registration since which this node has lost nothing (R11):

@@ -139,7 +139,7 @@ func (c *Controller) report(ctx context.Context) error {
 		return nil
 	}
 	image, me, lease := n.Image(), n.Me(), n.Lease()
-	policy := control.Policy{Unclean: n.Unclean}
+	policy := control.Policy{Unclean: c.uncleanByTopic()}
 	var logs []meta.LogReport
 	fresh, unread := false, false
 	before, _ := image.Report(me.ID)

@@ -277,7 +277,7 @@ func (c *Controller) settle(ctx context.Context) error {
 		if !ok {
 			return nil
 		}
-		policy := control.Policy{Unclean: n.Unclean, Impatient: func(id meta.PartitionID) bool { return c.impatient(clock.Now(ctx), id) }}
+		policy := control.Policy{Unclean: c.uncleanByTopic(), Impatient: func(id meta.PartitionID) bool { return c.impatient(clock.Now(ctx), id) }}
 		changes, plans := control.SettleAll(image, partitionsOf(image, ids, all), policy, me, limits)
 		refused := false
 		for _, plan := range plans {
@@ -297,6 +297,18 @@ func (c *Controller) settle(ctx context.Context) error {
 		c.tell(image, changes)
 	}
 	return nil
+}
+
+// uncleanByTopic is Node.Unclean for one pass over the partitions. It resolves each topic's settings only once.
+func (c *Controller) uncleanByTopic() func(*meta.Topic) bool {
+	var last *meta.Topic
+	var allowed bool
+	return func(t *meta.Topic) bool {
+		if t != last {
+			last, allowed = t, c.o.Node.Unclean(t)
+		}
+		return allowed
+	}
 }
 
 // tell reports the changes that the image now shows.

@@ -24,6 +24,8 @@ type backlog struct {
 	first  []meta.PartitionID // the partitions that are not deferred
 	opened chan struct{}      // nil if none is deferred
 	active atomic.Bool
+	// writable is set if clients can write before the backlog is open. Otherwise only mirrors wait for the node.
+	writable bool
 
 	mu        sync.Mutex // guards the following
 	requested []*Partition
@@ -38,12 +40,16 @@ func (set *Set) deferQuiet(image *meta.Image) {
 		written int64
 	}
 	var list []candidate
+	awaited, writable := false, false
 	for p := range set.All() {
 		if t, _ := image.Topic(p.id); !t.Record.Internal && p.dir.Holds(p.tp) {
 			list = append(list, candidate{p: p})
+			if rec, _ := image.Partition(p.id, p.tp.Partition); p.awaitsNode(image, rec) {
+				awaited, writable = true, writable || rec.Writable
+			}
 		}
 	}
-	if len(list) <= set.openFirst || isFailingOver(image) || !slices.ContainsFunc(list, func(c candidate) bool { return c.p.awaitsNode(image) }) {
+	if len(list) <= set.openFirst || !awaited || isFailingOver(image) {
 		return
 	}
 	for i, c := range list {
@@ -60,7 +66,7 @@ func (set *Set) deferQuiet(image *meta.Image) {
 			b.first = append(b.first, meta.PartitionID{Topic: p.id, Number: p.tp.Partition})
 		}
 	}
-	b.opened = make(chan struct{})
+	b.opened, b.writable = make(chan struct{}), writable
 	b.active.Store(true)
 }
 
@@ -78,23 +84,25 @@ func isFailingOver(image *meta.Image) bool {
 	return false
 }
 
-// awaitsNode reports whether clients could write to a partition, and no other broker can lead it now.
+// awaitsNode reports whether no other broker can lead a partition now.
 // Without such a partition an early start gains nothing, and would hold up the cluster's mirror operations.
-func (p *Partition) awaitsNode(image *meta.Image) bool {
-	rec, _ := image.Partition(p.id, p.tp.Partition)
-	return rec.Writable && !slices.ContainsFunc(rec.ISR, func(m meta.ISRMember) bool {
+func (p *Partition) awaitsNode(image *meta.Image, rec *meta.PartitionRecord) bool {
+	return !slices.ContainsFunc(rec.ISR, func(m meta.ISRMember) bool {
 		epoch, registered := image.BrokerEpoch(m.ID)
 		return m.ID != p.env.nodeID && registered && epoch == m.BrokerEpoch
 	})
 }
 
-// HasBacklog reports whether Start has deferred logs, and OpenBacklog has not yet opened them all.
+// HasBacklog reports whether Start has deferred logs, and EndBacklog has not been called.
 func (set *Set) HasBacklog() bool { return set.backlog.active.Load() }
+
+// TakesWritesEarly reports whether a node with a backlog has partitions that clients can write to meanwhile.
+func (set *Set) TakesWritesEarly() bool { return set.backlog.writable }
 
 // OpenedFirst lists the partitions that were not deferred, while there is a backlog.
 func (set *Set) OpenedFirst() []meta.PartitionID { return set.backlog.first }
 
-// BacklogOpened is closed when OpenBacklog has succeeded. It is nil if Start deferred nothing.
+// BacklogOpened is closed by EndBacklog. It is nil if Start deferred nothing.
 func (set *Set) BacklogOpened() <-chan struct{} { return set.backlog.opened }
 
 // OpenBacklog opens the deferred logs, beginning with those that requests have asked for.
@@ -116,12 +124,15 @@ func (set *Set) OpenBacklog(ctx context.Context) error {
 		}
 		set.tellProgress(total-b.left(), total, clock.Since(ctx, began))
 	}
-	if err == nil {
-		err = set.Settle(ctx) // other events may still be opening logs
-	}
-	if err != nil {
+	return err
+}
+
+// EndBacklog follows OpenBacklog and the elections. It waits for the events that are still opening logs or changing roles.
+func (set *Set) EndBacklog(ctx context.Context) error {
+	if err := set.Settle(ctx); err != nil {
 		return err
 	}
+	b := &set.backlog
 	b.first = nil
 	b.active.Store(false)
 	close(b.opened)
