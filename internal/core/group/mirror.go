@@ -136,20 +136,37 @@ func (t *Table) holdsAlready(g *group, tp types.TopicPartition, m MirrorOffset, 
 		t.wall(now)-v.CommittedAt < t.cfg.OffsetsRetention/2
 }
 
-// topicsWithOffsets returns the topics on which a group has a committed or pending offset.
-func (t *Table) topicsWithOffsets() map[string]bool {
-	topics := map[string]bool{}
+// cutsWithOffsets selects the cuts of partitions on which a group has a committed or pending offset.
+// A failover sends all its partitions to every table, so the others must cost little.
+func (t *Table) cutsWithOffsets(cuts []Cut) (selected []Cut) {
+	held := map[string]map[int32]bool{}
+	add := func(tp types.TopicPartition) {
+		if held[tp.Topic] == nil {
+			held[tp.Topic] = map[int32]bool{}
+		}
+		held[tp.Topic][tp.Partition] = true
+	}
 	for _, g := range t.groups {
 		for tp := range g.offsets {
-			topics[tp.Topic] = true
+			add(tp)
 		}
 		for _, list := range g.pending {
 			for _, p := range list {
-				topics[p.tp.Topic] = true
+				add(p.tp)
 			}
 		}
 	}
-	return topics
+	var partitions map[int32]bool
+	for i := range cuts {
+		tp := cuts[i].TopicPartition
+		if i == 0 || tp.Topic != cuts[i-1].TopicPartition.Topic {
+			partitions = held[tp.Topic]
+		}
+		if partitions[tp.Partition] {
+			selected = append(selected, cuts[i])
+		}
+	}
+	return selected
 }
 
 // clamp sets every committed offset above a cut to the cut, members or not
@@ -158,11 +175,7 @@ func (t *Table) topicsWithOffsets() map[string]bool {
 func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
 	ends := map[types.TopicPartition]types.Offset{}
 	promoted := map[types.TopicPartition]Cut{}
-	topics := t.topicsWithOffsets() // a failover sends all its partitions to every table
-	for _, c := range ev.Cuts {
-		if !topics[c.TopicPartition.Topic] {
-			continue
-		}
+	for _, c := range t.cutsWithOffsets(ev.Cuts) {
 		if c.OwnSince != 0 {
 			promoted[c.TopicPartition] = c
 		}
