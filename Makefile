@@ -155,6 +155,9 @@ KAFKA_LONG := TestShareGroupOutages|TestSourceInMotion|TestFetchersShareAQuota|T
 kafka-ci: ## make kafka without its slowest tests, and with kafka-archive and short forms of share-groups, share-mirror and migration
 	TIDEMARK_ARCHIVE=1 TIDEMARK_SHARE_GROUPS=1 TIDEMARK_SHARE_MIRROR=1 TIDEMARK_MIGRATION_START=3000000 $(MAKE) jars-3.9 kafka SKIP='^($(KAFKA_LONG))$$$$'
 
+production: $(BIN) jars ## an old, distant and secured Kafka and its standby are killed together, and Streams must stay exact; FORM=full has 2 GiB and a million transactional ids
+	TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 30m -v ./test/production/
+
 sweep: jars ## a crash, a lost response and a refusal at steps of returns and restores at Kafka; SWEEP=full takes every step (long), F selects modes
 	TIDEMARK_SWEEP=$(SWEEP) $(KAFKA_TEST) 3h -v -run '^TestSweep$$/$(F)' ./test/sweep/
 
@@ -230,8 +233,11 @@ bench-mirror: $(BIN) mirrormaker #: benchmarks of whole processes beside Apache 
 bench-distance: $(BIN) mirrormaker #: mirroring at an 80 ms round trip: F=Relay, or Packets (needs root and iproute2); both without
 	$(BENCH) 30m -bench 'Distance$(F)'
 
-bench-release: $(BIN) $(RELEASE_BIN) jars #: catch-up speed, memory and CPU as ratios to the last release
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench AgainstRelease
+bench-release: $(BIN) $(RELEASE_BIN) jars #: ratios to the last release: F=CatchUp (speed, memory and CPU) or Produce (CPU and latency); both without
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -bench '$(F)AgainstRelease'
+
+bench-size: $(BIN) jars #: bytes read and live heap of each operation at 2 and 20 GiB (needs 45 GB of disk); TIDEMARK_BENCH_MIB='200 2000' sets the sizes
+	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^TestSize$$' ./test/production/
 
 bench-large: $(BIN) $(RELEASE_BIN) #: first copy, idle cost, check and failover of 5,000 and 50,000 quiet partitions, as ratios to the last release (long)
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -bench LargeMirror
@@ -262,7 +268,7 @@ bench-cluster: $(BIN) jars #: three nodes beside three of Apache Kafka: F=Throug
 	$(BENCH) 3h -v -run '^TestFigure$(F)'
 
 bench-recovery: $(BIN) $(RELEASE_BIN) #: failover, failback, switchover, startup and shutdown against the disk and the last release; F selects cases, F=. all
-	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery(Start)?$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
+	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
 
 bench-console: $(BIN) $(WEB_TOOLS) #: load time of the overview at 10,000 partitions, against one partition
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js
