@@ -90,7 +90,7 @@ func retentionOvertakesTheFirstCopy(s *realSource) {
 
 // grows adds a partition while the group is stopped. Both clusters deliver its records.
 func (r *shareCase) grows() {
-	r.accept(r.kafka, r.group, r.topic, 4, 9)
+	r.moveStart(r.kafka, r.group, 10)
 	r.awaitStart(r.here, r.group, r.topic, 10)
 	admin := kadm.NewClient(client(r.t, r.kafka))
 	before, err := admin.ListTopics(r.ctx, r.topic)
