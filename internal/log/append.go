@@ -1,7 +1,6 @@
 package log
 
 import (
-	"errors"
 	"fmt"
 	"math"
 
@@ -292,10 +291,13 @@ func (l *Log) write(raw []byte, history *epoch.History) error {
 			return l.unwrite(s, "write epoch history", err)
 		}
 	}
-	if aborted := l.publish(s, raw, history); aborted > 0 {
-		return l.indexAborted(s, aborted)
+	aborted := l.publish(s, raw, history)
+	if aborted > 0 {
+		if err := l.indexAborted(s, aborted); err != nil {
+			return err
+		}
 	}
-	return nil
+	return l.noteAppended(len(raw))
 }
 
 // indexAborted notes a segment's newest n aborted transactions in its .txnindex.
@@ -307,10 +309,7 @@ func (l *Log) indexAborted(s *segment, n int) error {
 		}
 		return nil
 	})
-	if errors.Is(err, ErrNoSpace) {
-		return nil
-	}
-	return err
+	return ignoreNoSpace(err)
 }
 
 // unwrite takes the bytes beyond the segment's size back after a failed append.
@@ -354,17 +353,17 @@ func (l *Log) publish(s *segment, raw []byte, history *epoch.History) (aborted i
 	return aborted
 }
 
-// appendAborted adds the newest n entries to the segment's .txnindex.
+// appendAborted makes the segment's .txnindex end with its newest n entries. The older ones must be there already.
 func (l *Log) appendAborted(s *segment, n int) error {
-	f, err := l.fs.OpenReadWrite(s.path(txnSuffix))
-	if err != nil {
-		return err
-	}
-	l.folderChanged, s.unsynced = true, true
 	old := len(s.aborted) - n
-	if _, err := f.WriteAt(encodeAborted(nil, s.aborted[old:]), int64(old*txnEntrySize)); err != nil {
-		_ = f.Close()
-		return err
+	switch {
+	case len(s.aborted) == 0:
+		err := l.fs.Remove(s.path(txnSuffix))
+		l.folderChanged = l.folderChanged || err == nil
+		return ignoreAbsent(err)
+	case n > 0:
+		s.unsyncedEntries = true
 	}
-	return f.Close()
+	l.folderChanged = true
+	return s.writeAt(txnSuffix, encodeAborted(nil, s.aborted[old:]), int64(old*txnEntrySize))
 }

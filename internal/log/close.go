@@ -49,16 +49,12 @@ func (l *Log) BeginClose() (finish func(synced bool) error, err error) {
 // settleOnDisk writes what lives in memory, for the next flush to sync.
 func (l *Log) settleOnDisk() error {
 	a := l.active()
-	if err := l.finishIndexes(a); err != nil {
-		return err
+	l.stampActive()
+	a.unsynced = true
+	if l.producers.Len() > 0 || len(l.segs) > 1 || a.entries.len() > 0 {
+		return l.snapshotActive()
 	}
-	a.unsynced, l.folderChanged = true, true
-	if l.producers.Len() > 0 || len(l.segs) > 1 {
-		if err := l.takeSnapshot(); err != nil {
-			return l.refuse("write producer snapshot", err)
-		}
-	}
-	return nil
+	return l.storeIndexes(a)
 }
 
 // CloseUnclean (W) closes the files without writing anything: for a log that

@@ -222,7 +222,7 @@ func groupSegments(segs []pin, cfg Config) [][]pin {
 	for _, p := range segs {
 		n := len(out) - 1
 		fits := n >= 0 && bytes+p.size <= int64(cfg.SegmentBytes) &&
-			(index+p.indexCount)*indexEntrySize <= int64(cfg.SegmentIndexBytes) && (times+p.timeCount)*timeEntrySize <= int64(cfg.SegmentIndexBytes)
+			(index+p.entries.len())*indexEntrySize <= int64(cfg.SegmentIndexBytes) && (times+p.stamps.len())*timeEntrySize <= int64(cfg.SegmentIndexBytes)
 		if fits {
 			_, fits = relative(p.next, out[n][0].seg.base)
 		}
@@ -232,7 +232,7 @@ func groupSegments(segs []pin, cfg Config) [][]pin {
 			bytes, index, times = 0, 0, 0
 		}
 		out[n] = append(out[n], p)
-		bytes, index, times = bytes+p.size, index+p.indexCount, times+p.timeCount
+		bytes, index, times = bytes+p.size, index+p.entries.len(), times+p.stamps.len()
 	}
 	return out
 }
@@ -354,10 +354,10 @@ func (l *Log) swap(c *Compaction, first int) error {
 			if err := removeFiles(l.fs, l.dir, p.seg.base); err != nil {
 				return err
 			}
-			if err := l.removeSnapshotOf(p.seg.base, g.cleaned.base); err != nil {
-				return err
-			}
 			p.seg.release()
+		}
+		if _, err := l.removeSnapshots(g.cleaned.base, g.cleaned.next-1); err != nil {
+			return err
 		}
 	}
 	if err := l.fs.SyncDir(l.dir); err != nil { // an old segment must not come back beside a new one
@@ -369,14 +369,6 @@ func (l *Log) swap(c *Compaction, first int) error {
 		}
 	}
 	return l.fs.SyncDir(l.dir)
-}
-
-// removeSnapshotOf removes the snapshot of a segment that was merged into another.
-func (l *Log) removeSnapshotOf(base, into types.Offset) error {
-	if base == into {
-		return nil
-	}
-	return removeIfThere(l.fs, join(l.dir, FileName(base, snapshotSuffix)))
 }
 
 // replaceSegments makes the swap in memory. The old segments are retired before

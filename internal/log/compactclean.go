@@ -84,10 +84,8 @@ func (cl *cleaner) seal() error {
 			return err
 		}
 	}
-	for _, suffix := range segmentSuffixes[:3] {
-		if err := ignoreAbsent(syncFile(s.fs, s.path(suffix))); err != nil {
-			return err
-		}
+	if err := s.syncIndexes(); err != nil {
+		return err
 	}
 	s.seal()
 	s.unsynced = false

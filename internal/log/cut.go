@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"tidemark/internal/assert"
@@ -276,7 +277,7 @@ func (l *Log) dropTail(plan cutPlan, history *epoch.History) (gone []*segment, e
 	l.size -= s.size - cut.size
 	s.size, s.next, s.maxTs, s.maxTsLast, s.firstTs = cut.size, cut.next, cut.maxTs, cut.maxTsLast, cut.firstTs
 	s.entries, s.stamps, s.unindexed, s.aborted = cut.entries, cut.stamps, cut.unindexed, cut.aborted
-	s.sealed, s.indexCount, s.timeCount, s.limit = false, 0, 0, 0
+	s.sealed, s.limit = false, 0
 	l.marks.end = plan.at
 	l.marks.high = min(l.marks.high, plan.at)
 	l.producers, l.history = plan.state, history
@@ -289,26 +290,16 @@ func (l *Log) dropTail(plan cutPlan, history *epoch.History) (gone []*segment, e
 // entries below the cut, and what the batches behind the last of them say.
 func (l *Log) shortened(s *segment, plan cutPlan) (*segment, error) {
 	cut := newSegment(l.fs, l.dir, s.base)
-	if !s.sealed {
-		cut.entries, cut.stamps = s.entries, s.stamps
-	} else if ok, err := cut.loadIndexes(s.size); err != nil {
+	if err := cut.keepBelow(s, plan.at); err != nil {
 		return nil, err
-	} else if !ok {
-		cut.forget()
 	}
-	cut.keepBelow(plan.pos, plan.at)
-	from := int64(0)
-	if n := len(cut.entries); n > 0 {
-		from = int64(cut.entries[n-1].pos)
-	} else {
-		cut.forget()
-	}
+	last, _ := cut.entries.last()
 	p := s.look()
 	f, err := p.file()
 	if err != nil {
 		return nil, err
 	}
-	w := walk(f, from, plan.pos)
+	w := walk(f, int64(last.pos), plan.pos)
 	defer w.done()
 	for w.next() {
 		cut.noteBatch(&w.h, w.at, l.cfg.IndexIntervalBytes)
@@ -331,6 +322,15 @@ func (l *Log) removeTail(plan cutPlan, gone *[]*segment) error {
 	if err := l.removeGone(gone); err != nil {
 		return err
 	}
+	removed, err := l.removeSnapshots(plan.at, math.MaxInt64)
+	if err != nil {
+		return l.refuse("cut", err)
+	}
+	if len(removed) > 0 { // recovery would trust the indexes below them
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return l.fail("cut", err)
+		}
+	}
 	s := l.segs[plan.index]
 	if plan.kept != nil {
 		if err := l.place(s, plan.kept); err != nil {
@@ -351,7 +351,7 @@ func (l *Log) removeTail(plan cutPlan, gone *[]*segment) error {
 			return l.refuse("cut", err)
 		}
 	}
-	if err := l.removeDescriptions(s, plan.at); err != nil {
+	if err := l.trimIndexes(s, 0); err != nil {
 		return l.refuse("cut", err)
 	}
 	if err := l.syncCut(s, f); err != nil { // final, also on a full disk: what a failed sync left is unknown
@@ -407,38 +407,15 @@ func (l *Log) reopenForWriting(s *segment) error {
 	if old != nil {
 		s.stale = append(s.stale, *old)
 	}
-	_ = s.index.drop()
-	_ = s.times.drop()
 	return nil
 }
 
-// removeDescriptions removes index files of a segment that is active again
-// (they are in memory now), rewrites its aborted index, and removes producer
-// snapshots above o.
-func (l *Log) removeDescriptions(s *segment, o types.Offset) error {
-	for _, suffix := range []string{indexSuffix, timeSuffix} {
-		if err := removeIfThere(l.fs, s.path(suffix)); err != nil {
-			return err
-		}
-	}
-	if err := l.writeAborted(s); err != nil {
-		return err
-	}
-	return l.removeSnapshotsAbove(o)
+// trimIndexes shortens a segment's index files to its stored entries, and adds its newest aborted transactions.
+func (l *Log) trimIndexes(s *segment, newAborted int) error {
+	return errors.Join(s.entries.trim(s), s.stamps.trim(s), l.appendAborted(s, newAborted))
 }
 
 func (l *Log) removeSnapshotsAbove(o types.Offset) error {
-	snaps, err := l.snapshots()
-	if err != nil {
-		return err
-	}
-	for _, at := range snaps {
-		if at > o {
-			l.unsyncedSnapshots = slices.DeleteFunc(l.unsyncedSnapshots, func(name string) bool { return name == FileName(at, snapshotSuffix) })
-			if err := l.fs.Remove(join(l.dir, FileName(at, snapshotSuffix))); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	_, err := l.removeSnapshots(o, math.MaxInt64)
+	return err
 }

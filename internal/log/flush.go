@@ -1,6 +1,9 @@
 package log
 
 import (
+	"slices"
+	"sync/atomic"
+
 	"tidemark/internal/assert"
 	"tidemark/internal/core/types"
 )
@@ -13,31 +16,40 @@ type FlushJob struct {
 	cuts      int          // Log.cuts at the start
 	syncDir   bool
 	files     []*segment // data to sync
-	indexes   []*segment // sealed segments whose indexes were written since
+	indexes   []*segment // segments whose indexes were written since
 	snapshots []string
+	released  atomic.Bool
 }
 
-// syncAll is Flush for the middle of another procedure: it also works while a
-// job of the caller's is under way, whose outcome it does not wait for.
+// syncAll is Flush for the middle of another procedure. It does not wait for jobs that are under way.
 func (l *Log) syncAll() error {
-	other := l.flush
-	l.flush = nil
-	j, err := l.StartFlush()
-	if err != nil {
-		l.flush = other
+	if err := l.usable(); err != nil {
 		return err
 	}
-	if other != nil { // what it has taken over to sync may not be synced yet
-		j.syncDir = true
-		j.snapshots = append(j.snapshots, other.snapshots...)
-		for _, s := range other.indexes {
-			s.acquire()
-			j.indexes = append(j.indexes, s)
-		}
+	j := l.newFlushJob()
+	return l.EndFlush(j, j.Sync())
+}
+
+// NeedsSync (W) reports whether StartBackgroundSync has anything to do.
+func (l *Log) NeedsSync() bool {
+	return l.marks.recovery < l.marks.end || l.active().entries.pending > 0
+}
+
+// StartBackgroundSync (W) is StartFlush for a job that bounds the work of the next recovery and the memory of
+// the indexes. It may overlap any other operation, including another flush.
+func (l *Log) StartBackgroundSync() (*FlushJob, error) {
+	err := l.usable()
+	if err != nil {
+		return nil, err
 	}
-	err = l.EndFlush(j, j.Sync())
-	l.flush = other
-	return err
+	err = l.takeRecentSnapshot()
+	if err == nil && l.active().entries.pending > 0 {
+		err = l.storeIndexes(l.active())
+	}
+	if ignoreNoSpace(err) != nil {
+		return nil, err
+	}
+	return l.newFlushJob(), nil
 }
 
 // StartFlush (W) captures what a flush up to the log end must sync. At most one
@@ -47,8 +59,18 @@ func (l *Log) StartFlush() (*FlushJob, error) {
 		return nil, err
 	}
 	assert.That(l.flush == nil, "I-27: a second flush began before the first ended")
+	l.flush = l.newFlushJob()
+	return l.flush, nil
+}
+
+func (l *Log) newFlushJob() *FlushJob {
 	j := &FlushJob{l: l, to: l.marks.end, cuts: l.cuts, syncDir: l.folderChanged, snapshots: l.unsyncedSnapshots}
-	l.flush = j
+	for _, other := range l.jobs { // this one may end first
+		j.syncDir = j.syncDir || other.syncDir
+		j.snapshots = append(j.snapshots, other.snapshots...)
+		j.indexes = append(j.indexes, other.indexes...)
+	}
+	l.jobs = append(l.jobs, j)
 	l.unsyncedSnapshots, l.folderChanged = nil, false
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,12 +80,11 @@ func (l *Log) StartFlush() (*FlushJob, error) {
 			j.files = append(j.files, s)
 		}
 		if s.unsynced {
-			s.acquire()
-			s.unsynced = false
+			s.unsynced, s.unsyncedEntries = false, false
 			j.indexes = append(j.indexes, s)
 		}
 	}
-	return j, nil
+	return j
 }
 
 // Offset is the log end that the job makes durable.
@@ -71,6 +92,16 @@ func (j *FlushJob) Offset() types.Offset { return j.to }
 
 // Sync does the I/O of the flush, data before names. Any goroutine.
 func (j *FlushJob) Sync() error {
+	// The kernel reports a failed write to only one sync, so the log's jobs take turns and share the failure.
+	j.l.syncing.Lock()
+	defer j.l.syncing.Unlock()
+	if j.l.syncFailure == nil {
+		j.l.syncFailure = j.sync()
+	}
+	return j.l.syncFailure
+}
+
+func (j *FlushJob) sync() error {
 	for _, s := range j.files {
 		f, err := s.data.get(s, logSuffix)
 		if s.retired.Load() {
@@ -84,10 +115,8 @@ func (j *FlushJob) Sync() error {
 		}
 	}
 	for _, s := range j.indexes {
-		for _, suffix := range segmentSuffixes[:3] {
-			if err := syncFile(s.fs, s.path(suffix)); ignoreAbsent(err) != nil {
-				return err
-			}
+		if err := s.syncIndexes(); err != nil {
+			return err
 		}
 	}
 	for _, name := range j.snapshots {
@@ -105,13 +134,11 @@ func (j *FlushJob) Sync() error {
 // offset, or the log goes offline, because after a failed sync nobody knows
 // what the disk holds.
 func (l *Log) EndFlush(j *FlushJob, err error) error {
-	l.flush = nil
-	for _, s := range j.files {
-		s.release()
+	if l.flush == j {
+		l.flush = nil
 	}
-	for _, s := range j.indexes {
-		s.release()
-	}
+	l.jobs = slices.DeleteFunc(l.jobs, func(other *FlushJob) bool { return other == j })
+	j.Release()
 	if l.offline != nil {
 		return l.offline
 	}
@@ -124,6 +151,16 @@ func (l *Log) EndFlush(j *FlushJob, err error) error {
 		l.marks.recovery = max(l.marks.recovery, j.to)
 	}
 	return nil
+}
+
+// Release lets go of the job's files. It replaces EndFlush if the log has been closed or is offline.
+func (j *FlushJob) Release() {
+	if j.released.Swap(true) {
+		return
+	}
+	for _, s := range j.files {
+		s.release()
+	}
 }
 
 // Flush (W) syncs everything up to the log end; the recovery point follows.

@@ -101,7 +101,8 @@ func (l *Log) StartFork(to types.Offset) (*ForkJob, error) {
 }
 
 func (l *Log) forkPart(s *segment, to types.Offset) (forkPart, error) {
-	p := forkPart{seg: s, base: s.base, size: s.size, whole: s.sealed && s.next <= to, unsynced: s.unsynced || s.next > l.marks.recovery}
+	p := forkPart{seg: s, base: s.base, size: s.size, whole: s.sealed && s.next <= to}
+	p.unsynced = s.unsynced || s.next > l.marks.recovery || len(l.jobs) > 0
 	if p.whole || s.next <= to {
 		return p, nil
 	}

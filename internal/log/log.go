@@ -40,7 +40,9 @@ type Log struct {
 	badSnapshots      []types.Offset // found unreadable since the open began
 	headers           []batch.Header // scratch of an append
 	scratch           batch.Scratch
-	flush             *FlushJob // under way, nil if none
+	flush             *FlushJob   // begun by StartFlush and not ended; nil if none
+	jobs              []*FlushJob // all that are under way
+	schedule          snapshotSchedule
 	// untouched says that the folder is as a clean shutdown left it: a close
 	// has nothing to write.
 	untouched  bool
@@ -69,6 +71,9 @@ type Log struct {
 	storedStart atomic.Int64
 	// compactAfter is the time given to PostponeCompaction.
 	compactAfter atomic.Int64
+
+	syncing     sync.Mutex // held by FlushJob.Sync
+	syncFailure error      // guarded by syncing
 
 	mu sync.Mutex // guards the following; the owner alone changes them, and reads them without it
 

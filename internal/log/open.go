@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/probe"
 	"tidemark/internal/vfs"
@@ -71,8 +72,10 @@ func (c Config) withDefaults() Config {
 type opening struct {
 	l *Log
 	r Recovery
-	// checkFrom is the base of the first segment whose batches are checked.
+	// checkFrom is the offset from which batches are checked.
 	checkFrom types.Offset
+	// producers follows the checked batches. It is nil if none are checked.
+	producers *txn.State
 	// implied are the batches of the checked segments as the history sees them.
 	implied []epochStep
 	// suspects are bases of segments behind which there was one whose data is gone:
@@ -96,6 +99,7 @@ func (p *opening) run() error {
 	if err := p.loadSegments(names); err != nil {
 		return err
 	}
+	p.r.Clean = p.r.Clean && !l.isNewRestore(names)
 	if err := p.recoverSegments(); err != nil {
 		return err
 	}
@@ -120,13 +124,14 @@ func (p *opening) run() error {
 	if err := p.recoverHistory(); err != nil {
 		return err
 	}
-	from := p.checkFrom
-	if p.r.Clean {
-		from = l.marks.end
+	l.producers = p.producers
+	if l.producers == nil {
+		l.producers, err = l.loadProducers(&p.r)
 	}
-	if l.producers, err = l.rebuildProducers(from, &p.r); err != nil {
+	if err != nil {
 		return err
 	}
+	l.producers.Advance(l.marks.end)
 	if err := p.removeStraySnapshots(); err != nil {
 		return err
 	}
@@ -329,28 +334,25 @@ func (p *opening) restartBehindEnd() error {
 		return err
 	}
 	l.segs = []*segment{s}
-	p.implied, p.checkFrom = nil, at
+	p.implied, p.checkFrom, p.producers = nil, at, nil
 	l.marks.end, l.marks.recovery = at, at
 	return l.fs.SyncDir(l.dir)
 }
 
 // removeStraySnapshots removes snapshots beyond the log end, which describe
-// records that are gone, those that a crash left torn, and those that no segment
-// begins at; the newest is kept in any case.
+// records that are gone, those that a crash left torn, and those below the first segment.
 func (p *opening) removeStraySnapshots() error {
 	l := p.l
 	snaps, err := l.snapshots()
 	if err != nil {
 		return err
 	}
-	for i, o := range snaps {
-		starts := slices.ContainsFunc(l.segs, func(s *segment) bool { return s.base == o })
-		newest := i == len(snaps)-1 || snaps[i+1] > l.marks.end
+	for _, o := range snaps {
 		torn, err := p.torn(o)
 		if err != nil {
 			return err
 		}
-		if o <= l.marks.end && (starts || newest) && !torn {
+		if o <= l.marks.end && o >= l.segs[0].base && !torn {
 			if !p.r.Clean && o >= l.o.RecoveryPoint { // a killed process wrote it and may not have synced it
 				l.unsyncedSnapshots = append(l.unsyncedSnapshots, FileName(o, snapshotSuffix))
 			}
@@ -370,7 +372,7 @@ func (p *opening) torn(o types.Offset) (bool, error) {
 		p.r.SnapshotsDropped++
 		return true, nil
 	}
-	if p.r.Clean || o < p.l.o.RecoveryPoint {
+	if p.r.Clean || o < p.l.o.RecoveryPoint || o >= p.checkFrom { // the last were read or written by the check
 		return false, nil
 	}
 	_, err := DumpSnapshot(p.l.fs, join(p.l.dir, FileName(o, snapshotSuffix)))

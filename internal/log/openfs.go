@@ -41,6 +41,7 @@ func (o *openFS) done(l *Log) {
 	l.fs = o.FS
 	for _, s := range l.segs {
 		s.fs = o.FS
+		_, _ = s.index.drop(), s.times.drop() // reopened by the first reader that needs them
 		if f := s.data.p.Load(); f != nil {
 			if watched, ok := (*f).(*vfs.WatchedFile); ok {
 				s.data.set(watched.File)

@@ -68,13 +68,12 @@ func TestCutOnAFullDisk(t *testing.T) {
 		f("cut", pattern, cut, 6, 6)
 		f("restart", pattern, restart, 30, 30)
 	}
-	// A crash before the segment in the gap is there, and known, leaves a log that ends below the gap; one before
-	// the folder is synced leaves it as it was.
+	// A crash before the segment in the gap is there, and known, leaves a log that ends below the gap.
 	for _, pattern := range []string{"recovery-point-offset-checkpoint*", "00000000000000000015.log", "00000000000000000015.snapshot"} {
 		f("cut into a gap", pattern, intoGap, 15, 10)
 	}
 	for _, pattern := range []string{"*.index", "*.timeindex"} {
-		f("cut into a gap", pattern, intoGap, 15, 21)
+		f("cut into a gap", pattern, intoGap, 15, 10)
 	}
 	// What a restart takes is off the disk, and with the keeper, before the segment that it begins.
 	f("restart", "00000000000000000030.log", restart, 30, 0)

@@ -105,7 +105,7 @@ func (l *Log) replaceByOwn(s *segment, f vfs.File, size int64) (vfs.File, error)
 }
 
 // ownActive makes sure that the segment which the opened log goes on writing has
-// files of its own: what came behind it in the folder may be gone since it was linked.
+// a data file of its own: what came behind it in the folder may be gone since it was linked.
 func (p *opening) ownActive() error {
 	l, s := p.l, p.l.active()
 	shared, err := l.isShared(s)
@@ -122,11 +122,7 @@ func (p *opening) ownActive() error {
 		}
 		s.data.set(f)
 	}
-	info, err := l.fs.Stat(s.path(txnSuffix))
-	if err == nil && info.Links > 1 { // appended to in place
-		return l.writeAborted(s)
-	}
-	return ignoreAbsent(err)
+	return nil
 }
 
 // unlinkShared takes a name off a file that has another one, so that writing the

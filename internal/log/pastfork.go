@@ -37,7 +37,6 @@ func (p *PastFork) Link(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for _, part := range p.Parts {
-		part.Active = part.Active || part.End > p.End // Open rebuilds the indexes
 		names, err := part.Link(fsys, part.Dir, dir)
 		if err != nil {
 			return err
@@ -51,7 +50,33 @@ func (p *PastFork) Link(fsys vfs.FS, dir string) error {
 		}
 		p.unsynced = append(p.unsynced, names...)
 	}
+	return p.linkLastSnapshot(fsys, dir)
+}
+
+// linkLastSnapshot links the snapshot closest to the fork's end, so that Open need not read all of the last segment.
+func (p *PastFork) linkLastSnapshot(fsys vfs.FS, dir string) error {
+	if len(p.Parts) == 0 {
+		return nil
+	}
+	last := p.Parts[len(p.Parts)-1]
+	names, err := fsys.List(last.Dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Backward(names) {
+		if at, suffix, _ := parseFileName(name); suffix == snapshotSuffix && at > last.Base && at <= p.End {
+			p.unsynced = append(p.unsynced, join(dir, name))
+			return fsys.Link(join(last.Dir, name), join(dir, name))
+		}
+	}
 	return nil
+}
+
+// isNewRestore reports whether the log ends where it was restored to. The indexes of its last full
+// segment may then still be those of the original, which a recovery shortens.
+func (l *Log) isNewRestore(names []string) bool {
+	end := l.active().base
+	return len(l.segs) > 1 && l.o.RecoveryPoint == end && slices.Contains(names, FileName(end, restoredSuffix))
 }
 
 // Finish writes the fork's own files and syncs its directory. The caller syncs the parent.

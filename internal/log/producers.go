@@ -58,33 +58,17 @@ func (l *Log) producersBelow(o types.Offset) (*txn.State, error) {
 	return txn.New(min(l.segs[0].base, o)), nil
 }
 
-// rebuildProducers makes the producer state that the batches imply, and the
-// aborted indexes of the segments that were checked, whose bases lie at or
-// above from. Segments below from have theirs already.
-func (l *Log) rebuildProducers(from types.Offset, r *Recovery) (*txn.State, error) {
-	state, err := l.producersBelow(from)
+// loadProducers returns the producer state of a log whose batches need no check.
+func (l *Log) loadProducers(r *Recovery) (*txn.State, error) {
+	state, err := l.producersBelow(l.marks.end)
 	if err != nil {
 		return nil, err
 	}
-	if !r.Clean || l.now()-state.Newest() < recallAge {
+	if l.now()-state.Newest() < recallAge {
 		l.recall(state)
 	}
-	r.ProducersReplayed, err = l.replayInto(state, l.marks.end, func(s *segment, a txn.Aborted) {
-		if s.base >= from {
-			s.aborted = append(s.aborted, a)
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range l.segs {
-		if s.base >= from && !r.Clean {
-			if err := l.writeAborted(s); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return state, nil
+	r.ProducersReplayed, err = l.replayInto(state, l.marks.end, func(*segment, txn.Aborted) {})
+	return state, err
 }
 
 // recallBytes is how much of the log below a snapshot is searched for the batches
@@ -104,11 +88,12 @@ func (l *Log) recall(state *txn.State) {
 	if state.Len() == 0 {
 		return
 	}
-	from, err := l.below(state.End(), recallBytes)
-	if err == nil {
-		older := txn.New(from)
-		if _, err = l.replayInto(older, state.End(), func(*segment, txn.Aborted) {}); err == nil {
-			state.Recall(older)
+	farthest, err := l.below(state.End(), recallBytes)
+	for bytes := int64(recallBytes / 64); err == nil && bytes <= recallBytes && state.MayRecall(farthest); bytes *= 8 {
+		var from types.Offset
+		from, err = l.recallWithin(state, bytes)
+		if from <= farthest {
+			break
 		}
 	}
 	if err != nil {
@@ -116,16 +101,33 @@ func (l *Log) recall(state *txn.State) {
 	}
 }
 
+// recallWithin searches so many bytes below the state's end, and returns the offset at which it began.
+func (l *Log) recallWithin(state *txn.State, bytes int64) (types.Offset, error) {
+	from, err := l.below(state.End(), bytes)
+	if err != nil {
+		return from, err
+	}
+	older := txn.New(from)
+	if _, err := l.replayInto(older, state.End(), func(*segment, txn.Aborted) {}); err != nil {
+		return from, err
+	}
+	state.Recall(older)
+	return from, nil
+}
+
 // below gives the base offset of a batch that lies about so many bytes below an offset.
 func (l *Log) below(o types.Offset, bytes int64) (types.Offset, error) {
 	for i := l.segmentAt(o - 1); ; i-- {
 		s := l.segs[i]
-		if s.size < bytes && i > 0 {
-			bytes -= s.size
+		p, end := s.look(), s.size
+		if o < s.next {
+			end, _ = p.floor(o) // an unreadable index fails again below
+		}
+		if end < bytes && i > 0 {
+			bytes -= end
 			continue
 		}
-		p := s.look()
-		pos, err := p.floorByPos(max(0, s.size-bytes))
+		pos, err := p.floorByPos(max(0, end-bytes))
 		if err != nil {
 			return s.base, err
 		}
@@ -160,7 +162,8 @@ func (l *Log) replayInto(state *txn.State, end types.Offset, aborted func(*segme
 		}
 		stop := s.size
 		if s.next > end {
-			if _, stop, _, err = find(f, pos, s.size, end); err != nil {
+			stop, err = p.endBelow(end, pos)
+			if err != nil {
 				return batches, err
 			}
 		}
@@ -226,11 +229,13 @@ func producerBatch(h *batch.Header, base types.Offset) txn.Batch {
 	}
 }
 
-// takeSnapshot writes the producer state at the log end. It is synced by the
-// next flush; a torn one is passed over by its checksum.
-func (l *Log) takeSnapshot() error {
-	name := FileName(l.marks.end, snapshotSuffix)
-	if err := writeFile(l.fs, join(l.dir, name), l.producers.EncodeSnapshot()); err != nil {
+// takeSnapshot writes the producer state at the log end.
+func (l *Log) takeSnapshot() error { return l.writeSnapshot(l.producers, l.marks.end) }
+
+// writeSnapshot leaves the sync to the next flush. A torn snapshot fails its checksum and is skipped.
+func (l *Log) writeSnapshot(state *txn.State, at types.Offset) error {
+	name := FileName(at, snapshotSuffix)
+	if err := writeFile(l.fs, join(l.dir, name), state.EncodeSnapshot()); err != nil {
 		return err
 	}
 	l.folderChanged = true

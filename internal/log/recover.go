@@ -15,14 +15,13 @@ import (
 // recoverSegments brings every segment to the state that its bytes allow.
 //
 // After a clean shutdown only the tail of the last segment is walked, because
-// a trimmed length may not have reached the disk (KAFKA-21000). Otherwise every
-// segment from the one that holds the recovery point on is walked whole and
-// each batch above the recovery point is checked; the first bad one ends the log.
+// a trimmed length may not have reached the disk (KAFKA-21000). Otherwise the log
+// is read once, from the last snapshot at or below the recovery point.
 func (p *opening) recoverSegments() error {
 	l := p.l
 	last := len(l.segs) - 1
 	first := last
-	if !l.o.CleanShutdown {
+	if !p.r.Clean {
 		// A segment that ends at the recovery point may have been sealed, its
 		// indexes written, after the flush that made it so.
 		for first > 0 && l.segs[first].base >= l.o.RecoveryPoint {
@@ -35,25 +34,36 @@ func (p *opening) recoverSegments() error {
 			return err
 		}
 	}
-	if l.o.CleanShutdown {
+	if p.r.Clean {
 		ok, err := p.loadActive(l.segs[last])
 		if ok || err != nil {
 			return err
 		}
 		p.r.Clean = false
 	}
+	if err := p.resume(first); err != nil {
+		return err
+	}
 	for i := first; i < len(l.segs); i++ {
+		s := l.segs[i]
+		known := len(s.aborted)
 		if err := p.check(i); err != nil {
 			return err
 		}
+		if err := l.trimIndexes(s, len(s.aborted)-known); err != nil {
+			return err
+		}
+		if err := p.settleSegment(i); err != nil {
+			return err
+		}
 	}
-	return p.settleSegments(first)
+	return nil
 }
 
 // errGap ends the log at a segment that begins above the end of the one before.
 var errGap = errors.New("records between two segments are missing")
 
-// check walks segment i, whose indexes it builds anew in memory. At the first bad
+// check reads and indexes the rest of segment i. At the first bad
 // batch the log ends: the segments above go, and then the file's tail, so that a
 // loss of power leaves no hole.
 func (p *opening) check(i int) error {
@@ -107,27 +117,31 @@ func (p *opening) cutBecause(s *segment, reason error, bytes int64) {
 	p.l.log.Warn("log truncated during recovery", "partition", p.l.o.TopicPartition.String(), "log_end", int64(s.next), "why", p.r.TruncatedBecause, "bytes", bytes)
 }
 
-// scan walks one segment's bytes from the start and takes note of each batch.
+// scan walks one segment's bytes from s.size on and takes note of each batch.
 // reason says why the batch at s.size is none; nil at the end of the file.
 func (p *opening) scan(s *segment, f vfs.File, size int64) (reason, err error) {
-	s.forget()
 	var raw []byte
-	w := walk(f, 0, size)
+	w := walk(f, s.size, size)
 	defer w.done()
 	for w.next() && !s.excludes(w.h.LastOffset()) {
 		p.leaveDeleted(s, &w.h)
 		if err := p.plausible(s, &w.h); err != nil {
 			return err, nil
 		}
-		if w.h.LastOffset() >= p.l.o.RecoveryPoint {
-			if raw, err = w.raw(raw); err != nil {
-				return nil, err
-			}
-			if err := batch.VerifyCRC(raw); err != nil {
-				return err, nil
-			}
-			p.r.BatchesChecked++
-			p.r.BytesChecked += int64(w.h.Size())
+		raw, err = w.raw(raw)
+		if err != nil {
+			return nil, err
+		}
+		if err := batch.VerifyCRC(raw); err != nil {
+			return err, nil
+		}
+		p.r.BatchesChecked++
+		p.r.BytesChecked += int64(len(raw))
+		p.r.ProducersReplayed++
+		p.l.schedule.sinceAny += int64(len(raw))
+		a, aborted := noteProducer(p.producers, &w.h, raw)
+		if aborted {
+			s.aborted = append(s.aborted, a)
 		}
 		p.imply(&w.h, s.next)
 		s.noteBatch(&w.h, w.at, p.l.cfg.IndexIntervalBytes)
@@ -225,28 +239,32 @@ func removeIfThere(fsys vfs.FS, name string) error {
 	return nil
 }
 
-// settleSegments seals the checked segments but the last: their indexes go to
-// disk as the walk built them. Aborted indexes are made anew with the producers.
-func (p *opening) settleSegments(first int) error {
-	l := p.l
-	for _, s := range l.segs[first : len(l.segs)-1] {
-		s.stamp()
-		if err := s.writeIndexes(); err != nil {
+// settleSegment leaves a checked segment as a roll would, unless it is the active one.
+func (p *opening) settleSegment(i int) error {
+	l, s := p.l, p.l.segs[i]
+	s.unsynced = true // a killed process may have written its indexes
+	if s == l.active() {
+		s.created = l.now()
+		return nil
+	}
+	s.stamp()
+	if err := s.writeIndexes(); err != nil {
+		return err
+	}
+	s.seal()
+	s.closeFiles() // reopened for reading when needed
+	l.schedule.sinceAny = 0
+	end := l.segs[i+1].base
+	if end == p.checkFrom {
+		return nil
+	}
+	p.r.IndexesRebuilt++
+	if end <= l.o.RecoveryPoint {
+		if err := errors.Join(s.syncIndexes(), l.fs.SyncDir(l.dir)); err != nil {
 			return err
 		}
-		s.seal()
-		_ = s.data.drop() // reopened for reading when needed
-		p.r.IndexesRebuilt++
-		l.folderChanged = true
 	}
-	a := l.active() // its indexes are in memory: what the crash left of the files says nothing
-	a.created = l.now()
-	for _, suffix := range []string{indexSuffix, timeSuffix} {
-		if err := removeIfThere(l.fs, a.path(suffix)); err != nil {
-			return err
-		}
-	}
-	return nil
+	return l.writeSnapshot(p.producers, end)
 }
 
 // loadSealed takes a segment that was synced: its data is trusted, its indexes
@@ -338,7 +356,10 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	if s.limit == 0 {
 		p.l.log.Warn("indexes rebuilt", "partition", l.o.TopicPartition.String(), "segment", int64(s.base))
 	}
-	return l.writeAborted(s)
+	if err := l.appendAborted(s, len(s.aborted)); err != nil {
+		return err
+	}
+	return errors.Join(s.syncIndexes(), l.fs.SyncDir(l.dir)) // the recovery point covers them already
 }
 
 // onlyZeros reports whether [from, to) of f is zeros.
@@ -366,27 +387,20 @@ func (s *segment) attachIndexes() (ok bool, err error) {
 		s.sealed = true
 		return true, nil
 	}
-	last, n, ok, err := lastEntry(s.fs, s.path(indexSuffix), indexEntrySize)
+	size, next := s.size, s.next
+	ok, err = s.loadIndexes()
+	s.size, s.next = size, next
 	if !ok || err != nil {
 		return false, err
 	}
-	if n > 0 {
-		e := decodeIndexEntry(last)
-		if e.rel <= 0 || e.pos <= 0 || int64(e.pos) >= s.size || int64(e.rel) >= int64(s.next-s.base) {
-			return false, nil
-		}
-	}
-	s.indexCount = n
-	last, n, ok, err = lastEntry(s.fs, s.path(timeSuffix), timeEntrySize)
-	if !ok || err != nil || n == 0 {
-		return false, err
-	}
-	e := decodeTimeEntry(last)
-	if e.ts <= 0 || e.rel < 0 || int64(e.rel) >= int64(s.next-s.base) {
+	e, indexed := s.entries.last()
+	if indexed && (e.rel <= 0 || e.pos <= 0 || int64(e.pos) >= size || s.base+types.Offset(e.rel) >= next) {
 		return false, nil
 	}
-	s.maxTs, s.maxTsLast = e.ts, s.base+types.Offset(e.rel)
-	s.timeCount, s.sealed = n, true
+	if s.maxTs <= 0 || s.maxTsLast < s.base || s.maxTsLast >= next {
+		return false, nil
+	}
+	s.sealed = true
 	return s.maxTsHolds()
 }
 
@@ -421,109 +435,6 @@ func (s *segment) maxTsHolds() (bool, error) {
 	return ok && err == nil && h.BaseOffset <= s.maxTsLast && h.MaxTimestamp == s.maxTs, nil
 }
 
-// lastEntry reads the last entry of an index file. ok is false if the file is
-// absent or no whole number of entries.
-func lastEntry(fsys vfs.FS, name string, size int) (last []byte, n int64, ok bool, err error) {
-	f, err := fsys.Open(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, false, nil
-	}
-	if err != nil {
-		return nil, 0, false, err
-	}
-	defer f.Close()
-	length, err := f.Size()
-	if err != nil || length%int64(size) != 0 {
-		return nil, 0, false, err
-	}
-	if length == 0 {
-		return nil, 0, true, nil
-	}
-	last = make([]byte, size)
-	return last, length / int64(size), true, readFull(f, last, length-int64(size))
-}
-
-// loadActive takes the last segment after a clean shutdown: index entries are
-// read into memory, and the batches behind the last one are walked to find the
-// log end. ok is false if something doesn't add up and the segment must be checked.
-func (p *opening) loadActive(s *segment) (ok bool, err error) {
-	l := p.l
-	f, err := l.fs.OpenReadWrite(s.path(logSuffix))
-	if err != nil {
-		return false, err
-	}
-	s.data.replace(f)
-	size, err := f.Size()
-	if err != nil {
-		return false, err
-	}
-	if ok, err = s.loadIndexes(size); !ok || err != nil {
-		return false, err
-	}
-	pos := int64(0)
-	if n := len(s.entries); n > 0 {
-		pos = int64(s.entries[n-1].pos)
-	}
-	if ok, err = s.maxTsHolds(); !ok || err != nil {
-		return false, err
-	}
-	stamps, interval := s.stamps, 1<<31-1 // nothing new is indexed on this walk
-	newest := types.NoLeaderEpoch
-	w := walk(f, pos, size)
-	defer w.done()
-	for w.next() {
-		if w.h.BaseOffset < s.next || w.h.BaseOffset < s.base || w.h.PartitionLeaderEpoch < newest {
-			return false, nil
-		}
-		newest = w.h.PartitionLeaderEpoch
-		if n := len(s.entries); n > 0 && w.at == pos && w.h.LastOffset() != s.base+types.Offset(s.entries[n-1].rel) {
-			return false, nil
-		}
-		s.noteBatch(&w.h, w.at, interval)
-	}
-	if w.err != nil {
-		if isReadError(w.err) {
-			return false, w.err
-		}
-		return false, nil
-	}
-	if n := len(stamps); n > 0 && s.base+types.Offset(stamps[n-1].rel) >= s.next {
-		return false, nil
-	}
-	s.aborted, err = loadAborted(l.fs, s.path(txnSuffix), s.next)
-	s.created = l.now()
-	var corrupt *CorruptError
-	if errors.As(err, &corrupt) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-// loadIndexes reads a segment's index files into memory; ok is false if they
-// are absent or damaged.
-func (s *segment) loadIndexes(size int64) (ok bool, err error) {
-	s.forget()
-	if size == 0 {
-		return true, nil
-	}
-	b, err := vfs.ReadFile(s.fs, s.path(indexSuffix), 1<<31-1)
-	if err != nil {
-		return false, ignoreAbsent(err)
-	}
-	if s.entries, ok = decodeIndex(b, size); !ok {
-		return false, nil
-	}
-	if b, err = vfs.ReadFile(s.fs, s.path(timeSuffix), 1<<31-1); err != nil {
-		return false, ignoreAbsent(err)
-	}
-	if s.stamps, ok = decodeTimes(b, 1<<31-1); !ok || len(b) == 0 {
-		return false, nil
-	}
-	last := s.stamps[len(s.stamps)-1]
-	s.maxTs, s.maxTsLast = last.ts, s.base+types.Offset(last.rel)
-	return true, nil
-}
-
 func ignoreAbsent(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -551,14 +462,4 @@ func (l *Log) rebuildAborted(s *segment, f vfs.File) ([]txn.Aborted, error) {
 	var out []txn.Aborted
 	_, err = replay(f, 0, s.size, state, func(a txn.Aborted) { out = append(out, a) })
 	return out, err
-}
-
-// writeAborted writes a segment's aborted index whole; without entries the file goes.
-func (l *Log) writeAborted(s *segment) error {
-	l.folderChanged = true
-	s.unsynced = true
-	if len(s.aborted) == 0 {
-		return removeIfThere(l.fs, s.path(txnSuffix))
-	}
-	return writeFile(l.fs, s.path(txnSuffix), encodeAborted(nil, s.aborted))
 }

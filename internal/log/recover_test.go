@@ -333,7 +333,7 @@ func TestSealedAtTheRecoveryPoint(t *testing.T) {
 func TestIndexDecoding(t *testing.T) {
 	times := func(relEnd int64, want int, entries ...timeEntry) {
 		t.Helper()
-		got, whole := decodeTimes(encodeTimes(nil, entries), relEnd)
+		got, whole := decodeTimes(encodeEntries(nil, entries), relEnd)
 		if len(got) != want || whole != (want == len(entries)) {
 			t.Errorf("%v up to %d: %d entries, whole %t", entries, relEnd, len(got), whole)
 		}
@@ -347,7 +347,7 @@ func TestIndexDecoding(t *testing.T) {
 	times(100, 1, timeEntry{5, 1}, timeEntry{})
 	offsets := func(size int64, want int, entries ...indexEntry) {
 		t.Helper()
-		got, whole := decodeIndex(encodeIndex(nil, entries), size)
+		got, whole := decodeIndex(encodeEntries(nil, entries), size)
 		if len(got) != want || whole != (want == len(entries)) {
 			t.Errorf("%v in %d bytes: %d entries, whole %t", entries, size, len(got), whole)
 		}

@@ -231,7 +231,7 @@ func (l *Log) installRefetch(r *Refetch, fresh []*segment, history *epoch.Histor
 		s := newSegment(l.fs, l.dir, from.base)
 		s.size, s.next, s.aborted = from.size, from.next, from.aborted
 		s.maxTs, s.maxTsLast, s.firstTs = from.maxTs, from.maxTsLast, from.firstTs
-		s.sealed, s.indexCount, s.timeCount = true, from.indexCount, from.timeCount
+		s.sealed, s.entries, s.stamps = true, from.entries, from.stamps
 		segs, l.size = append(segs, s), l.size+s.size
 	}
 	for _, s := range old {

@@ -20,7 +20,7 @@ func (l *Log) rollNeeded(h *batch.Header, bytes int) bool {
 	if _, fits := relative(h.LastOffset(), s.base); !fits {
 		return true
 	}
-	if (len(s.entries)+1)*indexEntrySize > l.cfg.SegmentIndexBytes || (len(s.stamps)+2)*timeEntrySize > l.cfg.SegmentIndexBytes {
+	if max((s.entries.len()+1)*indexEntrySize, (s.stamps.len()+2)*timeEntrySize) > int64(l.cfg.SegmentIndexBytes) {
 		return true
 	}
 	oldest := l.cfg.SegmentMs
@@ -99,12 +99,11 @@ func (l *Log) rollTo(old *segment, base types.Offset) error {
 		return l.replaceEmpty(old, base)
 	}
 	assert.That(base >= old.next, "I-25: segment %d begins below the end %d of segment %d", base, old.next, old.base)
-	if err := l.finishIndexes(old); err != nil {
+	l.stampActive()
+	if err := l.snapshotActive(); err != nil {
 		return err
 	}
-	if err := l.takeSnapshot(); err != nil {
-		return l.refuse("write producer snapshot", err)
-	}
+	l.schedule.sinceLasting = 0
 	s, err := l.createSegment(base)
 	if err != nil {
 		return l.refuse("create segment", err)
@@ -136,13 +135,9 @@ func (l *Log) replaceEmpty(old *segment, base types.Offset) error {
 	return nil
 }
 
-// finishIndexes writes the index files of the active segment.
-func (l *Log) finishIndexes(s *segment) error {
+// stampActive ends the active segment's time index with its largest timestamp.
+func (l *Log) stampActive() {
 	l.mu.Lock()
-	s.stamp()
-	l.mu.Unlock()
-	if err := s.writeIndexes(); err != nil {
-		return l.refuse("write indexes", err)
-	}
-	return nil
+	defer l.mu.Unlock()
+	l.active().stamp()
 }

@@ -129,11 +129,11 @@ func (w *walker) raw(dst []byte) ([]byte, error) {
 		dst = make([]byte, n, max(n, 2*cap(dst)))
 	}
 	dst = dst[:n]
-	if in := w.at - w.start; in >= 0 && in+int64(n) <= int64(w.fill) {
-		copy(dst, (*w.buf)[in:])
+	buffered := copy(dst, (*w.buf)[w.at-w.start:w.fill])
+	if buffered == n {
 		return dst, nil
 	}
-	if err := readFull(w.f, dst, w.at); err != nil {
+	if err := readFull(w.f, dst[buffered:], w.at+int64(buffered)); err != nil {
 		return dst, &readError{w.f.Name(), w.at, err}
 	}
 	return dst, nil

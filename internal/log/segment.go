@@ -11,8 +11,8 @@ import (
 )
 
 // segment is one .log file with its indexes. The last segment of a log is
-// active: it is written, and its indexes are in memory. All others are sealed:
-// their indexes are files, opened when first needed.
+// active: it is written, and its newest index entries are in memory. All others are
+// sealed. Index files are opened when first needed.
 //
 // Everything below the handles is changed by the owner under Log.mu, and read
 // by others under it.
@@ -29,8 +29,8 @@ type segment struct {
 	// opened a file by name afterwards may have got another one and asks again.
 	retired atomic.Bool
 	data    lazyFile // .log; opened for writing while active
-	index   lazyFile // .index, sealed segments only
-	times   lazyFile // .timeindex, sealed segments only
+	index   lazyFile // .index
+	times   lazyFile // .timeindex
 
 	size      int64        // bytes of whole batches
 	next      types.Offset // offset after the last batch; base if there is none
@@ -40,15 +40,15 @@ type segment struct {
 	created   types.Millis
 	aborted   []txn.Aborted
 
-	sealed     bool
-	indexCount int64        // entries in the .index file, if sealed
-	timeCount  int64        // entries in the .timeindex file, if sealed
-	entries    []indexEntry // active only
-	stamps     []timeEntry  // active only
-	unindexed  int          // bytes of data since the last index entry
+	sealed    bool
+	entries   index[indexEntry]
+	stamps    index[timeEntry]
+	unindexed int // bytes of data since the last index entry
 	// unsynced says that index files were written but not synced.
 	unsynced bool
-	stale    []vfs.File // data handles replaced while readers may have used them
+	// unsyncedEntries is set if that includes entries which a recovery from a snapshot could not rebuild.
+	unsyncedEntries bool
+	stale           []vfs.File // handles replaced while readers may have used them
 	// shared: a fork has linked the data file, or is about to (own.go).
 	shared bool
 	// limit is the offset at which a restored log leaves the file, or 0 (pastfork.go).
@@ -107,7 +107,7 @@ func (s *segment) noteBatch(h *batch.Header, pos int64, interval int) {
 		if !ok {
 			assert.That(false, "I-24: offset %d doesn't fit segment %d", h.LastOffset(), s.base)
 		}
-		s.entries = append(s.entries, indexEntry{rel, int32(pos)})
+		s.entries.add(indexEntry{rel, int32(pos)})
 		s.stamp()
 		s.unindexed = 0
 	}
@@ -118,46 +118,67 @@ func (s *segment) noteBatch(h *batch.Header, pos int64, interval int) {
 
 // stamp adds the largest timestamp so far to the time index unless it's there.
 func (s *segment) stamp() {
-	if s.maxTs < 0 || (len(s.stamps) > 0 && s.stamps[len(s.stamps)-1].ts >= s.maxTs) {
+	if last, ok := s.stamps.last(); s.maxTs < 0 || ok && last.ts >= s.maxTs {
 		return
 	}
 	rel, ok := relative(s.maxTsLast, s.base)
 	assert.That(ok, "I-24: offset %d doesn't fit segment %d", s.maxTsLast, s.base)
-	s.stamps = append(s.stamps, timeEntry{s.maxTs, rel})
+	s.stamps.add(timeEntry{s.maxTs, rel})
 }
 
 // forget empties what noteBatch built, before a rebuild.
 func (s *segment) forget() {
 	s.size, s.next, s.maxTs, s.maxTsLast, s.firstTs = 0, s.base, types.NoTimestamp, s.base, types.NoTimestamp
-	s.entries, s.stamps, s.unindexed = nil, nil, 0
+	s.entries, s.stamps, s.unindexed = index[indexEntry]{}, index[timeEntry]{}, 0
 }
 
-// keepBelow drops index entries at or above a position and an offset. The
-// slices' capacity is cut too: readers hold the old ones.
-func (s *segment) keepBelow(pos int64, o types.Offset) {
-	n := len(s.entries)
-	for n > 0 && int64(s.entries[n-1].pos) >= pos {
-		n--
-	}
-	s.entries = s.entries[:n:n]
-	n = len(s.stamps)
-	for n > 0 && s.base+types.Offset(s.stamps[n-1].rel) >= o {
-		n--
-	}
-	s.stamps = s.stamps[:n:n]
-	s.maxTs, s.maxTsLast = types.NoTimestamp, s.base
-	if n > 0 {
-		s.maxTs, s.maxTsLast = s.stamps[n-1].ts, s.base+types.Offset(s.stamps[n-1].rel)
-	}
-}
-
-// writeIndexes writes both index files whole from memory, not synced. The
-// segment's largest timestamp must have been stamped.
-func (s *segment) writeIndexes() error {
-	if err := writeFile(s.fs, s.path(indexSuffix), encodeIndex(make([]byte, 0, len(s.entries)*indexEntrySize), s.entries)); err != nil {
+// keepBelow gives s the index entries of from that lie below an offset.
+func (s *segment) keepBelow(from *segment, o types.Offset) (err error) {
+	// A power loss can leave zeros among the later entries. Only the first time entry can really have offset 0.
+	isBelow := func(rel int32) bool { return rel > 0 && s.base+types.Offset(rel) < o }
+	s.entries, err = from.entries.prefix(from, func(_ int64, e indexEntry) bool { return isBelow(e.rel) })
+	if err != nil {
 		return err
 	}
-	return writeFile(s.fs, s.path(timeSuffix), encodeTimes(make([]byte, 0, len(s.stamps)*timeEntrySize), s.stamps))
+	s.stamps, err = from.stamps.prefix(from, func(i int64, e timeEntry) bool {
+		return isBelow(e.rel) || i == 0 && e.rel == 0 && o > s.base
+	})
+	s.takeMaxTimestamp()
+	return err
+}
+
+// takeMaxTimestamp sets the segment's largest timestamp from its time index.
+func (s *segment) takeMaxTimestamp() {
+	s.maxTs, s.maxTsLast = types.NoTimestamp, s.base
+	if last, ok := s.stamps.last(); ok {
+		s.maxTs, s.maxTsLast = last.ts, s.base+types.Offset(last.rel)
+	}
+}
+
+// storedIndexes appends the pending entries to both index files without a sync, and returns the new indexes.
+func (s *segment) storedIndexes() (entries index[indexEntry], stamps index[timeEntry], err error) {
+	s.unsyncedEntries = s.unsyncedEntries || s.entries.pending > 0
+	stamps, err = s.stamps.store(s)
+	if err == nil {
+		entries, err = s.entries.store(s)
+	}
+	return entries, stamps, err
+}
+
+// writeIndexes stores the indexes of a segment that has no readers.
+func (s *segment) writeIndexes() (err error) {
+	s.entries, s.stamps, err = s.storedIndexes()
+	return err
+}
+
+// syncIndexes syncs the index files that exist.
+func (s *segment) syncIndexes() error {
+	for _, suffix := range segmentSuffixes[:3] {
+		if err := ignoreAbsent(syncFile(s.fs, s.path(suffix))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // writeFile replaces a file's content without a sync. On failure nothing
@@ -197,29 +218,25 @@ func syncFile(fsys vfs.FS, name string) error {
 // seal makes the segment read-only in memory: its indexes are files now. The
 // caller has written them and holds Log.mu.
 func (s *segment) seal() {
-	s.indexCount, s.timeCount = int64(len(s.entries)), int64(len(s.stamps))
-	s.entries, s.stamps, s.sealed, s.unsynced = nil, nil, true, true
+	s.entries.recent, s.stamps.recent, s.sealed, s.unsynced = nil, nil, true, true
 }
 
 // pin is what a reader needs of a segment, copied under Log.mu with a hold on
 // the files.
 type pin struct {
-	seg        *segment
-	size       int64
-	next       types.Offset
-	sealed     bool
-	indexCount int64
-	timeCount  int64
-	entries    []indexEntry
-	stamps     []timeEntry
-	maxTs      types.Millis
-	maxTsLast  types.Offset
-	cuts       int // Log.cuts when the pin was taken
+	seg       *segment
+	size      int64
+	next      types.Offset
+	entries   index[indexEntry]
+	stamps    index[timeEntry]
+	maxTs     types.Millis
+	maxTsLast types.Offset
+	cuts      int // Log.cuts when the pin was taken
 }
 
 // look is a pin without a hold, for the owner.
 func (s *segment) look() pin {
-	return pin{s, s.size, s.next, s.sealed, s.indexCount, s.timeCount, s.entries, s.stamps, s.maxTs, s.maxTsLast, 0}
+	return pin{s, s.size, s.next, s.entries, s.stamps, s.maxTs, s.maxTsLast, 0}
 }
 
 func (p *pin) file() (vfs.File, error) { return p.seg.data.get(p.seg, logSuffix) }
@@ -227,46 +244,18 @@ func (p *pin) file() (vfs.File, error) { return p.seg.data.get(p.seg, logSuffix)
 // floor gives a position at or before the batch that holds o.
 func (p *pin) floor(o types.Offset) (int64, error) {
 	rel := int64(o - p.seg.base)
-	if !p.sealed {
-		return floorIndex(p.entries, rel), nil
-	}
-	if p.indexCount == 0 {
-		return 0, nil
-	}
-	f, err := p.seg.index.get(p.seg, indexSuffix)
-	if err != nil {
-		return 0, err
-	}
-	return floorIndexFile(f, p.indexCount, rel)
+	e, _, err := p.entries.search(p.seg, func(_ int64, e indexEntry) bool { return int64(e.rel) <= rel })
+	return int64(e.pos), err
 }
 
 // floorByPos gives the beginning of a batch at or before the position.
 func (p *pin) floorByPos(pos int64) (int64, error) {
-	if !p.sealed {
-		return floorIndexByPos(p.entries, pos), nil
-	}
-	if p.indexCount == 0 {
-		return 0, nil
-	}
-	f, err := p.seg.index.get(p.seg, indexSuffix)
-	if err != nil {
-		return 0, err
-	}
-	return floorIndexFileByPos(f, p.indexCount, pos)
+	e, _, err := p.entries.search(p.seg, func(_ int64, e indexEntry) bool { return int64(e.pos) <= pos })
+	return int64(e.pos), err
 }
 
 // floorTime gives an offset at or before the first record at or after ts.
 func (p *pin) floorTime(ts types.Millis) (types.Offset, error) {
-	if !p.sealed {
-		return p.seg.base + types.Offset(floorTimes(p.stamps, ts)), nil
-	}
-	if p.timeCount == 0 {
-		return p.seg.base, nil
-	}
-	f, err := p.seg.times.get(p.seg, timeSuffix)
-	if err != nil {
-		return 0, err
-	}
-	rel, err := floorTimesFile(f, p.timeCount, ts)
-	return p.seg.base + types.Offset(rel), err
+	e, _, err := p.stamps.search(p.seg, func(_ int64, e timeEntry) bool { return e.ts <= ts })
+	return p.seg.base + types.Offset(e.rel), err
 }

@@ -2,10 +2,8 @@ package log
 
 import (
 	"encoding/binary"
-	"slices"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
 )
 
 // A .timeindex file is a sorted list of entries of 12 bytes: the largest
@@ -19,13 +17,13 @@ type timeEntry struct {
 	rel int32
 }
 
-func encodeTimes(dst []byte, entries []timeEntry) []byte {
-	for _, e := range entries {
-		dst = binary.BigEndian.AppendUint64(dst, uint64(e.ts))
-		dst = binary.BigEndian.AppendUint32(dst, uint32(e.rel))
-	}
-	return dst
+func (e timeEntry) appendTo(b []byte) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, uint64(e.ts)), uint32(e.rel))
 }
+
+func (timeEntry) decode(b []byte) timeEntry   { return decodeTimeEntry(b) }
+func (timeEntry) layout() (string, int)       { return timeSuffix, timeEntrySize }
+func (timeEntry) handle(s *segment) *lazyFile { return &s.times }
 
 func decodeTimeEntry(b []byte) timeEntry {
 	return timeEntry{types.Millis(binary.BigEndian.Uint64(b)), int32(binary.BigEndian.Uint32(b[8:]))}
@@ -44,24 +42,4 @@ func decodeTimes(b []byte, relEnd int64) (entries []timeEntry, whole bool) {
 		entries = append(entries, e)
 	}
 	return entries, whole
-}
-
-// floorTimes is the relative offset of the last entry with a timestamp at or
-// below ts: no record at or after ts lies at or below it, unless it has ts itself.
-func floorTimes(entries []timeEntry, ts types.Millis) int64 {
-	i, found := slices.BinarySearchFunc(entries, ts, func(e timeEntry, ts types.Millis) int { return cmpInt(int64(e.ts), int64(ts)) })
-	if found {
-		return int64(entries[i].rel)
-	}
-	if i == 0 {
-		return 0
-	}
-	return int64(entries[i-1].rel)
-}
-
-func floorTimesFile(f vfs.File, n int64, ts types.Millis) (rel int64, err error) {
-	err = searchFile(f, n, timeEntrySize,
-		func(e []byte) bool { return decodeTimeEntry(e).ts <= ts },
-		func(e []byte) { rel = int64(decodeTimeEntry(e).rel) })
-	return rel, err
 }

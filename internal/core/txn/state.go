@@ -395,16 +395,29 @@ func (s *State) Expire(isExpired func(lastWrite types.Millis, transactional bool
 	return n
 }
 
-// Recall gives each producer of which the newest batch alone is remembered, as
-// after a snapshot, the batches before it that older remembers. older is the state
-// of the same log's end, replayed from somewhere lower.
+// Recall adds the batches that older remembers before each producer's newest one, which is all that a
+// snapshot has. older is the state at the same log end, replayed from a lower offset.
 func (s *State) Recall(older *State) {
 	for id, p := range s.producers {
 		q := older.producers[id]
-		if p.n == 1 && q != nil && q.n > 1 && q.epoch == p.epoch && q.batches[q.n-1].lastOffset == p.batches[0].lastOffset {
+		if q == nil || q.epoch != p.epoch || p.n == 0 || q.n <= p.n {
+			continue
+		}
+		if q.batches[q.n-1].lastOffset == p.batches[p.n-1].lastOffset {
 			p.n, p.batches = q.n, q.batches
 		}
 	}
+}
+
+// MayRecall reports whether a replay from an offset could give Recall anything to add.
+func (s *State) MayRecall(from types.Offset) bool {
+	for _, p := range s.producers {
+		oldest := p.batches[0]
+		if p.n > 0 && p.n < RetainedBatches && oldest.firstSeq != 0 && oldest.firstOffset > from {
+			return true
+		}
+	}
+	return false
 }
 
 // Newest is the latest time at which a known producer wrote; NoTimestamp if none is known.
