@@ -49,6 +49,7 @@ type environment struct {
 	// sequenceGap reports an accepted gap, on the shard; it may be nil.
 	sequenceGap func(SequenceGap)
 	attended    sync.Map // *Partition → itself
+	unsynced    sync.Map // likewise, for SyncWritten
 	// openTransactionLogs counts the partitions whose inTransaction is set.
 	openTransactionLogs atomic.Int64
 	// image returns the newest metadata.
@@ -146,6 +147,7 @@ type Partition struct {
 
 	leaderHighWatermark types.Offset // in the last accepted response
 	attended            bool
+	awaitsSync          bool   // it is in unsynced, or its background sync is under way
 	inTransaction       bool   // it is mirrored and has an open transaction
 	storingStart        bool   // a checkpoint of the log start is being written
 	allFetched          func() // see Owned.WhenAllFetched

@@ -207,6 +207,7 @@ func (p *Partition) refresh() {
 	p.settle(v.HighWatermark)
 	p.storeLogStart(v)
 	p.queueCheck()
+	p.noteUnsynced()
 	p.settleDeletes()
 	if f := p.allFetched; f != nil && p.leads() && p.leader.HasFetchedAll() {
 		p.allFetched = nil
