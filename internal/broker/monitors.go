@@ -19,6 +19,8 @@ func (b *Broker) startMonitors() {
 		b.recordEvents(b.elected.Poll())
 		b.recordEvents(outages.Poll(b.leaderless.List(b.Image)))
 	})
+	var damage monitor.Damage
+	b.chores.every(monitorEvery, func() { b.recordEvents(damage.Poll(b.partitions.MindDamage(b.chores.ctx))) })
 	for _, d := range b.dirs.Opened() {
 		disk := monitor.Disk{Path: d.Path}
 		b.chores.every(monitorEvery, func() { b.recordEvents(disk.Poll(d.LacksRoom())) })

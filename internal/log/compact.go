@@ -304,6 +304,7 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 // compactionFailed sorts Run's error: damage found and a full disk leave the
 // log in use, as does an end on request.
 func (l *Log) compactionFailed(err error) error {
+	l.suspectIfDamaged(err)
 	var corrupt *CorruptError
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.As(err, &corrupt), errors.Is(err, ErrCompactionOvertaken):

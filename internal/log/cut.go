@@ -240,6 +240,9 @@ func (l *Log) settleCut(onDisk func() error, history *epoch.History, epochsChang
 		if err := onDisk(); err != nil { // (2), (3)
 			return err
 		}
+		if err := l.pruneDamage(); err != nil {
+			return l.refuse("rename damaged batches", err)
+		}
 		if err := l.writeCheckpoints(); err != nil { // (4)
 			return err
 		}

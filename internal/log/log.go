@@ -72,6 +72,12 @@ type Log struct {
 	// compactAfter is the time given to PostponeCompaction.
 	compactAfter atomic.Int64
 
+	// damage is nil if the log has none. hasRangeFiles is set if its directory may have range files.
+	damage        atomic.Pointer[[]OffsetRange]
+	hasRangeFiles bool
+	refilling     atomic.Bool
+	refillTried   atomic.Pointer[RefillSource]
+
 	syncing     sync.Mutex // held by FlushJob.Sync
 	syncFailure error      // guarded by syncing
 

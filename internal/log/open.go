@@ -33,11 +33,20 @@ func Open(o Options) (*Log, Recovery, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	for {
+		l, r, err := openOnce(o)
+		if !errors.Is(err, errSalvaged) { // each salvage shortens a file, so this ends
+			return l, r, err
+		}
+	}
+}
+
+func openOnce(o Options) (*Log, Recovery, error) {
 	noting := newOpenFS(o.FS)
 	l := &Log{fs: noting, dir: o.Dir, o: o, cfg: o.Config.withDefaults(), log: o.Logger, history: &epoch.History{}}
 	l.storedStart.Store(int64(o.LogStart))
 	p := opening{l: l, r: Recovery{Clean: o.CleanShutdown}}
-	if err := p.run(); err != nil {
+	if err := p.salvageAfter(p.run()); err != nil {
 		for _, s := range l.segs {
 			s.closeFiles()
 		}
@@ -82,6 +91,8 @@ type opening struct {
 	// an index of it is left.
 	suspects   []types.Offset
 	headMissed bool
+	// beforeLast is the place before the last batch that the check has accepted in the present segment.
+	beforeLast cursor
 }
 
 func (p *opening) run() error {
@@ -99,6 +110,7 @@ func (p *opening) run() error {
 	if err := p.loadSegments(names); err != nil {
 		return err
 	}
+	l.loadDamage(names)
 	p.r.Clean = p.r.Clean && !l.isNewRestore(names)
 	if err := p.recoverSegments(); err != nil {
 		return err
@@ -154,6 +166,9 @@ func (p *opening) run() error {
 	}
 	l.settle()
 	l.untouched = p.r.Clean && len(names) > 0 && !p.r.HistoryRebuilt && p.r.IndexesRebuilt == 0 && p.r.SnapshotsDropped == 0
+	if err := l.pruneDamage(); err != nil {
+		return err
+	}
 	return p.lowerCheckpoints()
 }
 

@@ -45,6 +45,8 @@ type Options struct {
 	// OnOffline is called once, with the cause, when the log goes offline
 	// (DESIGN §3: the whole log directory goes with it). May be nil.
 	OnOffline func(error)
+	// OnSuspect is called, on any goroutine, with an offset whose segment should be inspected. May be nil.
+	OnSuspect func(types.Offset)
 	// Rules switches rules off; only the simulator sets it.
 	Rules Rules
 	// Random fills b for names that are not to repeat; nil: crypto/rand.

@@ -19,6 +19,7 @@ func (l *Log) Read(from types.Offset, lim ReadLimit) (Chunk, error) {
 	for attempt := 0; ; attempt++ {
 		c, err := l.readOnce(from, lim)
 		if err == nil || !errors.Is(err, errRetired) || attempt == maxReadAttempts {
+			l.suspectIfDamaged(err)
 			return c, err
 		}
 	}

@@ -63,9 +63,8 @@ func (p *opening) recoverSegments() error {
 // errGap ends the log at a segment that begins above the end of the one before.
 var errGap = errors.New("records between two segments are missing")
 
-// check reads and indexes the rest of segment i. At the first bad
-// batch the log ends: the segments above go, and then the file's tail, so that a
-// loss of power leaves no hole.
+// check reads and indexes the rest of segment i. It salvages a damaged segment. At a torn
+// write the log ends: the later segments go, and then the file's tail, so that a power loss leaves no hole.
 func (p *opening) check(i int) error {
 	l := p.l
 	s := l.segs[i]
@@ -82,23 +81,18 @@ func (p *opening) check(i int) error {
 	if err != nil {
 		return err
 	}
-	if reason == nil && i+1 < len(l.segs) {
-		next := l.segs[i+1].base
-		// This product begins a segment at the log end, and compacts only what
-		// the checkpointed recovery point covers: a gap here is lost data
-		// (KAFKA-3968). Kafka begins one at the next batch.
-		if s.next < next && next > l.o.RecoveryPoint && !(l.o.ForeignFolder && l.cfg.Compact) {
-			reason = fmt.Errorf("%w: %d to %d", errGap, s.next, next)
-		} else if s.next > next {
-			reason = fmt.Errorf("%w: segment %d begins below %d", ErrOffsetFell, next, s.next)
-		}
-		if reason != nil {
-			p.cutBecause(s, reason, 0)
-			return p.dropFrom(i + 1)
-		}
-	}
 	if reason == nil {
-		return nil
+		size = s.size
+		reason, err = p.checkBorder(i, f)
+	}
+	if reason == nil || err != nil {
+		return err
+	}
+	if err := p.salvageAt(i, p.beforeLast, reason); err != nil {
+		return err
+	}
+	if err := p.keepTail(i, f, size); err != nil {
+		return err
 	}
 	p.cutBecause(s, reason, size-s.size)
 	if err := p.dropFrom(i + 1); err != nil {
@@ -107,6 +101,28 @@ func (p *opening) check(i int) error {
 	f, err = l.shorten(s, f, s.size)
 	s.data.set(f)
 	return err
+}
+
+// checkBorder returns the reason why the next segment does not continue segment i, if there is one.
+func (p *opening) checkBorder(i int, f vfs.File) (reason, err error) {
+	l, s := p.l, p.l.segs[i]
+	if s == l.active() {
+		return nil, nil
+	}
+	next := l.segs[i+1].base
+	if s.next > next {
+		return fmt.Errorf("%w: segment %d begins below %d", ErrOffsetFell, next, s.next), nil
+	}
+	// Tidemark begins a segment at the log end, and compacts only what the checkpointed recovery point
+	// covers, so a gap above that is lost data (KAFKA-3968). Kafka begins a segment at the next batch.
+	if s.next == next || next <= l.o.RecoveryPoint || l.o.ForeignFolder && l.cfg.Compact {
+		return nil, nil
+	}
+	damaged, err := p.isOldGap(i, f, OffsetRange{s.next, next})
+	if damaged || err != nil {
+		return nil, err
+	}
+	return fmt.Errorf("%w: %d to %d", errGap, s.next, next), nil
 }
 
 // cutBecause notes where and why the log ends early.
@@ -121,6 +137,7 @@ func (p *opening) cutBecause(s *segment, reason error, bytes int64) {
 // reason says why the batch at s.size is none; nil at the end of the file.
 func (p *opening) scan(s *segment, f vfs.File, size int64) (reason, err error) {
 	var raw []byte
+	p.beforeLast = p.cursorIn(s)
 	w := walk(f, s.size, size)
 	defer w.done()
 	for w.next() && !s.excludes(w.h.LastOffset()) {
@@ -143,6 +160,7 @@ func (p *opening) scan(s *segment, f vfs.File, size int64) (reason, err error) {
 		if aborted {
 			s.aborted = append(s.aborted, a)
 		}
+		p.beforeLast = p.cursorIn(s)
 		p.imply(&w.h, s.next)
 		s.noteBatch(&w.h, w.at, p.l.cfg.IndexIntervalBytes)
 	}
@@ -150,6 +168,15 @@ func (p *opening) scan(s *segment, f vfs.File, size int64) (reason, err error) {
 		return nil, w.err
 	}
 	return w.err, nil
+}
+
+// cursorIn returns the place that the check of a segment has reached.
+func (p *opening) cursorIn(s *segment) cursor {
+	c := cursor{s.size, s.next, types.NoLeaderEpoch}
+	if n := len(p.implied); n > 0 {
+		c.epoch = p.implied[n-1].epoch
+	}
+	return c
 }
 
 // imply takes note of where an epoch begins (R4), seen from the batches.
@@ -301,7 +328,7 @@ func (p *opening) loadSealed(s *segment, next types.Offset) error {
 func (p *opening) miss(from, to types.Offset) {
 	l := p.l
 	from = max(from, l.o.LogStart)
-	if from >= to || l.cfg.Compact || l.o.ForeignFolder {
+	if from >= to || l.cfg.Compact || l.o.ForeignFolder || l.isKnownDamage(OffsetRange{from, to}) {
 		return
 	}
 	p.r.Missing = append(p.r.Missing, OffsetRange{from, to})
@@ -325,6 +352,9 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	w := walk(f, 0, size)
 	defer w.done()
 	for w.next() && !s.excludes(w.h.LastOffset()) {
+		if w.h.BaseOffset < s.next || w.h.NextOffset() > next {
+			return &CorruptError{File: f.Name(), Pos: types.Position(w.at), Reason: "a batch's offsets are out of order"}
+		}
 		s.noteBatch(&w.h, w.at, l.cfg.IndexIntervalBytes)
 	}
 	if isReadError(w.err) {

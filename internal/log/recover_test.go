@@ -227,9 +227,9 @@ func TestDamagedData(t *testing.T) {
 		recovery types.Offset
 		end      types.Offset
 	}{
-		{"first byte of records, unsynced", 1, flip(70), 0, 7},
+		{"first byte of records, unsynced", 1, flip(70), 0, 40},
 		{"first byte of records, synced: not looked at", 1, flip(70), 40, 40},
-		{"length field, unsynced", 2, flip(10), 0, 14},
+		{"length field, unsynced", 2, flip(10), 0, 40},
 		{"whole segment empty, unsynced", 2, func([]byte) []byte { return nil }, 0, 14},
 		{"segment ends a batch early, unsynced", 2, func(b []byte) []byte {
 			it := batch.Iterate(b)
@@ -259,23 +259,16 @@ func TestDamagedData(t *testing.T) {
 	}
 }
 
-// TestSyncedDamageIsRefusedByName: a sealed, synced segment whose indexes must
-// be rebuilt but whose data is no batch is not cut: the error names the place.
-func TestSyncedDamageIsRefusedByName(t *testing.T) {
+func TestDamageMetWhileRebuildingAnIndex(t *testing.T) {
 	fsys, _ := closedStory(t)
 	first := join(testDir, FileName(0, logSuffix))
 	b := get(t, fsys, first)
-	b[16] = 9 // magic
+	b[magicPosition] = 9
 	put(t, fsys, first, b)
-	if err := fsys.Remove(join(testDir, FileName(0, indexSuffix))); err != nil {
-		t.Fatal(err)
-	}
-	o := options(fsys)
-	o.CleanShutdown, o.RecoveryPoint = true, 40
-	_, _, err := Open(o)
-	var corrupt *CorruptError
-	if !errors.As(err, &corrupt) || corrupt.File != first || corrupt.Pos != 0 {
-		t.Fatalf("%v", err)
+	mustDo(t, fsys.Remove(join(testDir, FileName(0, indexSuffix))))
+	l, _ := reopened(t, fsys, true, 40)
+	if l.View().LogEnd != 40 || !slices.Equal(l.Damage(), []OffsetRange{{0, 1}}) {
+		t.Fatalf("%+v, damage %v", l.View(), l.Damage())
 	}
 }
 

@@ -23,12 +23,13 @@ var ErrMarkerLost = errors.New("a transaction's marker is lost")
 type Repair struct {
 	Check
 
-	l      *Log
-	staged Refetch
-	spool  vfs.File
-	chunks []spooled    // in the order of Prepend
-	next   types.Offset // the copy holds everything below
-	from   types.Offset // where the upstream's batches begin
+	l       *Log
+	staged  Refetch
+	spool   vfs.File
+	chunks  []spooled    // in the order of Prepend
+	next    types.Offset // the copy holds everything below
+	from    types.Offset // where the upstream's batches begin
+	refills bool         // it belongs to a Refill
 }
 
 // spooled is where one Prepend's batches are in the spool file.
@@ -45,11 +46,15 @@ func (l *Log) StartRepair(c Check) (*Repair, error) {
 	if l.Overtakes(c) || !l.Unchecked() {
 		return nil, ErrCheckOvertaken
 	}
+	return l.newRepair(c), nil
+}
+
+func (l *Log) newRepair(c Check) *Repair {
 	o := Options{
 		FS: l.fs, Dir: l.dir + ".repair" + deletedFolderSuffix, TopicPartition: l.o.TopicPartition,
 		Config: l.cfg, Now: l.o.Now, LogStart: l.segs[0].base,
 	}
-	return &Repair{Check: c, l: l, staged: Refetch{options: o}}, nil
+	return &Repair{Check: c, l: l, staged: Refetch{options: o}}
 }
 
 // Prepend stores whole batches of the upstream log that precede those of the last call.
@@ -191,10 +196,21 @@ func (r *Repair) Discard() {
 // log has those: until it reaches the high watermark of the last upstream read. stable is that
 // read's last stable offset, which bounds what the cleaner relied on.
 func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
+	if l.Overtakes(r.Check) {
+		return ErrCheckOvertaken
+	}
+	if err := l.installRepair(r, stable); err != nil {
+		return err
+	}
+	return l.MarkChecked(r.Check)
+}
+
+// installRepair replaces the log's segments by the copy's.
+func (l *Log) installRepair(r *Repair, stable types.Offset) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
-	if l.Overtakes(r.Check) || l.compacting || l.segs[0].base < r.staged.options.LogStart {
+	if l.compacting || l.segs[0].base < r.staged.options.LogStart {
 		return ErrCheckOvertaken
 	}
 	if l.cfg.Compact { // the copy has the upstream's gaps
@@ -212,7 +228,9 @@ func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
 	if err := l.syncAll(); err != nil {
 		return err
 	}
-	l.archive(len(l.segs))
+	if !r.refills || l.Cleaned() > 0 { // otherwise the copy serves every restore that the old segments could
+		l.archive(len(l.segs))
+	}
 	l.reachesCleaned(0, max(l.cleaned, l.evidence, min(stable, l.marks.end)))
 	if err := l.writeCheckpoints(); err != nil {
 		return err
@@ -225,6 +243,11 @@ func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
 		return l.fail("move repaired segments", err)
 	}
 	history := l.repairedHistory(r.staged.copy.history)
+	if r.refills { // an epoch may have begun anywhere in a damaged range
+		copied := r.staged.copy.history.Clone()
+		copied.TruncateFromStart(l.marks.start)
+		history = &copied
+	}
 	r.staged.From, r.staged.End = max(l.marks.start, fresh[0].base), l.active().base
 	fresh[len(fresh)-1].next = r.staged.End
 	r.staged.producers = r.staged.copy.producers
@@ -232,7 +255,8 @@ func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
 	if err := l.installRefetch(&r.staged, fresh, history); err != nil {
 		return l.fail("swap repaired segments", err)
 	}
-	err = l.owe(func() error {
+	l.takeSnapshotsOf(fresh)
+	return l.owe(func() error {
 		if err := l.writeHistory(l.history); err != nil {
 			return l.refuse("write epoch history", err)
 		}
@@ -241,10 +265,13 @@ func (l *Log) FinishRepair(r *Repair, stable types.Offset) error {
 		}
 		return nil
 	})
-	if err != nil {
-		return err
+}
+
+// takeSnapshotsOf links the snapshots with which a copy's segments begin. A missing one only lengthens a replay.
+func (l *Log) takeSnapshotsOf(copied []*segment) {
+	for _, s := range copied[1:] {
+		_ = l.fs.Link(s.path(snapshotSuffix), join(l.dir, FileName(s.base, snapshotSuffix)))
 	}
-	return l.MarkChecked(r.Check)
 }
 
 // seal completes and closes the copy, and returns its segments.

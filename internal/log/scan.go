@@ -70,7 +70,7 @@ func (w *walker) next() bool {
 		return false
 	}
 	if w.end-w.pos < batch.HeaderSize {
-		w.err = fmt.Errorf("%w: %d bytes left", errTail, w.end-w.pos)
+		w.err = &badBatch{w.f.Name(), fmt.Errorf("%w: %d bytes left", errTail, w.end-w.pos)}
 		return false
 	}
 	if w.err = w.load(batch.HeaderSize); w.err != nil {
@@ -78,11 +78,11 @@ func (w *walker) next() bool {
 	}
 	h, err := batch.ParseHeader((*w.buf)[w.pos-w.start : w.fill])
 	if err != nil {
-		w.err = err
+		w.err = &badBatch{w.f.Name(), err}
 		return false
 	}
 	if int64(h.Size()) > w.end-w.pos {
-		w.err = fmt.Errorf("%w: batch of %d bytes, %d left", errTail, h.Size(), w.end-w.pos)
+		w.err = &badBatch{w.f.Name(), fmt.Errorf("%w: batch of %d bytes, %d left", errTail, h.Size(), w.end-w.pos)}
 		return false
 	}
 	w.h, w.at = h, w.pos

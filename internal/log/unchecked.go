@@ -24,8 +24,8 @@ func (l *Log) Unchecked() bool { return l.unchecked.Load() }
 // log is then compacted anyway, so that it does not grow without bound, and keeps its mark.
 func (l *Log) DeferCheck(deferred bool) { l.checkDeferred = deferred }
 
-// awaitsCheck reports whether compaction must wait for a comparison.
-func (l *Log) awaitsCheck() bool { return l.Unchecked() && !l.checkDeferred }
+// awaitsCheck reports whether compaction must wait for a comparison or a refill.
+func (l *Log) awaitsCheck() bool { return l.refilling.Load() || l.Unchecked() && !l.checkDeferred }
 
 // NoteGaps (W) must precede AppendAsFollower for the same batches. It marks the log as
 // unchecked if they leave out an offset.

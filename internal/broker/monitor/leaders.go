@@ -58,10 +58,12 @@ func (s *partitionSet) add(name string) {
 	}
 }
 
-func (s partitionSet) String() string {
+func (s partitionSet) String() string { return s.list("partitions") }
+
+func (s partitionSet) list(noun string) string {
 	text := strings.Join(s.names, ", ")
 	if s.count > namesMax {
-		text += fmt.Sprintf(" and %d more partitions", s.count-namesMax)
+		text += fmt.Sprintf(" and %d more %s", s.count-namesMax, noun)
 	}
 	return text
 }

@@ -14,6 +14,8 @@ const (
 	UncleanElection   = "UNCLEAN_ELECTION"
 	DiskFull          = "DISK_FULL"
 	DiskAvailable     = "DISK_AVAILABLE"
+	LogDamaged        = "LOG_DAMAGED"
+	LogIntact         = "LOG_INTACT"
 	MetadataSpace     = "METADATA_SPACE"
 	MetadataHistory   = "METADATA_HISTORY"
 )

@@ -81,6 +81,9 @@ func (p *Partition) open(topic config.Topic, record *meta.PartitionRecord) error
 	p.dir.Checkpoints.Attach(l)
 	p.dir.Recovered(p.tp)
 	p.tellRecovery(rec)
+	if l.Damage() != nil {
+		p.env.damaged.Store(p, p)
+	}
 	return nil
 }
 
@@ -113,7 +116,7 @@ func (p *Partition) logOptions(topic config.Topic) log.Options {
 	d := p.dir
 	o := log.Options{
 		FS: d.FS, Dir: filepath.Join(d.Path, p.tp.String()), TopicPartition: p.tp, TopicID: p.id,
-		Config: logConfig(topic, p.tp), Now: p.env.now, Logger: p.env.logger,
+		Config: logConfig(topic, p.tp), Now: p.env.now, Logger: p.env.logger, OnSuspect: p.suspect,
 		CleanShutdown: d.WasClean(), Keeper: p.env.keeper, Checkpoints: d.Checkpoints, Journal: d.Journal, Random: p.env.fresh, Rules: p.env.rules.Log,
 	}
 	m := d.Checkpoints.Get(p.tp)

@@ -50,6 +50,7 @@ type environment struct {
 	sequenceGap func(SequenceGap)
 	attended    sync.Map // *Partition → itself
 	unsynced    sync.Map // likewise, for SyncWritten
+	damaged     sync.Map // likewise, for MindDamage
 	// openTransactionLogs counts the partitions whose inTransaction is set.
 	openTransactionLogs atomic.Int64
 	// image returns the newest metadata.
@@ -100,6 +101,7 @@ type Partition struct {
 	// throttled is nil where no throttle is about the partition.
 	throttled atomic.Pointer[throttled]
 	fetches   fetchNotes
+	damage    damageWatch
 	down      atomic.Bool // offline, for the clock
 	lost      atomic.Bool // offline, and its records are gone
 	// deferred is set while the partition is in the backlog: it shows the partition the newest image.

@@ -33,7 +33,7 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	if err := p.mayRead(s, req); err != nil {
 		return err
 	}
-	if req.Check == types.CheckRead && (s.log.Unchecked() || s.log.MayLack(req.Compaction)) { // the follower may have the new settings first
+	if req.Check == types.CheckRead && (s.mayBeWrong() || s.log.MayLack(req.Compaction)) { // the follower may have the new settings first
 		return errUnchecked
 	}
 	v := s.log.View()

@@ -16,10 +16,18 @@ import (
 // errUnchecked rejects a comparison with a log that may be wrong itself.
 var errUnchecked = wire.Errorf(wire.ErrLeaderNotAvailable, "the leader's log has not been compared with its own source yet")
 
-// needsCheck reports whether this follower must be compared with its leader (R31). Leaders of
-// older versions would take the comparison's fetches for the follower's position.
-func (p *Partition) needsCheck() bool {
-	return p.log.Unchecked() && p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
+// needsCheck reports whether this follower must be compared with its leader (R31).
+func (p *Partition) needsCheck() bool { return p.log.Unchecked() && p.mayReadLeader() }
+
+// mayReadLeader is false while the leader may be of a version that takes any fetch for the follower's position.
+func (p *Partition) mayReadLeader() bool {
+	return p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
+}
+
+// mayBeWrong reports whether a leader's log is unfit for comparisons. A follower that has copied a mirror's
+// damaged range as a gap must stay unchecked until the leader has fetched that range again.
+func (s *serving) mayBeWrong() bool {
+	return s.log.Unchecked() || s.mirror != "" && s.log.AwaitsRefill()
 }
 
 // noteSourceConfig has a mirrored log compared if it was compacted by outdated settings.
@@ -41,14 +49,14 @@ func (p *Partition) checkState() types.Check {
 	return types.CheckNone
 }
 
-// queueCheck has an unchecked follower compared with its leader.
+// queueCheck has an unchecked follower compared with its leader, and a damaged one refilled from it.
 func (p *Partition) queueCheck() {
-	if !p.log.Unchecked() {
+	if !p.log.Unchecked() && p.log.Damage() == nil {
 		return
 	}
-	due, following := p.needsCheck(), p.agreesWithLeader()
-	p.log.DeferCheck(following && !due) // below feature level 6
-	if !due || !following {
+	possible, following := p.mayReadLeader(), p.agreesWithLeader()
+	p.log.DeferCheck(following && !possible)
+	if !possible || !following || !repair.IsNeeded(p.log, p.upstream()) {
 		return
 	}
 	p.env.repairs.Add(p, func() repair.Replica {
@@ -61,18 +69,22 @@ func (p *Partition) agreesWithLeader() bool {
 	return following && p.agreed == s.Generation
 }
 
+func (p *Partition) upstream() repair.Upstream {
+	s, _ := p.follower.Session()
+	up := repair.Upstream{Broker: p.followed, Epoch: s.LeaderEpoch, TopicID: p.id, End: p.leaderHighWatermark, Local: true}
+	if p.record.IsMirror() {
+		up.Compaction = logConfig(p.topic, p.tp).Compaction()
+	}
+	return up
+}
+
 func (p *Partition) ownAsFollower(f func(*log.Log, repair.Upstream) error) error {
 	return p.Do(context.WithoutCancel(p.env.ctx), func(*Owned) error {
 		if !p.agreesWithLeader() {
 			return repair.ErrNoUpstream
 		}
-		s, _ := p.follower.Session()
 		unchecked := p.log.Unchecked()
-		up := repair.Upstream{Broker: p.followed, Epoch: s.LeaderEpoch, TopicID: p.id, End: p.leaderHighWatermark, Local: true}
-		if p.record.IsMirror() {
-			up.Compaction = logConfig(p.topic, p.tp).Compaction()
-		}
-		err := f(p.log, up)
+		err := f(p.log, p.upstream())
 		if unchecked && !p.log.Unchecked() {
 			p.want(false)
 		}
@@ -99,7 +111,7 @@ func (p *Partition) reportCheck(r repair.Result, err error) {
 		p.env.logger.Info("replaced a log that had copied compaction gaps with the leader's", "partition", p.tp.String(), "from", r.From, "to", r.To, "bytes", r.Bytes)
 	case err != nil && err.Error() != p.checkFailure:
 		p.checkFailure = err.Error()
-		p.env.logger.Warn("cannot yet compare a log that has copied compaction gaps with the leader's; retrying", "partition", p.tp.String(), "err", err)
+		p.env.logger.Warn("cannot yet compare or repair a log with the leader's; retrying", "partition", p.tp.String(), "err", err)
 	}
 }
 

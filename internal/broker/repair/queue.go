@@ -130,14 +130,19 @@ func (q *Queue) attempt(e *entry) (pause time.Duration, done bool) {
 		return nil
 	})
 	switch {
-	case err != nil || !j.log.Unchecked():
+	case err != nil || !IsNeeded(j.log, j.up):
 		e.seen, e.backoff = nil, 0
 		return pollInterval, true
 	case j.check.End < min(e.target, j.up.End):
 		return pollInterval, false // more gaps may follow, and would void the comparison
 	}
 	began := clock.Now(q.ctx)
-	err = j.run(q.ctx)
+	refills := j.log.NeedsRefill(j.up.refillSource())
+	if refills {
+		err = j.refill(q.ctx)
+	} else {
+		err = j.run(q.ctx)
+	}
 	if q.ctx.Err() != nil {
 		return 0, true
 	}
@@ -153,6 +158,8 @@ func (q *Queue) attempt(e *entry) (pause time.Duration, done bool) {
 	case err != nil:
 		e.backoff = min(max(2*e.backoff, pollInterval), backoffMax)
 		return e.backoff + retryFactor*clock.Since(q.ctx, began), false
+	case refills:
+		return 0, false // a comparison may be due too
 	case j.Repaired:
 		probeRepaired.Reached()
 	default:

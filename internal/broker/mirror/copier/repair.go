@@ -13,12 +13,17 @@ import (
 	"tidemark/internal/log"
 )
 
-// queueCheck has an unchecked log compared with the source (R31). It runs on the shard.
+// queueCheck has an unchecked log compared with the source (R31), and a damaged one refilled from it.
+// It runs on the shard.
 func (c *Copier) queueCheck(o host.Owned) {
-	if !o.Log().Unchecked() || c.link.Ctx == nil || c.link.Client == nil || c.awaitsConsent() {
+	l := o.Log()
+	if !l.Unchecked() && l.Damage() == nil || c.link.Ctx == nil || c.link.Client == nil {
 		return
 	}
-	if _, copying := c.upstream(o); copying {
+	if c.awaitsConsent() && !l.AwaitsRefill() {
+		return
+	}
+	if up, copying := c.upstream(o); copying && repair.IsNeeded(l, up) {
 		c.set.repairs.Add(c, func() repair.Replica {
 			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsVersions, Report: c.reportCheck}
 		})

@@ -33,7 +33,19 @@ func Read(l *log.Log, from, to types.Offset, bytesMax int) ([]byte, error) {
 			return nil, err
 		}
 	}
+	reportDamage(l, from, out)
 	return out, nil
+}
+
+// reportDamage has the log inspected if batches that were read from an offset on fail their checksums.
+func reportDamage(l *log.Log, from types.Offset, batches []byte) {
+	intact := 0
+	for it := batch.Iterate(batches); it.Next() && batch.VerifyCRC(it.Raw) == nil; {
+		intact, from = intact+len(it.Raw), it.Header.NextOffset()
+	}
+	if intact < len(batches) {
+		l.Suspect(from)
+	}
 }
 
 // batchAt reads the batch that holds an offset, or, in a gap left by compaction, the last one before it.
