@@ -71,6 +71,15 @@ func (l *Log) loadProducers(r *Recovery) (*txn.State, error) {
 	return state, err
 }
 
+// ProducersAt (W) lists the producers as a truncation to an offset would leave them.
+func (l *Log) ProducersAt(o types.Offset) ([]txn.Producer, error) {
+	state, err := l.producersAt(o)
+	if err != nil {
+		return nil, err
+	}
+	return state.Producers(), nil
+}
+
 // recallBytes is how much of the log below a snapshot is searched for the batches
 // before the newest one of each producer: what several clients have on their way.
 const recallBytes = 2 << 20
@@ -131,16 +140,7 @@ func (l *Log) below(o types.Offset, bytes int64) (types.Offset, error) {
 		if err != nil {
 			return s.base, err
 		}
-		f, err := p.file()
-		if err != nil {
-			return s.base, err
-		}
-		w := seek(f, pos, s.size)
-		defer w.done()
-		if !w.next() {
-			return s.base, w.err
-		}
-		return w.h.BaseOffset, nil
+		return p.baseAt(pos)
 	}
 }
 

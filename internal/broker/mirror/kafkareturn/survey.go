@@ -68,8 +68,8 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	}
 	settings := v.env.Config.Topic(t.Record.Configs)
 	o := logcopy.Outlook{Here: retentionOf(settings), Kafka: *v.Final, Now: v.env.Node.Now(), From: from, Map: s.Map, BatchBytes: batchBytes(settings)}
-	if s.Tail == s.KafkaEnd && len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
-		o.Identical = s.Mirrored
+	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
+		o.Identical = min(s.Mirrored, s.Tail)
 	}
 	forecast, err := logcopy.Forecast(kafka, local, o)
 	s.Forecast = &forecast

@@ -57,7 +57,7 @@ func (v *visit) openLocal() (logcopy.Log, error) {
 		return logcopy.Log{}, fmt.Errorf("it is not being served here: %w", cmp.Or(err, log.ErrClosed))
 	}
 	v.partition, v.marks = p, l.View()
-	return logcopy.Log{Start: v.marks.LogStart, End: v.marks.LogEnd, Read: func(from types.Offset) ([]byte, error) {
+	return logcopy.Log{Start: v.marks.LogStart, End: v.marks.LogEnd, Index: l, Read: func(from types.Offset) ([]byte, error) {
 		chunk, err := l.Read(from, log.ReadLimit{To: v.marks.LogEnd, MaxBytes: readBytes, MinOne: true})
 		defer chunk.Release()
 		if err == nil {

@@ -19,7 +19,7 @@ type Outlook struct {
 	From types.Offset
 	Map  meta.OffsetMap
 	// Identical is the offset below which the local batches were fetched from Kafka. It is zero
-	// if Kafka has anything else before the copy.
+	// if Kafka has them at other offsets.
 	Identical  types.Offset
 	BatchBytes int
 }
@@ -46,8 +46,8 @@ func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
 		return f, err
 	}
 	if o.Kafka.Limited() {
-		due, err := Measure(local.below(expired), local.Start)
-		if f.Due = due.Records; err != nil {
+		f.Due, err = countRecords(local.below(expired))
+		if err != nil {
 			return f, err
 		}
 	}
@@ -62,12 +62,55 @@ func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
 	if err := rehearse(local, o, &f); err != nil || o.Kafka.Bytes < 0 || f.Kept >= o.From {
 		return f, err
 	}
-	held, err := Measure(local.below(o.From), f.Kept)
-	if err == nil && (held.Gaps > 0 || o.Kafka.Compact || o.From > o.Identical) {
-		held, err = Measure(kafka, o.Map.Position(f.Kept))
-	}
-	f.Bytes += held.Bytes
+	held, err := heldBytes(kafka, local, o, f.Kept)
+	f.Bytes += held
 	return f, err
+}
+
+// heldBytes returns the size of Kafka's log from a local offset on. It reads there only what may differ here.
+func heldBytes(kafka, local Log, o Outlook, from types.Offset) (int64, error) {
+	identical := min(o.From, o.Identical)
+	if o.Kafka.Compact || !local.isDense() || identical <= from {
+		return kafka.sizeFrom(o.Map.Position(from))
+	}
+	shared, err := local.below(identical).sizeFrom(max(from, kafka.Start))
+	if err != nil {
+		return 0, err
+	}
+	rest, err := kafka.sizeFrom(identical)
+	return shared + rest, err
+}
+
+// isDense reports whether every offset is known to hold a record or a marker.
+func (l Log) isDense() bool { return l.Index != nil && !l.Index.WasCompacted() }
+
+// sizeFrom returns the size of the batches from the one that holds an offset.
+func (l Log) sizeFrom(from types.Offset) (int64, error) {
+	if l.Index == nil || from >= l.End {
+		b, err := Measure(l, from)
+		return b.Bytes, err
+	}
+	// In this order, an append between the two can only make the result too large.
+	beyond, err := l.Index.SizeFrom(l.End)
+	if err != nil {
+		return 0, err
+	}
+	size, err := l.Index.SizeFrom(max(from, l.Start))
+	return size - beyond, err
+}
+
+// countedBytesMax is the size above which a dense log's offsets stand for its records, markers included.
+const countedBytesMax = 1 << 20
+
+func countRecords(l Log) (int64, error) {
+	if l.isDense() {
+		size, err := l.sizeFrom(l.Start)
+		if err != nil || size > countedBytesMax {
+			return int64(l.End - l.Start), err
+		}
+	}
+	b, err := Measure(l, l.Start)
+	return b.Records, err
 }
 
 // below returns the part of a log below an offset.
@@ -89,15 +132,11 @@ func firstRecord(l Log, from types.Offset) (types.Offset, error) {
 
 // ExpiredBelow returns the offset of the first batch of records that a retention keeps.
 func ExpiredBelow(l Log, r writeback.Retention, now types.Millis) (types.Offset, error) {
-	var excess int64
-	if r.Bytes >= 0 {
-		all, err := Measure(l, l.Start)
-		if err != nil {
-			return 0, err
-		}
-		excess = all.Bytes - r.KeptBytes(all.Bytes)
+	from, excess, err := skipExpired(l, r, now)
+	if err != nil {
+		return 0, err
 	}
-	s := scan(l, l.Start)
+	s := scan(l, from)
 	for ; s.batch(); s.pos = s.header.NextOffset() {
 		if h := &s.header; excess <= 0 && !h.IsControl() && h.RecordsCount > 0 && !r.IsTooOld(h.MaxTimestamp, now) {
 			return max(l.Start, h.BaseOffset), nil
@@ -105,6 +144,46 @@ func ExpiredBelow(l Log, r writeback.Retention, now types.Millis) (types.Offset,
 		excess -= int64(len(s.raw))
 	}
 	return l.End, s.err
+}
+
+// skipExpired returns an offset below which the log's index shows everything to be expired, and by how many
+// bytes the rest exceeds what the retention keeps.
+func skipExpired(l Log, r writeback.Retention, now types.Millis) (from types.Offset, excess int64, err error) {
+	from, err = skipTooOld(l, r, now)
+	if err != nil || r.Bytes < 0 {
+		return from, 0, err
+	}
+	size, err := l.sizeFrom(l.Start)
+	kept := r.KeptBytes(size)
+	if err != nil || l.Index == nil || kept == size {
+		return from, size - kept, err
+	}
+	beyond, err := l.Index.SizeFrom(l.End)
+	if err != nil {
+		return 0, 0, err
+	}
+	bySize, err := l.Index.OffsetAtSize(kept + beyond)
+	if err != nil {
+		return 0, 0, err
+	}
+	from = max(from, bySize)
+	size, err = l.sizeFrom(from)
+	return from, size - kept, err
+}
+
+func skipTooOld(l Log, r writeback.Retention, now types.Millis) (types.Offset, error) {
+	if l.Index == nil || r.Ms < 0 {
+		return l.Start, nil
+	}
+	s := scan(l, l.Start)
+	if !s.batch() || !r.IsTooOld(s.header.MaxTimestamp, now) { // the index would pass records without timestamps too
+		return l.Start, s.err
+	}
+	recent, found, err := l.Index.OffsetForTimestamp(now-r.Ms, l.End)
+	if !found {
+		return l.End, err
+	}
+	return recent.Offset, err
 }
 
 // RecordsEnd returns the offset after the last batch of records below an offset, or the log start if there is none.

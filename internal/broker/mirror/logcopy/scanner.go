@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/log"
 )
 
 // Log is a range of a partition.
@@ -14,6 +15,16 @@ type Log struct {
 	// Read returns batches from the one that holds an offset, or nothing if only a gap follows.
 	// The caller may change them, and uses them until its next Read.
 	Read func(from types.Offset) ([]byte, error)
+	// Index is nil unless the log is a local one.
+	Index Index
+}
+
+// Index finds sizes and times in a log without reading it. See log.Log for the methods.
+type Index interface {
+	SizeFrom(types.Offset) (int64, error)
+	OffsetAtSize(bytes int64) (types.Offset, error)
+	OffsetForTimestamp(ts types.Millis, to types.Offset) (log.TimestampOffset, bool, error)
+	WasCompacted() bool
 }
 
 // scanner walks a log by batch or by entry. It checks every checksum.
