@@ -26,7 +26,7 @@ var longAgo = time.Unix(1, 0)
 // await waits for a call's answer, or the end of ctx or of the time. The call itself
 // says what the answer is.
 func (c *conn) await(ctx context.Context, k *call, until time.Time) error {
-	ctx, cancel := context.WithDeadline(ctx, until)
+	ctx, cancel := withResponseDeadline(ctx, until)
 	defer cancel()
 	select {
 	case c.turn <- struct{}{}:

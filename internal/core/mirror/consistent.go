@@ -76,6 +76,13 @@ type TxnFacts struct {
 	OlderInputs []Input `json:"-"`
 }
 
+// TxnDepth limits TxnFacts to the end of a log: to records at most Ms older than its newest, and to Bytes.
+// The zero value sets no limit.
+type TxnDepth struct {
+	Ms    types.Millis `json:"ms"`
+	Bytes int64        `json:"bytes"`
+}
+
 // UnknownTransactions refuses a consistent cut that what is known doesn't allow to find.
 const UnknownTransactions Reason = "TRANSACTIONS_UNKNOWN"
 

@@ -21,6 +21,7 @@ func InParallel(ctx context.Context, logger *slog.Logger, list []host.LedPartiti
 	return clock.Each(ctx, len(list), partsAtOnce, func(i int) {
 		defer Guard(logger, list[i].Name, &out[i])
 		f(i, list[i])
+		Progress(ctx)
 	})
 }
 

@@ -59,6 +59,8 @@ type Request struct {
 	Since types.Millis            `json:"since,omitempty"`
 	Cut   map[string]types.Offset `json:"cut,omitempty"`
 	CutID string                  `json:"cutId,omitempty"`
+	// Depth limits how much of each log is read for its transactions.
+	Depth core.TxnDepth `json:"depth,omitzero"`
 	// Only, unless it is empty, lets a broker leave the other partitions out of its ends.
 	Only []meta.PartitionID `json:"only,omitempty"`
 	// Earliest limits the response to the partitions that determine Since.
@@ -81,6 +83,8 @@ type Request struct {
 	// Restore is the body of an operation of package restore.
 	Restore json.RawMessage `json:"restore,omitempty"`
 
+	// Progress is the body of a question about another operation.
+	Progress *ProgressQuery `json:"progress,omitempty"`
 	// Page replaces everything but Broker and Epoch in a request that travels in pages.
 	Page *Page `json:"page,omitempty"`
 
@@ -114,7 +118,7 @@ func OrderRequest(o status.FailoverOrder, name, present string) Request {
 	return Request{Mirror: name, Topics: o.Topics, StartID: present}.of(o.StartID)
 }
 
-// OperationTimeout is how long another broker's part of a verb may take.
+// OperationTimeout is how long another broker may work on an operation before it must show progress.
 const OperationTimeout = 60 * time.Second
 
 // StatusTimeout bounds the question to one broker how its partitions are: whoever looks at a

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
+	"tidemark/internal/source"
 	"tidemark/internal/wire"
 )
 
@@ -26,16 +28,22 @@ type Handler func(ctx context.Context, p Request) ([]Outcome, error)
 type Router struct {
 	env      *host.Env
 	handlers map[string]Handler
+	progress map[string]*atomic.Int64 // when each operation last made some
 	held     heldBodies
 }
 
-// NewRouter returns a router without handlers.
+// NewRouter returns a router that knows none of the services' operations.
 func NewRouter(env *host.Env) *Router {
-	return &Router{env: env, handlers: map[string]Handler{}, held: heldBodies{bodies: map[string]*heldBody{}}}
+	router := &Router{env: env, handlers: map[string]Handler{}, held: heldBodies{bodies: map[string]*heldBody{}}}
+	router.progress = map[string]*atomic.Int64{}
+	router.Handle(opProgress, router.progressHere)
+	return router
 }
 
 // Handle registers an operation's handler. All calls must precede the router's first use.
-func (router *Router) Handle(operation string, h Handler) { router.handlers[operation] = h }
+func (router *Router) Handle(operation string, h Handler) {
+	router.handlers[operation], router.progress[operation] = h, new(atomic.Int64)
+}
 
 // Everywhere has every live broker do its part, and gives all outcomes in order.
 // Brokers that could not be asked are in the error, beside the outcomes of the others.
@@ -90,7 +98,11 @@ func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what st
 }
 
 func (router *Router) askPart(ctx context.Context, id types.BrokerID, what string, body []byte, patience time.Duration) ([]Outcome, error) {
-	raw, err := router.exchange(ctx, id, what, body, patience)
+	waiting := ctx
+	if patience >= QueryTimeout {
+		waiting = source.WithExtension(ctx, func() bool { return router.isProgressing(ctx, id, ProgressQuery{what, patience / 2}) })
+	}
+	raw, err := router.exchange(waiting, id, what, body, patience)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +128,7 @@ func (router *Router) Serve(ctx context.Context, what string, body []byte) ([]by
 
 func (router *Router) doPart(ctx context.Context, what string, p Request) ([]Outcome, error) {
 	if h := router.handlers[what]; h != nil {
-		return h(ctx, p)
+		return h(context.WithValue(ctx, progressKey{}, &progress{router.progress[what], progressOf(ctx)}), p)
 	}
 	return nil, fmt.Errorf("this broker does not support operation %q: it runs another version", what)
 }
