@@ -1,12 +1,8 @@
 package mirror
 
 import (
-	"context"
-
 	"tidemark/internal/broker/mirror/adopter"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/opentxns"
-	core "tidemark/internal/core/mirror"
 )
 
 // Producers knows the producers of the mirrors' sources.
@@ -33,8 +29,5 @@ func (m *Mirrors) newOpenTransactions() *opentxns.Service {
 	env := m.env
 	return opentxns.New(opentxns.Deps{
 		Node: env.Node, Coordinator: env.Transactions, Producers: m.producers, Peers: m.peers, LedHere: env.LedHere, Emit: env.Emit, Logger: env.Logger, Start: env.Start, Ctx: env.Ctx,
-		Facts: func(ctx context.Context, mirror string, l host.LedPartition) (*core.TxnFacts, error) {
-			return m.copiersOf(mirror).TxnFacts(ctx, l, "", 0)
-		},
 	})
 }

@@ -93,23 +93,3 @@ func commitsByProducer(parts []TxnFacts) map[types.ProducerID][][]endAt {
 	}
 	return out
 }
-
-// OpenAt returns the transactions that are open once the log is truncated to an offset. First is
-// the log start for one that may have begun below the facts.
-func (f *TxnFacts) OpenAt(at types.Offset) (open []TxnOpen) {
-	for _, o := range f.Open {
-		if o.First < at {
-			open = append(open, o)
-		}
-	}
-	for _, e := range f.Ends {
-		switch {
-		case e.At < at || e.First >= at || e.Last == e.At:
-		case e.First < 0:
-			open = append(open, TxnOpen{Producer: e.Producer, Epoch: e.Epoch, First: f.Start})
-		default:
-			open = append(open, TxnOpen{Producer: e.Producer, Epoch: e.DataEpoch, First: e.First})
-		}
-	}
-	return open
-}

@@ -65,7 +65,7 @@ const (
 // TxnFacts are one partition's, in the start that is to end: a log that doesn't follow
 // it yet, or owes its first cut, will hold something else when it is promoted.
 // A negative since leaves out the markers. The set may be nil.
-func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID string, since types.Millis) (*core.TxnFacts, error) {
+func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID string, since types.Millis, depth core.TxnDepth) (*core.TxnFacts, error) {
 	var seen core.Sightings
 	c := &Copier{}
 	if set != nil {
@@ -102,7 +102,11 @@ func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID strin
 		return f, nil
 	}
 	from := max(seen.Until(since), view.LogEnd-scanMost)
-	f.From = max(min(from, view.LogEnd-scanLeast), view.LogStart)
+	deepest, err := offsetAtDepth(l.Partition.Log(), depth)
+	if err != nil {
+		return nil, err
+	}
+	f.From = max(min(from, view.LogEnd-scanLeast), view.LogStart, min(deepest, view.LogEnd))
 	s := txnScan{facts: f, seen: &seen, begun: map[types.ProducerID]txnBegun{}, first: map[types.ProducerID]int16{}}
 	if err := s.read(ctx, l.Partition.Log()); err != nil {
 		return nil, err
@@ -113,6 +117,24 @@ func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID strin
 	}
 	f.Refine(&seen)
 	return f, nil
+}
+
+// offsetAtDepth returns the lowest offset within a depth. Timestamps are the producers', so a 64th of the
+// bytes is included whatever they say.
+func offsetAtDepth(l *log.Log, depth core.TxnDepth) (types.Offset, error) {
+	if l == nil || depth.Bytes <= 0 {
+		return 0, nil
+	}
+	least, err := l.OffsetAtSize(depth.Bytes / 64)
+	if err != nil || least <= l.View().LogStart {
+		return least, err
+	}
+	byAge, err := l.OffsetAtAge(depth.Ms)
+	if err != nil {
+		return 0, err
+	}
+	bySize, err := l.OffsetAtSize(depth.Bytes)
+	return max(bySize, min(byAge, least)), err
 }
 
 // logState is a promotable log at one moment.
@@ -163,7 +185,7 @@ func (c *Copier) restingState(startID string) (state logState, known bool) {
 
 // Earliest selects the partitions that determine how far back a consistent point can lie: the one that has gone
 // longest without being seen complete, and all that may have an open transaction. It does not wait for any shard.
-func (set *Set) Earliest(list []host.LedPartition) (selected []host.LedPartition) {
+func (set *Set) Earliest(list []host.LedPartition, ignore func(host.LedPartition) bool) (selected []host.LedPartition) {
 	oldest, oldestAt := -1, core.Never
 	for i, l := range list {
 		c := set.Copier(l.ID)
@@ -177,12 +199,12 @@ func (set *Set) Earliest(list []host.LedPartition) (selected []host.LedPartition
 			continue
 		}
 		c.noteStill()
-		if at := c.sights.absentAt(s.end); at < oldestAt {
+		if at := c.sights.absentAt(s.end); at < oldestAt && !ignore(l) {
 			oldest, oldestAt = i, at
 		}
 	}
-	if oldest >= 0 {
-		selected = append(selected, list[oldest])
+	if len(list) > 0 { // even an ignored one shows this node's clock
+		selected = append(selected, list[max(oldest, 0)])
 	}
 	return selected
 }

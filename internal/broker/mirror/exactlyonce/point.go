@@ -23,11 +23,11 @@ const maxRestoreBytes = control.DefaultBytes * 3 / 4
 // and the consumer offsets that match them. The copy of a deleted topic is promoted whole and
 // takes no part, because it would hold the point back at the time of the deletion.
 func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
-	image, loss := h.link.Node.Image(), h.link.SourceLoss()
+	isKept := h.KeptCopies()
 	live, places := make([]core.TxnFacts, 0, len(facts)), make([]int, 0, len(facts))
 	for i := range facts {
 		ends = append(ends, facts[i].End)
-		if _, rec := host.PartitionByName(image, facts[i].TopicPartition); !sourceloss.IsOrphan(rec) || sourceloss.Includes(loss, facts[i].Topic) {
+		if !isKept(facts[i].TopicPartition) {
 			live, places = append(live, facts[i]), append(places, i)
 		}
 	}
@@ -36,6 +36,15 @@ func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups met
 		ends[places[i]] = end
 	}
 	return ends, groups, err
+}
+
+// KeptCopies returns a test for the partitions of topics that the source has deleted. They take no part in a point.
+func (h *History) KeptCopies() func(types.TopicPartition) bool {
+	image, loss := h.link.Node.Image(), h.link.SourceLoss()
+	return func(tp types.TopicPartition) bool {
+		_, rec := host.PartitionByName(image, tp)
+		return sourceloss.IsOrphan(rec) && !sourceloss.Includes(loss, tp.Topic)
+	}
 }
 
 // isRewritten reports whether the source's offsets on a partition may refer to another log. Those

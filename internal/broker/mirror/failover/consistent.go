@@ -181,9 +181,27 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 	return c, nil
 }
 
-// findCutHere asks all leaders twice: when the source was seen complete, then for the transactions since.
-func (svc *Service) findCutHere(ctx context.Context, name string, topics []string) (*consistent, error) {
-	p := peer.Request{Mirror: name, Topics: topics, StartID: svc.env.StartOf(name), Since: -1, Earliest: true}
+// findCutHere reads as little of the logs as it takes to find this node's best point.
+func (svc *Service) findCutHere(ctx context.Context, name string, topics []string) (c *consistent, err error) {
+	for _, depth := range searchDepths {
+		c, err = svc.findCutWithin(ctx, name, topics, depth)
+		_, undecided := errors.AsType[*core.Refusal](err)
+		if undecided || err == nil && c.mayImproveWithDepth() {
+			continue
+		}
+		break
+	}
+	return c, err
+}
+
+// findCutWithin asks all leaders twice: when the source was seen complete, then for the transactions since.
+func (svc *Service) findCutWithin(ctx context.Context, name string, topics []string, depth core.TxnDepth) (*consistent, error) {
+	r := host.AwaitRun(ctx, svc.promoterOf, name)
+	if r == nil {
+		return nil, fmt.Errorf("mirror %s is not running on this node: %w", name, status.ErrState)
+	}
+	isKept := r.ignoredByLookBack()
+	p := peer.Request{Mirror: name, Topics: topics, StartID: svc.env.StartOf(name), Since: -1, Earliest: true, Depth: depth}
 	before := svc.env.Node.Now()
 	seen, err := svc.askTxns(ctx, p)
 	if err != nil {
@@ -191,23 +209,19 @@ func (svc *Service) findCutHere(ctx context.Context, name string, topics []strin
 	}
 	after := svc.env.Node.Now()
 	ahead := svc.clocksAhead(seen, before, after)
-	p.Since, p.Earliest = max(lookBack(shifted(seen, ahead))-sinceMargin, 0), false
+	p.Since, p.Earliest = max(lookBack(shifted(seen, ahead), isKept)-sinceMargin, 0), false
 	looks, err := svc.askTxns(ctx, p)
 	if err != nil {
 		return nil, err
 	}
 	c := &consistent{facts: shifted(looks, ahead)}
 	isNewLeader := func(l peer.TxnLook) bool { _, known := ahead[l.Node]; return !known }
-	if slices.ContainsFunc(looks, isNewLeader) || lookBack(c.facts) < p.Since { // the first round missed a partition
+	if slices.ContainsFunc(looks, isNewLeader) || lookBack(c.facts, isKept) < p.Since { // the first round missed a partition
 		return nil, electionPending{fmt.Errorf("mirror %s: a leader has changed: %w", name, status.ErrState)}
 	}
 	if len(c.facts) > cutsMax && svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLargeRecords {
 		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: run `tidemark cluster upgrade`, or select fewer with --topic: %w",
 			name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
-	}
-	r := host.AwaitRun(ctx, svc.promoterOf, name)
-	if r == nil {
-		return nil, fmt.Errorf("mirror %s is not running on this node: %w", name, status.ErrState)
 	}
 	if c.cuts, c.groups, err = r.history.Decide(c.facts); err != nil {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
@@ -283,9 +297,13 @@ func shifted(looks []peer.TxnLook, by map[types.BrokerID]ahead) []core.TxnFacts 
 
 // lookBack is how far back transactions matter: to when the last partition was
 // seen complete, and to when the oldest open transaction had not begun.
-func lookBack(facts []core.TxnFacts) types.Millis {
+func lookBack(facts []core.TxnFacts, ignore func(types.TopicPartition) bool) types.Millis {
 	complete, since := core.Never, core.Never
 	for i := range facts {
+		matters := facts[i].CompleteAt < complete || len(facts[i].Open) > 0
+		if !matters || ignore(facts[i].TopicPartition) {
+			continue
+		}
 		complete = min(complete, facts[i].CompleteAt)
 		for _, o := range facts[i].Open {
 			since = min(since, o.FirstAbsent) // unknown: as far back as there is

@@ -76,16 +76,18 @@ func (svc *Service) pointHere(ctx context.Context, p peer.Request) ([]peer.Outco
 // markers as far back as p.Since, or without any where p.Since is negative.
 func (svc *Service) txnsHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
 	var copiers *copier.Set
-	if r := host.AwaitRun(ctx, svc.promoterOf, p.Mirror); r != nil {
+	r := host.AwaitRun(ctx, svc.promoterOf, p.Mirror)
+	if r != nil {
 		copiers = r.copiers
 	}
 	list := svc.env.LedHere(svc.env.Node.Image(), p.IsOf)
 	if p.Earliest && copiers != nil {
-		list = copiers.Earliest(list)
+		isKept := r.ignoredByLookBack()
+		list = copiers.Earliest(list, func(l host.LedPartition) bool { return isKept(l.Name) })
 	}
 	out := make([]peer.Outcome, len(list))
 	return out, peer.InParallel(ctx, svc.env.Logger, list, out, func(i int, l host.LedPartition) {
-		f, err := copiers.TxnFacts(ctx, l, p.StartID, p.Since)
+		f, err := copiers.TxnFacts(ctx, l, p.StartID, p.Since, p.Depth)
 		if err != nil {
 			if out[i] = peer.RefusedOutcome(l.Name, err); !isLeading(ctx, l) {
 				out[i].Reason = status.NoLeader

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 )
@@ -131,11 +132,20 @@ func (s *Service) beforePromotion(ctx context.Context, c *Chooser, req peer.Requ
 	at := lg.View().LogEnd
 	var open []core.TxnOpen
 	if point, given := req.Cut[l.Name.String()]; given && point < at {
-		facts, err := s.d.Facts(ctx, req.Mirror, l)
+		var producers []txn.Producer
+		err := l.Partition.Do(ctx, func(o host.Owned) (err error) {
+			producers, err = o.Log().ProducersAt(point)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
-		at, open = point, facts.OpenAt(point)
+		at = point
+		for _, p := range producers {
+			if p.TxnFirstOffset >= 0 {
+				open = append(open, core.TxnOpen{Producer: p.ID, Epoch: p.Epoch, First: p.TxnFirstOffset})
+			}
+		}
 	} else {
 		for _, t := range lg.OpenTransactions() {
 			state, _, _ := lg.Producer(t.ProducerID)

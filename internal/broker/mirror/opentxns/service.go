@@ -15,7 +15,6 @@ import (
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -50,10 +49,8 @@ type Deps struct {
 	Producers   Producers
 	Peers       *peer.Router
 	LedHere     func(*meta.Image, func(*meta.Topic, *meta.Partition) bool) []host.LedPartition
-	// Facts reads the transactions at the end of a mirrored partition.
-	Facts  func(ctx context.Context, mirror string, l host.LedPartition) (*core.TxnFacts, error)
-	Emit   func(status.Event)
-	Logger *slog.Logger
+	Emit        func(status.Event)
+	Logger      *slog.Logger
 	// Start runs a goroutine that the node waits for once Ctx has ended.
 	Start func(func())
 	Ctx   context.Context
