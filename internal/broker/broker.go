@@ -59,6 +59,8 @@ type Options struct {
 	DialPeer func(ctx context.Context, address string) (stdnet.Conn, error)
 	// OpenFirst is how many logs a starting node opens before it serves clients; 0 means the default.
 	OpenFirst int
+	// Progress, if not nil, follows the start.
+	Progress *StartProgress
 
 	virtual *VirtualOptions // the simulator's
 }
@@ -190,7 +192,8 @@ func (b *Broker) start(ctx context.Context) error {
 		{"set up inter-broker authentication", b.settleOwnLogIn},
 		{"start the services", b.startServices},
 	}
-	for _, s := range steps {
+	for i, s := range steps {
+		b.opts.Progress.begin(startStep{s.name, i + 1, len(steps), b.partitions})
 		if err := s.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}

@@ -39,15 +39,26 @@ type bootstrap struct {
 
 	instance string
 	empty    atomic.Bool
+	// starting responds on the HTTP listener until the node is ready.
+	starting *console.Starting
 }
 
 func (b *bootstrap) state() seeds.State {
 	return seeds.State{Instance: b.instance, Empty: b.empty.Load(), List: seeds.Digest(b.cfg.MetadataSeeds)}
 }
 
+// serveStarting begins to report the start over HTTP, if the node has an HTTP API.
+func (b *bootstrap) serveStarting(ln net.Listener, hold bool) (err error) {
+	if ln != nil {
+		startup := console.Startup{State: b.state, Progress: b.opts.Progress.String, Hold: hold}
+		b.starting, err = console.ServeStarting(ln, b.access, startup, b.opts.Logger)
+	}
+	return err
+}
+
 // open returns the broker and the listener for its HTTP API, which is nil if it has none.
 func (b *bootstrap) open(ctx context.Context) (node *broker.Broker, ln net.Listener, err error) {
-	b.instance = ids.Fresh()
+	b.instance, b.opts.Progress = ids.Fresh(), new(broker.StartProgress)
 	if b.cfg.HTTPListener != "" {
 		if err := b.awaitNames(ctx, hostOf(b.cfg.HTTPListener)); err != nil {
 			return nil, nil, err
@@ -62,13 +73,24 @@ func (b *bootstrap) open(ctx context.Context) (node *broker.Broker, ln net.Liste
 	}
 	if len(b.cfg.MetadataSeeds) > 0 && b.cfg.MetadataJoin == "" {
 		node, err = b.openWithSeeds(ctx, ln)
-	} else if err = b.awaitJoinTarget(ctx, ln); err == nil {
-		node, err = broker.Open(ctx, b.cfg, b.opts)
+	} else {
+		node, err = b.openWithoutSeeds(ctx, ln)
 	}
 	if err != nil && ln != nil {
+		b.starting.Stop()
 		return nil, nil, errors.Join(err, ln.Close())
 	}
 	return node, ln, err
+}
+
+func (b *bootstrap) openWithoutSeeds(ctx context.Context, ln net.Listener) (*broker.Broker, error) {
+	if err := b.serveStarting(ln, true); err != nil {
+		return nil, err
+	}
+	if err := b.awaitJoinTarget(ctx); err != nil {
+		return nil, err
+	}
+	return broker.Open(ctx, b.cfg, b.opts)
 }
 
 func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *broker.Broker, err error) {
@@ -77,11 +99,9 @@ func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *b
 		return nil, err
 	}
 	b.empty.Store(needs && !tried && !slices.ContainsFunc(b.cfg.LogDirs, func(dir string) bool { return logdir.WasUsed(vfs.OS(), dir) }))
-	stop, err := console.ServeStarting(ln, b.access, b.state, b.opts.Logger)
-	if err != nil {
+	if err := b.serveStarting(ln, false); err != nil {
 		return nil, err
 	}
-	defer stop()
 	names := []string{ownHost(b.cfg)}
 	for _, l := range b.cfg.Listeners {
 		names = append(names, l.Host)
@@ -116,20 +136,13 @@ func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *b
 }
 
 // awaitJoinTarget waits until the node that --join names is up, if this node has yet to join.
-func (b *bootstrap) awaitJoinTarget(ctx context.Context, ln net.Listener) error {
+func (b *bootstrap) awaitJoinTarget(ctx context.Context) error {
 	target := b.cfg.MetadataJoin
 	if target == "" || b.cfg.Metadata != "embedded" {
 		return nil
 	}
 	if needs, _, _ := embed.NeedsCluster(broker.MetadataDir(b.cfg)); !needs {
 		return nil // the broker reports a directory that cannot be read
-	}
-	if ln != nil {
-		stop, err := console.ServeStarting(ln, b.access, b.state, b.opts.Logger)
-		if err != nil {
-			return err
-		}
-		defer stop()
 	}
 	deadline := time.Now().Add(joinWait)
 	return retry(ctx, b.opts.Logger, "waiting for the node to join through", func() (bool, error) {

@@ -141,14 +141,16 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	}
 	limitHeap(logger)
 	access.Hosts = allowedHosts(cfg)
-	opened, ln, err := (&bootstrap{cfg: cfg, opts: opts, access: access}).open(ctx)
+	boot := &bootstrap{cfg: cfg, opts: opts, access: access}
+	opened, ln, err := boot.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared}
 	access.Audit = n.Broker.Audit()
 	if ln != nil {
-		if n.API, err = console.Serve(ln, console.NodeOf(n.Broker), access, logger); err != nil {
+		n.API, err = boot.starting.Serve(ln, console.NodeOf(n.Broker), access, logger)
+		if err != nil {
 			return nil, errors.Join(err, ln.Close(), n.Close())
 		}
 		logger.Info("HTTP API is up", "addr", n.API.Addr())
