@@ -14,6 +14,12 @@ func (b *Broker) startChores() {
 	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, expiryRules(b).Retention()) })
 	c.every(flushEvery(cfg.LogFlushSchedulerMs), func() { b.partitions.FlushDue(c.ctx) })
 	c.every(cfg.LogFlushCheckpointMs, func() { b.dirs.WriteCheckpoints(b.Image()) })
+	c.every(cfg.LogFlushBackgroundMs, func() {
+		synced := b.partitions.SyncWritten(c.ctx)
+		if synced {
+			b.dirs.WriteOffsets()
+		}
+	})
 	c.every(nodeRecordEvery, func() { advanceNodeRecord(c.ctx, b) })
 	c.every(logdir.WriteBackInterval, b.dirs.WriteBackJournals)
 	c.every(vaultPurgeEvery, b.purgeVault)

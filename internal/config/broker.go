@@ -92,6 +92,7 @@ type Broker struct {
 	LogFlushMessages            int64
 	LogFlushMs                  types.Millis
 	LogFlushSchedulerMs         types.Millis
+	LogFlushBackgroundMs        types.Millis
 	LogFlushCheckpointMs        types.Millis
 	LogFlushAcks                bool // an acks=all answer waits for a group commit to disk
 	LogDirReserveBytes          int64

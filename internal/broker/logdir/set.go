@@ -210,6 +210,15 @@ func (s *Set) WriteCheckpoints(image *meta.Image) {
 	}
 }
 
+// WriteOffsets is WriteCheckpoints without the metadata revision.
+func (s *Set) WriteOffsets() {
+	for _, d := range s.dirs {
+		if d.Failure() == nil {
+			s.wroteIn(d, d.Checkpoints.Write(), "checkpoints can't be written: the disk is full")
+		}
+	}
+}
+
 // wroteIn takes the outcome of a write of a log dir's own files. A full disk is told, in
 // these words, and the next write waited for; anything else takes the dir offline (DESIGN §3).
 func (s *Set) wroteIn(d *Dir, err error, full string) {

@@ -170,6 +170,7 @@ func (m *Machine) config() *config.Broker {
 	c.NodeID, c.ClusterID, c.LogDirs, c.NumShards = m.ID, m.Cluster.ID, []string{kernel.LogDir}, 2
 	c.MetadataTTLMs, c.ReplicaLagTimeMaxMs = types.Millis(o.Lease/time.Millisecond), types.Millis(o.LagMax/time.Millisecond)
 	c.LogFlushAcks, c.LogFlushCheckpointMs, c.LogRetentionCheckIntervalMs = o.FlushAcks, 3000, 20_000
+	c.LogFlushBackgroundMs = 19_000
 	if o.RetentionBytes > 0 {
 		c.LogRetentionCheckIntervalMs = 4000
 	}
