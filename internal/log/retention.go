@@ -160,6 +160,9 @@ func (l *Log) removeHead(n int, start types.Offset) error {
 		s.release()
 	}
 	l.folderChanged = true
+	if err := l.pruneDamage(); err != nil {
+		return l.refuse("remove damaged batches", err)
+	}
 	return l.removeSnapshotsBelow(first)
 }
 

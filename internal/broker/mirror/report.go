@@ -81,7 +81,11 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		SrcStart: seen.Start, SrcEnd: seen.End, Start: types.NoOffset, End: types.NoOffset, Bytes: -1, LagRecords: -1, LagBytes: -1, LagMs: -1,
 		VerifiedTo: m.verifier.ProvedTo(e.ID, mi.StartID), ChosenStart: mi.ChosenStart,
 	}
+	var damaged int64
 	if part, held := m.env.Node.Partition(e.ID.Topic, e.ID.Number); held {
+		if l := part.Log(); l != nil {
+			damaged = l.DamagedOffsets()
+		}
 		if v, open := part.View(); open {
 			p.Start, p.End, p.Bytes = v.LogStart, v.LogEnd, v.Size
 		}
@@ -94,7 +98,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 		if n := len(rec.Promotions); n > 0 {
 			p.Loss = status.LossOf(&rec.Promotions[n-1])
-			p.SrcEnd = max(p.SrcEnd, p.Loss.SrcEnd)
+			p.SrcEnd, p.Loss.Damaged = max(p.SrcEnd, p.Loss.SrcEnd), damaged
 		}
 		if r := m.run(mi.Name); r != nil {
 			if p.Promotion != nil {
@@ -130,6 +134,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 	if r, _ := core.ReasonOf(p.Reason); r == core.TopicIDMismatch || core.MadeAgain(mi) {
 		p.Loss = p.Loss.OfRecreatedTopic()
 	}
+	p.Loss.Damaged = damaged
 	return p
 }
 

@@ -133,7 +133,7 @@ func (m *Mirrors) endsHere(p peer.Request) []peer.Outcome {
 			}
 			o.Busy, o.ConfirmedIn = copiers.IsBusy(l.ID), copiers.ConfirmedIn(l.ID)
 			if at := l.Partition.Log(); at != nil {
-				o.Open, o.Unchecked = peer.OpenOf(at), at.Unchecked()
+				o.Open, o.Unchecked = peer.OpenOf(at), at.Unchecked() || at.AwaitsRefill()
 			}
 			list = append(list, o)
 		}

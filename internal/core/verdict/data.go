@@ -19,6 +19,8 @@ type Partition struct {
 	Recreated bool
 	// Unchecked is set if the log may have missed tombstones or transaction markers.
 	Unchecked bool
+	// Damaged counts the offsets that the disk has destroyed.
+	Damaged int64
 	// SeenAt is when the source's offsets were last confirmed, -1 if never; Age is how long
 	// that was before the assessment, or before the partition's failover.
 	SeenAt, Age types.Millis
@@ -49,7 +51,7 @@ func (t *tally) add(applies bool, name string, records int64, why string) {
 
 // data assesses the partitions, and returns the time of the oldest evidence.
 func (e Evidence) data() (notes []Note, asOf types.Millis) {
-	var below, omitted tally
+	var below, omitted, damaged tally
 	explained := tally{explained: true}
 	unavailable, recreated, behind, deleting, doubted, unchecked, stale := explained, explained, explained, explained, explained, explained, explained
 	moving := explained
@@ -63,6 +65,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 		}
 		unavailable.add(p.Unavailable != "", p.Name, 0, p.Unavailable)
 		recreated.add(p.Recreated, p.Name, 0, "")
+		damaged.add(p.Damaged > 0, p.Name, p.Damaged, "")
 		below.add(p.BelowStart > 0, p.Name, p.BelowStart, "")
 		undated.add(p.Behind > 0 && p.BehindMs < 0, p.Name, p.Behind, "")
 		behind.add(p.Behind > 0 && p.BehindMs >= 0, p.Name, p.Behind, "")
@@ -86,6 +89,8 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	}
 	say(unavailable, Fail, Missing, "tidemark cluster status", "unavailable here: %s", unavailable.why)
 	say(recreated, Fail, Missing, status, "the source recreated the topic, and the new one is not mirrored")
+	say(damaged, Fail, Missing, "see Damaged records in docs/troubleshooting.md",
+		"up to %s damaged on disk and not copied again yet", Count(damaged.records, "record"))
 	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", Count(below.records, "record"))
 	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", Count(behind.records, "record"), Span(lag), Span(e.RPO))
 	say(undated, Fail, Lagging, status, "up to %s behind, of unknown age (RPO %s)", Count(undated.records, "record"), Span(e.RPO))

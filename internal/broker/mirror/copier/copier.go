@@ -205,13 +205,13 @@ const quietFor = types.Millis(60_000)
 // isQuiet reports whether an idle partition can skip a periodic step.
 func (c *Copier) isQuiet(now types.Millis) bool {
 	s := c.status.Load()
-	return c.resting.Load() && s != nil && s.Quiet && now-s.at < quietFor && !c.isUnchecked()
+	return c.resting.Load() && s != nil && s.Quiet && now-s.at < quietFor && !c.awaitsRepair()
 }
 
 // isWaiting reports whether a periodic step would be wasted on a follower, or on a partition that waits for another event.
 func (c *Copier) isWaiting(now types.Millis) bool {
 	s := c.status.Load()
-	return s != nil && s.Waiting && now-s.at < quietFor && !c.isUnchecked()
+	return s != nil && s.Waiting && now-s.at < quietFor && !c.awaitsRepair()
 }
 
 // Refresh passes on what a poll of the source's metadata showed, unless the partition would ignore it or knows it already.

@@ -89,6 +89,12 @@ func (c *Copier) isUnchecked() bool {
 	return l != nil && l.Unchecked()
 }
 
+// awaitsRepair reports whether the log waits for a comparison or a refill.
+func (c *Copier) awaitsRepair() bool {
+	l := c.part.Log()
+	return l != nil && (l.Unchecked() || l.AwaitsRefill())
+}
+
 // uncheckedReason is the status reason of an unchecked log.
 func (c *Copier) uncheckedReason() string {
 	if c.awaitsConsent() {

@@ -177,7 +177,9 @@ func partitionEvidence(p *status.PartitionStatus, at types.Millis) verdict.Parti
 		e.Moving = reason == core.SourceLeaderMoved && p.State == meta.MirrorMirroring
 	}
 	l := p.Loss
-	e.Unchecked = l != nil && l.Unchecked
+	if l != nil {
+		e.Unchecked, e.Damaged = l.Unchecked, l.Damaged
+	}
 	if e.Recreated = l != nil && l.MadeAgain; l == nil || !l.Known {
 		return e
 	}

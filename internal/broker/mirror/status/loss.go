@@ -39,6 +39,8 @@ type Loss struct {
 	// Unchecked is set if the log has copied compaction gaps and has not been compared with the
 	// source since. It may hold deleted keys and aborted records.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Damaged counts the offsets that the leader's disk has destroyed. They are not part of Records, and can have any age.
+	Damaged int64 `json:"damaged,omitempty"`
 }
 
 // UnknownMs is the age of a loss that can reach back any time.
@@ -61,6 +63,8 @@ type LossSum struct {
 	SourceDeleted int   `json:"sourceDeleted,omitempty"`
 	// Unchecked counts the partitions that may hold deleted keys and aborted records.
 	Unchecked int `json:"unchecked,omitempty"`
+	// Damaged adds up the partitions'.
+	Damaged int64 `json:"damaged,omitempty"`
 	// Statement says it in words.
 	Statement string `json:"statement"`
 }
@@ -113,6 +117,7 @@ func SumLoss(list []PartitionStatus) *LossSum {
 			continue
 		}
 		said++
+		sum.Damaged += l.Damaged
 		if l.Unchecked {
 			sum.Unchecked++
 		}
@@ -161,6 +166,7 @@ func (s *LossSum) words(partitions int) string {
 		}
 	}
 	unknown, known := s.Unknown-s.MadeAgain, partitions-s.Unknown-s.SourceDeleted
+	say(s.Damaged > 0, "Disk damage here has destroyed up to %s.", verdict.Count(s.Damaged, "mirrored record"))
 	say(unknown > 0, "The loss is not known for %d of %d partitions: they are unavailable here, or have not fetched from the source.", unknown, partitions)
 	say(s.MadeAgain > 0, "The source recreated the topics of %s; writes to the new topics are not here and not counted.", verdict.Count(s.MadeAgain, "partition"))
 	say(s.Records > 0, "At most %d records in %d of %d partitions are missing (transaction markers count too).", s.Records, s.Behind, partitions)

@@ -426,7 +426,7 @@ func (s *sides) behind(ends map[types.TopicPartition]types.Offset) string {
 			return fmt.Sprintf("%s is at %d of %d", p.tp, have[p.tp].end, ends[p.tp])
 		}
 		if have[p.tp].unchecked {
-			return fmt.Sprintf("%s has copied compaction gaps and is still being compared with the source", p.tp)
+			return fmt.Sprintf("%s has compaction gaps or damage, and is still being compared with the source", p.tp)
 		}
 	}
 	// Invariant I-271: a switchover promotes no copy in which a transaction is open. The
