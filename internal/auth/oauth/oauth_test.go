@@ -51,6 +51,10 @@ func TestValidator(t *testing.T) {
 	issuer.Down.Store(true)
 	now = now.Add(2 * time.Hour)
 	expect(rotated, "")
+	issuer.Down.Store(false)
+	issuer.Rotate("third")
+	now = now.Add(time.Hour)
+	expect(rotated, "key is unknown") // the hourly refresh has dropped it
 }
 
 func TestKeysThatKafkaAccepts(t *testing.T) {
