@@ -116,6 +116,10 @@ func TestAFailoverGivesTheSameResultAtOnceAfterARestartAndAMonthLater(t *testing
 			if a, b := committed(t, adm, "readers", "tx", 0), committed(t, adm, "readers", "tx", 1); a != 1 || b != 5 {
 				t.Errorf("the group is at %d and %d, want 1 and 5", a, b)
 			}
+			groups, err := s.Mirrors().Groups(harness.Context(t), "m")
+			if !slices.ContainsFunc(groups, func(g mirrorstatus.GroupSync) bool { return g.Clamped == 100 }) {
+				t.Errorf("the lowered offset is not reported: %+v, %v", groups, err)
+			}
 			s.pass(t, month)
 			if got := committed(t, adm, "readers", "tx", 0); got >= 0 {
 				t.Errorf("a month after the failover, the idle group still has offset %d", got)

@@ -66,6 +66,9 @@ func encodeOffset(c *group.Committed) []byte {
 	case c.TopicID.IsZero():
 		v.Version = offsetValueVersionNoID
 	}
+	if c.Awaited > 0 {
+		addAwaited(&v, c.Awaited)
+	}
 	if c.Delivery != nil {
 		addDelivery(&v, c.Delivery)
 	}
@@ -148,6 +151,7 @@ func decodeOffset(key, value []byte) (group.Record, error) {
 	r.Value = &group.Committed{
 		TopicID: v.TopicID, Offset: types.Offset(v.Offset), LeaderEpoch: types.LeaderEpoch(v.LeaderEpoch), Metadata: v.Metadata,
 		CommittedAt: types.Millis(v.CommitTimestamp), ExpiresAt: types.NoTimestamp, Delivery: deliveryOf(&v),
+		Awaited: awaitedOf(&v),
 	}
 	if v.ExpireTimestamp >= 0 {
 		r.Value.ExpiresAt = types.Millis(v.ExpireTimestamp)

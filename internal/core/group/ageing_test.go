@@ -54,6 +54,7 @@ func TestTheLogEndIsStoredWhileAnOffsetWaits(t *testing.T) {
 			r.step(MirrorOffsets{Request: 1, Group: "g", Offsets: []MirrorOffset{waiting}})
 			r.reload()
 			r.expect(r.table.Offset("g", jobs0).Offset, c.want)
+			r.expect(len(r.table.Awaiting()) == 1, c.want < 20)
 		}
 	}
 }

@@ -104,6 +104,8 @@ type Committed struct {
 	ExpiresAt   types.Millis // types.NoTimestamp: by the broker's retention
 	// Delivery is set on a share group's start offset unless a mirror wrote it last.
 	Delivery *Delivery
+	// Awaited, unless 0, is the source's offset, whose records had not been mirrored when this was stored.
+	Awaited types.Offset
 }
 
 // Metadata is what the log keeps of a group's membership: its last completed

@@ -34,9 +34,8 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 			writes = append(writes, offsetWrite{tp: tp})
 		case m.Offset < 0 || m.Offset > m.LogEnd:
 			results[i] = MirrorPending
-			if g.advancesToLogEnd(tp, m) {
-				m.Offset, m.LeaderEpoch = m.LogEnd, types.NoLeaderEpoch
-				writes = append(writes, offsetWrite{tp: tp, value: m.committed(t.wall(now))})
+			if v := g.whileWaiting(tp, m, t.wall(now)); v != nil {
+				writes = append(writes, offsetWrite{tp: tp, value: v})
 			}
 		case t.holdsAlready(g, tp, m, now):
 			results[i] = MirrorUnchanged
@@ -68,18 +67,6 @@ func (m MirrorOffset) committed(at types.Millis) *Committed {
 		TopicID: m.TopicID, Offset: m.Offset, LeaderEpoch: m.LeaderEpoch, Metadata: m.Metadata,
 		CommittedAt: at, ExpiresAt: types.NoTimestamp,
 	}
-}
-
-// advancesToLogEnd reports whether the log end is closer to a waiting offset than what is stored. g may be nil.
-func (g *group) advancesToLogEnd(tp types.TopicPartition, m MirrorOffset) bool {
-	if !m.Mirrored || m.Offset < 0 || m.LogEnd < 0 {
-		return false
-	}
-	if g == nil || g.offsets[tp] == nil {
-		return true
-	}
-	stored := g.offsets[tp].latest()
-	return stored == nil || stored.Offset < m.LogEnd || stored.IsShareStart() != (m.Metadata == ShareStart)
 }
 
 // replaced is an offset that a lower one of the source took the place of. Where a mirror
@@ -132,7 +119,7 @@ func (t *Table) holdsAlready(g *group, tp types.TopicPartition, m MirrorOffset, 
 	}
 	v := g.offsets[tp].latest()
 	return v != nil && v.Offset == m.Offset && v.LeaderEpoch == m.LeaderEpoch && v.Metadata == m.Metadata &&
-		v.Delivery == nil && v.IsShareStart() == (g.share != nil) &&
+		v.Awaited == 0 && v.Delivery == nil && v.IsShareStart() == (g.share != nil) &&
 		t.wall(now)-v.CommittedAt < t.cfg.OffsetsRetention/2
 }
 
@@ -260,6 +247,9 @@ func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicParti
 		}
 		low := *v
 		low.Delivery = nil
+		if promoted[tp].OwnSince == 0 {
+			low.Awaited = 0 // other records will take the truncated offsets
+		}
 		if v.Offset > end {
 			low.Offset, low.LeaderEpoch = end, types.NoLeaderEpoch
 		}

@@ -98,7 +98,6 @@ func (g *Syncer) Loop() {
 	fails := 0
 	for host.Sleep(g.link.Ctx, mirrorconfig.Duration(g.link.Settings().GroupSyncMs)) {
 		if !g.link.IsRunning() || g.link.Client == nil {
-			g.advanceWaiting(g.link.Ctx)
 			continue
 		}
 		if _, met := g.link.Health.Last(host.SyncMetadata); !met {
@@ -108,7 +107,6 @@ func (g *Syncer) Loop() {
 		if reached, err := g.sync(g.link.Ctx, false); err != nil {
 			g.link.NoteFault(host.SyncGroups, err)
 			if !reached {
-				g.advanceWaiting(g.link.Ctx)
 				fails++
 				host.Sleep(g.link.Ctx, g.link.Backoff(fails))
 			}
@@ -271,33 +269,39 @@ func (g *Syncer) TellLowered(list []coordinator.Lowered) {
 // writeWaiting writes the pending offsets of the groups coordinated here, up to the promoted ends.
 // It drops those that were read after the promotion, during a failback that was then undone.
 func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) error {
-	index := make(map[types.TopicPartition]int, len(promoted))
-	for i, c := range promoted {
-		index[c.TopicPartition] = i
+	cuts := make(map[types.TopicPartition]coordinator.Cut, len(promoted))
+	for _, c := range promoted {
+		cuts[c.TopicPartition] = c
 	}
-	ends := map[types.TopicPartition]types.Offset{}
+	waiting, err := g.storedWaiting(ctx, cuts)
+	if err != nil {
+		return err
+	}
 	g.mu.Lock()
-	waiting := map[string]map[types.TopicPartition]source.CommittedOffset{}
 	for name, s := range g.groups {
 		s.pending = maps.Clone(s.pending) // List reads the old map without the lock
 		for tp := range s.pending {
-			i, isPromoted := index[tp]
+			cut, isPromoted := cuts[tp]
 			if !isPromoted || s.hasMembers {
 				continue
 			}
-			if epoch := promoted[i].OwnEpoch; epoch > 0 && s.readIn[tp] >= epoch { // older brokers send no epoch
+			if epoch := cut.OwnEpoch; epoch > 0 && s.readIn[tp] >= epoch { // older brokers send no epoch
 				delete(s.pending, tp)
 				continue
 			}
 			if waiting[name] == nil {
 				waiting[name] = groupOffsets{}
 			}
-			waiting[name][tp], ends[tp] = s.source[tp], promoted[i].Offset
+			waiting[name][tp] = s.source[tp]
 		}
 	}
 	g.mu.Unlock()
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(waiting)) {
+		ends := map[types.TopicPartition]types.Offset{}
+		for tp := range waiting[name] {
+			ends[tp] = cuts[tp].Offset
+		}
 		if err := g.writeTaken(ctx, name, waiting[name], ends); err != nil {
 			faults = append(faults, fmt.Errorf("group %s: %w", name, err))
 		}
@@ -340,10 +344,9 @@ func (g *Syncer) writeTaken(ctx context.Context, name string, offsets map[types.
 	}
 	g.note(name, func(s *syncedGroup) {
 		for _, o := range list {
-			delete(s.pending, o.TopicPartition)
-		}
-		for _, o := range res.Pending {
-			s.pending[o.TopicPartition] = true
+			if !slices.Contains(res.Pending, o) {
+				delete(s.pending, o.TopicPartition)
+			}
 		}
 	})
 	return nil

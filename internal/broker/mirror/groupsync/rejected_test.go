@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/mirrortest"
@@ -16,7 +17,12 @@ import (
 // recordingGroups is laggingGroups, and remembers the offsets that a failover writes.
 type recordingGroups struct {
 	laggingGroups
-	written []types.Offset
+	written  []types.Offset
+	awaiting []group.OffsetRecord
+}
+
+func (g *recordingGroups) Awaiting(context.Context) ([]group.OffsetRecord, error) {
+	return g.awaiting, nil
 }
 
 func (*recordingGroups) ClampAt(context.Context, []coordinator.Cut, []coordinator.Office) ([]coordinator.Lowered, error) {
@@ -48,6 +54,21 @@ func TestAPromotionWritesOnlyOffsetsThatWerePendingBeforeIt(t *testing.T) {
 		err := h.groupsTakenHere(t.Context(), peer.Request{Mirror: "m", Cuts: []coordinator.Cut{{TopicPartition: tp, Offset: 5, OwnEpoch: promotedIn}}})
 		if err != nil || !slices.Equal(groups.written, want) {
 			t.Errorf("promoted in epoch %d: wrote %v, want %v: %v", promotedIn, groups.written, want, err)
+		}
+	}
+}
+
+func TestAPromotionAfterARestartWritesTheStoredWaitingOffsets(t *testing.T) {
+	for end, want := range map[types.Offset]types.Offset{5: 5, 9: 7} {
+		n, tp := mirrortest.NewNode(t, 1), types.TopicPartition{Topic: "t"}
+		n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+		stored := group.OffsetRecord{Group: "g", TopicPartition: tp, Value: &group.Committed{Offset: 2, Awaited: 7}}
+		groups := &recordingGroups{awaiting: []group.OffsetRecord{stored}}
+		env := mirrortest.NewEnv(t, host.Options{Node: n, Groups: groups})
+		g := New(mirrortest.NewLink(t, env, "m", &listingSource{}), peer.NewRouter(env))
+		err := g.writeWaiting(t.Context(), []coordinator.Cut{{TopicPartition: tp, Offset: end, OwnEpoch: 9}})
+		if err != nil || !slices.Equal(groups.written, []types.Offset{want}) {
+			t.Errorf("promoted at %d: wrote %v, want %d: %v", end, groups.written, want, err)
 		}
 	}
 }

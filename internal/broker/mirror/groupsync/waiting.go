@@ -2,14 +2,15 @@ package groupsync
 
 import (
 	"context"
-	"errors"
-	"maps"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
 )
 
 // WaitingNotes reports the groups coordinated here with an offset that was read before its records and
@@ -36,53 +37,28 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 		Detail: "offsets wait for their records to be mirrored: " + verdict.Names(names)}}
 }
 
-// advanceWaiting offers the waiting offsets again while the source is not being read. Records may have
-// arrived since the last round, and a restart keeps only what the coordinator has stored.
-func (g *Syncer) advanceWaiting(ctx context.Context) {
-	if len(g.waiting()) == 0 {
-		return
-	}
-	unlock, err := g.lockWrites(ctx)
+// storedWaiting returns the source's offsets that the coordinator has stored as waiting on the promoted partitions,
+// by group. Unlike the syncer's own, they survive a restart and a change of coordinator.
+func (g *Syncer) storedWaiting(ctx context.Context, promoted map[types.TopicPartition]coordinator.Cut) (map[string]groupOffsets, error) {
+	stored, err := g.link.Groups.Awaiting(ctx)
 	if err != nil {
-		return
+		return nil, fmt.Errorf("cannot read the offsets that wait for their records: %w", err)
 	}
-	defer unlock()
-	g.beginRound()
-	waiting := g.waiting()
-	for _, name := range slices.Sorted(maps.Keys(waiting)) {
-		res, failed := g.offer(ctx, name, waiting[name])
-		err = errors.Join(err, failed)
-		g.note(name, func(s *syncedGroup) {
-			s.pending = maps.Clone(s.pending) // List reads the old map without the lock
-			for _, o := range res.Applied {
-				delete(s.pending, o.TopicPartition)
-			}
-		})
-	}
-	if err := errors.Join(err, g.settleDoubts(ctx)); err != nil {
-		g.link.Logger.Debug("cannot store the offsets that wait for their records; retrying", "mirror", g.link.Name, "err", err)
-	}
-}
-
-// waiting returns the pending offsets on mirrored partitions by group. It leaves them to a failover that has
-// begun, and omits those from an earlier leader epoch, after which the log may have been truncated.
-func (g *Syncer) waiting() map[string][]coordinator.OffsetAndMeta {
-	if g.link.Record().Want == meta.WantStopped {
-		return nil
-	}
-	image, waiting := g.link.Node.Image(), map[string][]coordinator.OffsetAndMeta{}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for name, s := range g.groups {
-		for _, tp := range host.InOrder(s.pending, host.Itself) {
-			_, rec := host.PartitionByName(image, tp)
-			if rec == nil || !rec.IsMirror() || rec.LeaderEpoch != s.readIn[tp] || g.isPinned(name, tp) {
-				continue
-			}
-			o := s.source[tp]
-			waiting[name] = append(waiting[name],
-				coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata})
+	image, waiting := g.link.Node.Image(), map[string]groupOffsets{}
+	for _, o := range stored {
+		cut, isPromoted := promoted[o.TopicPartition]
+		_, rec := host.PartitionByName(image, o.TopicPartition)
+		// After an earlier promotion, the offset may refer to other records.
+		outdates := func(p meta.PromotionRecord) bool { return p.PromotedEpoch < cut.OwnEpoch && p.At > o.Value.CommittedAt }
+		if !isPromoted || rec == nil || slices.ContainsFunc(rec.Promotions, outdates) {
+			continue
+		}
+		if waiting[o.Group] == nil {
+			waiting[o.Group] = groupOffsets{}
+		}
+		waiting[o.Group][o.TopicPartition] = source.CommittedOffset{
+			Offset: o.Value.Awaited, Epoch: types.NoLeaderEpoch, Metadata: o.Value.Metadata,
 		}
 	}
-	return waiting
+	return waiting, nil
 }

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/history"
@@ -95,6 +96,7 @@ type Groups interface {
 	RestoreOffsets(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta) error
 	ClampAll(ctx context.Context, cuts []coordinator.Cut) ([]coordinator.Lowered, error)
 	ClampAt(ctx context.Context, cuts []coordinator.Cut, offices []coordinator.Office) ([]coordinator.Lowered, error)
+	Awaiting(ctx context.Context) ([]group.OffsetRecord, error)
 	ListCommitted(ctx context.Context, group string) ([]coordinator.OffsetAndMeta, error)
 	Past(ctx context.Context, cuts []coordinator.Cut) ([]coordinator.Lowered, error)
 }
