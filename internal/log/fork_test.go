@@ -431,7 +431,7 @@ func TestRecoveryLeavesTheForksBytes(t *testing.T) {
 		o := which.other(mem, marks)
 		damaged := files(t, mem, o.Dir)
 		r2, r := mustOpen(t, hurt)
-		if r.TruncatedBytes == 0 {
+		if r.TruncatedBytes == 0 && r2.Damage() == nil {
 			t.Fatalf("%s: nothing was cut: %+v", which.name, r)
 		}
 		end := r2.View().LogEnd

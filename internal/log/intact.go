@@ -152,5 +152,9 @@ func (s *intactScan) isIntact(pos int64) (ok bool, err error) {
 		return true, nil
 	}
 	unraised := cursor{next: s.at.next + s.h.NextOffset() - s.h.BaseOffset, epoch: s.at.epoch}
-	return end.isFollowedBy(&following) || !unraised.isFollowedBy(&following), nil
+	if end.isFollowedBy(&following) || !unraised.isFollowedBy(&following) {
+		return true, nil
+	}
+	// If only the epochs conflict, a third batch can show that the second is the wrong one.
+	return following.BaseOffset >= end.next && s.w.next() && end.isFollowedBy(&s.w.h), nil
 }

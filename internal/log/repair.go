@@ -255,7 +255,9 @@ func (l *Log) installRepair(r *Repair, stable types.Offset) error {
 	if err := l.installRefetch(&r.staged, fresh, history); err != nil {
 		return l.fail("swap repaired segments", err)
 	}
-	l.takeSnapshotsOf(fresh)
+	if err := l.takeSnapshotsOf(fresh); vfs.IsDiskFault(err) {
+		return l.fail("link producer snapshots", err)
+	}
 	return l.owe(func() error {
 		if err := l.writeHistory(l.history); err != nil {
 			return l.refuse("write epoch history", err)
@@ -268,10 +270,13 @@ func (l *Log) installRepair(r *Repair, stable types.Offset) error {
 }
 
 // takeSnapshotsOf links the snapshots with which a copy's segments begin. A missing one only lengthens a replay.
-func (l *Log) takeSnapshotsOf(copied []*segment) {
+func (l *Log) takeSnapshotsOf(copied []*segment) error {
 	for _, s := range copied[1:] {
-		_ = l.fs.Link(s.path(snapshotSuffix), join(l.dir, FileName(s.base, snapshotSuffix)))
+		if err := l.fs.Link(s.path(snapshotSuffix), join(l.dir, FileName(s.base, snapshotSuffix))); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 // seal completes and closes the copy, and returns its segments.
