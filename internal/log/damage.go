@@ -186,7 +186,6 @@ func (l *Log) RecordDamage(i Inspection) error {
 		if err := l.saveExtent(f, e, damagedSuffix); err != nil {
 			return l.refuse("save damaged batches", err)
 		}
-		l.refillTried.Store(nil)
 	}
 	if err := l.reloadDamage(); err != nil {
 		return l.fail("save damaged batches", err)

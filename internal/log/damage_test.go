@@ -59,6 +59,9 @@ func TestABadByteCostsOnlyItsBatch(t *testing.T) {
 				t.Errorf("byte %d, recovery point %d: log end %d, damage %v", pos, recoveryPoint, l.View().LogEnd, l.Damage())
 				continue
 			}
+			if !slices.ContainsFunc(l.AbortedTxns(0, 40), func(a AbortedTxn) bool { return a == AbortedTxn{8, 12} }) {
+				t.Fatalf("byte %d, recovery point %d: the aborted transaction is forgotten", pos, recoveryPoint)
+			}
 			kept := get(t, disk, join(testDir, l.Damage()[0].fileName(damagedSuffix)))
 			if len(kept) < batch.HeaderSize || !bytes.Contains(data, kept) {
 				t.Fatalf("byte %d: the damaged batch was not kept", pos)

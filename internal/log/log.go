@@ -75,8 +75,7 @@ type Log struct {
 	// damage is nil if the log has none. hasRangeFiles is set if its directory may have range files.
 	damage        atomic.Pointer[[]OffsetRange]
 	hasRangeFiles bool
-	refilling     atomic.Bool
-	refillTried   atomic.Pointer[RefillSource]
+	refillTried   atomic.Pointer[refillAttempt]
 
 	syncing     sync.Mutex // held by FlushJob.Sync
 	syncFailure error      // guarded by syncing

@@ -23,24 +23,34 @@ type RefillSource struct {
 	Local  bool
 }
 
+// refillAttempt is a leader that lacked some of the damaged ranges.
+type refillAttempt struct {
+	from   RefillSource
+	damage []OffsetRange
+}
+
 // NeedsRefill (R) reports whether the log has damage for which that leader has not been asked.
 func (l *Log) NeedsRefill(from RefillSource) bool {
 	tried := l.refillTried.Load()
-	return l.Damage() != nil && (tried == nil || *tried != from)
+	return l.AwaitsRefill() || l.Damage() != nil && tried != nil && tried.from != from
 }
 
 // AwaitsRefill (R) reports whether the log has damage for which no leader has been asked.
-func (l *Log) AwaitsRefill() bool { return l.Damage() != nil && l.refillTried.Load() == nil }
+func (l *Log) AwaitsRefill() bool {
+	damage, tried := l.Damage(), l.refillTried.Load()
+	return damage != nil && (tried == nil || !slices.Equal(tried.damage, damage))
+}
 
-// GiveUpRefill (W) notes that a leader does not have the damaged records either.
-func (l *Log) GiveUpRefill(from RefillSource) { l.refillTried.Store(&from) }
+// GiveUpRefill (R) notes that a leader does not have all of the damaged records either.
+func (l *Log) GiveUpRefill(from RefillSource, damage []OffsetRange) {
+	l.refillTried.Store(&refillAttempt{from, damage})
+}
 
-// StartRefill (W) begins a refill. Compaction pauses until the caller calls Discard, which it must.
+// StartRefill (W) begins a refill. The caller must call Discard afterwards, whatever happens.
 func (l *Log) StartRefill() (*Refill, error) {
 	if err := l.usable(); err != nil {
 		return nil, err
 	}
-	l.refilling.Store(true)
 	_, edits := l.ViewAndEdits()
 	repair := l.newRepair(l.BeginCheck())
 	repair.refills = true
@@ -48,10 +58,7 @@ func (l *Log) StartRefill() (*Refill, error) {
 }
 
 // Discard removes what is left of the refill's files.
-func (r *Refill) Discard() {
-	r.repair.Discard()
-	r.repair.l.refilling.Store(false)
-}
+func (r *Refill) Discard() { r.repair.Discard() }
 
 // Add stores whole batches of a damaged range that follow those of the last call.
 func (r *Refill) Add(batches []byte) error {
@@ -101,7 +108,7 @@ func (r *Refill) copySegment(p *pin, start types.Offset) error {
 		return err
 	}
 	err = scan.run(func(h *batch.Header, raw []byte) error {
-		if err := r.appendAdded(h.BaseOffset); err != nil || h.NextOffset() <= start {
+		if err := r.appendAdded(h.NextOffset()); err != nil || h.NextOffset() <= start {
 			return err
 		}
 		return r.appendOnce(h, raw)
@@ -132,7 +139,7 @@ func (r *Refill) appendAdded(below types.Offset) error {
 	return nil
 }
 
-// appendOnce skips a batch that the copy has passed: an earlier refill may have added part of a range.
+// appendOnce skips a batch that the copy has passed, such as an abort marker that a salvage has rebuilt.
 func (r *Refill) appendOnce(h *batch.Header, raw []byte) error {
 	if h.NextOffset() <= r.repair.staged.copy.marks.end {
 		return nil
@@ -140,9 +147,9 @@ func (r *Refill) appendOnce(h *batch.Header, raw []byte) error {
 	return r.repair.append(raw)
 }
 
-// FinishRefill (W) replaces the log's segments by the assembled copy, and removes the complete ranges from Damage.
-func (l *Log) FinishRefill(r *Refill, complete []OffsetRange) error {
-	if _, edits := l.ViewAndEdits(); edits != r.edits {
+// FinishRefill (W) replaces the log's segments by the assembled copy, to which all of that damage has been added.
+func (l *Log) FinishRefill(r *Refill, damage []OffsetRange) error {
+	if _, edits := l.ViewAndEdits(); edits != r.edits || !slices.Equal(damage, l.Damage()) {
 		return ErrCheckOvertaken
 	}
 	if l.cfg.Compact { // either cleaner may have removed a tombstone that the other log's records need
@@ -153,7 +160,7 @@ func (l *Log) FinishRefill(r *Refill, complete []OffsetRange) error {
 	if err := l.installRepair(r.repair, 0); err != nil {
 		return err
 	}
-	if err := l.pruneDamage(complete...); err != nil {
+	if err := l.pruneDamage(damage...); err != nil {
 		return l.refuse("remove damaged batches", err)
 	}
 	return nil

@@ -228,7 +228,7 @@ func (l *Log) installRepair(r *Repair, stable types.Offset) error {
 	if err := l.syncAll(); err != nil {
 		return err
 	}
-	if !r.refills || l.Cleaned() > 0 { // otherwise the copy serves every restore that the old segments could
+	if !r.refills || l.Cleaned() > 0 || l.marks.start > l.segs[0].base { // otherwise the copy has all that they have
 		l.archive(len(l.segs))
 	}
 	l.reachesCleaned(0, max(l.cleaned, l.evidence, min(stable, l.marks.end)))

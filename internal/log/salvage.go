@@ -1,10 +1,13 @@
 package log
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
 	"io"
+	"math"
+	"math/bits"
 	"path"
 	"slices"
 	"time"
@@ -107,7 +110,43 @@ func (p *opening) salvage(i int, from cursor) error {
 	if len(damaged) == 0 {
 		return nil
 	}
-	return cmp.Or(l.rewriteWithout(s, f, scan.size, damaged), errSalvaged)
+	markers, err := lostAbortMarkers(s, scan, damaged)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(l.replaceExtents(s, f, scan.size, damaged, markers), errSalvaged)
+}
+
+// lostAbortMarkers rebuilds, for each extent, the abort markers that the segment's aborted index has in it.
+// Without them, each producer's next commit would cover its aborted records too.
+func lostAbortMarkers(s *segment, scan intactScan, damaged []extent) ([][]byte, error) {
+	markers := make([][]byte, len(damaged))
+	index, err := vfs.ReadFile(s.fs, s.path(txnSuffix), math.MaxInt32)
+	if err != nil {
+		return markers, ignoreAbsent(err)
+	}
+	aborted, _ := decodeAborted(index[:len(index)/txnEntrySize*txnEntrySize], unbounded) // its end may be torn
+	producerEpochs := map[types.ProducerID]int16{}
+	rebuildBelow := func(end types.Offset, neighbour *batch.Header) {
+		for ; len(aborted) > 0 && aborted[0].LastOffset < end; aborted = aborted[1:] {
+			a := aborted[0]
+			i := slices.IndexFunc(damaged, func(e extent) bool { return e.From <= a.LastOffset && a.LastOffset < e.To })
+			if i >= 0 {
+				raw := batch.NewMarker(batch.Abort, a.ProducerID, producerEpochs[a.ProducerID], 0, neighbour.MaxTimestamp)
+				batch.Stamp(raw, a.LastOffset, neighbour.PartitionLeaderEpoch)
+				markers[i] = append(markers[i], raw...)
+			}
+		}
+	}
+	last := batch.Header{PartitionLeaderEpoch: max(scan.nextEpoch, scan.at.epoch)}
+	scan.at, scan.damaged = cursor{0, s.base, types.NoLeaderEpoch}, nil
+	err = scan.run(func(h *batch.Header, _ []byte) error {
+		rebuildBelow(h.BaseOffset, h)
+		last, producerEpochs[h.ProducerID] = *h, h.ProducerEpoch
+		return nil
+	})
+	rebuildBelow(unbounded, &last)
+	return markers, err
 }
 
 // wasDurable reports whether bad bytes inside the log had once been on the disk intact. Versions up to 0.4.0
@@ -129,7 +168,8 @@ func (p *opening) wasDurable(i int, scan *intactScan, e extent) (bool, error) {
 	for pos := e.pos; pos < e.pos+e.size; {
 		end := min((pos/sectorSize+1)*sectorSize, scan.size)
 		zeros, err := onlyZeros(scan.file, pos, end)
-		if zeros || err != nil {
+		inBaseOffset := end-e.pos <= int64(bits.LeadingZeros64(uint64(e.From))/8) // which begins with zeros anyway
+		if zeros && !inBaseOffset || err != nil {
 			return false, err
 		}
 		pos = end
@@ -180,13 +220,15 @@ func (p *opening) isOldGap(i int, f vfs.File, gap OffsetRange) (bool, error) {
 	return true, cmp.Or(l.saveExtent(f, extent{OffsetRange: gap}, damagedSuffix), l.reloadDamage())
 }
 
-// rewriteWithout replaces a segment's file by a copy without some extents, and removes its offset index.
-func (l *Log) rewriteWithout(s *segment, f vfs.File, size int64, extents []extent) error {
+// replaceExtents rewrites a segment's file with other bytes in place of some extents, and removes its offset index.
+func (l *Log) replaceExtents(s *segment, f vfs.File, size int64, extents []extent, with [][]byte) error {
 	var parts []io.Reader
 	var pos int64
-	for _, e := range append(extents, extent{pos: size}) {
-		parts, pos = append(parts, io.NewSectionReader(f, pos, e.pos-pos)), e.pos+e.size
+	for i, e := range extents {
+		parts = append(parts, io.NewSectionReader(f, pos, e.pos-pos), bytes.NewReader(with[i]))
+		pos = e.pos + e.size
 	}
+	parts = append(parts, io.NewSectionReader(f, pos, size-pos))
 	name := s.path(logSuffix)
 	out, err := l.fs.Create(name + vfs.TempSuffix)
 	if err != nil {

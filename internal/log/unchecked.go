@@ -25,7 +25,7 @@ func (l *Log) Unchecked() bool { return l.unchecked.Load() }
 func (l *Log) DeferCheck(deferred bool) { l.checkDeferred = deferred }
 
 // awaitsCheck reports whether compaction must wait for a comparison or a refill.
-func (l *Log) awaitsCheck() bool { return l.refilling.Load() || l.Unchecked() && !l.checkDeferred }
+func (l *Log) awaitsCheck() bool { return l.Damage() != nil || l.Unchecked() && !l.checkDeferred }
 
 // NoteGaps (W) must precede AppendAsFollower for the same batches. It marks the log as
 // unchecked if they leave out an offset.

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"slices"
 
 	"tidemark/internal/batch"
 	"tidemark/internal/log"
@@ -15,11 +14,12 @@ func (up Upstream) refillSource() log.RefillSource {
 	return log.RefillSource{Broker: up.Broker, Epoch: up.Epoch, Local: up.Local}
 }
 
-// refill fetches the log's damaged ranges from the upstream and puts them in place.
+// refill fetches the log's damaged ranges from the upstream and puts them in place. It changes nothing
+// unless the upstream has them all, because the transactions are rebuilt from the new copy.
 func (j *job) refill(ctx context.Context) error {
 	var staged *log.Refill
-	var damage, complete []log.OffsetRange
-	var compacted, fetched bool
+	var damage []log.OffsetRange
+	var compacted bool
 	err := j.own(func() (err error) {
 		damage, compacted = j.log.Damage(), j.log.Config().Compact
 		staged, err = j.log.StartRefill()
@@ -30,55 +30,41 @@ func (j *job) refill(ctx context.Context) error {
 	}
 	defer staged.Discard()
 	for _, r := range damage {
-		offsets, err := j.fetchRange(ctx, r, staged)
+		complete, err := j.fetchRange(ctx, r, compacted, staged)
 		if err != nil {
 			return err
 		}
-		fetched = fetched || offsets > 0
-		if offsets == int64(r.To-r.From) || compacted && j.From <= r.From {
-			complete = append(complete, r)
+		if !complete {
+			j.log.GiveUpRefill(j.up.refillSource(), damage)
+			return nil
 		}
 	}
-	if fetched || len(complete) > 0 {
-		if err := staged.Assemble(); err != nil {
-			return err
-		}
-		if err := j.own(func() error { return j.log.FinishRefill(staged, complete) }); err != nil {
-			return err
-		}
+	if err := staged.Assemble(); err != nil {
+		return err
 	}
-	return j.Own(func(l *log.Log, _ Upstream) error {
-		left := l.Damage()
-		isNew := func(r log.OffsetRange) bool { return !slices.Contains(damage, r) }
-		if len(left) > 0 && !slices.ContainsFunc(left, isNew) {
-			l.GiveUpRefill(j.up.refillSource())
-		}
-		return nil
-	})
+	return j.own(func() error { return j.log.FinishRefill(staged, damage) })
 }
 
-// fetchRange adds what the upstream has of a range, and returns how many of its offsets that covers.
-func (j *job) fetchRange(ctx context.Context, r log.OffsetRange, staged *log.Refill) (offsets int64, err error) {
+// fetchRange adds the upstream's batches of a range, and reports whether they are intact and cover it.
+func (j *job) fetchRange(ctx context.Context, r log.OffsetRange, compacted bool, staged *log.Refill) (bool, error) {
+	missing := r.To - r.From
 	for at := r.From; at < r.To; {
 		batches, next, err := j.fetch(ctx, at, r.To)
-		if err != nil {
-			return 0, err
+		if err != nil || j.From > at {
+			return false, err
 		}
 		for it := batch.Iterate(batches); it.Next(); {
-			if it.Header.NextOffset() > r.To {
-				return 0, ErrOtherRecords
+			if it.Header.NextOffset() > r.To || batch.VerifyCRC(it.Raw) != nil {
+				return false, nil
 			}
-			if batch.VerifyCRC(it.Raw) != nil {
-				return 0, batch.ErrCorrupt
-			}
-			offsets += int64(it.Header.NextOffset() - max(it.Header.BaseOffset, r.From))
+			missing -= it.Header.NextOffset() - max(it.Header.BaseOffset, r.From)
 		}
 		if len(batches) > 0 {
 			if err := staged.Add(batches); err != nil {
-				return 0, err
+				return false, err
 			}
 		}
 		at = next
 	}
-	return offsets, nil
+	return missing == 0 || compacted, nil
 }
