@@ -69,7 +69,7 @@ func (u *Uploader) newRound(ctx context.Context, state catalog.State, seen Obser
 	for _, led := range seen.Led {
 		p := sighted{Led: led}
 		if led.Log != nil {
-			p.unchecked = led.Log.Unchecked()
+			p.unchecked = led.Log.Unchecked() || led.Log.Damage() != nil
 			p.view, p.edits = led.Log.ViewAndEdits()
 		}
 		r.led = append(r.led, p)

@@ -59,6 +59,34 @@ func (l *Log) DamagedOffsets() (n int64) {
 	return n
 }
 
+// ErrDamaged means that a read has reached records that the disk has destroyed.
+var ErrDamaged = errors.New("damaged on this disk; see Damaged records in docs/troubleshooting.md")
+
+// UndamagedEnd (R) lowers the end of a read to the next damaged range, for readers that must not take
+// that for a compaction gap. It returns ErrDamaged if the read begins in one.
+func (l *Log) UndamagedEnd(from, end types.Offset) (types.Offset, error) {
+	for _, r := range l.Damage() {
+		switch {
+		case from < r.From:
+			return min(end, r.From), nil
+		case from < r.To:
+			return from, fmt.Errorf("offsets %s are %w", r, ErrDamaged)
+		}
+	}
+	return end, nil
+}
+
+// linkDamage gives a fork the damaged ranges of a directory whose segments it shares.
+func linkDamage(fsys vfs.FS, from, to string) error {
+	names, err := fsys.List(from)
+	for _, name := range names {
+		if strings.HasSuffix(name, damagedSuffix) && err == nil {
+			err = fsys.Link(join(from, name), join(to, name))
+		}
+	}
+	return err
+}
+
 func (l *Log) isKnownDamage(r OffsetRange) bool {
 	stored := l.damage.Load()
 	return stored != nil && slices.ContainsFunc(*stored, func(known OffsetRange) bool { return known.contains(r) })

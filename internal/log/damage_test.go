@@ -2,6 +2,7 @@ package log
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -116,6 +117,11 @@ func TestDamageEndsWithItsOffsets(t *testing.T) {
 		data[70]++
 		put(t, disk, name, data)
 		l, _ := reopened(t, disk, false, 0)
+		fork, _ := mustOpen(t, mustFork(t, l, disk, 40))
+		end, _ := fork.UndamagedEnd(3, 40)
+		if _, err := fork.UndamagedEnd(7, 40); end != 7 || !errors.Is(err, ErrDamaged) {
+			t.Errorf("a fork is undamaged up to %d, and then %v", end, err)
+		}
 		before := l.DamagedOffsets()
 		mustDo(t, remove(l))
 		if before != 1 || l.Damage() != nil {

@@ -140,6 +140,11 @@ func (j *ForkJob) Make(o Fork) error {
 			return fmt.Errorf("fork segment %d: %w", j.parts[i].base, err)
 		}
 	}
+	if j.l.Damage() != nil {
+		if err := linkDamage(fsys, j.l.dir, o.Dir); err != nil {
+			return err
+		}
+	}
 	for _, s := range j.snapshots {
 		name := FileName(s.at, snapshotSuffix)
 		if err := linkSynced(fsys, join(j.l.dir, name), join(o.Dir, name), s.unsynced); ignoreAbsent(err) != nil {

@@ -50,14 +50,17 @@ func (p *PastFork) Link(fsys vfs.FS, dir string) error {
 		}
 		p.unsynced = append(p.unsynced, names...)
 	}
+	if len(p.Parts) == 0 {
+		return nil
+	}
+	if err := linkDamage(fsys, p.Parts[len(p.Parts)-1].Dir, dir); err != nil {
+		return err
+	}
 	return p.linkLastSnapshot(fsys, dir)
 }
 
 // linkLastSnapshot links the snapshot closest to the fork's end, so that Open need not read all of the last segment.
 func (p *PastFork) linkLastSnapshot(fsys vfs.FS, dir string) error {
-	if len(p.Parts) == 0 {
-		return nil
-	}
 	last := p.Parts[len(p.Parts)-1]
 	names, err := fsys.List(last.Dir)
 	if err != nil {

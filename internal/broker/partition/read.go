@@ -33,7 +33,7 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	if err := p.mayRead(s, req); err != nil {
 		return err
 	}
-	if req.Check == types.CheckRead && (s.mayBeWrong() || s.log.MayLack(req.Compaction)) { // the follower may have the new settings first
+	if req.Check == types.CheckRead && (s.log.Unchecked() || s.log.MayLack(req.Compaction)) { // the follower may have the new settings first
 		return errUnchecked
 	}
 	v := s.log.View()
@@ -62,7 +62,12 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	to := v.HighWatermark
 	switch {
 	case req.Replica != types.NoBroker && req.Check == types.CheckRead:
-		to = v.LogEnd
+		// A follower that has the damaged records would otherwise drop them.
+		undamaged, err := s.log.UndamagedEnd(from, v.LogEnd)
+		if err != nil {
+			return errUnchecked
+		}
+		to = undamaged
 	case req.Replica != types.NoBroker:
 		to = v.LogEnd
 		out.ReplicaEnd = v.LogEnd

@@ -24,12 +24,6 @@ func (p *Partition) mayReadLeader() bool {
 	return p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
 }
 
-// mayBeWrong reports whether a leader's log is unfit for comparisons. A follower that has copied a mirror's
-// damaged range as a gap must stay unchecked until the leader has fetched that range again.
-func (s *serving) mayBeWrong() bool {
-	return s.log.Unchecked() || s.mirror != "" && s.log.AwaitsRefill()
-}
-
 // noteSourceConfig has a mirrored log compared if it was compacted by outdated settings.
 func (p *Partition) noteSourceConfig() {
 	if p.record == nil || !p.record.IsMirror() {

@@ -58,7 +58,11 @@ func (v *visit) openLocal() (logcopy.Log, error) {
 	}
 	v.partition, v.marks = p, l.View()
 	return logcopy.Log{Start: v.marks.LogStart, End: v.marks.LogEnd, Index: l, Read: func(from types.Offset) ([]byte, error) {
-		chunk, err := l.Read(from, log.ReadLimit{To: v.marks.LogEnd, MaxBytes: readBytes, MinOne: true})
+		end, err := l.UndamagedEnd(from, v.marks.LogEnd)
+		if err != nil {
+			return nil, &logcopy.Stop{Reason: logcopy.Unreadable, Detail: err.Error()}
+		}
+		chunk, err := l.Read(from, log.ReadLimit{To: end, MaxBytes: readBytes, MinOne: true})
 		defer chunk.Release()
 		if err == nil {
 			v.localBytes, err = chunk.ReadInto(v.localBytes)
