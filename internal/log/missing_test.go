@@ -44,6 +44,9 @@ func TestMissingRecordsAreTold(t *testing.T) {
 		if !slices.Equal(r.Missing, want) {
 			t.Errorf("%s: missing %v, want %v", name, r.Missing, want)
 		}
+		if len(want) > 0 && want[0].From > 0 && !slices.Equal(l.Damage(), want) {
+			t.Errorf("%s: damage %v, want %v", name, l.Damage(), want)
+		}
 		if end := l.View().LogEnd; end != 40 {
 			t.Errorf("%s: the log ends at %d", name, end)
 		}

@@ -34,6 +34,9 @@ func (p *opening) recoverSegments() error {
 			return err
 		}
 	}
+	if err := p.recordMissing(); err != nil {
+		return err
+	}
 	if p.r.Clean {
 		ok, err := p.loadActive(l.segs[last])
 		if ok || err != nil {
@@ -377,6 +380,15 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	if s.aborted, err = l.rebuildAborted(s, f); err != nil {
 		return err
 	}
+	// The next open trusts this index as soon as the other two look whole.
+	if len(s.aborted) > 0 {
+		err = vfs.WriteAtomic(l.fs, s.path(txnSuffix), encodeAborted(nil, s.aborted))
+	} else {
+		err = removeIfThere(l.fs, s.path(txnSuffix))
+	}
+	if err != nil {
+		return err
+	}
 	s.stamp()
 	if err := s.writeIndexes(); err != nil {
 		return err
@@ -385,9 +397,6 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	p.r.IndexesRebuilt++
 	if s.limit == 0 {
 		p.l.log.Warn("indexes rebuilt", "partition", l.o.TopicPartition.String(), "segment", int64(s.base))
-	}
-	if err := l.appendAborted(s, len(s.aborted)); err != nil {
-		return err
 	}
 	return errors.Join(s.syncIndexes(), l.fs.SyncDir(l.dir)) // the recovery point covers them already
 }

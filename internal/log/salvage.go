@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/batch"
@@ -110,7 +111,7 @@ func (p *opening) salvage(i int, from cursor) error {
 	if len(damaged) == 0 {
 		return nil
 	}
-	markers, err := lostAbortMarkers(s, scan, damaged)
+	markers, err := lostAbortMarkers(s, scan, damaged, from.epoch)
 	if err != nil {
 		return err
 	}
@@ -119,7 +120,7 @@ func (p *opening) salvage(i int, from cursor) error {
 
 // lostAbortMarkers rebuilds, for each extent, the abort markers that the segment's aborted index has in it.
 // Without them, each producer's next commit would cover its aborted records too.
-func lostAbortMarkers(s *segment, scan intactScan, damaged []extent) ([][]byte, error) {
+func lostAbortMarkers(s *segment, scan intactScan, damaged []extent, minEpoch types.LeaderEpoch) ([][]byte, error) {
 	markers := make([][]byte, len(damaged))
 	index, err := vfs.ReadFile(s.fs, s.path(txnSuffix), math.MaxInt32)
 	if err != nil {
@@ -133,12 +134,12 @@ func lostAbortMarkers(s *segment, scan intactScan, damaged []extent) ([][]byte, 
 			i := slices.IndexFunc(damaged, func(e extent) bool { return e.From <= a.LastOffset && a.LastOffset < e.To })
 			if i >= 0 {
 				raw := batch.NewMarker(batch.Abort, a.ProducerID, producerEpochs[a.ProducerID], 0, neighbour.MaxTimestamp)
-				batch.Stamp(raw, a.LastOffset, neighbour.PartitionLeaderEpoch)
+				batch.Stamp(raw, a.LastOffset, max(minEpoch, neighbour.PartitionLeaderEpoch))
 				markers[i] = append(markers[i], raw...)
 			}
 		}
 	}
-	last := batch.Header{PartitionLeaderEpoch: max(scan.nextEpoch, scan.at.epoch)}
+	last := batch.Header{PartitionLeaderEpoch: scan.nextEpoch}
 	scan.at, scan.damaged = cursor{0, s.base, types.NoLeaderEpoch}, nil
 	err = scan.run(func(h *batch.Header, _ []byte) error {
 		rebuildBelow(h.BaseOffset, h)
@@ -218,6 +219,26 @@ func (p *opening) isOldGap(i int, f vfs.File, gap OffsetRange) (bool, error) {
 		return false, nil
 	}
 	return true, cmp.Or(l.saveExtent(f, extent{OffsetRange: gap}, damagedSuffix), l.reloadDamage())
+}
+
+// recordMissing turns the offsets that are missing from synced segments into damage, so that they are copied again.
+// Compacted and restored logs can have such gaps by design.
+func (p *opening) recordMissing() error {
+	l := p.l
+	if len(p.r.Missing) == 0 || l.o.Cleaned > 0 {
+		return nil
+	}
+	names, err := l.fs.List(l.dir)
+	allowsGaps := func(name string) bool { return name == CompactedByFile || strings.HasSuffix(name, restoredSuffix) }
+	if err != nil || slices.ContainsFunc(names, allowsGaps) {
+		return err
+	}
+	for _, r := range p.r.Missing {
+		if err := l.saveExtent(nil, extent{OffsetRange: r}, damagedSuffix); err != nil {
+			return err
+		}
+	}
+	return l.reloadDamage()
 }
 
 // replaceExtents rewrites a segment's file with other bytes in place of some extents, and removes its offset index.
