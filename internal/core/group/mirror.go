@@ -245,14 +245,7 @@ func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicParti
 			writes = append(writes, offsetWrite{tp: tp})
 			continue
 		}
-		low := *v
-		low.Delivery = nil
-		if promoted[tp].OwnSince == 0 {
-			low.Awaited = 0 // other records will take the truncated offsets
-		}
-		if v.Offset > end {
-			low.Offset, low.LeaderEpoch = end, types.NoLeaderEpoch
-		}
+		low := v.within(end, promoted[tp].OwnSince != 0)
 		l := Lowered{Group: g.id, TopicPartition: tp, From: max(o.atMost(now), pending[tp]), To: low.Offset, Cut: end}
 		if o.high <= end && pending[tp] == 0 { // the source's offset came before the cut
 			answer.lowered = append(answer.lowered, l)
@@ -282,6 +275,19 @@ func (t *Table) clampGroup(now types.Millis, g *group, ends map[types.TopicParti
 		v := g.offsets[w.tp].latest()
 		assert.That(v == nil || v.Offset <= ends[w.tp], "I-75: group %q at %v stays above the cut", g.id, w.tp)
 	}
+}
+
+// within returns the offset as it is in a log that was truncated or promoted at end.
+func (c *Committed) within(end types.Offset, promoted bool) Committed {
+	low := *c
+	low.Delivery = nil
+	if !promoted {
+		low.Awaited = 0 // other records will take the truncated offsets
+	}
+	if c.Offset > end {
+		low.Offset, low.LeaderEpoch = end, types.NoLeaderEpoch
+	}
+	return low
 }
 
 // forgetReplaced drops what has been told.
