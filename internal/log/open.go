@@ -42,7 +42,7 @@ func Open(o Options) (*Log, Recovery, error) {
 }
 
 func openOnce(o Options) (*Log, Recovery, error) {
-	noting := newOpenFS(o.FS)
+	noting := newOpenFS(o.FS, o.Dir)
 	l := &Log{fs: noting, dir: o.Dir, o: o, cfg: o.Config.withDefaults(), log: o.Logger, history: &epoch.History{}}
 	l.storedStart.Store(int64(o.LogStart))
 	p := opening{l: l, r: Recovery{Clean: o.CleanShutdown}}
@@ -147,6 +147,12 @@ func (p *opening) run() error {
 	if err := p.removeStraySnapshots(); err != nil {
 		return err
 	}
+	return p.finish(len(names) > 0)
+}
+
+// finish makes the recovery durable and sets the log's marks. existed is false for a new directory.
+func (p *opening) finish(existed bool) error {
+	l := p.l
 	if !p.r.Clean && l.folderChanged { // what recovery removed must not come back
 		if err := l.fs.SyncDir(l.dir); err != nil {
 			return err
@@ -165,7 +171,7 @@ func (p *opening) run() error {
 		l.marks.recovery = l.marks.end
 	}
 	l.settle()
-	l.untouched = p.r.Clean && len(names) > 0 && !p.r.HistoryRebuilt && p.r.IndexesRebuilt == 0 && p.r.SnapshotsDropped == 0
+	l.untouched = p.r.Clean && existed && !p.r.HistoryRebuilt && p.r.IndexesRebuilt == 0 && p.r.SnapshotsDropped == 0
 	if err := l.pruneDamage(); err != nil {
 		return err
 	}

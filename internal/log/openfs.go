@@ -14,9 +14,9 @@ type openFS struct {
 	fault error
 }
 
-func newOpenFS(base vfs.FS) *openFS {
+func newOpenFS(base vfs.FS, dir string) *openFS {
 	o := &openFS{}
-	o.Watched = vfs.Watched{FS: base, Note: o.note}
+	o.Watched = vfs.Watched{FS: &listedFS{FS: base, dir: dir}, Note: o.note}
 	return o
 }
 
@@ -38,9 +38,9 @@ func (o *openFS) final(err error) error {
 
 // done gives a log that is open the file system itself.
 func (o *openFS) done(l *Log) {
-	l.fs = o.FS
+	l.fs = l.o.FS
 	for _, s := range l.segs {
-		s.fs = o.FS
+		s.fs = l.o.FS
 		_, _ = s.index.drop(), s.times.drop() // reopened by the first reader that needs them
 		if f := s.data.p.Load(); f != nil {
 			if watched, ok := (*f).(*vfs.WatchedFile); ok {

@@ -53,6 +53,12 @@ func (l *Log) MaxTimestamp() (TimestampOffset, bool, error) {
 	return TimestampOffset{}, false, nil
 }
 
+// NewestTimestamp is the largest timestamp of the log's segments, or NoTimestamp. It reads no file. (R)
+func (l *Log) NewestTimestamp() types.Millis {
+	newest, _ := l.newestKnown()
+	return newest
+}
+
 // newestKnown is the largest timestamp of the segments at or above the log start.
 func (l *Log) newestKnown() (newest types.Millis, start types.Offset) {
 	l.mu.Lock()
