@@ -101,6 +101,31 @@ func (c *Copier) FinalEnd() types.Offset {
 	return types.NoOffset
 }
 
+// FinalEndOnShard is FinalEnd with a wait for the shard. It also serves a halted partition whose copier is in
+// the middle of a step, or has yet to make its first one, as just after a node's start.
+func (set *Set) FinalEndOnShard(ctx context.Context, id meta.PartitionID, part host.Partition) types.Offset {
+	c, end := set.Copier(id), types.NoOffset
+	if c == nil {
+		c = set.Unstarted(id, part)
+	}
+	err := part.Do(ctx, func(o host.Owned) error {
+		rec, _ := o.Record()
+		own := c.own(o)
+		c.leading = o.Leading()
+		if rec != nil && c.isFinal(o, rec, &own) {
+			end = own.LogEnd
+		}
+		return nil
+	})
+	if err != nil {
+		return types.NoOffset
+	}
+	return end
+}
+
+// HasSeenSource reports whether the copier has had a fetch response. It is false for nil.
+func (c *Copier) HasSeenSource() bool { return c != nil && c.seen.Load() != nil }
+
 // GrewAt returns when the source was last seen to append to the partition, or 0.
 func (c *Copier) GrewAt() types.Millis { return types.Millis(c.grewAt.Load()) }
 

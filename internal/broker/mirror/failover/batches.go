@@ -21,14 +21,14 @@ type frozen struct {
 	promoting
 	// end is where it will be promoted. It is NoOffset if the promotion may change what clients read.
 	end types.Offset
-	// grewAt is when the source was last seen to append to it, or 0.
+	// grewAt is when the source was last seen to append to it, or else the time of its newest record, or 0.
 	grewAt types.Millis
 }
 
 // promoteInBatches returns the ends to which it has lowered the groups' offsets.
 func (pr *Promoter) promoteInBatches(ctx context.Context, todo []promoting, began types.Millis, faults map[types.TopicPartition]string) (map[types.TopicPartition]types.Offset, error) {
 	size := int(pr.link.Settings().PromotionBatch)
-	batch, rest := firstBatch(pr.freeze(todo), pr.demand, size)
+	batch, rest := firstBatch(pr.freeze(ctx, todo), pr.demand, size)
 	defer func() { pr.thaw(rest) }()
 	if err := pr.promoteFrozen(ctx, batch, faults); err != nil {
 		return nil, err
@@ -47,15 +47,29 @@ func (pr *Promoter) promoteInBatches(ctx context.Context, todo []promoting, bega
 }
 
 // freeze halts the copiers. No others take their place until thaw.
-func (pr *Promoter) freeze(todo []promoting) []frozen {
+func (pr *Promoter) freeze(ctx context.Context, todo []promoting) []frozen {
 	list := make([]frozen, len(todo))
+	var unknown []*frozen
 	for i, p := range todo {
 		pr.promotions.Begin(p.id)
 		list[i] = frozen{promoting: p, end: types.NoOffset}
-		if c := pr.copiers.Halt(p.id); c != nil {
-			list[i].end, list[i].grewAt = c.FinalEnd(), c.GrewAt()
+		c := pr.copiers.Halt(p.id)
+		if c != nil {
+			list[i].end = c.FinalEnd()
+		}
+		if list[i].end == types.NoOffset {
+			unknown = append(unknown, &list[i])
+		}
+		if c.HasSeenSource() {
+			list[i].grewAt = c.GrewAt()
+		} else if l := p.part.Log(); l != nil { // the node has started since the source died
+			list[i].grewAt = max(l.NewestTimestamp(), 0)
 		}
 	}
+	_ = clock.Each(ctx, len(unknown), preparedAtOnce, func(i int) { // an end that stays unknown joins the first batch
+		p := unknown[i]
+		p.end = pr.copiers.FinalEndOnShard(ctx, p.id, p.part)
+	})
 	now, mirror := pr.link.Node.Now(), pr.link.Record()
 	for i := range list {
 		p := &list[i]

@@ -21,7 +21,7 @@ const usablePoll = 10 * time.Millisecond
 // promoteAndAnnounce is promoteEverywhere. It calls usable, which may be nil, if a mirror is large
 // enough to be promoted in batches and every broker gets ready for applications before the end.
 func (svc *Service) promoteAndAnnounce(ctx context.Context, p peer.Request, usable func()) (faults map[types.TopicPartition]string, err error) {
-	r, before := svc.promoterOf(p.Mirror), svc.env.Node.Image()
+	r, before := host.AwaitRun(ctx, svc.promoterOf, p.Mirror), svc.env.Node.Image()
 	if usable == nil || r == nil || len(p.Topics) > 0 || len(svc.env.UnpromotedOf(p.Mirror, nil)) <= int(r.link.Settings().PromotionBatch) {
 		return svc.promoteEverywhere(ctx, p)
 	}
