@@ -49,15 +49,18 @@ func (l *lookups) ask(c *Copier, t core.Ticket) {
 	}
 }
 
-func (l *lookups) loop() {
+// loop pauses while fetches are suspended: failing the lookups of every partition would delay the failover.
+func (l *lookups) loop(awaitResumed func()) {
 	for {
 		if _, err := clock.Wait(l.link.Ctx, clock.Forever, l.wake); err != nil {
 			return
 		}
+		awaitResumed()
 		l.mu.Lock()
 		batch := l.waiting
 		l.waiting = map[*Copier]core.Ticket{}
 		l.mu.Unlock()
+		maps.DeleteFunc(batch, func(c *Copier, _ core.Ticket) bool { return c.Halted() })
 		if len(batch) > 0 {
 			l.look(l.link.Ctx, batch)
 		}

@@ -87,7 +87,7 @@ func NewSet(link *host.Link, promotions *Promotions, hooks Hooks) *Set {
 }
 
 // Start begins to serve the copiers' lookups.
-func (set *Set) Start() { set.link.Spawn(set.looks.loop) }
+func (set *Set) Start() { set.link.Spawn(func() { set.looks.loop(set.awaitResumed) }) }
 
 // Close prevents new copiers and fetchers. Call it before closing the link, which stops
 // the existing ones.

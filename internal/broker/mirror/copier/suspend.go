@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/clock"
 )
 
-// SuspendFetches keeps the fetch sessions from sending requests for d, in place of any earlier
+// SuspendFetches keeps fetch sessions and lookups from sending requests for d, in place of any earlier
 // suspension. Responses that are on their way are still appended.
 func (set *Set) SuspendFetches(d time.Duration) {
 	set.suspendedUntil.Store(new(clock.Now(set.link.Ctx).Add(d)))

@@ -170,7 +170,10 @@ func (c *Copier) stateOnShard(ctx context.Context, part host.Partition, startID 
 // the log promotable under the present record, and no step runs during the read.
 func (c *Copier) restingState(startID string) (state logState, known bool) {
 	last := c.status.Load()
-	if last == nil || !last.isFinal || !c.resting.Load() || c.halted.Load() {
+	if last == nil || !last.isFinal || c.halted.Load() {
+		return state, false
+	}
+	if !c.resting.Load() && !last.Waiting { // with a dead source, every copier waits for a lookup or a retry
 		return state, false
 	}
 	rec, revision := c.link.Node.Image().Partition(c.id.Topic, c.id.Number)

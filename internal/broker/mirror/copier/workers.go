@@ -4,7 +4,7 @@ import "sync"
 
 // workersPerShard bounds the goroutines that wait for one shard. More would only hold memory,
 // because a shard runs one event at a time.
-const workersPerShard = 256
+const workersPerShard = 16
 
 // workers runs the steps of copiers on a bounded number of goroutines. Each shard has its own, so
 // a shard that hangs on its disk delays no other. A copier has only a few steps outstanding, which

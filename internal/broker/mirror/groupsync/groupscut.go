@@ -23,8 +23,8 @@ import (
 // most this after it has loaded its groups, and what asking it takes.
 const lowerAgainMax = time.Second
 
-// cutsPerAsk bounds the cuts that coordinators are asked about at a time.
-const cutsPerAsk = 2000
+// cutsPerAsk bounds the cuts that coordinators are asked about at a time. Each request visits all their offsets.
+const cutsPerAsk = 25_000
 
 // owedCuts are the cuts of logs led here that committed offsets are yet to follow. One
 // worker takes all that are due at a time: after a start these are all partitions.
