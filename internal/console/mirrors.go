@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/garbage"
 )
 
 // MirrorList is what GET /api/v1/mirrors tells.
@@ -120,6 +121,7 @@ type FailoverRequest struct {
 }
 
 func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
+	defer garbage.Tolerate()()
 	var req FailoverRequest
 	if err := readJSON(r, &req); err != nil {
 		return err

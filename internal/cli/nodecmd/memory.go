@@ -1,18 +1,15 @@
 package nodecmd
 
 import (
-	"context"
 	"io/fs"
 	"log/slog"
 	"math"
 	"os"
 	"path"
 	"runtime/debug"
-	"runtime/metrics"
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 )
 
 // limitHeap makes the garbage collector aware of a cap on the process's memory. Otherwise it lets
@@ -26,30 +23,6 @@ func limitHeap(log *slog.Logger) {
 	if os.Getenv("GOMEMLIMIT") == "" && limit < 1<<50 {
 		debug.SetMemoryLimit(int64(limit / 3 * 2))
 		log.Debug("heap target set from the memory limit", "limit", limit)
-	}
-}
-
-// largeHeap is the live heap from which garbage may only add half as much again.
-const largeHeap = 256 << 20
-
-// gcPercent lets a heap grow by its live size, but by no more than largeHeap or half of that size.
-func gcPercent(live uint64) int { return int(min(100, max(50, 100*largeHeap/max(live, 1)))) }
-
-// tuneGC applies gcPercent until ctx ends. A large heap is mostly the state of partitions, which
-// makes little garbage, so doubling it would waste memory. GOGC turns this off.
-func tuneGC(ctx context.Context) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for set := 100; os.Getenv("GOGC") == ""; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(2 * time.Second):
-		}
-		metrics.Read(live)
-		if percent := gcPercent(live[0].Value.Uint64()); percent != set {
-			debug.SetGCPercent(percent)
-			set = percent
-		}
 	}
 }
 

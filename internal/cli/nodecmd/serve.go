@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
 	"tidemark/internal/console"
+	"tidemark/internal/garbage"
 	tidenet "tidemark/internal/net"
 	"tidemark/internal/telemetry"
 )
@@ -140,6 +141,8 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 		}
 	}
 	limitHeap(logger)
+	defer garbage.Tolerate()()
+	defer garbage.Tune()()
 	access.Hosts = allowedHosts(cfg)
 	boot := &bootstrap{cfg: cfg, opts: opts, access: access}
 	opened, ln, err := boot.open(ctx)
@@ -174,7 +177,7 @@ func (n *node) run(ctx context.Context) error {
 	applying, stopApplying := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	work.Go(func() { n.applyDeclared(applying) })
-	work.Go(func() { tuneGC(applying) })
+	defer garbage.Tune()()
 	var failed error
 	select {
 	case <-ctx.Done():
