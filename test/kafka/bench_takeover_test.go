@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tidemark/internal/vfs"
 	"tidemark/test/process"
 	"tidemark/test/relay"
 )
@@ -144,12 +145,29 @@ func (k takeover) restored(t *testing.T) *process.Node {
 		t.Fatal(err)
 	}
 	syscall.Sync()
+	loadIntoCache(t, k.dir)
 	return takeoverNode(t, k.bin, k.dir)
 }
 
+// loadIntoCache reads the files of a data directory, so that every run finds them in the page cache.
+func loadIntoCache(t *testing.T, dir string) {
+	entries, err := os.ReadDir(dir)
+	err = errors.Join(err, vfs.Each(vfs.OS(), len(entries), func(i int) error {
+		return filepath.WalkDir(filepath.Join(dir, entries[i].Name()), func(name string, e os.DirEntry, err error) error {
+			if err == nil && !e.IsDir() {
+				_, err = vfs.ReadFile(vfs.OS(), name, 1<<32)
+			}
+			return err
+		})
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func (k takeover) sourceDead(t *testing.T) time.Duration {
-	n := k.restored(t)
 	k.source.revive(t)
+	n := k.restored(t)
 	n.StartReady()
 	stop := k.load(t, n, 15)
 	k.source.die()

@@ -8,6 +8,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"tidemark/internal/vfs"
 )
 
 // CopyChanges makes the directory to a copy of from, with the files' modification times. It skips files
@@ -23,13 +25,16 @@ func CopyChanges(to, from string) error {
 	names := map[string]bool{}
 	for _, entry := range wanted {
 		names[entry.Name()] = true
-		copyEntry := copyIfChanged
-		if entry.IsDir() {
+	}
+	err = vfs.Each(vfs.OS(), len(wanted), func(i int) error {
+		copyEntry, name := copyIfChanged, wanted[i].Name()
+		if wanted[i].IsDir() {
 			copyEntry = CopyChanges
 		}
-		if err := copyEntry(filepath.Join(to, entry.Name()), filepath.Join(from, entry.Name())); err != nil {
-			return err
-		}
+		return copyEntry(filepath.Join(to, name), filepath.Join(from, name))
+	})
+	if err != nil {
+		return err
 	}
 	present, err := os.ReadDir(to)
 	for _, entry := range present {

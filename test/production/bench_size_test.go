@@ -74,10 +74,12 @@ func (r *sizeRun) prepare() {
 	r.CreateTopic("input", 1, nil)
 	r.writeTen(r.Kafka.Bootstrap(), "input")
 	app := copier.Copier{Group: "copier", Input: "input", Output: production.Bulk, PerTransaction: 10}
-	stop := app.Start(r.t, []string{r.Kafka.Bootstrap()})
+	stop := app.Start(r.t, []string{r.Kafka.Bootstrap()},
+		kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second)) // a return waits until it has left
 	streams.AwaitProcessed(r.t.Context(), r.t, r.Kafka.Bootstrap(), app.Group, app.Input)
 	stop()
 	r.AwaitCopy()
+	r.AwaitSavedHistory()
 	for began := time.Now(); !r.isSynced() && time.Since(began) < syncWait; {
 		time.Sleep(time.Second) // each poll starts a process
 	}
@@ -99,14 +101,14 @@ func (r *sizeRun) whileMirroring() {
 	r.measure("check, after the first copy", func() { r.AwaitCheck() })
 	r.mirror("failover --dry-run")
 	r.mirror("failover --consistent --dry-run")
-	r.restart("start after kill -9")
-	r.mirror("drill rehearsal --dry-run")
-	r.mirror("drill rehearsal")
-	r.Run("mirror", "drill", "delete", "rehearsal", "--yes")
 	r.mirror("restore --at 1s --prefix old. --dry-run")
 	r.mirror("restore --at 1s --prefix old. --yes")
 	r.Run("mirror", "restore", production.Mirror, "--prefix", "old.", "--discard", "--yes")
 	r.mirror("restore --at 1s --to-source --replace bulk --dry-run")
+	r.restart("start after kill -9")
+	r.mirror("drill rehearsal --dry-run")
+	r.mirror("drill rehearsal")
+	r.Run("mirror", "drill", "delete", "rehearsal", "--yes")
 }
 
 func (r *sizeRun) roleChanges() {
@@ -123,18 +125,14 @@ func (r *sizeRun) roleChanges() {
 	r.mirror("return --dry-run")
 	r.mirror("return --yes")
 	r.AwaitCopy()
-	r.prepareCrash()
+	r.AwaitCheck()
+	r.AwaitSavedHistory()
+	r.AwaitSavedHistory() // the first may precede the first sample of the new generation
 	r.KillAll()
 	r.measure("start and failover --consistent, both killed", func() {
 		r.StartNodes()
 		r.Run("mirror", "failover", production.Mirror, "--consistent", "--yes")
 	})
-}
-
-// prepareCrash gives the mirror's new generation a saved transaction history.
-func (r *sizeRun) prepareCrash() {
-	r.AwaitCheck()
-	time.Sleep(15 * time.Second) // the history is saved every 10 s
 }
 
 func (r *sizeRun) restart(step string) {

@@ -19,7 +19,7 @@ import (
 
 // The topics of Profile.Age and Profile.SizeMiB.
 const (
-	Events    = "events"    // is at its retention.bytes, and loses a segment every few seconds
+	Events    = "events"    // is at its retention.bytes, and loses a segment about twice a minute
 	Changelog = "changelog" // is compacted to one record in OffsetsPerKey, and a year old
 	Deleted   = "deleted"   // exists only as the standby's kept copy
 	Bulk      = "bulk"
@@ -65,7 +65,7 @@ func (s *Site) writeAge() {
 
 // writeEvents begins each log with tiny segments, so that a slow producer keeps Kafka's retention at work.
 func (s *Site) writeEvents(topic string) {
-	const records, tinySegments, valueBytes = 2000, 50, 2000
+	const records, tinySegments, valueBytes = 500, 20, 8000
 	configs := map[string]*string{}
 	s.createFilled(topic, agedPartitions, configs, func(_ int32, w *logWriter) {
 		size := 0

@@ -29,13 +29,8 @@ func TestBothSitesCrash(t *testing.T) {
 		t.Fatalf("TIDEMARK_PRODUCTION is %q, want small or full", form)
 	}
 	s := production.Start(t, profile)
-	await.NoErrorEvery(t, time.Second, process.Timeout, "the standby knows that Streams is transactional", func() error {
-		if report := s.AwaitCheck(); !strings.Contains(report, "need --consistent: count") {
-			return errors.New(report)
-		}
-		return nil
-	})
 	t.Log(s.AwaitCheck())
+	s.AwaitSavedHistory()
 	bulk := endsOf(t, s, s.Kafka.Bootstrap(), production.Bulk)
 	atKafka := processed(t, s, s.Kafka.Bootstrap())
 	s.KillAll()

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -72,6 +74,7 @@ func Start(t testing.TB, p Profile) *Site {
 	t.Logf("the mirror was created after %s", time.Since(began).Round(time.Second))
 	if p.Shape {
 		s.AwaitOutput(s.Kafka.Bootstrap())
+		t.Logf("Streams had committed after %s", time.Since(began).Round(time.Second))
 	}
 	s.AwaitCopy()
 	if p.isAged() {
@@ -189,6 +192,20 @@ func (s *Site) AwaitCheck() (report string) {
 	return report
 }
 
+// AwaitSavedHistory waits until the first node saves its transaction history again. After a crash of all nodes,
+// a consistent point is no newer than that.
+func (s *Site) AwaitSavedHistory() {
+	s.t.Helper()
+	file, began := filepath.Join(s.Nodes[0].Dir, "transactions", Mirror+".history"), time.Now()
+	await.NoError(s.t, time.Minute, "the transaction history is saved", func() error {
+		info, err := os.Stat(file)
+		if err == nil && info.ModTime().Before(began) {
+			return fmt.Errorf("it is from %s", info.ModTime())
+		}
+		return err
+	})
+}
+
 // KillAll kills the standby, Kafka and the applications together.
 func (s *Site) KillAll() {
 	for i, n := range s.Nodes {
@@ -225,7 +242,7 @@ func (s *Site) ends(admin *kadm.Client, topics ...string) (ends kadm.ListedOffse
 
 func (s *Site) await(what string, condition func() error) {
 	s.t.Helper()
-	await.NoErrorEvery(s.t, 500*time.Millisecond, timeout, what, condition)
+	await.NoErrorEvery(s.t, time.Second, timeout, what, condition)
 }
 
 func (s *Site) must(err error) {
