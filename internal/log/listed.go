@@ -6,8 +6,31 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/epoch"
 	"tidemark/internal/vfs"
 )
+
+// Preread is what has been read of a log's directory ahead of Open. Nothing but the journal's write-back may
+// have changed the directory since. A nil field is unknown.
+type Preread struct {
+	// Names is the sorted listing.
+	Names []string
+	// The contents of partition.metadata, and of the two checkpoints as Journal.Read returns them.
+	Metadata, Epochs, Timelines []byte
+}
+
+// take returns a file's content once.
+func (p *Preread) take(file string) (content []byte) {
+	switch file {
+	case PartitionMetadataFile:
+		content, p.Metadata = p.Metadata, nil
+	case epoch.CheckpointFile:
+		content, p.Epochs = p.Epochs, nil
+	case TimelineFile:
+		content, p.Timelines = p.Timelines, nil
+	}
+	return content
+}
 
 // listedFS remembers the listing of a log's directory while the log opens, until a name in it may have changed.
 // Most logs open without a change, and would otherwise list it four times and look for files that it lacks.
@@ -15,26 +38,26 @@ import (
 type listedFS struct {
 	vfs.FS
 	dir   string
-	names []string // sorted; nil if unknown
+	known Preread
 }
 
 func (l *listedFS) List(dir string) (names []string, err error) {
 	if dir != l.dir {
 		return l.FS.List(dir)
 	}
-	if l.names == nil {
-		l.names, err = l.FS.List(dir)
+	if l.known.Names == nil {
+		l.known.Names, err = l.FS.List(dir)
 	}
-	return slices.Clone(l.names), err
+	return slices.Clone(l.known.Names), err
 }
 
 // lookup consults the listing for the files of segments only, because the journal writes others concurrently.
 func (l *listedFS) lookup(name string) (exists, known bool) {
 	dir, file := path.Split(name)
-	if _, _, ofSegment := parseFileName(file); l.names == nil || strings.TrimSuffix(dir, "/") != l.dir || !ofSegment {
+	if _, _, ofSegment := parseFileName(file); l.known.Names == nil || strings.TrimSuffix(dir, "/") != l.dir || !ofSegment {
 		return false, false
 	}
-	_, exists = slices.BinarySearch(l.names, file)
+	_, exists = slices.BinarySearch(l.known.Names, file)
 	return exists, true
 }
 
@@ -46,9 +69,9 @@ func (l *listedFS) absent(op, name string) error {
 	return nil
 }
 
-// changing forgets the listing.
+// changing forgets what is known.
 func (l *listedFS) changing() vfs.FS {
-	l.names = nil
+	l.known = Preread{}
 	return l.FS
 }
 
@@ -62,6 +85,12 @@ func (l *listedFS) Stat(name string) (vfs.Info, error) {
 func (l *listedFS) ReadFile(name string, limit int64) ([]byte, error) {
 	if err := l.absent("open", name); err != nil {
 		return nil, err
+	}
+	if dir, file := path.Split(name); strings.TrimSuffix(dir, "/") == l.dir {
+		content := l.known.take(file)
+		if content != nil {
+			return content, nil
+		}
 	}
 	return vfs.ReadFile(l.FS, name, limit)
 }

@@ -40,3 +40,20 @@ func TestARememberedListingMatchesTheDirectory(t *testing.T) {
 		})
 	})
 }
+
+func TestPrereadContentIsForgottenAfterAChange(t *testing.T) {
+	l := &listedFS{FS: vfs.NewMem(), dir: "/d"}
+	if err := l.MkdirAll("/d"); err != nil {
+		t.Fatal(err)
+	}
+	l.known = Preread{Metadata: []byte("known"), Timelines: []byte("old")}
+	if got, err := l.ReadFile(join("/d", PartitionMetadataFile), 9); string(got) != "known" {
+		t.Errorf("read %q: %v", got, err)
+	}
+	if err := vfs.WriteAtomic(l, join("/d", TimelineFile), []byte("new")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := l.ReadFile(join("/d", TimelineFile), 9); string(got) != "new" {
+		t.Errorf("read %q after a write: %v", got, err)
+	}
+}

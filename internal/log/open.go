@@ -29,20 +29,24 @@ var probeBehindStart = probe.New("log: what an open finds ends below the log sta
 // It is ErrOffline if a write or a sync failed: that is final for the log dir
 // (DESIGN §3), not for this log alone. A full disk, a folder that may not be
 // written, and whatever can't be read are this log's trouble.
-func Open(o Options) (*Log, Recovery, error) {
+func Open(o Options) (*Log, Recovery, error) { return OpenPreread(o, Preread{}) }
+
+// OpenPreread is Open without reading again what is known.
+func OpenPreread(o Options, known Preread) (*Log, Recovery, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	for {
-		l, r, err := openOnce(o)
+		l, r, err := openOnce(o, known)
+		known = Preread{}
 		if !errors.Is(err, errSalvaged) { // each salvage shortens a file, so this ends
 			return l, r, err
 		}
 	}
 }
 
-func openOnce(o Options) (*Log, Recovery, error) {
-	noting := newOpenFS(o.FS, o.Dir)
+func openOnce(o Options, known Preread) (*Log, Recovery, error) {
+	noting := newOpenFS(o.FS, o.Dir, known)
 	l := &Log{fs: noting, dir: o.Dir, o: o, cfg: o.Config.withDefaults(), log: o.Logger, history: &epoch.History{}}
 	l.storedStart.Store(int64(o.LogStart))
 	p := opening{l: l, r: Recovery{Clean: o.CleanShutdown}}

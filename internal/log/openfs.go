@@ -14,9 +14,9 @@ type openFS struct {
 	fault error
 }
 
-func newOpenFS(base vfs.FS, dir string) *openFS {
+func newOpenFS(base vfs.FS, dir string, known Preread) *openFS {
 	o := &openFS{}
-	o.Watched = vfs.Watched{FS: &listedFS{FS: base, dir: dir}, Note: o.note}
+	o.Watched = vfs.Watched{FS: &listedFS{FS: base, dir: dir, known: known}, Note: o.note}
 	return o
 }
 

@@ -72,7 +72,7 @@ func TestLastEpoch(t *testing.T) {
 	putFile(t, disk, "/data/a-0/leader-epoch-checkpoint", []byte("0\n2\n0 0\n3 5\n"))
 	// Another topic's folder, and a file that can't be read, say nothing.
 	d := &Dir{FS: disk, Path: "/data"}
-	if e, ok := d.readLastEpoch("/data/a-0"), d.isOfTopic("a-0", id); !ok || e != 3 {
+	if e, ok := d.readLastEpoch("/data/a-0", &log.Preread{}), d.isOfTopic("a-0", id); !ok || e != 3 {
 		t.Errorf("epoch %d, %v", e, ok)
 	}
 	if d.isOfTopic("a-0", types.TopicID{1}) {
@@ -81,7 +81,7 @@ func TestLastEpoch(t *testing.T) {
 	if err := vfs.WriteAtomic(disk, "/data/a-0/leader-epoch-checkpoint", []byte("nonsense")); err != nil {
 		t.Fatal(err)
 	}
-	if d.readLastEpoch("/data/a-0") != types.NoLeaderEpoch {
+	if d.readLastEpoch("/data/a-0", &log.Preread{}) != types.NoLeaderEpoch {
 		t.Error("nonsense is taken for a history")
 	}
 }

@@ -38,24 +38,27 @@ func (set *Set) deferQuiet(image *meta.Image) {
 	type candidate struct {
 		p       *Partition
 		written int64
+		place   int // breaks ties, at less cost than a stable sort
 	}
 	var list []candidate
 	awaited, writable := false, false
 	for p := range set.All() {
 		if t, _ := image.Topic(p.id); !t.Record.Internal && p.dir.Holds(p.tp) {
-			list = append(list, candidate{p: p})
+			list = append(list, candidate{p: p, place: len(list)})
 			if rec, _ := image.Partition(p.id, p.tp.Partition); p.awaitsNode(image, rec) {
 				awaited, writable = true, writable || rec.Writable
 			}
 		}
 	}
+	set.dirs.StopPrereading()
 	if len(list) <= set.openFirst || !awaited || isFailingOver(image) {
 		return
 	}
 	for i, c := range list {
 		list[i].written = c.p.dir.LastWritten(c.p.tp)
+		c.p.preread = c.p.dir.Preread(meta.PartitionID{Topic: c.p.id, Number: c.p.tp.Partition}, c.p.tp)
 	}
-	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Compare(b.written, a.written) })
+	slices.SortFunc(list, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.written, a.written), a.place-b.place) })
 	b, nothing := &set.backlog, func() {}
 	for _, c := range list[set.openFirst:] {
 		c.p.deferred.Store(&nothing)

@@ -90,7 +90,14 @@ func (p *Partition) open(topic config.Topic, record *meta.PartitionRecord) error
 // openLog opens the log, or makes one where there is none: then the checkpoint
 // files must not say anything of that name any more, as a deleted topic had it.
 func (p *Partition) openLog(topic config.Topic, record *meta.PartitionRecord) (*log.Log, log.Recovery, error) {
-	_, err := p.dir.FS.Stat(filepath.Join(p.dir.Path, p.tp.String()))
+	var known log.Preread
+	if p.preread != nil {
+		known, p.preread = *p.preread, nil
+	}
+	var err error
+	if known.Names == nil {
+		_, err = p.dir.FS.Stat(filepath.Join(p.dir.Path, p.tp.String()))
+	}
 	found := err == nil
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := p.lostFork(record); err != nil {
@@ -105,7 +112,7 @@ func (p *Partition) openLog(topic config.Topic, record *meta.PartitionRecord) (*
 		}
 		return nil, log.Recovery{}, err
 	}
-	l, rec, err := log.Open(p.logOptions(topic))
+	l, rec, err := log.OpenPreread(p.logOptions(topic), known)
 	if err == nil && found {
 		p.trail.cut(l.View().LogEnd)
 	}

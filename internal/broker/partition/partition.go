@@ -107,6 +107,8 @@ type Partition struct {
 	// deferred is set while the partition is in the backlog: it shows the partition the newest image.
 	deferred  atomic.Pointer[func()]
 	requested bool // guarded by backlog.mu
+	// preread is set before the first event, and serves only the first attempt to open the log.
+	preread *log.Preread
 
 	// The rest belongs to the shard.
 
