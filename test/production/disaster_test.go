@@ -5,6 +5,7 @@ package production_test
 import (
 	"errors"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +30,14 @@ func TestBothSitesCrash(t *testing.T) {
 		t.Fatalf("TIDEMARK_PRODUCTION is %q, want small or full", form)
 	}
 	s := production.Start(t, profile)
-	t.Log(s.AwaitCheck())
+	await.NoErrorEvery(t, time.Second, process.Timeout, "the standby has read the transactional ids", func() error {
+		report := s.AwaitCheck()
+		if !regexp.MustCompile(`PASS +producers`).MatchString(report) {
+			return errors.New(report)
+		}
+		t.Log(report)
+		return nil
+	})
 	s.AwaitSavedHistory()
 	bulk := endsOf(t, s, s.Kafka.Bootstrap(), production.Bulk)
 	atKafka := processed(t, s, s.Kafka.Bootstrap())
