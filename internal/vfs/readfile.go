@@ -43,7 +43,9 @@ func readWhole(f io.ReaderAt, name string, size, limit int64) ([]byte, error) {
 }
 
 // ReadFile implements FileReader.
-func (w Watched) ReadFile(name string, limit int64) ([]byte, error) { return ReadFile(w.FS, name, limit) }
+func (w Watched) ReadFile(name string, limit int64) ([]byte, error) {
+	return ReadFile(w.FS, name, limit)
+}
 
 // ReadFile implements FileReader. Its descriptor lives too briefly to be entered in the table.
 func (o osFS) ReadFile(name string, limit int64) (content []byte, err error) {
