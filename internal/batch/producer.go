@@ -9,3 +9,9 @@ func SetProducer(raw []byte, p Producer) {
 	binary.BigEndian.PutUint32(raw[posBaseSequence:], uint32(p.BaseSequence))
 	SetChecksum(raw)
 }
+
+// SetPlainProducer is SetProducer, and also takes the batch out of its transaction.
+func SetPlainProducer(raw []byte, p Producer) {
+	binary.BigEndian.PutUint16(raw[posAttributes:], binary.BigEndian.Uint16(raw[posAttributes:])&^attrTransactional)
+	SetProducer(raw, p)
+}

@@ -22,6 +22,15 @@ type AtKafka struct {
 	Map meta.OffsetMap `json:"map,omitempty"`
 	// MayExpire is set if Kafka is expected to delete them.
 	MayExpire bool `json:"mayExpire,omitempty"`
+	// Renumbered is set if Map applies only below its From. It is written from feature level 8 on.
+	Renumbered *Renumbered `json:"renumbered,omitempty"`
+}
+
+// Renumbered says that an entry's committed records from offset From on are at Kafka's offsets Begin to End.
+type Renumbered struct {
+	From  types.Offset `json:"from"`
+	Begin types.Offset `json:"begin"`
+	End   types.Offset `json:"end"`
 }
 
 // IsProtected reports whether the entry comes from a return or a saved tail, and may be the

@@ -93,6 +93,7 @@ func large[T any](p *T) largeField {
 // that changing the fields leaves the record alone of which r is a shallow copy.
 func (r *MirrorRecord) largeFields() map[string]largeField {
 	fields := map[string]largeField{"purges": large(&r.Purges), "leftOut": large(&r.LeftOut)}
+	fields["renumbered"] = large(&r.Renumbered)
 	addFence := func(path string, fence **SourceFence) {
 		if f := detach(fence); f != nil {
 			fields[path+".denied"], fields[path+".open"] = large(&f.Denied), large(&f.Open)

@@ -251,6 +251,8 @@ type MirrorRecord struct {
 	Return *Return `json:"return,omitempty" level:"5"`
 	// SourceRestore is the newest restore at the source, nil if there was none.
 	SourceRestore *Return `json:"sourceRestore,omitempty" level:"6"`
+	// Renumbered lists the topics whose newest return or restore has renumbered them.
+	Renumbered []RenumberedTopic `json:"renumbered,omitempty" level:"8"`
 	// SourceFence is nil unless a switchover has added ACLs to the source.
 	SourceFence *SourceFence `json:"sourceFence,omitempty" level:"5"`
 	// SourceBrokers is nil until the source has named its brokers.

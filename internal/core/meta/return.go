@@ -155,6 +155,10 @@ type ReturnTopic struct {
 	Rejected []ReturnSetting `json:"rejected,omitempty" level:"7"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty" level:"6"`
+	// Renumber is set if only the committed records are written, without gaps.
+	Renumber bool `json:"renumber,omitempty" level:"8"`
+	// Series is the id of the aborted return that began to renumber the topic, if there is one.
+	Series string `json:"series,omitempty" level:"8"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
@@ -166,6 +170,9 @@ func (t *ReturnTopic) Recreates() bool { return t.Mode == ModeCreate || t.Mode =
 
 // Lowers reports whether some of a partition's records get lower offsets at Kafka.
 func (t *ReturnTopic) Lowers(partition int32) bool {
+	if t.Renumber {
+		return true
+	}
 	return int(partition) < len(t.Partitions) && slices.ContainsFunc(t.Partitions[partition].Map, func(s OffsetShift) bool { return s.To < s.From })
 }
 
@@ -181,6 +188,8 @@ type ReturnPartition struct {
 	Goal types.Offset `json:"goal,omitempty"`
 	// Room, if positive, is how many bytes may follow Goal before retention.bytes deletes live keys.
 	Room int64 `json:"room,omitempty" level:"6"`
+	// DenseEnd is recorded with Verified if the topic is renumbered. It is where Kafka's log then ends.
+	DenseEnd types.Offset `json:"denseEnd,omitempty" level:"8"`
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`
@@ -296,7 +305,7 @@ func (r *Return) Explains(tp types.TopicPartition, end types.Offset) bool {
 	if t == nil || int(tp.Partition) >= len(t.Partitions) {
 		return false
 	}
-	return r.Active() || r.Phase == ReturnAborted && r.Prepared && t.Partitions[tp.Partition].Verified == end
+	return r.Active() || r.Phase == ReturnAborted && r.Prepared && t.KafkaEnd(int(tp.Partition)) == end
 }
 
 // IsReturning reports whether a topic is being copied to Kafka, or may be if a restore that replaces

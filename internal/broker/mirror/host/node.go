@@ -116,6 +116,8 @@ type Options struct {
 	ReportDir string
 	// TransactionsDir, on FS, holds the mirrors' transaction histories; if empty, none are kept.
 	TransactionsDir string
+	// RenumberedDir, on FS, holds the offset tables of renumbered topics.
+	RenumberedDir string
 	// Events keeps the event log over restarts, nil for none; EventHistory are the
 	// lines that it has from earlier. Vault is read for the cuts that it knows of; nil for none.
 	Events       eventlog.EventSink

@@ -14,6 +14,8 @@ type ReturnRequest struct {
 	Append []string `json:"append,omitempty"`
 	// Rebuild names topics to delete and recreate at Kafka.
 	Rebuild []string `json:"rebuild,omitempty"`
+	// Renumber names topics whose committed records get new, dense offsets at Kafka; "*" is all.
+	Renumber []string `json:"renumber,omitempty"`
 	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.
 	AllowExpiry []string `json:"allowExpiry,omitempty"`
 	// Accept names the harmful differences that do not block the return.
@@ -143,6 +145,8 @@ type ReturnTopicPlan struct {
 	Topic string `json:"topic"`
 	// Mode is continue, create, append or rebuild, or empty if the operator must choose.
 	Mode string `json:"mode"`
+	// Renumber is set if the records get new offsets.
+	Renumber bool `json:"renumber,omitempty"`
 	// Recommended is append or rebuild for a topic whose mode the request left open, and Why the reason.
 	Recommended string `json:"recommended,omitempty"`
 	Why         string `json:"why,omitempty"`
@@ -228,7 +232,9 @@ type ReturnProgress struct {
 	Copied    types.Offset `json:"copied"`
 	Verified  types.Offset `json:"verified"`
 	End       types.Offset `json:"end"`
-	// OffsetMap is absent if offsets are equal on both sides.
+	// Renumber is set if the records get new offsets. Until the copy ends, the offsets above then include those left out.
+	Renumber bool `json:"renumber,omitempty"`
+	// OffsetMap is absent if offsets are equal on both sides, or renumbered.
 	OffsetMap []meta.OffsetShift `json:"offsetMap,omitempty"`
 	Error     string             `json:"error,omitempty"`
 }

@@ -17,6 +17,8 @@ type SourceRestoreRequest struct {
 	Prefix string `json:"prefix,omitempty"`
 	// Replace names the topics to delete and recreate.
 	Replace []string `json:"replace,omitempty"`
+	// Renumber names restored topics whose committed records get new, dense offsets; "*" is all.
+	Renumber []string `json:"renumber,omitempty"`
 	// Groups get their offsets back.
 	Groups []string `json:"groups,omitempty"`
 	// ACLs adds the ACLs that were removed since, and removes those added unless KeepNewACLs is set.
@@ -71,6 +73,8 @@ type SourceRestoreTopic struct {
 	Mode       string `json:"mode"`
 	Partitions int    `json:"partitions"`
 	Replicas   int16  `json:"replicas"`
+	// Renumber is set if the records get new offsets.
+	Renumber bool `json:"renumber,omitempty"`
 	// Offsets counts the restored offsets, and Newer those that move from the source to the vault.
 	Offsets  int64                `json:"offsets"`
 	Newer    int64                `json:"newer"`
