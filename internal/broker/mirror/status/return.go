@@ -234,6 +234,8 @@ type ReturnProgress struct {
 	End       types.Offset `json:"end"`
 	// Renumber is set if the records get new offsets. Until the copy ends, the offsets above then include those left out.
 	Renumber bool `json:"renumber,omitempty"`
+	// RenumberedFrom is the local offset from which they do.
+	RenumberedFrom types.Offset `json:"renumberedFrom,omitempty"`
 	// OffsetMap is absent if offsets are equal on both sides, or renumbered.
 	OffsetMap []meta.OffsetShift `json:"offsetMap,omitempty"`
 	Error     string             `json:"error,omitempty"`
