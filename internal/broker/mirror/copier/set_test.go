@@ -33,7 +33,12 @@ func TestAGapComesBeforeItsRecord(t *testing.T) {
 	}
 	c.status.Store(&shown{Status: core.Status{Reason: core.SourceGap}})
 	failed := n.To(t, 0, meta.MirrorFailed)
-	time.AfterFunc(20*time.Millisecond, func() { n.Write(t, failed) })
+	written := make(chan struct{})
+	defer func() { <-written }() // the record is visible before Write returns
+	time.AfterFunc(20*time.Millisecond, func() {
+		defer close(written)
+		n.Write(t, failed)
+	})
 	if r.AwaitGaps(t.Context(), nil); !state(meta.MirrorFailed) {
 		t.Error("the gap's record was not waited for")
 	}
