@@ -259,6 +259,7 @@ func (l *Log) FinishCompaction(c *Compaction, runErr error) (CompactionResult, e
 		}
 	}()
 	if runErr != nil {
+		c.discard()
 		return c.counters, l.compactionFailed(runErr)
 	}
 	if err := l.usable(); err != nil {

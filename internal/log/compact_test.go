@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -703,4 +704,20 @@ func TestCompactionGoesByLaterMarkers(t *testing.T) {
 	f(batch.Abort, true, 2, 5)
 	f(batch.Commit, false, 3, 3)
 	f(batch.Abort, false, 3, 3)
+}
+
+func TestAbandonedCompactionLeavesNoFiles(t *testing.T) {
+	l, _ := mustOpen(t, compactOptions(memFS(t)))
+	fillForCompaction(t, l)
+	c, err := l.StartCompaction(10_000, CompactionLimits{})
+	if err != nil || c.Run(t.Context()) != nil {
+		t.Fatal("cannot compact", err)
+	}
+	if _, err := l.FinishCompaction(c, ErrCompactionOvertaken); !errors.Is(err, ErrCompactionOvertaken) || l.WasCompacted() {
+		t.Fatalf("an abandoned compaction gave %v", err)
+	}
+	names, err := l.fs.List(l.dir)
+	if err != nil || strings.Contains(strings.Join(names, " "), cleanedSuffix) {
+		t.Fatal(names, err)
+	}
 }

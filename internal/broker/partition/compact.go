@@ -155,6 +155,9 @@ func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
 	runErr := job.Run(ctx)
 	// The end must be told to the log also when the node is closing.
 	return p.Do(context.WithoutCancel(ctx), func(o *Owned) error {
+		if runErr == nil && p.isReturning() { // the return may have copied records that the job has removed
+			runErr = log.ErrCompactionOvertaken
+		}
 		r, err := o.Log().FinishCompaction(job, runErr)
 		if err == nil {
 			c.set.env.metrics.Log.CompactionRuns.Inc()
