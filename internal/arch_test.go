@@ -118,7 +118,7 @@ var mirrorLayers = [][]string{
 	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
-	{"eventlog", "situation"},
+	{"renumber", "eventlog", "situation"},
 	{"host"},
 	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},
