@@ -125,6 +125,11 @@ var mirrorLayers = [][]string{
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns"},
+	{"kafkareturn/namelist", "kafkareturn/findings", "kafkareturn/halts"},
+	{"kafkareturn/planrecord", "kafkareturn/localstate"},
+	{"kafkareturn/kafkastate"},
+	{"kafkareturn/tasks"},
+	{"kafkareturn/planning", "kafkareturn/driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"."},
 }

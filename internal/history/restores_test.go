@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-func (n *node) setRestore(phase string, started types.Millis, to meta.ToSource, topics ...meta.ReturnTopic) {
+func (n *node) setRestore(phase meta.ReturnPhase, started types.Millis, to meta.ToSource, topics ...meta.ReturnTopic) {
 	n.changeMirror(func(rec *meta.MirrorRecord) {
 		rec.SourceRestore = &meta.Return{ID: "r", Phase: phase, StartedAt: started, ToSource: &to, Topics: topics}
 	})

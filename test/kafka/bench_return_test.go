@@ -89,7 +89,7 @@ func (r *roundTrip) load(bootstrap, topic string, partitions, records, batchByte
 // timeReturn returns the seconds spent copying and verifying, and the node's peak memory meanwhile.
 func (r *roundTrip) timeReturn(request status.ReturnRequest) (copied, verified, resident float64) {
 	r.start(request)
-	seconds, last := map[string]float64{}, time.Now()
+	seconds, last := map[meta.ReturnPhase]float64{}, time.Now()
 	r.watch(nil, func(st status.ReturnStatus) bool {
 		seconds[st.Phase] += time.Since(last).Seconds()
 		if last = time.Now(); st.PauseMs == 0 {

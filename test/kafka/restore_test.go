@@ -101,9 +101,9 @@ func (r *restoreCase) begin(q status.SourceRestoreRequest) {
 // toSource runs a restore at Kafka to its end.
 func (r *restoreCase) toSource(q status.SourceRestoreRequest) status.ReturnStatus {
 	r.t.Helper()
-	var killed map[string]bool
+	var killed map[meta.ReturnPhase]bool
 	if r.kills {
-		killed = map[string]bool{}
+		killed = map[meta.ReturnPhase]bool{}
 	}
 	r.begin(q)
 	st := r.watch(killed, isDone)

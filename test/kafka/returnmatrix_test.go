@@ -36,7 +36,7 @@ func isCaughtUp(st status.ReturnStatus) bool { return st.CaughtUp }
 
 // watch follows a return until a condition holds. Unless killed is nil, it kills and restarts
 // the driving node in each phase that is not in killed yet.
-func (r *roundTrip) watch(killed map[string]bool, until func(status.ReturnStatus) bool) status.ReturnStatus {
+func (r *roundTrip) watch(killed map[meta.ReturnPhase]bool, until func(status.ReturnStatus) bool) status.ReturnStatus {
 	r.t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -138,7 +138,7 @@ func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 		return stopFeed, killCount
 	}
 	r.must(r.admin(r.kafka).CommitAllOffsets(r.ctx, count.ID, kadm.Offsets{"words": {0: {Topic: "words", LeaderEpoch: -1}}}))
-	killed := map[string]bool{}
+	killed := map[meta.ReturnPhase]bool{}
 	for round := 1; ; round++ {
 		stopFeed, killCount := run(r.kafka)
 		stopFeed()

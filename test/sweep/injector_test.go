@@ -36,7 +36,7 @@ type trial struct {
 type injector struct {
 	trial
 	// holdAt is a phase just before which the operation is aborted. Only the abort's steps are counted then.
-	holdAt string
+	holdAt meta.ReturnPhase
 	// limitsRetention is the mode's.
 	limitsRetention bool
 
@@ -134,7 +134,7 @@ func (s faultyStore) Txn(ctx context.Context, txn metastore.Txn) (metastore.TxnR
 	if in.held {
 		in.held, in.counting = false, true
 	}
-	f := in.next("store " + plan.Phase)
+	f := in.next("store " + string(plan.Phase))
 	if f == refusal {
 		return metastore.TxnResult{}, metastore.ErrUnavailable
 	}

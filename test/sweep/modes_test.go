@@ -20,7 +20,7 @@ type mode struct {
 	// changes is what the complete operation changes at Kafka.
 	changes state
 	// holdAt makes the mode a sweep over an abort just before that phase.
-	holdAt string
+	holdAt meta.ReturnPhase
 	// keepsCopy is set for returns, whose abort leaves the records that have been copied.
 	keepsCopy bool
 	// recreates is set if the topic gets a new id. Its settings are checked again after a restart of Kafka.

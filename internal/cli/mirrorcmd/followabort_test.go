@@ -10,7 +10,7 @@ import (
 )
 
 func TestTheAbortOfACopyThatHasCaughtUpIsFollowedToItsEnd(t *testing.T) {
-	phases := []string{meta.ReturnAborting, meta.ReturnAborted}
+	phases := []meta.ReturnPhase{meta.ReturnAborting, meta.ReturnAborted}
 	read := func() (st status.ReturnStatus, err error) {
 		st, phases = status.ReturnStatus{Phase: phases[0], CopyOnly: true, CaughtUp: true}, phases[1:]
 		return st, nil

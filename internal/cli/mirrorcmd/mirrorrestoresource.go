@@ -230,7 +230,7 @@ func sourceRestoreHeadline(st status.ReturnStatus) string {
 	if len(st.Partitions) > 0 {
 		return returnHeadline(st)
 	}
-	line := st.Phase
+	line := string(st.Phase)
 	if st.Halted != "" {
 		line = fmt.Sprintf("HALTED: %s (%s)", st.Halted, line)
 	} else if st.Waiting != "" {

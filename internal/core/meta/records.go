@@ -130,6 +130,8 @@ type TopicRecord struct {
 	// SourceRetention holds the source's last retention.ms and retention.bytes where a standby
 	// overrides them, so that a return can restore them.
 	SourceRetention map[string]string `json:"sourceRetention,omitempty" level:"6"`
+	// Original describes the source's topic as it was when it was last mirrored.
+	Original *OriginalTopic `json:"original,omitempty" level:"8"`
 	// Internal marks a topic of the broker's own, such as __consumer_offsets.
 	Internal bool `json:"internal,omitempty"`
 	// GrownTo is the number of replicas that the controller has given each partition of

@@ -8,19 +8,35 @@ import (
 	"tidemark/internal/core/types"
 )
 
+// ReturnPhase is how far a return or a restore has come. Only writeback.Advance changes it.
+type ReturnPhase string
+
 // The phases of a return to Apache Kafka, in order. Until ReturnRestoring it can be aborted.
 const (
-	ReturnSaving    = "saving"    // records that only Kafka has go to the vault
-	ReturnPreparing = "preparing" // Kafka's topics and settings are changed
-	ReturnCopying   = "copying"   // the backlog is written
-	ReturnVerifying = "verifying" // it is read back, and new records follow
-	ReturnDraining  = "draining"  // this cluster is fenced; the last records and group offsets move
-	ReturnRestoring = "restoring" // Kafka is the primary; its settings are restored
-	ReturnMirroring = "mirroring" // this cluster becomes the standby
-	ReturnDone      = "done"
-	ReturnAborting  = "aborting"
-	ReturnAborted   = "aborted"
+	ReturnSaving    ReturnPhase = "saving"    // records that only Kafka has go to the vault
+	ReturnPreparing ReturnPhase = "preparing" // Kafka's topics and settings are changed
+	ReturnCopying   ReturnPhase = "copying"   // the backlog is written
+	ReturnVerifying ReturnPhase = "verifying" // it is read back, and new records follow
+	ReturnDraining  ReturnPhase = "draining"  // this cluster is fenced; the last records and group offsets move
+	ReturnRestoring ReturnPhase = "restoring" // Kafka is the primary; its settings are restored
+	ReturnMirroring ReturnPhase = "mirroring" // this cluster becomes the standby
+	ReturnDone      ReturnPhase = "done"
+	ReturnAborting  ReturnPhase = "aborting"
+	ReturnAborted   ReturnPhase = "aborted"
 )
+
+// HasEnded reports whether nothing is left to do.
+func (p ReturnPhase) HasEnded() bool { return p == ReturnDone || p == ReturnAborted }
+
+// IsBeforeCutover reports whether records are being saved or copied, and nothing is fenced here.
+func (p ReturnPhase) IsBeforeCutover() bool {
+	return p == ReturnSaving || p == ReturnPreparing || p == ReturnCopying || p == ReturnVerifying
+}
+
+// IsCommitted reports whether Kafka has all records, and is the primary.
+func (p ReturnPhase) IsCommitted() bool {
+	return p == ReturnRestoring || p == ReturnMirroring || p == ReturnDone
+}
 
 // Why a return or a restore has halted. The first three are also the reasons of a partition's copy.
 const (
@@ -32,6 +48,7 @@ const (
 	HaltRefused      = "KAFKA_REFUSED"       // Kafka has rejected a request
 	HaltRehearsal    = "REHEARSAL_FAILED"    // Kafka has rejected a replacement before anything was deleted
 	HaltOutcome      = "OUTCOME_MISMATCH"    // at the end, Kafka differs from the plan
+	HaltSettings     = "SETTINGS_CHANGED"    // somebody else has changed a setting at Kafka that the copy needs
 	HaltVaultFull    = "VAULT_FULL"
 	HaltTimeout      = "CUTOVER_TIMEOUT"
 	HaltStale        = "PLAN_OUTDATED" // one of the clusters has changed in another way since the plan was made
@@ -48,9 +65,9 @@ const (
 // Return is a confirmed return to Apache Kafka. It lists every change to Kafka before that
 // change is made. It holds no copy positions: those are read from Kafka's logs.
 type Return struct {
-	ID    string `json:"id"`
-	Plan  string `json:"plan"`
-	Phase string `json:"phase"`
+	ID    string      `json:"id"`
+	Plan  string      `json:"plan"`
+	Phase ReturnPhase `json:"phase"`
 	// Halted says why the return waits for an operator.
 	Halted string `json:"halted,omitempty"`
 	// HaltCode is the kind of that cause.
@@ -69,6 +86,10 @@ type Return struct {
 	// Markers is set if the user may send WriteTxnMarkers, and Direct if that also ends transactions.
 	Markers bool `json:"markers,omitempty"`
 	Direct  bool `json:"direct,omitempty"`
+	// Pipelined is set if writes may be sent without waiting, and transactions merged.
+	Pipelined bool `json:"pipelined,omitempty" level:"8"`
+	// Fillers is the step of writing and removing filler records. It is empty once none are left.
+	Fillers string `json:"fillers,omitempty" level:"8"`
 	// LiftFence is set if the mirror's ACL fence also denies the return's user.
 	LiftFence bool `json:"liftFence,omitempty"`
 	// Prepared is set once records may have been written.
@@ -153,6 +174,10 @@ type ReturnTopic struct {
 	LargestBatch int64 `json:"largestBatch,omitempty" level:"7"`
 	// Rejected holds an undo's planned settings while it does with simpler ones, because Kafka's policy rejected them.
 	Rejected []ReturnSetting `json:"rejected,omitempty" level:"7"`
+	// Placement lists the brokers of each partition of a created topic. Without it, Kafka chooses them.
+	Placement [][]types.BrokerID `json:"placement,omitempty" level:"8"`
+	// UnderRetention is set if Kafka does not let the copy suspend its retention, so that records which are due may expire meanwhile.
+	UnderRetention bool `json:"underRetention,omitempty" level:"8"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty" level:"6"`
 	// Renumber is set if only the committed records are written, without gaps.
@@ -186,6 +211,8 @@ type ReturnPartition struct {
 	Trim  types.Offset `json:"trim,omitempty"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
+	// Sparse, if positive, is the offset below which empty offsets get filler records.
+	Sparse types.Offset `json:"sparse,omitempty" level:"8"`
 	// Room, if positive, is how many bytes may follow Goal before retention.bytes deletes live keys.
 	Room int64 `json:"room,omitempty" level:"6"`
 	// DenseEnd is recorded with Verified if the topic is renumbered. It is where Kafka's log then ends.
@@ -236,7 +263,7 @@ func (m OffsetMap) Shift() types.Offset {
 }
 
 // Active reports whether there is a return that has not ended. r may be nil.
-func (r *Return) Active() bool { return r != nil && r.Phase != ReturnDone && r.Phase != ReturnAborted }
+func (r *Return) Active() bool { return r != nil && !r.Phase.HasEnded() }
 
 // Clone copies a return and the parts of it that its phases change.
 func (r *Return) Clone() *Return {
@@ -274,9 +301,7 @@ func (r *Return) FitLevel(level int16) {
 }
 
 // Committed reports whether Kafka has become the primary.
-func (r *Return) Committed() bool {
-	return r.Phase == ReturnRestoring || r.Phase == ReturnMirroring || r.Phase == ReturnDone
-}
+func (r *Return) Committed() bool { return r.Phase.IsCommitted() }
 
 // IsHandingOver reports whether the mirror's return is moving running clients to Kafka.
 func (r *MirrorRecord) IsHandingOver(now types.Millis) bool {

@@ -7,7 +7,7 @@ import (
 
 // RestoreStaging is the first phase of a restore at the source, in which the records are taken
 // from the history into local topics. The other phases are those of a return, without draining.
-const RestoreStaging = "staging"
+const RestoreStaging ReturnPhase = "staging"
 
 // ToSource is what a Return holds in addition if it restores an earlier state at the source.
 // Its Topics then have the source's names and the ids of the staged topics.
@@ -86,9 +86,10 @@ type PastTopic struct {
 
 // OldTopic is what an abort needs to recreate a topic that a restore has deleted.
 type OldTopic struct {
-	Span     SavedTopic      `json:"span"`
-	Replicas int16           `json:"replicas"`
-	Settings []ReturnSetting `json:"settings,omitempty"`
+	Span      SavedTopic         `json:"span"`
+	Replicas  int16              `json:"replicas"`
+	Placement [][]types.BrokerID `json:"placement,omitempty" level:"8"`
+	Settings  []ReturnSetting    `json:"settings,omitempty"`
 }
 
 // IsUndoing reports whether an aborted restore is putting the earlier topics back.

@@ -140,12 +140,17 @@ func Written(last *meta.Return) []meta.ReturnTopic {
 
 // RequestAbort turns a return around. Once Kafka is the primary, that takes force.
 func RequestAbort(r *meta.Return, force bool) error {
-	switch {
-	case !r.Active():
+	if !r.Active() {
 		return errors.New("no return is in progress")
-	case r.Committed() && !force:
+	}
+	event := BeginAbort
+	if force {
+		event = ForceAbort
+	}
+	if _, allowed := Next(OpReturn, r.Phase, event); !allowed {
 		return errors.New("the return cannot be aborted, because Kafka is already the primary; if Kafka has been lost, add --force")
 	}
-	r.Phase, r.Halted, r.HaltCode, r.Force = meta.ReturnAborting, "", "", r.Force || force
+	r.Halted, r.HaltCode, r.Force = "", "", r.Force || force
+	Advance(r, event)
 	return nil
 }

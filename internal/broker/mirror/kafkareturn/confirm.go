@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -45,7 +47,7 @@ func (svc *Service) confirmEntries() {
 	var pending []claim
 	for ctx := svc.env.Ctx; host.Sleep(ctx, superviseInterval); {
 		image := svc.env.Node.Image()
-		state := fmt.Sprint(svc.env.Archive.Usage(), storesSafeguards(image))
+		state := fmt.Sprint(svc.env.Archive.Usage(), localstate.StoresSafeguards(image))
 		for e := range image.Mirrors() {
 			state += fmt.Sprint(" ", e.ModRevision)
 		}
@@ -73,7 +75,7 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 			continue
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {
-			if e.AtKafka = at; storesSafeguards(image) && err == nil {
+			if e.AtKafka = at; localstate.StoresSafeguards(image) && err == nil {
 				err = svc.env.Archive.NoteAtKafka(e.ID, *at)
 			}
 		}
@@ -125,7 +127,7 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 	var failed error
 	for leader, list := range byLeader {
 		var proofs []proof
-		if err := svc.ask(ctx, leader, opConfirm, "", list, &proofs); err != nil {
+		if err := svc.leaders.Ask(ctx, leader, opConfirm, "", list, &proofs); err != nil {
 			failed = err
 			continue
 		}
@@ -156,7 +158,7 @@ func (svc *Service) serveConfirm(_ context.Context, p peer.Request) ([]peer.Outc
 			}
 		}
 	}
-	return encodeOutcome(proofs)
+	return tasks.EncodeOutcome(proofs)
 }
 
 // check compares a claim with the log that mirrors its Kafka partition.

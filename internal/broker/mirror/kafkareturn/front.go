@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/kafkareturn/driving"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/namelist"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/writeback"
 )
 
 // operation is a return or a restore at the source. Both are started, resumed and aborted alike.
@@ -47,13 +51,9 @@ type confirmation struct {
 	// isFinished reports whether the request needs no work, given that its plan has been completed.
 	isFinished func(*meta.MirrorRecord) bool
 	// planAgain repeats the preview, so that a plan id is checked against Kafka as it is now.
-	planAgain func(*meta.MirrorRecord) (*planner, error)
+	planAgain func(*meta.MirrorRecord) (*meta.Return, error)
 	// resume checks the request against the operation in progress.
 	resume func(*meta.MirrorRecord) (amendment, error)
-}
-
-func (svc *Service) featureLevel() int16 {
-	return svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata)
 }
 
 // start records a confirmed plan, or resumes the one in progress.
@@ -84,33 +84,27 @@ func (svc *Service) localStatus(op operation, name string) (status.ReturnStatus,
 }
 
 func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRecord, c confirmation) error {
-	p, err := c.planAgain(rec)
+	ret, err := c.planAgain(rec)
 	if err != nil {
 		return err
 	}
-	if p.early {
-		return errStillMirrored(rec.Name)
-	}
-	if blockers := p.blockers.lines(); len(blockers) > 0 {
-		return fmt.Errorf("mirror %s: %s: %w", rec.Name, blockers[0], status.ErrRefusedParts)
-	}
-	if c.plan != p.ret.Plan {
+	if c.plan != ret.Plan {
 		return op.stale(rec.Name, c.plan)
 	}
-	p.ret.StartedAt = svc.env.Node.Now()
-	p.ret.FitLevel(svc.featureLevel())
+	ret.StartedAt = svc.env.Node.Now()
+	ret.FitLevel(localstate.FeatureLevel(svc.env))
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 		failedOver := op == restoring && now.Want == meta.WantStopped
-		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !sameReturn(*op.slot(now), *op.slot(rec)) {
+		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !planrecord.Equal(*op.slot(now), *op.slot(rec)) {
 			return op.stale(rec.Name, c.plan)
 		}
-		*op.slot(now) = p.ret
+		*op.slot(now) = ret
 		return nil
 	})
 }
 
 func (svc *Service) resumeConfirmed(ctx context.Context, op operation, rec *meta.MirrorRecord, c confirmation) (status.ReturnStatus, error) {
-	if err := svc.checkAccepted(c.accept); err != nil {
+	if err := svc.plans.CheckAccepted(c.accept); err != nil {
 		return status.ReturnStatus{}, err
 	}
 	change, err := c.resume(rec)
@@ -122,21 +116,10 @@ func (svc *Service) resumeConfirmed(ctx context.Context, op operation, rec *meta
 		if c.plan != ret.Plan {
 			return op.stale(rec.Name, c.plan)
 		}
-		ret.Accepted = slices.Compact(sorted(slices.Concat(ret.Accepted, c.accept)))
-		clearHalt(ret)
+		ret.Accepted = slices.Compact(namelist.Sorted(slices.Concat(ret.Accepted, c.accept)))
+		driving.ClearHalt(ret)
 		return change(now)
 	})
-}
-
-// checkAccepted rejects unknown names, and those that must be stored but cannot be.
-func (svc *Service) checkAccepted(accept outcome.Accepted) error {
-	if err := accept.Validate(); err != nil {
-		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
-	}
-	if accept.AffectsRun() && svc.featureLevel() < meta.LevelCheckedPlans {
-		return fmt.Errorf("accepting %s or %s needs feature level %d: %w; run `tidemark cluster upgrade`", outcome.Unrehearsed, outcome.Mismatch, meta.LevelCheckedPlans, status.ErrState)
-	}
-	return nil
 }
 
 // checkCredentials validates client properties without connecting.
@@ -169,13 +152,14 @@ func (svc *Service) amend(ctx context.Context, op operation, name string, props 
 		ret := (*slot).Clone()
 		*slot = ret
 		if leftFence { // a forced abort is completed
-			ret.Phase, ret.Force, ret.ClientConfig = meta.ReturnAborting, false, now.ClientConfig
+			writeback.Advance(ret, writeback.BeginAbort)
+			ret.Force, ret.ClientConfig = false, now.ClientConfig
 		}
 		if len(props) > 0 {
 			ret.ClientConfig = props
 		}
 		err := change(now)
-		ret.FitLevel(svc.featureLevel())
+		ret.FitLevel(localstate.FeatureLevel(svc.env))
 		return err
 	})
 	if err != nil {

@@ -1,8 +1,3 @@
-// Package kafkareturn returns topics to an unmodified Apache Kafka after a failover.
-//
-// A confirmed plan is stored in the mirror's record. The controller's node drives it through its
-// phases, each of which can be repeated, and gives the partition leaders tasks. See
-// docs/internals/return.md.
 package kafkareturn
 
 import (
@@ -14,49 +9,40 @@ import (
 
 	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/kafkareturn/driving"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/planning"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 )
 
-// Failback makes local topics mirrors again.
-type Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)
-
-// Routes moves the broker addresses that clients use. Without a hook it does nothing.
-type Routes interface {
-	Enabled() bool
-	Cut(ctx context.Context, mirror string, topics []string) error
-	Move(ctx context.Context, mirror string) *status.Route
-}
-
 // Service is a node's part in returns.
 type Service struct {
 	env      *host.Env
 	peers    *peer.Router
-	failback Failback
-	routes   Routes
-	worker   *worker
+	leaders  *tasks.Dispatcher
+	worker   *tasks.Worker
+	plans    *planning.Service
+	drivers  *driving.Service
 	restorer *Restorer
-	previews previews
 
 	lastPreviews lastPreviews
 
 	supervising sync.Once
 	wake        chan struct{}
-
-	mu       sync.Mutex
-	progress map[string]*progress // by mirror; guarded by mu
 }
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
-func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, history History) *Service {
-	svc := &Service{env: env, peers: peers, failback: failback, routes: routes, worker: newWorker(env), wake: make(chan struct{}, 1), progress: map[string]*progress{}}
-	svc.restorer = newRestorer(svc, history)
-	peers.Handle(opTask, svc.worker.serve)
+func New(env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History) *Service {
+	svc := &Service{env: env, peers: peers, leaders: tasks.NewDispatcher(env, peers), worker: tasks.NewWorker(env), wake: make(chan struct{}, 1)}
+	svc.plans = planning.New(env, peers, routes, history)
+	svc.drivers = driving.New(env, peers, failback, routes, history)
+	svc.restorer = newRestorer(svc)
+	peers.Handle(tasks.OpTask, svc.worker.Serve)
 	peers.Handle(opConfirm, svc.serveConfirm)
-	peers.Handle(opRecall, svc.previews.serve)
 	peers.Handle(opTails, svc.serveTails)
 	peers.Handle(opStranded, svc.serveStranded)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
@@ -64,7 +50,7 @@ func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, hi
 		if err != nil {
 			return nil, err
 		}
-		return encodeOutcome(st)
+		return tasks.EncodeOutcome(st)
 	})
 	return svc
 }
@@ -84,15 +70,12 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 		return status.ReturnPlan{}, err
 	}
 	if rec.Return.Active() {
-		return svc.previewResume(ctx, rec, r)
+		return svc.plans.PreviewResume(ctx, rec, r)
 	}
 	if svc.isFinished(rec, r) {
-		return planInProgress(rec), nil
+		return planning.PlanInProgress(rec), nil
 	}
-	if r, err = svc.recall(ctx, name, r); err != nil {
-		return status.ReturnPlan{}, err
-	}
-	plan, err := svc.preview(ctx, rec, r)
+	plan, err := svc.plans.Preview(ctx, rec, r)
 	if err == nil { // a choice of modes is no obstacle if the recommended ones would work
 		svc.lastPreviews.note(name, status.LastPreview{At: svc.env.Node.Now()}, cmp.Or(plan.Recommendation, &plan).Blockers)
 	}
@@ -103,65 +86,32 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 func (svc *Service) Start(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
 	return svc.start(ctx, returning, name, confirmation{plan: r.Plan, adminConfig: r.AdminConfig, accept: r.Accept,
 		isFinished: func(rec *meta.MirrorRecord) bool { return svc.isFinished(rec, r) },
-		planAgain: func(rec *meta.MirrorRecord) (*planner, error) {
-			r, err := svc.recall(ctx, name, r)
-			if err != nil {
-				return nil, err
-			}
-			return svc.plan(ctx, rec, r)
-		},
-		resume: func(rec *meta.MirrorRecord) (amendment, error) { return svc.resume(ctx, rec, r) },
+		planAgain:  func(rec *meta.MirrorRecord) (*meta.Return, error) { return svc.plans.PlanReturn(ctx, rec, r) },
+		resume:     func(rec *meta.MirrorRecord) (amendment, error) { return svc.resume(ctx, rec, r) },
 	})
 }
 
 // isFinished reports whether a request repeats a return that has completed.
 func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
-	writable, partly, err := returnable(svc.env.Node.Image(), rec)
-	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning && checkResume(rec, r) == nil &&
+	writable, partly, err := localstate.Returnable(svc.env.Node.Image(), rec)
+	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning && planning.CheckResume(rec, r) == nil &&
 		!slices.ContainsFunc(writable, func(t string) bool { return host.Selects(r.Topics, t) }) &&
 		!slices.ContainsFunc(partly, func(t string) bool { return rec.Return.Topic(t) != nil })
 }
 
 // resume applies the options that can change while a return is in progress.
 func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (amendment, error) {
-	moves, err := svc.resumesWithClients(ctx, rec, r)
+	moves, err := svc.plans.ResumesWithClients(ctx, rec, r)
 	return func(now *meta.MirrorRecord) error {
 		ret := now.Return
 		ret.CopyOnly, ret.TimeoutMs = r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
-		ret.MoveClients = ret.MoveClients || moves && isBeforeCutover(ret)
-		if r.CopyOnly && isHandingOver(ret) {
-			cancelHandover(ret)
+		ret.MoveClients = ret.MoveClients || moves && ret.Phase.IsBeforeCutover()
+		if r.CopyOnly && driving.IsHandingOver(ret) {
+			driving.CancelHandover(ret)
 		}
-		ret.Topics = allowExpiry(ret.Topics, r.AllowExpiry)
-		return checkResume(now, r)
+		ret.Topics = driving.AllowExpiry(ret.Topics, r.AllowExpiry)
+		return planning.CheckResume(now, r)
 	}, err
-}
-
-// checkResume rejects a request for something other than the return in progress.
-func checkResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
-	ret := rec.Return
-	differs := func(topics []string, mode string) bool {
-		return slices.ContainsFunc(topics, func(name string) bool {
-			t := ret.Topic(name)
-			return name != allTopics && (t == nil || mode != "" && t.Mode != mode && t.Mode != meta.ModeCreate)
-		})
-	}
-	switch {
-	case ret.Phase == meta.ReturnAborting:
-		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
-	case differs(r.Topics, "") || differs(r.AllowExpiry, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
-		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
-		r.KeepBrokerSettings && len(ret.Settings) > 0, slices.ContainsFunc(r.Carry, func(kind string) bool { return !slices.Contains(ret.Carry, kind) }):
-		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
-	}
-	return checkNumbers(r)
-}
-
-func checkNumbers(r status.ReturnRequest) error {
-	if r.TimeoutMs < 0 || r.ReplicationFactor < 0 {
-		return fmt.Errorf("%w: the timeout and the replication factor cannot be negative", mirrorconfig.ErrSpec)
-	}
-	return nil
 }
 
 // Abort reopens this cluster and restores Kafka's settings, in the background.
@@ -209,3 +159,18 @@ func (svc *Service) Undisturbed(topics []string) error {
 	}
 	return nil
 }
+
+// SaveTail copies the records that only the old source has into the vault. It only reads from Kafka.
+func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTailRequest) (status.SavedTails, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return status.SavedTails{}, err
+	}
+	return svc.plans.SaveTail(ctx, rec, r)
+}
+
+// Operations between brokers.
+const (
+	opStatus  = "return-status"
+	opConfirm = "return-confirm"
+)

@@ -7,9 +7,9 @@ import (
 
 	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
 )
 
 const (
@@ -31,15 +31,6 @@ func (svc *Service) Notice(rec *meta.MirrorRecord) {
 	default:
 	}
 }
-
-func controllerOf(image *meta.Image) types.BrokerID {
-	if c, ok := image.Controller(); ok {
-		return c.Record.Broker
-	}
-	return types.NoBroker
-}
-
-func sameReturn(a, b *meta.Return) bool { return reflect.DeepEqual(a, b) }
 
 // routine is work for one version of a return, or for one abandoned fence.
 type routine struct {
@@ -72,7 +63,7 @@ func (r routine) isOutdated(due routine, ended bool) bool {
 // including the driver's own step to the next phase, replaces its driver.
 func (svc *Service) supervise() {
 	running := map[string]routine{}
-	defer svc.worker.closeSessions(func(string) bool { return true })
+	defer svc.worker.CloseSessions(func(string) bool { return true })
 	for ctx := svc.env.Ctx; ctx.Err() == nil; _, _ = clock.Wait(ctx, superviseInterval, svc.wake) {
 		ended := map[string]bool{}
 		for key, r := range running {
@@ -97,7 +88,7 @@ func (svc *Service) supervise() {
 				svc.env.Start(func() { defer close(r.done); r.run(ctx) })
 			}
 		}
-		svc.worker.closeSessions(func(mirror string) bool {
+		svc.worker.CloseSessions(func(mirror string) bool {
 			rec, err := svc.mirror(mirror)
 			return err != nil || rec.Writing() == nil
 		})
@@ -106,12 +97,12 @@ func (svc *Service) supervise() {
 
 func (svc *Service) due(image *meta.Image) map[string]routine {
 	due := map[string]routine{}
-	if controllerOf(image) != svc.env.Node.NodeID() {
+	if localstate.ControllerOf(image) != svc.env.Node.NodeID() {
 		return due
 	}
 	for e := range image.Mirrors() {
 		if ret := e.Record.Writing(); ret != nil {
-			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) { svc.drive(ctx, e) }}
+			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) { svc.drivers.Drive(ctx, e) }}
 		}
 		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
 			due["fence/"+e.ID] = routine{version: f.ID, revision: e.ModRevision, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -44,19 +46,19 @@ func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcom
 		}
 		p := t.Partitions[e.Partition]
 		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
-		if (deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
+		if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
 			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID},
 				slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic }), e.Cause == vault.CauseSourceOnly})
 		}
 	}
-	return encodeOutcome(tails)
+	return tasks.EncodeOutcome(tails)
 }
 
 // addUnrecovered adds the deleted tails that no node has replayed or purged.
 func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil || !slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
-		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return deletes(t.Mode, p) })
+		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return planrecord.Deletes(t.Mode, p) })
 	}) {
 		return err
 	}

@@ -43,7 +43,7 @@ func (f Facts) returning() status.Situation {
 	}
 	switch {
 	case r.Halted != "":
-		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The return to "+kafka+" has halted in the phase "+r.Phase
+		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The return to "+kafka+" has halted in the phase "+string(r.Phase)
 		s.Next, s.Command = "Fix the cause below and resume the return"+when(len(s.Operations) > 0, ", or abort it with --abort")+".", f.command("return")
 		if r.CopyOnly {
 			s.Command += " --copy-only"

@@ -174,7 +174,7 @@ type ReturnStatus struct {
 	Bootstrap []string `json:"bootstrap,omitempty"`
 	Plan      string   `json:"plan"`
 	// Phase is saving, preparing, copying, verifying, draining, restoring, mirroring, done, aborting or aborted.
-	Phase string `json:"phase"`
+	Phase meta.ReturnPhase `json:"phase"`
 	// Halted says why the return stopped. Start it again to resume, or abort it.
 	Halted string `json:"halted,omitempty"`
 	// HaltCode is the kind of that cause.

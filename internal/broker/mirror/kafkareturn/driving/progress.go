@@ -1,0 +1,91 @@
+package driving
+
+import (
+	"slices"
+	"sync"
+
+	"tidemark/internal/broker/mirror/kafkareturn/halts"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// progress is what the driving node knows beyond the record.
+type progress struct {
+	returnID string
+
+	mu       sync.Mutex // guards the following
+	results  map[types.TopicPartition]tasks.Result
+	waiting  string
+	caughtUp bool
+}
+
+func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
+	if !ret.Active() {
+		return &progress{}
+	}
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if p := svc.progress[mirror]; p == nil || p.returnID != ret.ID {
+		svc.progress[mirror] = &progress{returnID: ret.ID, results: map[types.TopicPartition]tasks.Result{}}
+	}
+	return svc.progress[mirror]
+}
+
+func (p *progress) observe(results []tasks.Result) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	advanced := false
+	for _, r := range results {
+		if old := p.results[r.TopicPartition]; r.End == 0 { // it did not get as far as the logs
+			old.Error = r.Error
+			p.results[r.TopicPartition] = old
+		} else {
+			p.results[r.TopicPartition], advanced = r, advanced || r.Copied > old.Copied
+		}
+	}
+	if advanced && !p.caughtUp && !slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Error != "" }) {
+		p.waiting = "" // the retry is making progress
+	}
+}
+
+// wait records what the driver waits for, and reports whether that is new.
+func (p *progress) wait(reason error, caughtUp bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := p.waiting
+	if p.waiting, p.caughtUp = "", caughtUp; reason != nil {
+		p.waiting = reason.Error()
+	}
+	return p.waiting != before
+}
+
+// StatusOf combines a stored operation with the progress that this node knows of.
+func (svc *Service) StatusOf(name string, ret *meta.Return, message []string) status.ReturnStatus {
+	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, HaltCode: halts.StoredCode(ret.HaltCode, ret.Halted), CopyOnly: ret.CopyOnly,
+		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
+		Message: slices.Concat(message, ret.Notes)}
+	p := svc.progressOf(name, ret)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if ret.Active() && ret.Halted == "" {
+		st.Waiting, st.CaughtUp = p.waiting, p.caughtUp
+	}
+	for _, t := range ret.Topics {
+		for n, plan := range t.Partitions {
+			var r tasks.Result
+			if ret.Active() && !ret.Committed() {
+				r = p.results[types.TopicPartition{Topic: t.Name, Partition: int32(n)}]
+				r.End = max(r.End, plan.Goal)
+			}
+			shown := status.ReturnProgress{Topic: t.Name, Partition: int32(n), Mode: t.Mode, Begin: plan.Begin, OffsetMap: plan.Map, Error: r.Error,
+				Copied: max(r.Copied, plan.Verified), Verified: max(r.Verified, plan.Verified), End: max(r.End, plan.Verified)}
+			st.Partitions, st.Records = append(st.Partitions, shown), st.Records+r.Records
+			st.Total += int64(shown.End - plan.Begin)
+			st.Copied += int64(shown.Copied - plan.Begin)
+			st.Verified += int64(shown.Verified - plan.Begin)
+		}
+	}
+	return st
+}

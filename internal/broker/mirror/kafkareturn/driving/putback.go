@@ -1,0 +1,211 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/mirror/kafkaadmin"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
+	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
+	"tidemark/internal/broker/mirror/kafkareturn/namelist"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, unless
+// the cutover sets them. It returns a note about the groups that Kafka would reject.
+func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
+	deleted := d.oldOffsetsOf(d.replacing(d.ret.Topics))
+	if d.ret.ToSource != nil || len(deleted) == 0 {
+		return nil, nil
+	}
+	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	moving := groups.Translated(d.ret)
+	return commitWherePossible(ctx, d.kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
+		_, moves := slices.BinarySearchFunc(moving, o, planrecord.CompareOffsets)
+		return moves
+	}))
+}
+
+func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
+	names := planrecord.NamesOf(topics)
+	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool { return !namelist.Has(names, o.Topic) })
+}
+
+// undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
+func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
+	if len(d.ret.Committing) == 0 {
+		return nil
+	}
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool { return namelist.Has(d.ret.Committing, group) })
+	if err != nil {
+		return err
+	}
+	here, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	moved := here.Translated(d.ret)
+	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, d.ret.OldOffsets, present.Share)
+	notes.About("These share groups keep their start offsets at Kafka, because consumers there may have set them. Check them", uncertain...)
+	return d.undoOffsets(ctx, committed, notes)
+}
+
+// cutoverOffsets returns those of Kafka's offsets that a cutover may have committed. A start offset
+// has no leader epoch that would show a consumer's, so it counts only if it equals the one here.
+// uncertain are the share groups with other start offsets than before. All lists are sorted.
+func cutoverOffsets(atKafka, moved, old []meta.RestoredOffset, shares []string) (committed []meta.RestoredOffset, uncertain []string) {
+	has := func(list []meta.RestoredOffset, o meta.RestoredOffset) bool {
+		i, found := slices.BinarySearchFunc(list, o, planrecord.CompareOffsets)
+		return found && list[i].Offset == o.Offset
+	}
+	for _, o := range atKafka {
+		i, moves := slices.BinarySearchFunc(moved, o, planrecord.CompareOffsets)
+		switch {
+		case moves && o.Offset > moved[i].Offset: // only a consumer at Kafka gets further than the group is here
+		case !namelist.Has(shares, o.Group) || has(moved, o):
+			committed = append(committed, o)
+		case !has(old, o):
+			uncertain = append(uncertain, o.Group)
+		}
+	}
+	return committed, slices.Compact(uncertain)
+}
+
+// undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
+func (d *driver) undoOffsets(ctx context.Context, committed []meta.RestoredOffset, notes *findings.List) error {
+	if len(committed) == 0 {
+		return nil
+	}
+	names := planrecord.GroupsOf(committed)
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(committed), func(group string) bool { return namelist.Has(names, group) })
+	if err != nil {
+		return err
+	}
+	var earlier []meta.RestoredOffset
+	added := map[string][]types.TopicPartition{}
+	for _, o := range committed {
+		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
+		i, had := slices.BinarySearchFunc(d.ret.OldOffsets, o, planrecord.CompareOffsets)
+		switch {
+		case !has || now.Offset != o.Offset || now.Epoch != types.NoLeaderEpoch: // a consumer has committed it
+		case !had:
+			added[o.Group] = append(added[o.Group], planrecord.PartitionOf(o))
+		case d.ret.OldOffsets[i].Offset != o.Offset:
+			earlier = append(earlier, d.ret.OldOffsets[i])
+		}
+	}
+	for group, partitions := range added {
+		someStay, err := present.DeletePositions(ctx, d.kafka, group, partitions)
+		if someStay {
+			notes.About("These share groups keep start offsets at Kafka where they had none, because Kafka deletes those only for whole topics", group)
+		}
+		if kafkaadmin.IsRefusal(err) || err != nil && present.Active[group] {
+			notes.About("These groups keep offsets at Kafka where they had none, because they have members or the user lacks Delete on them", group)
+		} else if err != nil {
+			return err
+		}
+	}
+	skipped, err := commitWherePossible(ctx, d.kafka, earlier)
+	notes.Add(skipped...)
+	return err
+}
+
+// commitWherePossible commits sorted offsets, apart from those of groups that have members or that the user may not change.
+func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) ([]string, error) {
+	if len(offsets) == 0 {
+		return nil, nil
+	}
+	names := planrecord.GroupsOf(offsets)
+	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool { return namelist.Has(names, group) })
+	if err != nil {
+		return nil, err
+	}
+	skipped := present.Running(offsets)
+	for _, name := range names {
+		allowed, err := kafka.MayCommit(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if !allowed {
+			skipped = append(skipped, name)
+		}
+	}
+	offsets = slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return slices.Contains(skipped, o.Group) })
+	var notes findings.List
+	notes.About("These groups did not get their earlier offsets at Kafka back, because they have members or the user lacks Read on them", skipped...)
+	return notes.Lines(), commitOffsets(ctx, kafka, offsets)
+}
+
+// putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
+// records are here and in the vault, and only another return can complete them.
+func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	var notes findings.List
+	var created []meta.ReturnTopic
+	for _, t := range d.ret.Topics {
+		at := view.Topics[t.Name]
+		if t.Mode == meta.ModeRebuild && at == nil && !d.ret.Prepared {
+			err := d.createTopic(ctx, view, t, writeback.Before)
+			if kafkaadmin.IsRefusal(err) && source.CodeOf(err) != errcode.SaslAuthenticationFailed {
+				notes.Add(fmt.Sprintf("Topic %s is MISSING at Kafka, which refuses to create it: %v. Once it allows that, run the return again.", t.Name, err))
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			return nil, fmt.Errorf("topic %s has been created again, and needs its settings and groups", t.Name)
+		}
+		if at != nil && t.Recreates() && (at.ID == t.KafkaID) == d.ret.Prepared {
+			created = append(created, t)
+		}
+	}
+	if len(created) == 0 || restored {
+		return notes.Lines(), nil
+	}
+	rebuilt := d.replacing(created)
+	notes.About("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. They may be INCOMPLETE there, and their tails are in the vault. "+
+		"To complete them, run the return again", planrecord.NamesOf(rebuilt)...)
+	stale, err := d.clearUnprepared(ctx, view, created)
+	if err != nil {
+		return nil, err
+	}
+	skipped, err := d.commitMissing(ctx, d.oldOffsetsOf(rebuilt))
+	return slices.Concat(notes.Lines(), stale, skipped), err
+}
+
+// commitMissing commits those of the sorted offsets for which the group has none, because it may have consumed since.
+func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffset) ([]string, error) {
+	if len(offsets) == 0 {
+		return nil, nil
+	}
+	names := planrecord.GroupsOf(offsets)
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(offsets), func(group string) bool { return namelist.Has(names, group) })
+	if err != nil {
+		return nil, err
+	}
+	return commitWherePossible(ctx, d.kafka, slices.DeleteFunc(offsets, func(o meta.RestoredOffset) bool {
+		_, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
+		return has
+	}))
+}
+
+// clearUnprepared does the part of an interrupted preparation that created topics need even after an abort.
+func (d *driver) clearUnprepared(ctx context.Context, view kafkastate.View, created []meta.ReturnTopic) ([]string, error) {
+	if d.ret.Prepared {
+		return nil, nil
+	}
+	return d.clearStale(ctx, view, created, writeback.During)
+}

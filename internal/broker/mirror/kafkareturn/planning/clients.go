@@ -1,0 +1,188 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Why a client needs a restart.
+const (
+	restartTransactional = "TRANSACTIONAL"
+	restartSequenceGap   = "SEQUENCE_GAP"
+	restartNewTopicID    = "NEW_TOPIC_ID"
+	restartLowerOffsets  = "LOWER_OFFSETS"
+	restartNotFetching   = "NOT_FETCHING"
+)
+
+var restartNotes = map[string]string{
+	restartTransactional: "Kafka does not know these transactional producers' epochs, and fails them. Restart them after the cutover",
+	restartSequenceGap:   "librdkafka's idempotent producer can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
+	restartNewTopicID:    "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. Restart these after the cutover",
+	restartLowerOffsets:  "Kafka's offsets will be lower, so a running consumer could skip records. The cutover waits until you stop these",
+	restartNotFetching:   "A consumer that does not fetch cannot be prepared, and could skip records. The cutover waits until these fetch again or are stopped",
+}
+
+const (
+	noteHandover = "Running clients move with the cutover; keep them away from Kafka until then. This cluster first hides its leader epochs, and appends one transaction marker, " +
+		"which applications do not see, to each idle partition that is being read."
+	noteRereads = "A running consumer without a group keeps its offset, so it reads as many records again as the offsets are shifted in"
+)
+
+// movesClients decides whether a request takes running clients along. A hook implies that for a
+// new return of all topics.
+func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
+	stored := localstate.StoresSafeguards(svc.env.Node.Image())
+	if r.MoveClients && !stored {
+		return false, fmt.Errorf("mirror %s: --move-clients needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelRouting, status.ErrState)
+	}
+	return r.MoveClients || stored && svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active(), nil
+}
+
+func (p *planner) explainMemberships(groups tasks.GroupSet) {
+	p.notes.About("The cutover ends the memberships of these groups, whose consumers rejoin at Kafka with their committed offsets", groups.ActiveHere...)
+	p.notes.About("The cutover REMOVES the members that Kafka lists for these groups. Stop any that still run there, or they read the copied records again", groups.ActiveAtKafka...)
+}
+
+// planClients states what becomes of the connected clients.
+func (p *planner) planClients(ctx context.Context) error {
+	if p.shown.MoveClients = p.ret.MoveClients; !p.ret.MoveClients {
+		p.notes.Add(noteClients)
+		return nil
+	}
+	found, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
+	if err != nil {
+		return err
+	}
+	p.notes.Add(noteHandover)
+	p.checkWayToKafka(found.Clients)
+	for _, t := range p.ret.Topics {
+		if slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
+			p.notes.About(noteRereads, t.Name)
+		}
+	}
+	for _, c := range clients.Merge(found.Clients) {
+		if reason := restartReason(c, p.ret, p.env.Node.Now()); reason != "" {
+			p.shown.Restarts = append(p.shown.Restarts, status.ClientRestart{ClientID: c.ClientID, Host: c.Host, Software: c.Software, Reason: reason})
+			p.notes.About(restartNotes[reason], c.ClientID)
+		}
+	}
+	p.shown.Restarts = slices.Compact(p.shown.Restarts)
+	return p.checkMarkers(ctx)
+}
+
+// checkWayToKafka blocks if only a hook implies that clients move, and nothing would send them on.
+// They use this cluster's own addresses, which the hook does not touch.
+func (p *planner) checkWayToKafka(connected []clients.Client) {
+	var ids []string
+	for _, c := range connected {
+		if c.MayUse(func(name string) bool { return p.ret.Topic(name) != nil }) {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	switch {
+	case p.env.Config.Route.SendsClientsOn():
+	case p.request.MoveClients || p.shown.Resumes:
+		p.notes.About("Nothing sends clients to Kafka. When it is ready, lead this cluster's addresses there, or restart these", ids...)
+	default:
+		p.blockers.About("The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on every node, "+
+			"or pass --move-clients and move those addresses yourself, or stop these", ids...)
+	}
+}
+
+// checkMarkers blocks unless the handover's markers can be copied.
+func (p *planner) checkMarkers(ctx context.Context) error {
+	if p.ret.Markers {
+		return nil
+	}
+	allowed, err := p.kafka.MayTransact(ctx, tasks.TransactionalPrefix+p.ret.ID)
+	if err == nil && !allowed {
+		p.blockOnTransactionalIDs()
+	}
+	return err
+}
+
+// restartReason says why a client will not continue at Kafka, or returns "".
+func restartReason(c clients.Client, ret *meta.Return, now types.Millis) string {
+	uses := func(match func(*meta.ReturnTopic) bool) bool {
+		return slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool {
+			return match(&t) && c.MayUse(func(name string) bool { return name == t.Name })
+		})
+	}
+	lowered := func(t *meta.ReturnTopic) bool {
+		for n := range t.Partitions {
+			if t.Lowers(int32(n)) {
+				return true
+			}
+		}
+		return false
+	}
+	switch {
+	case !c.MayUse(func(name string) bool { return ret.Topic(name) != nil }):
+	case c.TransactionalID != "":
+		return restartTransactional
+	case c.FetchedAt > 0 && uses(lowered):
+		return restartLowerOffsets
+	case localstate.IsPaused(c, now):
+		return restartNotFetching
+	case c.Software == "kgo" && uses(func(t *meta.ReturnTopic) bool { return planrecord.Recreates(t.Mode) }):
+		return restartNewTopicID
+	case c.Idempotent && (strings.Contains(c.Software, "rdkafka") || strings.HasPrefix(c.Software, "confluent-kafka")):
+		return restartSequenceGap
+	}
+	return ""
+}
+
+// PreviewResume shows the plan in progress, with the clients as they are now.
+func (svc *Service) PreviewResume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (status.ReturnPlan, error) {
+	ret := *rec.Return
+	p := svc.plannerFor(rec)
+	p.ret, p.shown = &ret, PlanInProgress(rec)
+	moves, err := svc.movesClients(rec, r)
+	err = cmp.Or(CheckResume(rec, r), err, svc.env.CheckProperties(r.AdminConfig))
+	if ret.MoveClients = ret.MoveClients || moves; err != nil || !ret.MoveClients || !ret.Phase.IsBeforeCutover() {
+		return p.shown, err
+	}
+	if len(r.AdminConfig) > 0 {
+		ret.ClientConfig = r.AdminConfig
+	}
+	if p.kafka, err = svc.env.DialWriter(ret.Bootstrap, ret.ClientConfig, ret.ClusterID); err != nil {
+		return p.shown, err
+	}
+	defer p.kafka.Close()
+	for _, t := range ret.Topics {
+		p.topics = append(p.topics, t.Name)
+	}
+	groups, err := p.settledGroups(ctx)
+	if p.explainMemberships(groups); err == nil {
+		err = p.planClients(ctx)
+	}
+	if err != nil {
+		return p.shown, fmt.Errorf("mirror %s: cannot plan the move of the clients: %w: %w", rec.Name, err, status.ErrState)
+	}
+	p.showGrants()
+	p.shown.Blockers, p.shown.Message = p.blockers.Lines(), append(p.shown.Message, p.notes.Lines()...)
+	return p.shown, nil
+}
+
+// ResumesWithClients reports whether a request adds running clients to a return, and fails if it cannot.
+func (svc *Service) ResumesWithClients(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
+	if moves, err := svc.movesClients(rec, r); !moves || rec.Return.MoveClients {
+		return false, err
+	}
+	plan, err := svc.PreviewResume(ctx, rec, r)
+	if err == nil && len(plan.Blockers) > 0 {
+		err = fmt.Errorf("mirror %s: %s: %w", rec.Name, plan.Blockers[0], status.ErrRefusedParts)
+	}
+	return err == nil, err
+}

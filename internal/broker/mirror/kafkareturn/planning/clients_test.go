@@ -1,0 +1,41 @@
+package planning
+
+import (
+	"testing"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+func TestWhoNeedsARestart(t *testing.T) {
+	const now = 100_000
+	shifted := func(from, to types.Offset) []meta.ReturnPartition {
+		return []meta.ReturnPartition{{Map: meta.OffsetMap{{From: from, To: to}}}}
+	}
+	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "higher", Mode: meta.ModeAppend, Partitions: shifted(5, 9)},
+		{Name: "lower", Mode: meta.ModeAppend, Partitions: shifted(9, 5)}, {Name: "rebuilt", Mode: meta.ModeRebuild}, {Name: "same", Mode: meta.ModeContinue}}}
+	for _, c := range []struct {
+		topic  string
+		client clients.Client
+		want   string
+	}{
+		{"same", clients.Client{TransactionalID: "x"}, restartTransactional},
+		{"staying", clients.Client{TransactionalID: "x"}, ""},
+		{"same", clients.Client{Software: "confluent-kafka-python", Idempotent: true}, restartSequenceGap},
+		{"same", clients.Client{Software: "librdkafka"}, ""},
+		{"same", clients.Client{Software: "kgo", Idempotent: true}, ""},
+		{"rebuilt", clients.Client{Software: "kgo", FetchedAt: now}, restartNewTopicID},
+		{"rebuilt", clients.Client{Software: "apache-kafka-java", FetchedAt: now}, ""},
+		{"lower", clients.Client{FetchedAt: now}, restartLowerOffsets},
+		{"lower", clients.Client{ProducedAt: now}, ""},
+		{"higher", clients.Client{FetchedAt: now}, ""},
+		{"same", clients.Client{FetchedAt: now - localstate.SilentMs}, restartNotFetching},
+	} {
+		c.client.Topics = []string{c.topic}
+		if got := restartReason(c.client, ret, now); got != c.want {
+			t.Errorf("%+v: %q, want %q", c.client, got, c.want)
+		}
+	}
+}

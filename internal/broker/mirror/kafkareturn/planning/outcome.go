@@ -1,0 +1,131 @@
+package planning
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/namelist"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/topicconfig"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// planOutcome checks the rehearsal of a return, and computes its difference.
+func (p *planner) planOutcome(ctx context.Context) error {
+	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return t.Mode == "" || p.drafts[t.Name] == nil }) {
+		return nil
+	}
+	grants, err := p.planRehearsal(ctx)
+	if err != nil {
+		return err
+	}
+	p.shown.Grants = append(p.shown.Grants, grants...)
+	rebuilt := planrecord.NamesOf(p.deleted(p.ret.Topics))
+	affected := func(share string) bool { return len(rebuilt) > 0 || namelist.Has(p.moving.Names, share) }
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected})
+	if err != nil {
+		return err
+	}
+	for name, d := range p.drafts {
+		t := before.Topics[name]
+		t.Own, t.Defaults = d.configs.Set, map[string]string{}
+		maps.Copy(t.Defaults, d.configs.Inherited)
+		before.Topics[name] = t
+	}
+	before.ACLs, before.Quotas = p.carried.acls, p.carried.quotas
+	kept, err := p.planOldOffsets(ctx, before.Groups, rebuilt)
+	if err != nil {
+		return err
+	}
+	p.shown.Difference = p.difference(before, append(kept, p.moving.Translated(p.ret)...), p.relateSurveys())
+	return nil
+}
+
+// planOldOffsets records the positions that the return overwrites, and those that Kafka deletes
+// with rebuilt topics. It returns those of the latter that the return can give back.
+func (p *planner) planOldOffsets(ctx context.Context, groups kafkastate.Groups, rebuilt []string) (kept []meta.RestoredOffset, err error) {
+	if localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans {
+		return nil, nil
+	}
+	allowed := map[string]bool{}
+	var active []string
+	for _, o := range groups.On(rebuilt) {
+		surveys := p.surveys[o.Topic]
+		if int(o.Partition) >= len(surveys) {
+			continue
+		}
+		if _, asked := allowed[o.Group]; !asked {
+			if allowed[o.Group], err = p.kafka.MayCommit(ctx, o.Group); err != nil {
+				return nil, err
+			}
+		}
+		s := surveys[o.Partition]
+		o.Offset = outcome.KeptOffset(o.Offset, sameOffsetsBelow(s), s.Start)
+		staysActive := groups.Active[o.Group] && !namelist.Has(p.moving.Names, o.Group)
+		waived := outcome.Accepted(p.ret.Accepted).Has(outcome.GroupPosition, o.Topic)
+		if !allowed[o.Group] || staysActive && waived {
+			continue
+		}
+		kept = append(kept, o)
+		if staysActive {
+			active = append(active, o.Group)
+		}
+	}
+	p.waitForMembers(slices.Compact(active))
+	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool { return namelist.Has(rebuilt, o.Topic) })
+	p.ret.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
+	return kept, nil
+}
+
+// sameOffsetsBelow returns the offset below which the two logs have each record at the same offset.
+func sameOffsetsBelow(s writeback.Survey) types.Offset {
+	if len(s.Map) > 0 {
+		return s.Map[0].Above
+	}
+	return s.Tail
+}
+
+// relateSurveys says which records each partition shares with Kafka's, and what is to be written.
+func (p *planner) relateSurveys() outcome.Facts {
+	facts := outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, ExpireAnyway: true} // checkRetention blocks on any others
+	facts.Needs, facts.MayAllowEveryone = p.carried.needs, p.carried.mayAllowEveryone
+	facts.FillersThroughCoordinators, facts.CommitsThroughCoordinators = !p.ret.Markers, !p.ret.Direct
+	for _, t := range p.ret.Topics {
+		for n, s := range p.surveys[t.Name] {
+			log := outcome.Log{Shared: s.Tail, Deleted: p.deletedBelow(t, int32(n), s), Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps, Transactions: s.Backlog.Markers}
+			if f := s.Forecast; f != nil && f.Due > 0 {
+				log.Expired = t.Partitions[n].Map.Position(f.Kept)
+			}
+			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
+		}
+	}
+	return facts
+}
+
+// deletedBelow returns the offset below which a primary has deleted a partition's records: Kafka
+// before the failover, or this cluster since. What the standby left out by itself does not count.
+func (p *planner) deletedBelow(t meta.ReturnTopic, partition int32, s writeback.Survey) types.Offset {
+	rec, _ := p.image.Partition(t.ID, partition)
+	local, _ := p.image.Topic(t.ID)
+	if len(rec.Promotions) == 0 || t.MayExpire { // with --allow-expiry, Kafka's retention decides
+		return s.Start
+	}
+	promotion := rec.Promotions[len(rec.Promotions)-1]
+	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: settings}
+	overrides := func(key string) bool {
+		return policy.Overrides(key, local.Record.Configs, local.Record.SourceRetention)
+	}
+	ownRetention := overrides(writeback.RetentionMs) || overrides(writeback.RetentionBytes)
+	if !ownRetention && promotion.Coverage.Omitted+promotion.Coverage.BelowStart == 0 {
+		return s.Start
+	}
+	return promotion.SourceStart
+}

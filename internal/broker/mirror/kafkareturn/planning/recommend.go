@@ -1,0 +1,49 @@
+package planning
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
+)
+
+// Preview plans a return. If topics need a choice, it also plans the recommended one.
+func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (status.ReturnPlan, error) {
+	r, err := svc.recall(ctx, rec.Name, r)
+	if err != nil {
+		return status.ReturnPlan{}, err
+	}
+	p, err := svc.plan(ctx, rec, r)
+	if err != nil {
+		return status.ReturnPlan{}, err
+	}
+	svc.previews.remember(rec.Name, p.shown.Plan, r)
+	open := slices.DeleteFunc(slices.Clone(p.shown.Topics), func(t status.ReturnTopicPlan) bool { return t.Recommended == "" })
+	if len(open) == 0 {
+		return p.shown, nil
+	}
+	r.Append, r.Rebuild = slices.Clone(r.Append), slices.Clone(r.Rebuild)
+	for _, t := range open {
+		if t.Recommended == meta.ModeRebuild {
+			r.Rebuild = append(r.Rebuild, t.Topic)
+		} else {
+			r.Append = append(r.Append, t.Topic)
+		}
+	}
+	chosen, err := svc.plan(ctx, rec, r)
+	if err != nil {
+		return status.ReturnPlan{}, err
+	}
+	svc.previews.remember(rec.Name, chosen.shown.Plan, r)
+	caveats := skipCaveats(chosen.shown)
+	for i := range chosen.shown.Topics {
+		t := &chosen.shown.Topics[i]
+		if at, found := slices.BinarySearchFunc(open, t.Topic, func(o status.ReturnTopicPlan, name string) int { return strings.Compare(o.Topic, name) }); found {
+			t.Recommended, t.Why = open[at].Recommended, open[at].Why+caveats[t.Topic]
+		}
+	}
+	p.shown.Recommendation = &chosen.shown
+	return p.shown, nil
+}

@@ -1,0 +1,155 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
+	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/namelist"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+)
+
+// pastOffsets returns the offsets of a restore's groups, kept within the restored logs.
+func pastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup) (offsets []meta.RestoredOffset) {
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
+				offsets = append(offsets, meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
+					Offset: max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition])), Metadata: o.Metadata})
+			}
+		}
+	}
+	slices.SortFunc(offsets, planrecord.CompareOffsets)
+	return offsets
+}
+
+// planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
+func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups) (err error) {
+	p.to.Offsets = pastOffsets(p.ret, p.query.Prefix, groups)
+	var later []string
+	p.to.Offsets, later = present.WithLaterGroups(p.ret)
+	p.notes.About(findings.NoteLaterGroups, later...)
+	if p.to.Replace {
+		if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
+			return err
+		}
+	}
+	return p.checkGroups(ctx, present)
+}
+
+// checkGroups notes the groups' present offsets, and checks that new ones can be committed.
+func (p *restorePlanner) checkGroups(ctx context.Context, present kafkastate.Groups) error {
+	for i, o := range p.to.Offsets {
+		if now, ok := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]; ok {
+			p.to.Offsets[i].Before = now.Offset
+		}
+	}
+	p.ret.OldOffsets = present.On(p.topics)
+	p.blockers.About("Stop the consumers of these groups at the source, or wait for their sessions to time out", present.Running(p.to.Offsets)...)
+	groups, shares := planrecord.GroupsOf(p.to.Offsets), planrecord.ShareGroupsOf(p.to.Offsets)
+	served, err := p.checkGroupTypes(ctx, groups, shares, present.All, present.Share)
+	if served && p.query.Prefix != "" { // any other group keeps its settings at the source
+		err = p.planGroupSettings(ctx, tasks.ShareConfigsOf(p.image, shares, p.query.Prefix), shares)
+	}
+	return cmp.Or(err, p.requireGroups(ctx, groups))
+}
+
+// planOffsets plans a restore of group offsets alone.
+func (p *restorePlanner) planOffsets(ctx context.Context) error {
+	at, past, err := p.history.OffsetsAt(ctx, p.rec.Name, p.query.At)
+	if err != nil {
+		return err
+	}
+	p.to.At = at
+	ids := map[string]types.TopicID{}
+	for _, group := range p.query.Groups {
+		before := len(p.to.Offsets)
+		for _, o := range past[group] {
+			if len(p.query.Topics) == 0 || slices.Contains(p.query.Topics, o.Topic) {
+				p.to.Offsets = append(p.to.Offsets, meta.RestoredOffset{Group: group, Topic: o.Topic, Partition: o.Partition, Before: types.NoOffset, Offset: o.Offset, Metadata: o.Metadata})
+				p.topics, ids[o.Topic] = append(p.topics, o.Topic), o.TopicID
+			}
+		}
+		if len(p.to.Offsets) == before {
+			return fmt.Errorf("%w: the history has no offsets of group %q on the selected topics at %s", mirrorconfig.ErrSpec, group, status.TimeText(at))
+		}
+	}
+	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
+	p.topics = slices.Compact(slices.Sorted(slices.Values(p.topics)))
+	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
+		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, verdict.Names(unread), status.TimeText(at))
+	}
+	if p.access, err = p.kafka.TopicAccess(ctx, p.topics); err != nil {
+		return err
+	}
+	for _, name := range p.topics {
+		p.require(name, acl.Read)
+	}
+	if p.blockers.Count() > 0 {
+		return nil
+	}
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool { return namelist.Has(p.query.Groups, name) }})
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
+	if err := p.fitOffsets(ctx, before.Topics, ids); err != nil {
+		return err
+	}
+	present := before.Groups
+	p.compared = p.difference(before, p.to.Offsets, outcome.Facts{})
+	for _, group := range p.query.Groups {
+		if len(p.query.Topics) == 0 && len(present.Offsets[group].Offsets) > len(past[group]) {
+			p.notes.About("These groups keep their present offsets on the partitions for which the history has none", group)
+		}
+	}
+	return p.checkGroups(ctx, present)
+}
+
+// fitOffsets checks that the offsets still mean the same records at the source. One that is out
+// of range would let auto.offset.reset skip records.
+// ids are those that the topics had at the source, where the history has them.
+func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcome.Topic, ids map[string]types.TopicID) error {
+	const otherLog = "The source has deleted, recreated or truncated these topics since, so the offsets would mean other records. Restore the topics with --replace, or choose the others with --topic"
+	var others []string
+	for _, name := range slices.Sorted(maps.Keys(spans)) {
+		if id := ids[name]; !id.IsZero() {
+			if id != spans[name].ID {
+				others = append(others, name)
+			}
+			continue
+		}
+		past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), []string{name})
+		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
+			p.notes.About("Cannot tell whether the source has recreated these topics, because they have no history at that time", name)
+		} else if err != nil {
+			return err
+		} else if !localstate.IsSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID) {
+			others = append(others, name)
+		}
+	}
+	for i, o := range p.to.Offsets {
+		switch span := spans[o.Topic]; {
+		case int(o.Partition) >= len(span.Ends) || o.Offset > span.Ends[o.Partition]:
+			others = append(others, o.Topic)
+		case o.Offset < span.Starts[o.Partition]:
+			p.to.Offsets[i].Offset = span.Starts[o.Partition]
+			p.notes.About("The source has deleted records that were unread then, so these start at the log start. To read them, restore the topic", fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
+		}
+	}
+	p.blockers.About(otherLog, slices.Compact(slices.Sorted(slices.Values(others)))...)
+	return nil
+}

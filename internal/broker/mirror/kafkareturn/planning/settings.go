@@ -1,0 +1,211 @@
+package planning
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/mirror/kafkaadmin"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/namelist"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/topicconfig"
+	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+// lifetimeKeys decide how long a topic keeps a record.
+var lifetimeKeys = []string{writeback.CleanupPolicy, writeback.RetentionMs, writeback.RetentionBytes, writeback.CompactionLag, "delete.retention.ms"}
+
+// draft holds a topic's final settings, which are decided before the logs are read.
+type draft struct {
+	configs writeback.Configs
+	// replicas is the replication factor, if the return creates the topic.
+	replicas int16
+}
+
+// blockIfRejected turns an error code from Kafka into a blocker.
+func (p *planner) blockIfRejected(err error) error {
+	if source.CodeOf(err) == source.CodeNone {
+		return err
+	}
+	p.blockers.Add(fmt.Sprintf("Kafka rejects the plan: %v", err))
+	return nil
+}
+
+func (p *planner) draftSettings(ctx context.Context) error {
+	configs, err := kafkaadmin.Describe(ctx, p.kafka, p.topics)
+	if err != nil {
+		return err
+	}
+	p.drafts = map[string]*draft{}
+	for _, name := range p.topics {
+		d, err := p.draftTopic(ctx, name, configs[name])
+		switch {
+		case err == nil:
+			p.drafts[name] = d
+		case source.CodeOf(err) == errcode.TopicAuthorizationFailed:
+			p.blockers.About(p.lacks(acl.Create, "topics"), name)
+			p.needed.add(onTopic(name), acl.Create)
+		case p.blockIfRejected(err) != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicConfigs) (*draft, error) {
+	local, _ := p.image.TopicByName(name)
+	d := &draft{}
+	switch {
+	case p.view.Topics[name] == nil:
+		defaults, err := p.defaultsFor(ctx, local)
+		if err != nil {
+			return nil, err
+		}
+		d.replicas, at = defaults.Replicas, source.TopicConfigs{Inherited: defaults.Configs}
+	case namelist.Has(p.request.Rebuild, name):
+		// Kafka checks the permission first, which may be one on the cluster that it does not report.
+		_, err := p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: name, Partitions: -1, Replicas: -1}, true)
+		if err != nil && source.CodeOf(err) != errcode.TopicAlreadyExists {
+			return nil, err
+		}
+		if d.replicas = p.access[name].Replicas; int(d.replicas) > len(p.view.Brokers) {
+			p.blockers.About("Too few Kafka brokers are running to recreate", name)
+		}
+	}
+	if at.Code != source.CodeNone {
+		return nil, source.Rejection("describe configs of "+name, at.Code, nil)
+	}
+	d.configs = p.finalConfigs(local, at, d.replicas)
+	return d, nil
+}
+
+// defaultsFor returns the configs and replication factor that a new topic would get.
+func (p *planner) defaultsFor(ctx context.Context, local *meta.Topic) (source.TopicDefaults, error) {
+	fresh := source.NewTopic{Name: local.Record.Name, Partitions: local.Record.Partitions, Replicas: -1}
+	if p.request.ReplicationFactor > 0 {
+		fresh.Replicas = p.request.ReplicationFactor
+	}
+	d, err := p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
+	if err == nil && len(d.Configs) == 0 {
+		err = fmt.Errorf("no default configs came from Kafka for topic %s; create it there first", fresh.Name)
+	}
+	if rec, _ := p.image.Partition(local.ID, 0); p.request.ReplicationFactor == 0 {
+		d.Replicas = max(d.Replicas, int16(min(len(rec.Target()), len(p.view.Brokers))))
+	}
+	return d, err
+}
+
+// finalConfigs decides which local settings Kafka's topic is to have. Those that were the standby's own stay here.
+func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replicas int16) writeback.Configs {
+	name, own := local.Record.Name, local.Record.Configs
+	creates, mirrored := p.view.Topics[name] == nil, p.wasMirrored(name, local.ID)
+	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
+	wanted := map[string]string{}
+	maps.Copy(wanted, own)
+	// A broker default of Kafka's must not take the place of the value that applies here.
+	for _, key := range lifetimeKeys {
+		if _, set := at.Set[key]; set || !mirrored {
+			wanted[key] = p.env.Config.TopicText(own, key)
+		}
+	}
+	stays := slices.Clone(mirror.ConfigExclude)
+	maps.DeleteFunc(wanted, func(key, _ string) bool {
+		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
+	})
+	for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
+		if p.promotions(local.ID) == 0 || !policy.Overrides(key, own, local.Record.SourceRetention) {
+			continue
+		}
+		stays = append(stays, key)
+		_, set := at.Set[key]
+		switch last, known := local.Record.SourceRetention[key]; {
+		case known && !set && !mirrored:
+			wanted[key] = last
+		case creates:
+			p.notes.About("The source's last "+key+" is unknown, so Kafka gets the standby's", name)
+		default:
+			delete(wanted, key)
+		}
+	}
+	if creates {
+		for _, key := range []string{writeback.TimestampType, writeback.MaxBytes} {
+			wanted[key] = p.env.Config.TopicText(own, key)
+		}
+		if own[writeback.MinISR] != "" && int(p.env.Config.Topic(own).MinInsyncReplicas) <= int(replicas) {
+			wanted[writeback.MinISR] = own[writeback.MinISR]
+		}
+	}
+	c := writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
+	if creates && p.ret.ClusterID == p.rec.SourceClusterID && p.promotions(local.ID) > 0 { // Kafka had a topic of this name
+		c.Stale = slices.Collect(maps.Keys(own))
+	}
+	for key, value := range at.Set {
+		if _, kept := wanted[key]; !kept && config.IsTopicValue(key, value) && !slices.Contains(stays, key) {
+			c.Removed = append(c.Removed, key)
+		}
+	}
+	return c
+}
+
+// planSettings decides a topic's settings during the copy, and has Kafka validate all of them.
+func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *meta.Topic, d *draft, f writeback.Forecast) (err error) {
+	here := p.env.Config.Topic(local.Record.Configs)
+	needs := writeback.Needs{BatchBytes: max(f.LargestBatch, int64(min(here.MaxMessageBytes, here.SegmentBytes))), Replicas: d.replicas, Keyless: f.Keyless > 0,
+		Trims: slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Trim > p.Begin })}
+	t.Replicas, t.LargestBatch = d.replicas, f.LargestBatch
+	if !planrecord.Recreates(t.Mode) {
+		needs.Replicas = p.checkISR(t.Name, d.configs.Number(writeback.MinISR))
+	}
+	var unknown []string
+	t.Settings, unknown = writeback.Settings(d.configs, needs)
+	p.notes.About("Kafka does not know these topic settings, so they are left out", unknown...)
+	if !localstate.StoresSafeguards(p.image) {
+		p.dropEmptyValues(t)
+	}
+	if len(t.Settings) == 0 || !p.require(t.Name, acl.AlterConfigs) {
+		return nil
+	}
+	for _, stage := range []writeback.Stage{writeback.During, writeback.After} {
+		if values := writeback.Values(t.Settings, stage); t.Mode == meta.ModeCreate {
+			_, err = p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: t.Name, Partitions: local.Record.Partitions, Replicas: t.Replicas, Configs: values}, true)
+		} else {
+			err = p.kafka.AlterConfigs(ctx, source.ConfigValues{t.Name: values}, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkISR blocks if Kafka would reject acks=all, and returns the topic's smallest replication factor.
+func (p *planner) checkISR(topic string, minISR int64) (replicas int16) {
+	replicas = p.access[topic].Replicas
+	for _, c := range p.access[topic].InSync {
+		if replicas = min(replicas, int16(c.Replicas)); int64(c.InSync) < min(minISR, int64(c.Replicas)) {
+			p.blockers.About("Kafka has fewer in-sync replicas than min.insync.replicas and would reject the records; start its brokers or wait for them",
+				fmt.Sprintf("%s-%d", topic, c.Partition))
+		}
+	}
+	return replicas
+}
+
+// dropEmptyValues makes a plan storable below feature level 6. Of Kafka's topic configs, only
+// the cleanup policy means something else when it is empty than when it is not set.
+func (p *planner) dropEmptyValues(t *meta.ReturnTopic) {
+	for i, s := range t.Settings {
+		t.Settings[i] = meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During, After: s.After}
+		if s.Key == writeback.CleanupPolicy && t.Settings[i] != s {
+			p.blockers.About("Run `tidemark cluster upgrade`; an empty cleanup.policy needs feature level 6 to be carried over", t.Name)
+		}
+	}
+}

@@ -1,0 +1,66 @@
+package tasks
+
+import (
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// Newer says which records of a partition a restore must save.
+type Newer struct {
+	// Topic is the id of the source's topic.
+	Topic types.TopicID
+	// Start and From are where the restored log starts and ends. Below From, only what it does not have is saved.
+	Start, From types.Offset
+	// Saved is a range of the log that needs no saving.
+	Saved writeback.Range
+	End   types.Offset
+	// Own are the producers of an earlier attempt, whose batches are left out.
+	Own writeback.Producers
+}
+
+// Followers returns a part for each replica that is not the leader, by whether its broker is running.
+func Followers(image *meta.Image, p Part) (live, down []Part) {
+	rec, _ := image.Partition(p.ID, p.Partition)
+	if rec == nil {
+		return nil, nil
+	}
+	for _, replica := range rec.Replicas {
+		p.Follower = &replica
+		if _, running := image.Broker(replica); !running {
+			down = append(down, p)
+		} else if replica != rec.Leader {
+			live = append(live, p)
+		}
+	}
+	return live, down
+}
+
+// TopicsOf returns the topics of sorted parts.
+func TopicsOf(parts []Part) []string {
+	names := make([]string, len(parts))
+	for i, p := range parts {
+		names[i] = p.Topic
+	}
+	return slices.Compact(names)
+}
+
+// PartitionsIn returns the names of parts.
+func PartitionsIn(parts []Part) []types.TopicPartition {
+	names := make([]types.TopicPartition, len(parts))
+	for i, p := range parts {
+		names[i] = p.TopicPartition
+	}
+	return names
+}
+
+// PartsOf returns a part for each of a topic's partitions.
+func PartsOf(t meta.ReturnTopic) []Part {
+	parts := make([]Part, len(t.Partitions))
+	for n := range parts {
+		parts[n] = Part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID}
+	}
+	return parts
+}

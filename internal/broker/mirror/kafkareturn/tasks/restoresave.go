@@ -1,0 +1,85 @@
+package tasks
+
+import (
+	"errors"
+	"io"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/vault"
+)
+
+// saveNewerAtSource saves what the source's partition has and the staged one does not.
+func (v *visit) saveNewerAtSource() (err error) {
+	if v.bounds == nil || v.view.Topics[v.Topic].ID != v.Newer.Topic {
+		return errors.New("the topic has been deleted at the source meanwhile")
+	}
+	var staged logcopy.Log
+	if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
+		if staged, err = v.openLocal(); err != nil {
+			return err
+		}
+	}
+	v.ID, staged.Start = v.Newer.Topic, max(staged.Start, v.Newer.Start)
+	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged)
+}
+
+// saveNewerHere saves a local log from Newer.From on. If Newer.End is set, it saves only the records
+// below it, and the markers of their transactions.
+func (v *visit) saveNewerHere() error {
+	local, err := v.openLocal()
+	if err != nil {
+		return err
+	}
+	held := local // a read replaces the bytes of the previous one
+	held.Read = func(from types.Offset) ([]byte, error) {
+		raw, err := local.Read(from)
+		v.localBytes = nil
+		return raw, err
+	}
+	if v.Newer.End == 0 {
+		return v.saveNewer(held, held)
+	}
+	straddling, err := logcopy.FindStraddling(held, min(v.Newer.End, held.End))
+	if err != nil {
+		return err
+	}
+	held.Start, held.End = max(held.Start, v.Newer.From), straddling.End
+	_, err = v.keep(vault.CauseSourceTail, held, func(w io.Writer) error { return logcopy.ExportMissing(w, held, logcopy.Log{}, straddling) })
+	return err
+}
+
+func (v *visit) saveNewer(from, restored logcopy.Log) error {
+	what, tail := v.Newer, from
+	if tail.Start = max(from.Start, what.From); what.Saved.From <= tail.Start && what.Saved.To > 0 {
+		tail.Start = max(from.Start, what.Saved.To)
+	} else {
+		straddling, err := logcopy.FindStraddling(from, what.From)
+		if err != nil {
+			return err
+		}
+		from.End = min(from.End, straddling.End)
+		if _, err := v.keep(vault.CauseSourceOnly, from, func(w io.Writer) error {
+			return logcopy.ExportMissing(foreignBatches{w, what.Own}, from, restored, straddling)
+		}); err != nil {
+			return err
+		}
+	}
+	_, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.Export(foreignBatches{w, what.Own}, tail) })
+	return err
+}
+
+// foreignBatches takes one batch per write, and drops those of a restore's own producers.
+type foreignBatches struct {
+	io.Writer
+	own writeback.Producers
+}
+
+func (w foreignBatches) Write(raw []byte) (int, error) {
+	if h, err := batch.ParseHeader(raw); err != nil || w.own != 0 && w.own.Owns(h.ProducerID) {
+		return len(raw), err
+	}
+	return w.Writer.Write(raw)
+}

@@ -1,0 +1,151 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/broker/mirror/kafkareturn/halts"
+	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
+)
+
+const (
+	// TransactionalPrefix begins every transactional id of a return.
+	TransactionalPrefix = "tidemark-return-"
+	fillersPerRequest   = 1000
+)
+
+// target implements logcopy.Kafka.
+type target struct {
+	*visit
+	ret       *meta.Return
+	producers writeback.Producers
+	// standIns are used unless ret.Direct is set. The last one is not initialized.
+	standIns []*source.Transactor
+	began    bool
+}
+
+func (t *target) leader() types.BrokerID { return t.view.Leader(t.TopicPartition) }
+
+func (t *target) Log() (logcopy.Log, error) {
+	t.bounds = t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+	return t.settledLog()
+}
+
+func (t *target) Produce(raw []byte) (types.Offset, error) {
+	h, err := batch.ParseHeader(raw)
+	if err = cmp.Or(err, t.leading()); err != nil {
+		return 0, err
+	}
+	name := ""
+	if h.IsTransactional() && t.ret.Direct {
+		name = TransactionalPrefix + t.ret.ID // only authorized, never initialized
+	} else if h.IsTransactional() {
+		s, err := t.standIn(h.ProducerID)
+		if s == nil {
+			return 0, cmp.Or(err, errStandInLost)
+		}
+		name = s.Name
+	}
+	return t.client.Produce(t.ctx, t.leader(), t.TopicPartition, name, raw)
+}
+
+func (t *target) DeleteBefore(o types.Offset) error {
+	err := t.client.DeleteRecords(t.ctx, t.leader(), t.TopicPartition, o)
+	if t.ret.IsUndoing() && source.CodeOf(err) == errcode.PolicyViolation { // after padExposed, only a new topic can be padded
+		return &logcopy.Stop{Reason: logcopy.Interference, Detail: "cannot delete the padding under the topic's cleanup.policy: " + err.Error()}
+	}
+	return err
+}
+
+func (t *target) Owns(id types.ProducerID) (bool, error) {
+	if owned := t.producers.Owns(id); owned || t.ret.Direct || id < 0 {
+		return owned, nil
+	}
+	s, err := t.standIn(id)
+	return s != nil, err
+}
+
+func (t *target) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+	if !t.ret.Direct {
+		return t.beginCoordinated(l)
+	}
+	id, epoch := l.NextProducer(t.producers)
+	return id, epoch, nil
+}
+
+func (t *target) End(m batch.Marker) error {
+	if !t.ret.Direct {
+		return t.endCoordinated(m.ProducerID, m.Kind == batch.Commit)
+	}
+	return t.appendMarkers([]batch.Marker{m})
+}
+
+func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error) {
+	if !t.ret.Markers { // an empty transaction leaves one marker
+		id, _, err := t.beginCoordinated(l)
+		if err != nil {
+			return 0, err
+		}
+		return 1, t.endCoordinated(id, false)
+	}
+	at := l.Next
+	markers := make([]batch.Marker, min(n, fillersPerRequest))
+	for i := range markers {
+		markers[i].Kind = batch.Abort
+		markers[i].ProducerID, markers[i].CoordinatorEpoch = t.producers.Filler(at + types.Offset(i))
+	}
+	err := t.appendMarkers(markers)
+	if err != nil && len(markers) > 1 {
+		var quiet time.Duration
+		if errors.Is(err, source.ErrTimeout) { // a stalled disk can hold the request up for long
+			quiet = t.client.Config().RequestTimeout
+		}
+		awaitStill(t.ctx, at+types.Offset(len(markers)), quiet, func() *source.Bounds {
+			return t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+		})
+	}
+	if err != nil || len(markers) == 1 {
+		return 1, err
+	}
+	// The response has one code for all markers of a producer, so a failure can hide behind a success.
+	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
+}
+
+// awaitStill waits until a log reaches end, has not grown for quiet, or stays unreadable. Kafka appends a request's
+// markers one by one, also after the client has timed out, and those of a retry would be added to them.
+func awaitStill(ctx context.Context, end types.Offset, quiet time.Duration, read func() *source.Bounds) {
+	const maxFailures = 3
+	grewAt := clock.Now(ctx)
+	for previous, failures := types.NoOffset, 0; ; {
+		switch now := read(); {
+		case now.Err != nil:
+			failures++
+		case now.End >= end:
+			return
+		case now.End > previous:
+			previous, grewAt = now.End, clock.Now(ctx)
+		case clock.Since(ctx, grewAt) >= quiet:
+			return
+		}
+		if failures == maxFailures || !host.Sleep(ctx, 2*halts.RetryPause) {
+			return
+		}
+	}
+}
+
+func (t *target) appendMarkers(markers []batch.Marker) error {
+	if err := t.leading(); err != nil {
+		return err
+	}
+	return t.client.AppendMarkers(t.ctx, t.leader(), t.TopicPartition, markers)
+}
