@@ -15,28 +15,12 @@ import (
 // No call that writes records or markers retries: after an error the outcome is unknown.
 type Writer struct{ *Client }
 
-// writerVersions are offered by Kafka 3.0 and later. Newer transactional versions would change
-// the producer's epoch with every transaction (KIP-890).
-var writerVersions = map[kmsg.Key]int16{
-	kmsg.Produce: 9, kmsg.ListOffsets: 6, kmsg.Metadata: 11, kmsg.OffsetCommit: 8, kmsg.FindCoordinator: 3, kmsg.Heartbeat: 4,
-	kmsg.CreateTopics: 7, kmsg.DeleteTopics: 6, kmsg.DeleteRecords: 2, kmsg.InitProducerID: 4, kmsg.AddPartitionsToTxn: 3,
-	kmsg.EndTxn: 3, kmsg.WriteTxnMarkers: 1, kmsg.DescribeACLs: 2, kmsg.CreateACLs: 2, kmsg.DeleteACLs: 2, kmsg.DescribeConfigs: 4,
-	kmsg.CreatePartitions: 3, kmsg.IncrementalAlterConfigs: 1, kmsg.DescribeCluster: 0, kmsg.DescribeTransactions: 0, kmsg.ListTransactions: 0,
-	kmsg.OffsetDelete: 0, kmsg.DescribeGroups: 5, kmsg.LeaveGroup: 4, kmsg.DescribeProducers: 0, kmsg.AlterClientQuotas: 1,
-	kmsg.ConsumerGroupDescribe: 0, kmsg.ConsumerGroupHeartbeat: 0, // only for groups of that protocol, like the next line
-	kmsg.ShareGroupDescribe: 1, kmsg.ShareGroupHeartbeat: 1, kmsg.DescribeShareGroupOffsets: 0, kmsg.AlterShareGroupOffsets: 0, kmsg.DeleteShareGroupOffsets: 0,
-}
-
 // sendWrite sends a request to a broker, or to any for types.NoBroker, and waits out the throttle time.
 func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.BrokerID, req kmsg.Request) (resp R, err error) {
 	send := func(cn *conn) error {
-		version := writerVersions[kmsg.Key(req.Key())]
-		if kmsg.Key(req.Key()) == kmsg.ListOffsets { // saving a tail works with every source
-			version = min(version, cn.versions[req.Key()].max)
-		}
-		if offer, ok := cn.versions[req.Key()]; !ok || version < offer.min || version > offer.max {
-			return &Error{Kind: ErrTooOld, Broker: cn.address, Op: kmsg.NameForKey(req.Key()), Code: CodeUnsupportedVersion,
-				Sentence: fmt.Sprintf("version %d is not offered; writing needs Apache Kafka 3.0 or later", version)}
+		version, err := writerVersion(cn, kmsg.Key(req.Key()))
+		if err != nil {
+			return err
 		}
 		req.SetVersion(version)
 		kr, err := cn.askAt(ctx, req, w.cfg.RequestTimeout)

@@ -76,6 +76,9 @@ func countOffline(p kmsg.MetadataResponseTopicPartition, running []kmsg.Metadata
 // ClusterAccess asks for the client's permissions on the cluster.
 func (w Writer) ClusterAccess(ctx context.Context) (Operations, error) {
 	resp, err := sendWrite[*kmsg.DescribeClusterResponse](ctx, w, types.NoBroker, &kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true})
+	if CodeOf(err) == CodeUnsupportedVersion {
+		return math.MinInt32, nil // Kafka does not say
+	}
 	if err != nil {
 		return 0, err
 	}
