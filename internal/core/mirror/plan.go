@@ -83,10 +83,18 @@ func DryRun(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, align fun
 
 // madeHere reports whether this cluster made an entry that the source lacks.
 func madeHere(rec *meta.PartitionRecord, c timeline.Comparison) bool {
-	return slices.ContainsFunc(rec.Timelines[c.Shared:], func(e timeline.Entry) bool { return isOwnEntry(rec, e) })
+	return slices.ContainsFunc(unsharedBranches(rec, c), func(e timeline.Entry) bool { return isOwnEntry(rec, e) })
 }
 
-// isOwnEntry reports whether a promotion, or an abandoned start, of this cluster made an entry.
+// unsharedBranches are the entries after the root that the source lacks. An unshared root has its own rule.
+func unsharedBranches(rec *meta.PartitionRecord, c timeline.Comparison) timeline.List {
+	if c.Shared == 0 && len(rec.Timelines) > 0 && slices.Contains(rec.OwnTimelines, rec.Timelines[0].ID) {
+		return rec.Timelines[1:]
+	}
+	return rec.Timelines[c.Shared:]
+}
+
+// isOwnEntry reports whether this cluster made an entry: by a promotion, an abandoned start or the topic's creation.
 func isOwnEntry(rec *meta.PartitionRecord, e timeline.Entry) bool {
 	return slices.Contains(rec.OwnTimelines, e.ID) ||
 		slices.ContainsFunc(rec.Promotions, func(p meta.PromotionRecord) bool { return p.PromotedEpoch == e.FirstEpoch })

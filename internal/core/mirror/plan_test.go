@@ -58,3 +58,24 @@ func TestAMirrorNeedsAPlanToTruncateItsOwnTimeline(t *testing.T) {
 		}
 	}
 }
+
+func TestTheOriginalPrimaryNeedsAPlanToTruncateTheFirstTimeline(t *testing.T) {
+	for _, original := range []bool{true, false} {
+		rec, own, pol := onA(timeline.List{{ID: "root"}})
+		want := PlanRequired
+		if !original {
+			rec.Writable, rec.Mirror, want = false, &meta.MirrorState{Name: "m", StartID: "first", Copied: true}, ""
+		}
+		promoted := timeline.List{{ID: "root"}, {ID: "B", FirstEpoch: 70, FirstOffset: 25}}
+		b := Source{ClusterID: "B", TopicID: testTopic, LeaderEpoch: 70, LogEnd: 30, Timelines: promoted}
+		rec, adoption := AdoptStart(&rec, StartRequest{Mirror: "back", StartID: "s"}, pol, b, own, 1)
+		if adoption.Refused.Reason != "" {
+			t.Fatal(adoption.Refused)
+		}
+		rec = withFacts(&rec, Facts{Copied: true})
+		toThird := Plan{ID: "p", Cuts: []PlannedCut{{From: 20, To: 30, First: 8, Last: 70}}}
+		if got := toThird.Consent(&rec, StartRequest{}, Rules{}).Reason; got != want {
+			t.Errorf("original primary %t: %q, want %q", original, got, want)
+		}
+	}
+}

@@ -71,7 +71,7 @@ func Adopt(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, now types.
 // consent refuses what needs an operator's plan (R24): a list that lacks an entry
 // this cluster made, and one that shares nothing with a log that holds records.
 func consent(rec *meta.PartitionRecord, pol Policy, list timeline.List, c timeline.Comparison, own *Own) Refusal {
-	for _, e := range rec.Timelines[c.Shared:] {
+	for _, e := range unsharedBranches(rec, c) {
 		if !isOwnEntry(rec, e) {
 			continue
 		}

@@ -49,6 +49,9 @@ func startingFrom(rec *meta.PartitionRecord, r StartRequest) meta.PartitionRecor
 			out.Mirror.Begun++
 		}
 	}
+	if rec.IsOwn() && len(rec.Timelines) == 1 && !isOwnEntry(rec, rec.Timelines[0]) {
+		out.OwnTimelines = append(out.OwnTimelines, rec.Timelines[0].ID) // nothing else shows that the topic began here
+	}
 	out.Fence = nil
 	return out
 }
