@@ -232,7 +232,9 @@ func (svc *Service) newSwitch(ctx context.Context, name string, r status.Switcho
 		return nil, fmt.Errorf("mirror %s is %s: %w; a switchover needs a running mirror and its source", name, st.State, status.ErrState)
 	}
 	for _, p := range st.Partitions {
-		if p.State != meta.MirrorMirroring && p.Promotion == nil && !p.Kept {
+		// A partition raises its epoch for a moment after each election or lifted fence at the source.
+		mirroring := p.State == meta.MirrorMirroring || p.State == meta.MirrorEpochFencing
+		if !mirroring && p.Promotion == nil && !p.Kept {
 			return nil, fmt.Errorf("mirror %s: %s-%d is %s (%s): %w; a switchover needs every partition mirroring", name, p.Topic, p.Partition, p.State, status.OrNone(p.Reason), status.ErrState)
 		}
 	}
