@@ -52,7 +52,7 @@ func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string,
 }
 
 // EndWithin implements host.Node.
-func (n mirrorNode) EndWithin(ctx context.Context, tps []types.TopicPartition, twoPhase func(string) bool) []transactions.Within {
+func (n mirrorNode) EndWithin(ctx context.Context, tps []types.TopicPartition, twoPhase func(string, bool) bool) []transactions.Within {
 	if s := n.services.Load(); s != nil && s.txns != nil {
 		return s.txns.EndWithin(ctx, tps, twoPhase)
 	}

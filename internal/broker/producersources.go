@@ -1,8 +1,12 @@
 package broker
 
 import (
+	"context"
+	"errors"
+
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/partition"
+	"tidemark/internal/core/types"
 )
 
 // producerSources connects coordinators and partitions to the mirrors, which start after them.
@@ -19,4 +23,12 @@ func (p producerSources) sequenceGap(g partition.SequenceGap) {
 	if s := p.b.services.Load(); s != nil && s.mirrors != nil {
 		s.mirrors.Producers().SequenceGap(g.Mirror, g.TopicPartition, g.ProducerID, g.Records, g.Offset)
 	}
+}
+
+func (p producerSources) reexamine(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID) (bool, error) {
+	s := p.b.services.Load()
+	if s == nil || s.mirrors == nil {
+		return false, errors.New("the mirrors have not started yet")
+	}
+	return s.mirrors.OpenTransactions().Reexamine(ctx, leader, tp, id)
 }

@@ -14,7 +14,6 @@ import (
 	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )
@@ -178,18 +177,14 @@ func TestSwitchoverWithReverseStrandsNoTwoPhaseTransaction(t *testing.T) {
 	wantRejected("nothing was changed", "")
 	p.want("commit", p.end(true), errcode.None)
 
-	// The standby does not expect to keep an epoch's second transaction, but the source spares it.
+	// An epoch's second transaction is not Flink's, whatever its id, so the source aborts it.
 	p.writeBoth("two")
 	harness.Eventually(t, "the second transaction is known", func() bool {
 		list, err := b.any().Mirrors().OpenTransactions().List(harness.Context(t), opentxns.Scope{Mirror: "m"})
 		return err == nil && len(list.Transactions) == 1 && list.Transactions[0].Reason == string(adoption.Repeatable)
 	})
-	wantRejected("was canceled", meta.RouteCut+" "+meta.RouteSource)
-	p.want("commit", p.end(true), errcode.None)
-
-	awaitMarkers(t, a, b)
 	switchOver(t, b, "m")
-	wantCommitted(t, b, "one", "two")
+	wantCommitted(t, b, "one")
 	awaitEqual(t, b, a, 2)
 }
 

@@ -75,6 +75,16 @@ func (p Policy) ByName(id string) Reason {
 	return Repeatable
 }
 
+// ByUse also considers whether the producer has run several transactions since it was initialized.
+// Flink initializes its producer for each one.
+func (p Policy) ByUse(id string, reused bool) Reason {
+	reason := p.ByName(id)
+	if reason == Flink && reused {
+		return Repeatable
+	}
+	return reason
+}
+
 // MayLoseOutput reports whether a transaction is aborted although its producer may be unable to repeat it.
 // That includes an id like Flink's that seems to be reused, because the evidence for that can be wrong.
 func (p Policy) MayLoseOutput(id string, r Reason) bool {
@@ -86,13 +96,11 @@ func (p Policy) Treat(x Producer, in *Instance) Reason {
 	if in == nil {
 		return UnknownID
 	}
-	switch reason := p.ByName(x.TransactionalID); {
+	switch reason := p.ByUse(x.TransactionalID, in.Reused); {
 	case in.CommitsOffsets:
 		return CommitsOffsets
 	case !reason.Keeps():
 		return reason
-	case reason == Flink && in.Reused: // Flink initializes its producer for each transaction
-		return Repeatable
 	case in.Epoch == x.Epoch && in.Aborted, in.Epoch > x.Epoch && in.committed(x) == nil:
 		return EndedAtSource
 	default:

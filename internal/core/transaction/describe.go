@@ -11,6 +11,8 @@ type Listing struct {
 	ID         string
 	ProducerID types.ProducerID
 	State      State
+	// Reused is set if the producer has run several transactions since it was initialized.
+	Reused bool
 }
 
 // Filter narrows a list; empty lists let everything through (KIP-664, KIP-994).
@@ -37,7 +39,7 @@ func (t *Table) List(now types.Millis, f Filter) []Listing {
 			f.Match != nil && !f.Match(x.id):
 			continue
 		}
-		all = append(all, Listing{ID: x.id, ProducerID: m.ProducerID, State: m.State})
+		all = append(all, x.listing())
 	}
 	return all
 }

@@ -152,6 +152,8 @@ type Markers struct {
 	// Bumped: Epoch is above that of the transaction's batches (KIP-890).
 	Bumped     bool
 	Partitions []types.TopicPartition
+	// Inherited: an earlier coordinator made the decision.
+	Inherited bool
 }
 
 // Note tells the operator's log of what no client asked for.

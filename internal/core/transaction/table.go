@@ -35,6 +35,21 @@ type entry struct {
 	unwritten map[types.TopicPartition]struct{}
 	// parked are requests that wait for the change, oldest first.
 	parked []Event
+	// reused: the newest transaction followed another without an initialization in between.
+	reused bool
+}
+
+// store takes the id's next record in the log.
+func (x *entry) store(next Metadata) {
+	if last := &x.meta; next.State == Ongoing && last.State != Ongoing {
+		completed := last.State == CompleteCommit || last.State == CompleteAbort
+		x.reused = completed && last.ProducerID == next.ProducerID && last.Epoch == next.Epoch && !next.IsKept()
+	}
+	x.meta, x.persisted = next, true
+}
+
+func (x *entry) listing() Listing {
+	return Listing{ID: x.id, ProducerID: x.meta.ProducerID, State: x.meta.State, Reused: x.reused}
 }
 
 // Table holds the transactional ids of one partition of __transaction_state. It
@@ -81,7 +96,10 @@ func (t *Table) Replay(r Record) {
 		delete(t.ids, r.ID)
 		return
 	}
-	t.ids[r.ID] = &entry{id: r.ID, meta: *r.Value, persisted: true}
+	if t.ids[r.ID] == nil {
+		t.ids[r.ID] = &entry{id: r.ID}
+	}
+	t.ids[r.ID].store(*r.Value)
 }
 
 // Loaded ends the replay: decisions whose markers may not all be written are
@@ -96,6 +114,9 @@ func (t *Table) Loaded(now types.Millis, out *Effects) {
 		case x.meta.State == Ongoing:
 			x.startedAt = now - max(0, t.wall(now)-x.meta.StartedAt)
 		}
+	}
+	for i := range out.Markers {
+		out.Markers[i].Inherited = true
 	}
 }
 
@@ -146,7 +167,7 @@ func (t *Table) change(x *entry, next Metadata, out *Effects, done func(now type
 	t.append(Record{ID: x.id, Value: &value}, out, func(now types.Millis, code errcode.Code, out *Effects) {
 		x.changing = false
 		if code == errcode.None {
-			x.meta, x.persisted = next, true
+			x.store(next)
 		}
 		done(now, code, out)
 		t.unpark(now, x, out)

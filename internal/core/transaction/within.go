@@ -17,7 +17,7 @@ type EndWithin struct {
 	Partitions []types.TopicPartition
 	// TwoPhase reports whether an id's producer cannot repeat a transaction, which is then not aborted (R37).
 	// If it is nil, all are aborted.
-	TwoPhase func(id string) bool
+	TwoPhase func(id string, reused bool) bool
 }
 
 // WithinResponse answers EndWithin, in the order of ids.
@@ -41,7 +41,7 @@ func (t *Table) endWithin(now types.Millis, ev EndWithin, out *Effects) {
 		if m.State != Ongoing && !m.State.isPrepared() || !m.touches(ev.Partitions) {
 			continue
 		}
-		l := Listing{ID: x.id, ProducerID: m.ProducerID, State: m.State}
+		l := x.listing()
 		if m.State == Ongoing && !x.changing && ev.spares(x) && !t.Rules.AbortsTwoPhase {
 			r.Spared = append(r.Spared, l)
 			continue
@@ -58,7 +58,7 @@ func (t *Table) endWithin(now types.Millis, ev EndWithin, out *Effects) {
 }
 
 func (ev EndWithin) spares(x *entry) bool {
-	return ev.TwoPhase != nil && (x.meta.IsKept() || ev.TwoPhase(x.id) && !x.meta.HasOffsets())
+	return ev.TwoPhase != nil && (x.meta.IsKept() || ev.TwoPhase(x.id, x.reused) && !x.meta.HasOffsets())
 }
 
 // touches reports whether any of the partitions belongs to the transaction.

@@ -69,3 +69,26 @@ func TestEndWithin(t *testing.T) {
 		t.Errorf("the aborted producer's commit: %v", code)
 	}
 }
+
+func TestEndWithinKnowsWhoHasRunSeveralTransactions(t *testing.T) {
+	for _, moved := range []bool{false, true} {
+		b := newBench(t)
+		for _, id := range []string{"ordinary", "sink"} {
+			p := b.fresh(id)
+			b.add(id, p, "m-0")
+			b.end(id, p, true, false)
+			b.writeMarkers()
+			if id == "sink" {
+				p = b.fresh(id)
+			}
+			b.add(id, p, "m-0")
+			b.add(id, p, "m-1")
+		}
+		if moved {
+			b.load()
+		}
+		b.step(EndWithin{Request: b.request(), Partitions: parts("m-0"), TwoPhase: func(_ string, reused bool) bool { return !reused }})
+		want(t, "ordinary", b.state("ordinary"), PrepareAbort)
+		want(t, "sink", b.state("sink"), Ongoing)
+	}
+}

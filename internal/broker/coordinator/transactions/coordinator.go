@@ -70,6 +70,9 @@ type Options struct {
 	Peers       Peers
 	// Sources returns nil on a node without mirrors.
 	Sources func() Sources
+	// Reexamine reports whether a producer's kept transaction is still open in a partition. If so, the
+	// leader examines it and passes it to its coordinator again.
+	Reexamine func(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID) (bool, error)
 	// WriteMarker writes a marker into one partition that this node leads.
 	WriteMarker func(ctx context.Context, m Marker, tp types.TopicPartition) wire.ErrCode
 	// Rules are switched off by the simulator alone.

@@ -51,6 +51,36 @@ func (c *Coordinator) route(e *errand) (leader types.BrokerID, gone bool) {
 	return leader, gone
 }
 
+// yieldInherited does for the aborts of an earlier coordinator what route does for this one's. Whether a failback
+// held them up is not stored, so each leaves a kept transaction that is still open to the partition's leader.
+// It returns the errands to deliver now, and those to try again.
+func (k *couriers) yieldInherited(leader types.BrokerID, errands []errand) (deliver, again []errand) {
+	for _, e := range errands {
+		if !e.m.Inherited || e.m.Commit {
+			deliver = append(deliver, e)
+			continue
+		}
+		yielded, err := k.c.yield(leader, e)
+		switch {
+		case err != nil:
+			again = append(again, e)
+		case yielded:
+			k.written(e)
+		default:
+			deliver = append(deliver, e)
+		}
+	}
+	return deliver, again
+}
+
+func (c *Coordinator) yield(leader types.BrokerID, e errand) (bool, error) {
+	rec := c.recordOf(e.tp)
+	if leader == types.NoBroker || rec.LastPromotion() == nil || rec.KeptTransactions[e.m.ProducerID] == "" {
+		return false, nil
+	}
+	return c.o.Reexamine(c.ctx, leader, e.tp, e.m.ProducerID)
+}
+
 // Keep takes over a transaction that a promotion left open, if this node coordinates its id.
 func (c *Coordinator) Keep(ctx context.Context, ev transaction.Keep) errcode.Code {
 	if c.isBehind(ev.Claim) {

@@ -1,11 +1,14 @@
 package transactions
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/await"
 )
 
 func TestCoordinatorIsBehindUntilItSeesThePromotion(t *testing.T) {
@@ -30,6 +33,44 @@ func TestCoordinatorIsBehindUntilItSeesThePromotion(t *testing.T) {
 			claim := transaction.Claim{Open: []types.TopicPartition{part(1), c.open}}
 			if got := coordinator.isBehind(claim); got != c.behind {
 				t.Errorf("isBehind is %t, want %t", got, c.behind)
+			}
+		})
+	}
+}
+
+func TestInheritedAbortLeavesAKeptTransactionToItsLeader(t *testing.T) {
+	for name, c := range map[string]struct {
+		inherited, open bool
+		markers         int
+	}{
+		"still open":               {inherited: true, open: true},
+		"a later transaction":      {inherited: true, markers: 1},
+		"this coordinator's abort": {open: true, markers: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			abort := markersFor(part(0))
+			abort.Commit, abort.Inherited = false, c.inherited
+			w := &town{brought: map[types.TopicPartition][]types.BrokerID{}}
+			w.change(func(rec *meta.PartitionRecord) {
+				rec.Mirror = &meta.MirrorState{Name: "m", StartID: "s", State: meta.MirrorStopped}
+				rec.Promotions = []meta.PromotionRecord{{Mirror: "m", StartID: "s", PromotedEpoch: 1}}
+				rec.KeptTransactions = map[types.ProducerID]string{abort.ProducerID: abort.ID}
+			})
+			coordinator, told := office(t, w)
+			asked := 0
+			coordinator.o.Reexamine = func(context.Context, types.BrokerID, types.TopicPartition, types.ProducerID) (bool, error) {
+				asked++
+				if asked == 1 {
+					return false, errors.New("the leader is not serving yet")
+				}
+				return c.open, nil
+			}
+			l := newLoop(coordinator, 0, 7)
+			t.Cleanup(l.Stop)
+			coordinator.send(l, abort)
+			await.True(t, "the abort is complete", func() bool { return len(told()) == 1 })
+			if got := len(w.brought[part(0)]); got != c.markers {
+				t.Errorf("%d markers were written, want %d", got, c.markers)
 			}
 		})
 	}

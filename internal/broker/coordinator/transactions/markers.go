@@ -104,7 +104,10 @@ func (k *couriers) run(broker types.BrokerID) {
 		if !some {
 			return
 		}
-		refused := k.deliver(broker, errands)
+		errands, refused := k.yieldInherited(broker, errands)
+		if len(errands) > 0 {
+			refused = append(refused, k.deliver(broker, errands)...)
+		}
 		if len(refused) == 0 {
 			backoff = courierBackoff
 			continue

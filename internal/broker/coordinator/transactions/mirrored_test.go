@@ -12,12 +12,17 @@ import (
 
 // mirrors makes an image in which partition 0 of topic "t" is a mirror with this record, and partition 1 is led by broker 2.
 func (w *town) mirrors(m *meta.MirrorState) {
+	w.change(func(rec *meta.PartitionRecord) { rec.Writable, rec.Mirror = false, m })
+}
+
+// change makes an image in which broker 2 leads both partitions, and edits the record of the first.
+func (w *town) change(edit func(*meta.PartitionRecord)) {
 	w.lead(2, 2)
 	image := w.image.Load()
 	keys, id := meta.KeysOf(townCluster), types.TopicID{15: 1}
 	rec, _ := image.Partition(id, 0)
 	changed := rec.Clone()
-	changed.Writable, changed.Mirror = false, m
+	edit(&changed)
 	next, _ := image.Apply(meta.Events{Revision: 9, Events: []meta.Event{{KV: meta.KV{Key: keys.Partition(id, 0), Value: changed.Encode(), CreateRevision: 1, ModRevision: 9}}}})
 	w.image.Store(next)
 }

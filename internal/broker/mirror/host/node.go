@@ -44,7 +44,7 @@ type Node interface {
 	AskPeer(ctx context.Context, id types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error)
 	// EndWithin has the transactions that are coordinated here and touch any of the
 	// partitions end (transactions.Coordinator).
-	EndWithin(ctx context.Context, tps []types.TopicPartition, twoPhase func(id string) bool) []transactions.Within
+	EndWithin(ctx context.Context, tps []types.TopicPartition, twoPhase func(id string, reused bool) bool) []transactions.Within
 	// Addresses are this cluster's, HOST:PORT, for a mirror elsewhere.
 	Addresses() []string
 	Forks

@@ -66,6 +66,7 @@ type Service struct {
 func New(d Deps) *Service {
 	s := &Service{d: d}
 	d.Peers.Handle(opKeep, s.keepHere)
+	d.Peers.Handle(opReexamine, s.reexamineHere)
 	d.Peers.Handle(opList, s.listHere)
 	d.Peers.Handle(opTwoPhase, s.twoPhaseHere)
 	return s

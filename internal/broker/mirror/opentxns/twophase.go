@@ -43,7 +43,7 @@ func (s *Service) twoPhaseHere(ctx context.Context, req peer.Request) ([]peer.Ou
 	policy := s.d.Producers.Policy(mirror.Record)
 	var found []status.OpenTransaction
 	for _, l := range all {
-		reason, id := policy.ByName(l.ID), l.ID
+		reason, id := policy.ByUse(l.ID, l.Reused), l.ID
 		if reason == adoption.Flink {
 			parts := strings.Split(id, "-")
 			id = strings.Join(parts[:len(parts)-2], "-") + "-*"

@@ -223,13 +223,13 @@ func (svc *Service) settleSource(ctx context.Context, q *asked) ([]byte, error) 
 
 // settleHere does so for the partitions of the state topic that this node coordinates.
 func (svc *Service) settleHere(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
-	var twoPhase func(id string) bool
+	var twoPhase func(id string, reused bool) bool
 	if p.Spare != nil {
 		policy, err := p.Spare.Compile()
 		if err != nil {
 			return nil, err
 		}
-		twoPhase = func(id string) bool { return policy.ByName(id).Keeps() }
+		twoPhase = func(id string, reused bool) bool { return policy.ByUse(id, reused).Keeps() }
 	}
 	var list []peer.Outcome
 	for _, w := range svc.env.Node.EndWithin(ctx, p.Settle, twoPhase) {
