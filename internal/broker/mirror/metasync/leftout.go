@@ -12,7 +12,7 @@ import (
 // filteredOut lists the source's own topics that a filter does not select, sorted.
 func filteredOut(md *source.Metadata, f *mirrorconfig.Filter) (names []string) {
 	for _, t := range md.Topics {
-		if !t.Internal && !mirrorconfig.IsBrokersOwn(t.Name) && !f.Topic(t.Name) {
+		if !t.Internal && !mirrorconfig.IsBrokersOwn(t.Name) && !f.IsPlatforms(t.Name) && !f.Topic(t.Name) {
 			names = append(names, t.Name)
 		}
 	}

@@ -43,13 +43,16 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 
 // scopeNotes reports how many of the source's topics are visible, and which are left out.
 func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []verdict.Note {
-	var unlisted []string
+	var unlisted, platform []string
 	filtered, visible := filteredOut(md, f), 0
 	for _, t := range md.Topics {
 		if t.Internal || mirrorconfig.IsBrokersOwn(t.Name) {
 			continue
 		}
 		visible++
+		if f.IsPlatforms(t.Name) {
+			platform = append(platform, t.Name)
+		}
 		if f.Topic(t.Name) && (t.Code != 0 || len(t.Partitions) == 0) {
 			unlisted = append(unlisted, t.Name)
 		}
@@ -57,6 +60,9 @@ func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []ve
 	notes := []verdict.Note{{Area: verdict.Topics, Level: verdict.Pass, Detail: verdict.Count(visible, "topic") + " visible at the source"}}
 	if visible == 0 {
 		notes[0].Level = verdict.Warn
+	}
+	if len(platform) > 0 {
+		notes[0].Detail += "; left out as the platform's own: " + verdict.Names(platform)
 	}
 	if len(filtered) > 0 {
 		notes[0].Level, notes[0].Kind, notes[0].Fix = verdict.Warn, verdict.Chosen, "tidemark mirror alter "+mirror+" --topics RE --exclude RE"

@@ -3,6 +3,7 @@ package mirrorconfig
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/meta"
@@ -13,12 +14,26 @@ import (
 // Filter says which topics and groups a mirror copies. The zero value copies nothing.
 type Filter struct {
 	topics, exclude, groups *regexp.Regexp
-	forks                   bool // the expression of topics names those of drills
+	forks                   bool     // the expression of topics names those of drills
+	platform                []string // the prefixes of platformTopics that the expression does not name
 }
 
 // Topic reports whether a topic is mirrored; those of a cluster's own never are.
 func (f *Filter) Topic(name string) bool {
-	return f.topics != nil && !IsBrokersOwn(name) && f.topics.MatchString(name) && !f.exclude.MatchString(name)
+	return f.topics != nil && !IsBrokersOwn(name) && !f.IsPlatforms(name) && f.topics.MatchString(name) && !f.exclude.MatchString(name)
+}
+
+// platformTopics begin the names of the topics in which providers and operators track a cluster's health. They
+// mean nothing on another cluster, and their writers cannot be stopped for a switchover or a return.
+var platformTopics = []string{
+	"__amazon_msk_canary", "__strimzi_canary", "strimzi.cruisecontrol.", "__CruiseControlMetrics", "__KafkaCruiseControl",
+	"_confluent-metrics", "_confluent-telemetry-metrics", "_confluent_balancer_",
+}
+
+// IsPlatforms reports whether a topic is left out because the platform writes it. The expression
+// of topics includes it by spelling out its prefix.
+func (f *Filter) IsPlatforms(name string) bool {
+	return slices.ContainsFunc(f.platform, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 // LeavesOut reports whether a topic is one of a drill of another Tidemark cluster: a
@@ -43,7 +58,8 @@ func NewFilter(rec *meta.MirrorRecord) (*Filter, error) {
 		return regexp.Compile("^(?:" + expr + ")$")
 	}
 	const everything, nothing = "(?s).*", "[^\\s\\S]"
-	f := &Filter{forks: strings.Contains(strings.ReplaceAll(rec.Topics, "\\", ""), core.DrillPrefix)}
+	isNamed := func(prefix string) bool { return strings.Contains(strings.ReplaceAll(rec.Topics, "\\", ""), prefix) }
+	f := &Filter{forks: isNamed(core.DrillPrefix), platform: slices.DeleteFunc(slices.Clone(platformTopics), isNamed)}
 	var err error
 	if f.topics, err = compile("topics", rec.Topics, everything); err != nil {
 		return nil, err

@@ -44,6 +44,10 @@ func TestFilter(t *testing.T) {
 		}
 	}
 	f(meta.MirrorRecord{}, "any", true)
+	f(meta.MirrorRecord{}, "__amazon_msk_canary_state", false)
+	f(meta.MirrorRecord{Topics: ".*"}, "strimzi.cruisecontrol.metrics", false)
+	f(meta.MirrorRecord{Topics: `.*|strimzi\.cruisecontrol\..*`}, "strimzi.cruisecontrol.metrics", true)
+	f(meta.MirrorRecord{}, "_confluent-ksql-default__command_topic", true)
 	f(meta.MirrorRecord{}, "__debezium-heartbeat.db", true)
 	f(meta.MirrorRecord{}, "__vault.orders", false)
 	f(meta.MirrorRecord{}, "__consumer_offsets", false)
