@@ -85,12 +85,6 @@ func (w Writer) ClusterAccess(ctx context.Context) (Operations, error) {
 	return Operations(resp.ClusterAuthorizedOperations), Rejection("DescribeCluster", Code(resp.ErrorCode), resp.ErrorMessage)
 }
 
-// CheckVersion fails for a Kafka that is too old to be written to.
-func (w Writer) CheckVersion(ctx context.Context) error {
-	_, err := sendWrite[*kmsg.DescribeTransactionsResponse](ctx, w, types.NoBroker, &kmsg.DescribeTransactionsRequest{})
-	return err
-}
-
 // MayAppendMarkers tests the permission on a partition that cannot exist.
 func (w Writer) MayAppendMarkers(ctx context.Context, topic string) (bool, error) {
 	err := w.AppendMarkers(ctx, types.NoBroker, types.TopicPartition{Topic: topic, Partition: -1}, []batch.Marker{{}})

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -177,8 +179,8 @@ func (f *fleet) recover(address string) {
 	f.expectOutput(address, numbers(0, 300))
 }
 
-// returnToKafka follows the manual: stop with savepoints, return, and start with new uids for the sinks.
-func (f *fleet) returnToKafka(kafka string) {
+// stopForReturn takes savepoints, and ends the transactions that the jobs left open at Kafka.
+func (f *fleet) stopForReturn() {
 	for _, j := range f.jobs {
 		j.checkpoint = f.flink.ask("stop", j.name)
 	}
@@ -192,6 +194,11 @@ func (f *fleet) returnToKafka(kafka string) {
 			}, kgo.TransactionalID(id))
 		}
 	})
+}
+
+// returnToKafka follows the manual: stop with savepoints, return, and start with new uids for the sinks.
+func (f *fleet) returnToKafka(kafka string) {
+	f.stopForReturn()
 	admin := []string{"--admin-config", authtest.File(f.t, "client.id=return\n"), "--wait", waitLimit.String()}
 	_, stdout, stderr := f.node.Command(slices.Concat([]string{"mirror", "return", "standby", "--append", "*", "--dry-run"}, admin)...)
 	expectText(f.t, strings.Join(strings.Fields(stdout+stderr), " "), "Choose --rebuild for these topics", "completed-out", "new uid")
@@ -264,11 +271,14 @@ func TestCutoverDoesNotAbort(t *testing.T) {
 	f.process(f.node.Addr, numbers(200, 300))
 	f.flink.kill()
 	command := []string{"mirror", "return", "standby", "--admin-config", authtest.File(t, "client.id=return\n"), "--yes"}
-	if code, stdout, stderr := f.node.Command(command...); code == 0 {
-		t.Errorf("the return has succeeded:\n%s%s", stdout, stderr)
-	} else {
-		expectText(t, strings.Join(strings.Fields(stdout+stderr), " "), "are not aborted")
-	}
+	var following sync.WaitGroup
+	following.Go(func() { f.node.Command(command...) })
+	defer following.Wait()
+	await.Within(t, waitLimit, "the return waits before the fence", func() bool {
+		_, status, _ := f.node.Command("mirror", "return", "standby", "--status", "-o", "json")
+		return strings.Contains(status, "are not aborted") && strings.Contains(status, `"verifying"`)
+	})
+	f.mirror("return", "--abort", "--yes")
 }
 
 // The job's checkpoint is beyond the promoted end of its input.
@@ -280,6 +290,7 @@ func TestLostTail(t *testing.T) {
 	f.mirror("pause")
 	f.process(f.address, numbers(200, 250))
 	j.checkpoint = f.flink.ask("checkpoint", j.name)
+	await.NoErrorEvery(t, poll, waitLimit, "Kafka has the commit", func() error { return f.compare(f.address, j.out(), numbers(0, 250)) })
 	f.kafka.Kill(1)
 	f.flink.kill()
 	f.flink = startEngine(t)
@@ -295,4 +306,23 @@ func TestLostTail(t *testing.T) {
 	must(t, os.WriteFile(file, stored, 0o600))
 	f.start(f.node.Addr, "source=lowered", "offsets="+strings.TrimSpace(f.node.Run("mirror", "positions", "standby", "--lower", file)))
 	f.expectOutput(f.node.Addr, slices.Concat(numbers(0, 200), numbers(300, 400)))
+
+	// The recommended return and its replay give the job the lost input once.
+	f.kafka.Restart(1)
+	f.stopForReturn()
+	runPrinted := func(output, command string) string {
+		words := strings.Fields(regexp.MustCompile("tidemark " + command + ".*").FindString(output))
+		if len(words) == 0 {
+			t.Fatalf("%s is not advised:\n%s", command, output)
+		}
+		code, stdout, stderr := f.node.Command(append(words[1:], "--yes")...)
+		if code != 0 {
+			t.Fatalf("%s exited with %d:\n%s%s", words, code, stdout, stderr)
+		}
+		return stderr
+	}
+	_, _, preview := f.node.Command("mirror", "return", "standby", "--dry-run", "--admin-config", authtest.File(t, "client.id=return\n"))
+	runPrinted(runPrinted(preview, "mirror return standby --plan"), "vault replay --return")
+	f.start(f.address, "source=lowered", "sink=returned")
+	f.expectOutput(f.address, slices.Concat(numbers(0, 250), numbers(300, 400)))
 }

@@ -63,6 +63,9 @@ type Commits struct {
 	List []OffsetCommit
 	// Incomplete is set if Kafka may have others.
 	Incomplete bool
+	// TwoPhase is set if a job like Flink's runs here. It keeps its input offsets in its own checkpoints, so it
+	// may read any topic, and may be any producer without commits.
+	TwoPhase bool
 }
 
 // Advice is the recommendation for one topic.
@@ -91,6 +94,7 @@ type applications struct {
 	unrepeated map[types.ProducerID]bool
 	// suspects are the topics that a producer without known commits may have read.
 	suspects []string
+	twoPhase bool
 }
 
 // Advise recommends a mode for each topic that has none, and says which tails to replay afterwards.
@@ -121,10 +125,10 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 
 func link(topics []TopicFacts, commits Commits) applications {
 	a := applications{topics: map[string]*TopicFacts{}, commits: map[types.ProducerID][]OffsetCommit{}, readers: map[string][]string{},
-		unrepeated: map[types.ProducerID]bool{}}
+		unrepeated: map[types.ProducerID]bool{}, twoPhase: commits.TwoPhase}
 	for i, t := range topics {
 		a.topics[t.Name] = &topics[i]
-		if commits.Incomplete && t.Consumed {
+		if commits.TwoPhase || commits.Incomplete && t.Consumed {
 			a.suspects = append(a.suspects, t.Name)
 		}
 	}
@@ -193,6 +197,8 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeRebuild, "keys deleted here could survive at Kafka"
 	case len(a.inputsOf(t)) > 0:
 		return meta.ModeRebuild, "transactions stay exactly-once"
+	case a.twoPhase:
+		return meta.ModeRebuild, "a Flink job may store its offsets"
 	case spoiled:
 		return meta.ModeAppend, "Kafka keeps the output of its tail"
 	case len(a.readers[t.Name]) > 0:

@@ -46,6 +46,10 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 		"unreadable commits": {nil, Commits{Incomplete: true}, "rebuild all [], rebuild review [], rebuild review [], append  []"},
 		"unreadable commits without groups": {func(orders, ledger, _ *TopicFacts) { orders.Consumed, ledger.Consumed = false, false },
 			Commits{Incomplete: true}, "append  [], rebuild all [], rebuild all [], append  []"},
+		"a Flink job copies orders to ledger": {nil, Commits{List: chain[1:], TwoPhase: true},
+			"rebuild all [], rebuild review [], rebuild none [2], rebuild all []"},
+		"a Flink job has not processed the tail": {func(_, ledger, _ *TopicFacts) { ledger.Writers = TailWriters{} },
+			Commits{List: chain[1:], TwoPhase: true}, "rebuild all [], rebuild  [], rebuild none [2], rebuild all []"},
 		"expired tombstones": {func(orders, _, _ *TopicFacts) { orders.LostTombstones = true }, Commits{}, "rebuild all [], rebuild all [], rebuild all [], append  []"},
 	} {
 		topics := []TopicFacts{

@@ -69,7 +69,8 @@ func restoreAdvice(ret *meta.Return) []string {
 func advice(name string, ret *meta.Return) []string {
 	moveClients := "Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position."
 	if ret.HandoverAt > 0 {
-		moveClients = "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed."
+		moveClients = "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed. " +
+			"They need longer than the pause to get there, and franz-go needs about 40 seconds."
 	}
 	if ret.HeldUntil > 0 {
 		moveClients += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. Unless a hook has moved the addresses, move them in that time.", mirrorconfig.Duration(driving.HoldMs))

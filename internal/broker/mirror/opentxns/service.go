@@ -30,6 +30,7 @@ type Node interface {
 type Coordinator interface {
 	FindCoordinator(ctx context.Context, id string) (types.BrokerID, error)
 	List(ctx context.Context, f transaction.Filter) ([]transaction.Listing, errcode.Code)
+	Describe(ctx context.Context, id string) (transaction.Metadata, errcode.Code)
 	Keep(ctx context.Context, ev transaction.Keep) errcode.Code
 	WriteMarker(ctx context.Context, m transactions.Marker, tp types.TopicPartition) wire.ErrCode
 }
@@ -69,5 +70,6 @@ func New(d Deps) *Service {
 	d.Peers.Handle(opReexamine, s.reexamineHere)
 	d.Peers.Handle(opList, s.listHere)
 	d.Peers.Handle(opTwoPhase, s.twoPhaseHere)
+	d.Peers.Handle(opOpenTwoPhase, s.openTwoPhaseHere)
 	return s
 }

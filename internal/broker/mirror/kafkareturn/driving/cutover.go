@@ -124,3 +124,16 @@ func (d *driver) twoPhaseNames() *adoption.Names {
 	settings, _ := mirrorconfig.SettingsOf(d.env.Config.Mirror, d.rec.Settings) // invalid ones yield the node's
 	return new(mirrorconfig.TransactionNames(settings))
 }
+
+// openTwoPhase names the transactions that a cutover would have to wait for with writes paused, before it
+// has disturbed any client. It is nil if none is known; endTransactions has the last word.
+func (d *driver) openTwoPhase(ctx context.Context) error {
+	if d.ret.CopyOnly || d.ret.HandoverAt > 0 {
+		return nil
+	}
+	open := opentxns.OpenTwoPhase(ctx, d.peers, d.rec.Name, tasks.TopicsOf(d.parts))
+	if len(open) == 0 {
+		return nil
+	}
+	return errors.New(opentxns.SparedReason(open))
+}

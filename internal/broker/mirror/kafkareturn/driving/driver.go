@@ -282,6 +282,10 @@ func (d *driver) follow(ctx context.Context) error {
 
 // nextStep returns the change that takes a caught-up return toward its cutover, or nil to wait.
 func (d *driver) nextStep(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
+	if open := d.openTwoPhase(ctx); open != nil {
+		d.shown.wait(open, true)
+		return nil, nil
+	}
 	now, waiting := d.env.Node.Now(), groups.Idle()
 	if d.ret.MoveClients && !d.ret.CopyOnly {
 		if next, err = d.handOver(ctx, groups); next != nil || err != nil {

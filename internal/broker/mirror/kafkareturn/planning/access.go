@@ -32,9 +32,6 @@ func (p *planner) require(topic string, operation acl.Operation) bool {
 
 // checkAccess checks the permissions that every return needs, and reports whether planning can continue.
 func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
-	if err := p.kafka.CheckVersion(ctx); err != nil {
-		return false, err
-	}
 	if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
 		return false, err
 	}
@@ -84,6 +81,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	if !inUse && !p.backlog.Transactional && !slowGaps {
 		return nil
 	}
+	p.transacts = true
 	allowed, err := p.kafka.MayTransact(ctx, tasks.TransactionalPrefix+p.ret.ID)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // Why a client needs a restart.
@@ -66,6 +67,7 @@ func (p *planner) planClients(ctx context.Context) error {
 	}
 	p.notes.Add(noteHandover)
 	p.checkWayToKafka(found.Clients)
+	p.explainFranzGo(clients.Merge(found.Clients), p.env.Node.Now())
 	for _, t := range p.ret.Topics {
 		if slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
 			p.notes.About(noteRereads, t.Name)
@@ -105,6 +107,7 @@ func (p *planner) checkMarkers(ctx context.Context) error {
 	if p.ret.Markers {
 		return nil
 	}
+	p.transacts = true
 	allowed, err := p.kafka.MayTransact(ctx, tasks.TransactionalPrefix+p.ret.ID)
 	if err == nil && !allowed {
 		p.blockOnTransactionalIDs()
@@ -185,4 +188,36 @@ func (svc *Service) ResumesWithClients(ctx context.Context, rec *meta.MirrorReco
 		err = fmt.Errorf("mirror %s: %s: %w", rec.Name, plan.Blockers[0], status.ErrRefusedParts)
 	}
 	return err == nil, err
+}
+
+// explainFranzGo names the franz-go clients that continue without a restart, but late or with repeats. That library
+// ignores hidden leader epochs, and a cooperative member keeps fetching from its old position until it has rejoined.
+func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
+	for _, c := range connected {
+		if c.Software != "kgo" || restartReason(c, p.ret, now) != "" {
+			continue
+		}
+		var repeats int64
+		for _, t := range p.ret.Topics {
+			if !c.MayUse(func(name string) bool { return name == t.Name }) {
+				continue
+			}
+			if c.ProducedAt > 0 {
+				p.notes.About("franz-go's producer stands still for about 40 seconds after the cutover, until it accepts "+
+					"Kafka's leader epochs. To avoid that, restart these at Kafka", c.ClientID)
+			}
+			for _, plan := range t.Partitions {
+				repeats += int64(max(0, plan.Map.Shift()))
+			}
+		}
+		if c.Member && repeats > 0 {
+			p.notes.About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, so its group can read up to %s "+
+				"again. To avoid that, stop these before the cutover", verdict.Count(repeats, "record")), c.ClientID)
+		}
+	}
+}
+
+// isShifted reports whether some of a topic's records get other offsets at Kafka.
+func isShifted(t *meta.ReturnTopic) bool {
+	return slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
 }

@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"strings"
 	"testing"
 
 	"tidemark/internal/broker/clients"
@@ -37,5 +38,24 @@ func TestWhoNeedsARestart(t *testing.T) {
 		if got := restartReason(c.client, ret, now); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.client, got, c.want)
 		}
+	}
+}
+
+func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
+	shifted := meta.ReturnPartition{Map: meta.OffsetMap{{From: 5, To: 25}}}
+	p := &planner{ret: &meta.Return{Topics: []meta.ReturnTopic{
+		{Name: "orders", Mode: meta.ModeAppend, Partitions: []meta.ReturnPartition{shifted, shifted}},
+		{Name: "same", Mode: meta.ModeContinue},
+	}}}
+	p.explainFranzGo([]clients.Client{
+		{ClientID: "shop", Software: "kgo", ProducedAt: 1, Topics: []string{"same"}},
+		{ClientID: "billing", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"orders"}},
+		{ClientID: "unshifted", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
+		{ClientID: "java", Software: "apache-kafka-java", Member: true, ProducedAt: 1},
+	}, 1)
+	notes := p.notes.Lines()
+	if len(notes) != 2 || !strings.HasSuffix(notes[0], ": shop.") || !strings.HasSuffix(notes[1], ": billing.") ||
+		!strings.Contains(notes[1], "up to 40 records") {
+		t.Errorf("%q", notes)
 	}
 }

@@ -55,6 +55,8 @@ type planner struct {
 	vaultNeed map[types.BrokerID]int64
 	// offsetsUnsearched is set if the user may not look for hanging transactions in Kafka's offsets topic.
 	offsetsUnsearched bool
+	// twoPhase is set if jobs like Flink's have run here, and transacts if the copy may write transactions.
+	twoPhase, transacts bool
 
 	ret             *meta.Return
 	shown           status.ReturnPlan
@@ -214,7 +216,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 		err = p.anticipateGrants(ctx)
 	}
 	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror,
-		p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planOutcome} {
+		p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planOutcome, p.checkVersions} {
 		if err == nil && readable {
 			err = step(ctx)
 		}

@@ -30,6 +30,7 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 	if slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Mode == "" || t.Writers.Any() }) {
 		commits = p.findCommits(ctx, facts, groups)
 	}
+	commits.TwoPhase = p.twoPhase
 	advice := writeback.Advise(facts, commits)
 	for i, t := range facts {
 		a, shown := advice[t.Name], &p.shown.Topics[i]
@@ -42,6 +43,9 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 			p.notes.About("These exactly-once applications may miss or repeat records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
 		}
 		planned := &p.ret.Topics[i]
+		if p.twoPhase && isShifted(planned) {
+			p.notes.About(noteShiftsSavepoint, t.Name)
+		}
 		if a.Replay != "" {
 			p.planReplay(planned, a)
 		}

@@ -55,8 +55,9 @@ func (svc *Service) restorePlan(ctx context.Context, rec *meta.MirrorRecord, q s
 	case q.Finish:
 		step = p.planFinish
 	}
-	if err = p.kafka.CheckVersion(ctx); err == nil {
-		err = step(ctx)
+	err = step(ctx)
+	if err == nil {
+		err = p.checkVersions(ctx)
 	}
 	if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) {
 		return nil, err
