@@ -16,7 +16,10 @@ import (
 	"tidemark/internal/vault"
 )
 
-const opTails = "return-tails"
+const (
+	opTails   = "return-tails"
+	opSkipped = "return-skipped"
+)
 
 // savedTail is one node's copy of a tail that a return deleted at Kafka.
 type savedTail struct {
@@ -66,12 +69,7 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	if err != nil {
 		st.Unsearched = verdict.Brief(err.Error())
 	}
-	image := svc.env.Node.Image()
-	for n := range image.Nodes() {
-		if _, running := image.Broker(n.ID); !running {
-			st.Unsearched = cmp.Or(st.Unsearched, fmt.Sprintf("broker %d is down", n.ID))
-		}
-	}
+	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
 	byAge := map[bool][]savedTail{}
 	for _, o := range outcomes {
 		var tails []savedTail
@@ -84,6 +82,28 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	}
 	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
 	return nil
+}
+
+// unsearchedBrokers names the brokers that are down, if they can be the majority of replicas that has saved a tail.
+func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
+	var down []string
+	for n := range image.Nodes() {
+		if _, running := image.Broker(n.ID); !running {
+			down = append(down, fmt.Sprintf("broker %d is down", n.ID))
+		}
+	}
+	for _, t := range ret.Topics {
+		local, known := image.TopicByName(t.Name)
+		if !known { // it is about to be mirrored again
+			continue
+		}
+		for p := range image.PartitionsOf(local.ID) {
+			if p.Record != nil && len(down) > len(p.Record.Replicas)/2 {
+				return verdict.Names(down)
+			}
+		}
+	}
+	return ""
 }
 
 // sortByAdvice lists each entry by what the plan advises for its topic.

@@ -15,7 +15,7 @@ import (
 )
 
 // save puts the records that only Kafka has in the vault. Those that the return deletes there
-// must be on every replica, and the others go to the replicas that are running.
+// must be on a majority of the replicas. All go to the replicas that are running.
 func (d *driver) save(ctx context.Context) error {
 	if err := d.abortHanging(ctx); err != nil {
 		return err
@@ -32,8 +32,8 @@ func (d *driver) save(ctx context.Context) error {
 		}
 		t := d.ret.Topic(r.Topic)
 		live, down := tasks.Followers(image, tasks.Part{TopicPartition: r.TopicPartition, ID: t.ID})
-		if len(down) > 0 && planrecord.Deletes(t.Mode, t.Partitions[r.Partition]) {
-			return fmt.Errorf("broker %d must save records of %s before they are deleted at Kafka; start it, or move its replicas", *down[0].Follower, r.TopicPartition)
+		if !tasks.IsMajority(live, down) && planrecord.Deletes(t.Mode, t.Partitions[r.Partition]) {
+			return fmt.Errorf("this cluster's node %d must save records of %s before they are deleted at Kafka; start it, or move its replicas", *down[0].Follower, r.TopicPartition)
 		}
 		if rec, _ := image.Partition(t.ID, r.Partition); rec == nil || rec.Leader != r.Broker {
 			return fmt.Errorf("%s: its leader here has changed", r.TopicPartition)
@@ -62,7 +62,7 @@ func savedNotes(ret *meta.Return, saved tasks.Report) []string {
 	if len(kept) == 0 {
 		return nil
 	}
-	return []string{"Kafka keeps the tails of these topics, so their vault entries need no replay: " + verdict.Names(kept) + "."}
+	return []string{"Kafka keeps the tails of these topics at their own offsets: " + verdict.Names(kept) + "."}
 }
 
 // abortHanging aborts the transactions that the operator has confirmed with the plan.

@@ -125,9 +125,8 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		if planrecord.Deletes(t.Mode, plan) {
 			p.require(t.Name, acl.Delete)
 			older := s.KafkaStart < min(s.Start, s.Tail)
-			_, down := tasks.Followers(p.image, tasks.Part{TopicPartition: types.TopicPartition{Partition: int32(len(t.Partitions) - 1)}, ID: t.ID})
-			if len(down) > 0 && (older || s.TailBytes > 0) {
-				p.blockers.About(fmt.Sprintf("Start broker %d or move its replicas, because every replica must save what is deleted at Kafka; or choose --append", *down[0].Follower), t.Name)
+			if older || s.TailBytes > 0 {
+				p.checkSavers(t, int32(len(t.Partitions)-1))
 			}
 		}
 		if !planrecord.Recreates(t.Mode) && s.Start < s.KafkaStart && len(s.Map) == 0 {
@@ -181,5 +180,19 @@ func (p *planner) reserveVault(t *meta.ReturnTopic, surveys []writeback.Survey) 
 				p.vaultNeed[replica] += s.LogBytes
 			}
 		}
+	}
+}
+
+// checkSavers blocks unless a majority of a partition's replicas can save what the return deletes at Kafka.
+func (p *planner) checkSavers(t *meta.ReturnTopic, partition int32) {
+	live, down := tasks.Followers(p.image, tasks.Part{TopicPartition: types.TopicPartition{Partition: partition}, ID: t.ID})
+	switch {
+	case len(down) == 0:
+	case tasks.IsMajority(live, down):
+		p.notes.About(fmt.Sprintf("This cluster's node %d is down, so only %d replicas save what is deleted at Kafka in",
+			*down[0].Follower, 1+len(live)), t.Name)
+	default:
+		p.blockers.About(fmt.Sprintf("A majority of the replicas must save what is deleted at Kafka. Start this cluster's node %d, "+
+			"or move its replicas with kafka-reassign-partitions.sh, or choose --append", *down[0].Follower), t.Name)
 	}
 }

@@ -64,3 +64,6 @@ func PartsOf(t meta.ReturnTopic) []Part {
 	}
 	return parts
 }
+
+// IsMajority reports whether a leader and its live followers are more than half of the replicas.
+func IsMajority(live, down []Part) bool { return 1+len(live) > len(down) }
