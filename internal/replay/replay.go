@@ -62,6 +62,8 @@ type Request struct {
 	Rewritten []types.ProducerID
 	// Only, if set, limits the replay to these offsets of the entry.
 	Only *batch.Range
+	// Deliver also writes the records that the topic has at their own offsets, for consumers that are past them.
+	Deliver bool
 	// DryRun: only count.
 	DryRun bool
 	// Progress is called now and then with the records looked at; nil for none.
@@ -147,7 +149,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 			switch {
 			case present.wasReplayed(id, written):
 				out.Present++
-			case present.isInPlace(r.Entry.KafkaOffset(rec.Offset)):
+			case !r.Deliver && present.isInPlace(r.Entry.KafkaOffset(rec.Offset)):
 				out.Present, out.InPlace = out.Present+1, out.InPlace+1
 			case r.DryRun:
 				out.Replayed++

@@ -21,6 +21,8 @@ type Replay struct {
 	Partition int32         `json:"partition"`
 	Records   int64         `json:"records"` // written, then or in earlier tries
 	At        types.Millis  `json:"at"`
+	// Delivered is set if records that groups had skipped were appended again.
+	Delivered bool `json:"delivered,omitempty"`
 }
 
 // NoteReplay writes down a replay that is complete. A later one into the same

@@ -22,7 +22,7 @@ import (
 
 func TestReturnReportsWhatItChanges(t *testing.T) {
 	runReturnCases(t, safetyCase{"tails", 3, returnCase.tails}, safetyCase{"permissions", 1, returnCase.permissions},
-		safetyCase{"moved", 1, returnCase.moved}, safetyCase{"arrivals", 3, returnCase.arrivals})
+		safetyCase{"skipped", 1, returnCase.skipped}, safetyCase{"moved", 1, returnCase.moved}, safetyCase{"arrivals", 3, returnCase.arrivals})
 }
 
 // entries lists the vault entries of all nodes, as topic and cause by whether they are replayed.
@@ -54,7 +54,7 @@ func (r returnCase) tails() {
 	r.commit(r.here, "audit", appended, 8)
 	r.commit(r.kafka, "forgotten", rebuilt, 3)
 	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt}
-	for _, text := range []string{`Group "billing" will never read 7 records of tails.appended`, `Group "billing" skips 7 records of tails.rebuilt`,
+	for _, text := range []string{`Group "billing" skips 7 records of tails.appended`, `Group "billing" skips 7 records of tails.rebuilt`,
 		`Group "audit" will read 6 records of tails.appended again`, "start these groups at once: billing."} {
 		r.goBack(0, text, append(args, "--dry-run")...)
 	}
@@ -96,6 +96,22 @@ func (r returnCase) tails() {
 			r.t.Errorf("%s has %d records at Kafka, want 24", topic, len(records))
 		}
 	}
+}
+
+// skipped delivers the part of an appended tail that a group had not read at Kafka.
+func (r returnCase) skipped() {
+	topic := r.seed(r.kafka, ".orders")
+	r.failOver(topic)
+	r.write(r.kafka, topic, 0, 9, "unmirrored")
+	r.write(r.here, topic, 0, 5, "here")
+	r.commit(r.kafka, "shipping", topic, 12)
+	r.commit(r.here, "shipping", topic, 15)
+	r.goBack(0, "vault replay --return standby --skipped", r.as("admin"), "--append", topic)
+	deliver := []string{"vault", "replay", "--return", "standby", "--skipped", "--bootstrap", r.kafka, "--yes"}
+	r.expect(0, topic+" 0 7 0", append(deliver, "--dry-run")...)
+	r.expect(0, topic+" 0 7 0 0 0 0 24 30", deliver...)
+	r.expect(0, "no tail was found", deliver...)
+	r.awaitCommitted(r.kafka, "shipping", topic, 24)
 }
 
 // permissions grants the cluster permissions one at a time, and never Describe.

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/situation"
@@ -22,6 +23,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.Nodes = append(f.Nodes, n.Activity)
 	}
 	if e, ok := image.Mirror(st.Mirror); ok {
+		f.Secured = mirrorconfig.IsSecured(e.Record)
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept
 		f.SwitchedOver = (&adoption.Promotion{Mirror: e.Record}).Lossless()
 		if ret := e.Record.Return; ret != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/restore"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
@@ -40,7 +41,7 @@ func (c *mirrorHistoryCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	if c.Output != "json" && c.Output != "yaml" {
 		if printReach(s, h); !c.Topics {
-			return c.printChanges(s.Out, h.Changes)
+			return c.printChanges(s.Out, h.Changes, mirrorconfig.AdminOption(h.Secured))
 		}
 	}
 	return c.Print(s.Out, h, func() cmdenv.Table { return historyTopicsTable(h) })
@@ -89,7 +90,7 @@ func printReach(s cmdenv.Streams, h status.History) {
 const changesInFull = 20
 
 // printChanges lists each change, and for the newest the commands that undo it. A table would wrap them.
-func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.DestructiveChange) error {
+func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.DestructiveChange, admin string) error {
 	var text strings.Builder
 	older := len(changes) - changesInFull
 	for i, change := range changes {
@@ -104,12 +105,12 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 			continue
 		}
 		if change.Topic == "" {
-			text.WriteString("    " + cmdenv.Escape(c.Runnable(change.Command)) + "\n")
+			text.WriteString("    " + cmdenv.Escape(c.Runnable(change.Command+admin)) + "\n")
 			continue
 		}
 		replace := commandLine("mirror", "restore", c.Name).flag("--at", status.TimeText(change.Before)).toggle("--to-source", true).flag("--replace", change.Topic)
 		text.WriteString("  To read a copy on this cluster:\n    " + cmdenv.Escape(c.Runnable(change.Command)) + "\n")
-		text.WriteString("  To put it back at the source, after a preview:\n    " + cmdenv.Escape(c.Runnable(replace.String())) + "\n")
+		text.WriteString("  To put it back at the source, after a preview:\n    " + cmdenv.Escape(c.Runnable(replace.String()+admin)) + "\n")
 	}
 	if older > 0 {
 		fmt.Fprintf(&text, "Add -o json for the commands of the %s.\n", verdict.Count(older, "older change"))

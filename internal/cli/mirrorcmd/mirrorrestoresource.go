@@ -246,7 +246,7 @@ func (c *mirrorRestoreCmd) printSourceRestore(s cmdenv.Streams, st status.Return
 		printLines(s, "", sourceRestoreHeadline(st))
 	}
 	for _, line := range st.Message {
-		printLines(s, "", c.Runnable(line))
+		printLines(s, "", c.Runnable(c.withAdminFile(line)))
 	}
 	if ended && len(st.Unfinished) > 0 {
 		printLines(s, "", "Retention or compaction is still off for "+verdict.Names(st.Unfinished)+". Once the applications have read the restored records, run:")

@@ -184,7 +184,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		warning += " It aborts the listed hanging transactions, which cannot be undone."
 	}
 	if groups := groupsLeftShort(p); groups != "" {
-		warning += " These groups will never read some records: " + cmdenv.Escape(groups) + "."
+		warning += " These groups skip some records: " + cmdenv.Escape(groups) + "."
 	}
 	if !c.CopyOnly {
 		warning += " The topics then become read-only here."

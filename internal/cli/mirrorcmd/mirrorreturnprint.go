@@ -101,7 +101,7 @@ func (c *mirrorReturnCmd) printPlanID(s cmdenv.Streams, p status.ReturnPlan) {
 	if r := p.Recommendation; r != nil && r.Plan != "" {
 		fmt.Fprintf(s.Err, "recommended plan %s\n", r.Plan)
 		if groups := groupsLeftShort(*r); groups != "" {
-			printLines(s, "", "With the recommended modes, these groups will never read some records: "+groups+". The notes above say how to avoid that.")
+			printLines(s, "", "With the recommended modes, these groups skip some records: "+groups+". The notes above say how to deliver them.")
 		}
 		p.Plan, intro = r.Plan, "To accept the recommended modes:"
 	} else if p.Plan == "" {
@@ -208,8 +208,9 @@ func (c *mirrorReturnCmd) printRemaining(s cmdenv.Streams, st *status.ReturnStat
 	if rewritten := situation.NotReplayed(st); rewritten != "" && !isShown(rewritten) {
 		printLines(s, "", rewritten)
 	}
-	if skipped := situation.Skipped(st); skipped != "" {
+	if skipped, command := situation.Skipped(st); skipped != "" && !isShown(skipped) {
 		printLines(s, "", skipped)
+		printCommand(s.Err, c.runnable(command))
 	}
 	if left, command := situation.Recovery(st); !isShown(left) {
 		printLines(s, "", left)

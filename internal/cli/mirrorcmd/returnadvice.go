@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
@@ -25,10 +26,15 @@ func (c *mirrorReturnCmd) runnable(command string) string {
 	if command == "" {
 		return ""
 	}
-	if rest, found := strings.CutSuffix(command, situation.ClientFilePlaceholder); found && c.AdminConfig != "" {
-		command = rest + source.ShellWord(c.AdminConfig)
+	return c.Runnable(c.withAdminFile(command))
+}
+
+// withAdminFile puts the operator's own file into the commands that a text advises.
+func (f adminFlag) withAdminFile(text string) string {
+	if f.AdminConfig == "" {
+		return text
 	}
-	return c.Runnable(command)
+	return strings.ReplaceAll(text, "-config "+mirrorconfig.AdminFile, "-config "+source.ShellWord(f.AdminConfig))
 }
 
 // groupsLeftShort names the groups that a plan moves past records which no replay delivers later, or returns "".

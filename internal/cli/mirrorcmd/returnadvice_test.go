@@ -45,7 +45,7 @@ func TestTheRecommendedCommandWarnsOfSkippedRecords(t *testing.T) {
 			GroupEffects: []meta.GroupEffect{{Group: "billing", Topic: "t", Skips: 7}, {Group: "audit", Topic: "t", Repeats: 1}}}
 		var out strings.Builder
 		new(mirrorReturnCmd).printPlanID(cmdenv.Streams{Err: &out}, status.ReturnPlan{Recommendation: &recommended})
-		if strings.Contains(out.String(), "never read some records: billing.") != warns {
+		if strings.Contains(out.String(), "skip some records: billing.") != warns {
 			t.Errorf("%s: %s", mode, &out)
 		}
 	}

@@ -27,12 +27,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	tails := st.Unrecovered
-	for _, note := range []string{situation.Review(&st), situation.NotReplayed(&st)} {
-		if note != "" {
-			printLines(s, "", note)
-		}
-	}
+	tails := c.chooseTails(s, &st)
 	entries, _, err := vaultEntries(ctx, c.Target, s)
 	if err != nil {
 		return err
@@ -58,6 +53,9 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		}
 		one := *c
 		one.Yes, one.rewritten = true, t.RewrittenProducers
+		if c.Skipped {
+			one.FromOffset = new(int64(t.From))
+		}
 		var out replay.Result
 		if out, err = one.replay(ctx, s, entries[at]); err != nil {
 			err = fmt.Errorf("%s-%d: %w", t.Topic, t.Partition, err)
@@ -76,6 +74,32 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up", st.Unsearched)
 	}
 	return err
+}
+
+// chooseTails returns the tails to write, and explains those that it leaves out.
+func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) (tails []status.SavedTail) {
+	if !c.Skipped {
+		for _, note := range []string{situation.Review(st), situation.NotReplayed(st)} {
+			if note != "" {
+				printLines(s, "", note)
+			}
+		}
+		return st.Unrecovered
+	}
+	var compacted []string
+	for _, t := range st.Skipped {
+		switch {
+		case len(c.Only) == 0 && t.Compacted:
+			compacted = append(compacted, t.Topic)
+		case len(c.Only) == 0 || slices.Contains(c.Only, t.Topic):
+			tails = append(tails, t)
+		}
+	}
+	if len(compacted) > 0 {
+		printLines(s, "", "These compacted topics are left out unless --only names them, because old values would replace newer ones: "+
+			verdict.Names(compacted)+".")
+	}
+	return tails
 }
 
 // unrecovered returns the return's status with only the selected tails.

@@ -22,6 +22,7 @@ type vaultReplayCmd struct {
 	ID               string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
 	Return           string   `help:"Instead of one entry, replay the tails that this mirror's last return deleted at Kafka, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Only             []string `help:"With --return: only the tails of this topic, even if the return advises a review; repeatable." placeholder:"TOPIC"`
+	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
 	FromOffset       *int64   `help:"Start at this offset of the entry, as vault export prints it." placeholder:"OFFSET"`
@@ -44,8 +45,8 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return fmt.Errorf("%w: --from-offset and --to-offset apply to one entry, and not with --return", cmdenv.ErrUsage)
 	case c.Return != "":
 		return c.recover(ctx, s)
-	case c.ID == "" || len(c.Only) > 0:
-		return fmt.Errorf("%w: name an entry, or a mirror with --return; --only applies only to the latter", cmdenv.ErrUsage)
+	case c.ID == "" || len(c.Only) > 0 || c.Skipped:
+		return fmt.Errorf("%w: name an entry, or a mirror with --return; --only and --skipped apply only to the latter", cmdenv.ErrUsage)
 	}
 	e, err := entryArg{c.Target, c.ID}.entry(ctx, s)
 	if err != nil {
@@ -90,7 +91,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	same := func(r vault.Replay) bool {
 		return r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID
 	}
-	if i := slices.IndexFunc(e.Replays, same); i >= 0 && exists && !c.Again {
+	if i := slices.IndexFunc(e.Replays, same); i >= 0 && exists && !c.Again && !c.Skipped {
 		return c.reportEarlier(s, e.ID, e.Replays[i]), nil
 	}
 	warning := fmt.Sprintf("This appends up to %d records of entry %s to %s-%d. Consumers of the topic will read them.",
@@ -110,10 +111,18 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	out, err = replay.Run(ctx, replay.Request{
 		Entry: e.Entry, Open: e.open, Connect: opts, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
-		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, DryRun: c.DryRun,
+		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, Deliver: c.Skipped, DryRun: c.DryRun,
 	})
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
+	}
+	return out, c.record(ctx, s, e, topicID, out)
+}
+
+// record notes a complete replay in the vault, or says why it is not complete.
+func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEntry, id types.TopicID, out replay.Result) error {
+	if c.Skipped {
+		out.Unselected = 0 // the topic keeps the rest, which the groups have read
 	}
 	if out.InPlace > 0 {
 		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
@@ -121,18 +130,19 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if out.Unselected > 0 {
 		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", verdict.Count(out.Unselected, "record"))
 	}
-	if out.IsLasting() {
-		done := vault.Replay{Topic: c.Topic, TopicID: topicID, Partition: c.Partition, Records: out.Replayed + out.Present}
-		if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
-			return out, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
-		}
+	if !out.IsLasting() {
+		return nil
 	}
-	return out, nil
+	done := vault.Replay{Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped}
+	if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
+		return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
+	}
+	return nil
 }
 
 // reportEarlier stands in for a replay that the vault has recorded as complete.
 func (c *vaultReplayCmd) reportEarlier(s cmdenv.Streams, id string, r vault.Replay) replay.Result {
-	found := "was replayed into"
+	found := "was found in or was replayed into"
 	if r.Records == 0 {
 		found = "had no record missing from"
 	}

@@ -44,6 +44,7 @@ func New(env *host.Env, peers *peer.Router, failback driving.Failback, routes dr
 	peers.Handle(tasks.OpTask, svc.worker.Serve)
 	peers.Handle(opConfirm, svc.serveConfirm)
 	peers.Handle(opTails, svc.serveTails)
+	peers.Handle(opSkipped, svc.serveSkipped)
 	peers.Handle(opStranded, svc.serveStranded)
 	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
 		st, err := svc.statusHere(p.Mirror)

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -16,7 +16,7 @@ import (
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
 	st, err := svc.statusHere(name)
 	if err == nil && st.Phase == meta.ReturnDone {
-		err = cmp.Or(svc.addUnrecovered(ctx, &st), svc.addStranded(ctx, &st))
+		err = cmp.Or(svc.addUnrecovered(ctx, &st), svc.addSkipped(ctx, &st), svc.addStranded(ctx, &st))
 	}
 	if err != nil {
 		return st, err
@@ -52,6 +52,6 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
 	}
 	st := svc.drivers.StatusOf(name, ret, advice(name, ret))
-	st.Secured = cmp.Or(strings.ToUpper(rec.ClientConfig["security.protocol"]), "PLAINTEXT") != "PLAINTEXT"
+	st.Secured = mirrorconfig.IsSecured(rec)
 	return st, nil
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
@@ -25,6 +26,7 @@ func restoreNotes(image *meta.Image, st *status.Status) (notes []verdict.Note) {
 		}
 	}
 	finish := fmt.Sprintf("tidemark mirror restore %s --to-source --finish", st.Mirror)
+	finish += mirrorconfig.AdminOption(mirrorconfig.IsSecured(e.Record))
 	if len(frozen) > 0 {
 		fix := finish
 		for _, name := range frozen {

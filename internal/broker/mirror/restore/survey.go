@@ -50,6 +50,7 @@ func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
 		Mirror: mirror, Now: s.d.Node.Now(), WantedMs: window.Default, PrecisionMs: s.d.Config.Mirror.HistoryIntervalMs,
 		Topics: []status.HistoryTopic{}, Gaps: []status.HistoryGap{}, Changes: []status.DestructiveChange{}, Restores: restoresOf(image, mirror), Incomplete: []string{},
 	}}
+	all.Secured = mirrorconfig.IsSecured(rec)
 	switch {
 	case window.Longest() == 0:
 		all.Incomplete = append(all.Incomplete, "The history is off: mirror.history.ms is 0.")

@@ -111,7 +111,8 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 		s.Next = "The route hook has moved the addresses here. Check who has arrived."
 	}
 	if s.Primary.Producers+s.Primary.Consumers > 0 {
-		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back."
+		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +
+			"If it is lost, preview a return to a new Kafka with `" + f.adminCommand("return", "--to", "HOST:PORT", "--dry-run") + "`."
 	}
 }
 
@@ -129,7 +130,8 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
 	}
 	if kind == status.SourceKafka {
-		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. To move to another Kafka instead, add --to HOST:PORT.", f.command("return", "--dry-run")
+		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")
+		s.Next += when(f.Secured, " --admin-config names the client properties of a Kafka user who may write.")
 		s.Operations, s.Suggested = []string{opReturn, opRollback}, opReturn
 		if !f.SourceFenced {
 			s.Operations = append(s.Operations, opFence)
@@ -146,7 +148,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, verdict.Count(n, "partition"))
 		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
 		if kind == status.SourceKafka {
-			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.", f.command("fence"), opFence
+			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.", f.adminCommand("fence"), opFence
 		} else {
 			s.Next = "Stop the producers that still use the old source. " + s.Next
 		}

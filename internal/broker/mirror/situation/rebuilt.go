@@ -11,7 +11,7 @@ func (f Facts) rebuilt() status.Situation {
 		State: status.SituationFailedOver, Level: verdict.Warn, Causes: []status.Cause{}, Primary: f.primary(), Operations: []string{opReturn},
 		Happening: "Rebuilt from the archive: " + counted(f.Rebuilt, "topic", "is", "are") + " writable here",
 		Risk:      "Anything that was not archived is missing.",
-		Next:      "Point the clients at this cluster, or return to a new Kafka.", Command: f.command("return", "--to", "HOST:PORT", "--dry-run"),
+		Next:      "Point the clients at this cluster, or return to a new Kafka.", Command: f.adminCommand("return", "--to", "HOST:PORT", "--dry-run"),
 	}
 	if len(f.WithoutRetention) > 0 {
 		s.Risk += " These topics have no retention limit, and grow: " + verdict.Names(f.WithoutRetention) + "."

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -121,6 +122,9 @@ func (f Facts) afterReturn(s *status.Situation) {
 	if len(r.Withheld) > 0 {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: withheld(r), Fix: "tidemark vault export " + r.Withheld[0].Entry})
 	}
+	if skipped, deliver := Skipped(r); skipped != "" {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: skipped, Fix: deliver})
+	}
 	problem, next, fix := Stranded(r)
 	if problem != "" {
 		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Fail, primary+", but clients have not left this cluster"
@@ -150,8 +154,12 @@ func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	return "", "", ""
 }
 
-// ClientFilePlaceholder ends a command that needs the operator's client properties for Kafka.
-const ClientFilePlaceholder = "admin.properties"
+// replayCommand returns the command that writes a return's saved tails to Kafka.
+func replayCommand(r *status.ReturnStatus, flags string) string {
+	bootstrap := source.ShellWord(strings.Join(r.Bootstrap, ","))
+	return fmt.Sprintf("tidemark vault replay --return %s%s --bootstrap %s", r.Mirror, flags, bootstrap) +
+		when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
+}
 
 // Recovery says what a finished return has left to recover, and gives the command for it.
 // Without anything, the command is empty.
@@ -160,7 +168,7 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	case len(r.Unrecovered) > 0:
 	case r.Unsearched != "":
 		return "Not every vault could be searched for tails to recover: " + r.Unsearched + ".", ""
-	case len(r.Withheld) > 0:
+	case len(r.Withheld) > 0, len(r.Skipped) > 0:
 		return "No other tail is left to recover.", ""
 	default:
 		return "No unmirrored tail is left to recover.", ""
@@ -171,10 +179,9 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 		records, partly = records+t.Records, partly || len(t.RewrittenProducers) > 0
 	}
 	left = fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), topicsOf(r.Unrecovered))
-	command = fmt.Sprintf("tidemark vault replay --return %s --bootstrap %s", r.Mirror, source.ShellWord(strings.Join(r.Bootstrap, ",")))
 	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
 		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
-	return left, command + when(r.Secured, " --command-config %s", ClientFilePlaceholder)
+	return left, replayCommand(r, "")
 }
 
 func topicsOf(tails []status.SavedTail) string {
@@ -205,21 +212,21 @@ func Review(r *status.ReturnStatus) string {
 }
 
 // Skipped names the groups that a finished return has moved past records which are still in Kafka's
-// topics. The result is empty if there are none.
-func Skipped(r *status.ReturnStatus) string {
-	appended := map[string]bool{}
-	for _, p := range r.Partitions {
-		appended[p.Topic] = p.Mode == meta.ModeAppend
+// topics, and gives the command that delivers those. Both are empty if there are none.
+func Skipped(r *status.ReturnStatus) (problem, command string) {
+	undelivered := map[string]bool{}
+	for _, t := range r.Skipped {
+		undelivered[t.Topic] = true
 	}
-	var groups, topics []string
+	var groups []string
 	for _, e := range r.GroupEffects {
-		if e.Skips > 0 && appended[e.Topic] {
-			groups, topics = append(groups, e.Group), append(topics, e.Topic)
+		if e.Skips > 0 && undelivered[e.Topic] {
+			groups = append(groups, e.Group)
 		}
 	}
 	if len(groups) == 0 {
-		return ""
+		return "", ""
 	}
-	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. The records are still in %s, and groupEffects in the JSON output has each group's earlier offset.",
-		verdict.Names(groups), verdict.Names(topics))
+	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
+		"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r, " --skipped")
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -42,6 +43,8 @@ type Facts struct {
 	// Nodes has an element for each node that responded.
 	Nodes     []status.Activity
 	Addresses []status.Address
+	// Secured is set if the source needs TLS or SASL.
+	Secured bool
 	// SourceFenced is set if ACLs stop the writers of a Kafka source.
 	SourceFenced bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
@@ -77,6 +80,11 @@ func Describe(f Facts) *status.Situation {
 // command returns a `tidemark mirror` command for this mirror.
 func (f Facts) command(operation string, flags ...string) string {
 	return strings.Join(append([]string{"tidemark mirror", operation, f.Status.Mirror}, flags...), " ")
+}
+
+// adminCommand is command for an operation that changes Kafka.
+func (f Facts) adminCommand(operation string, flags ...string) string {
+	return f.command(operation, flags...) + mirrorconfig.AdminOption(f.Secured)
 }
 
 // count counts the partitions that match.

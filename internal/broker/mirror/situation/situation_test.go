@@ -112,6 +112,7 @@ func TestSituations(t *testing.T) {
 		{[]change{outage, func(f *Facts) { f.Status.TransactionalGroups = []status.TransactionalGroup{{Group: "eos"}} }}, "source-down", "", "failover dr --consistent", verdict.Fail, "failover drill", 1},
 		{[]change{failedOver}, "failed-over", "3 partitions are writable", "clients dr", verdict.Warn, "return", 0},
 		{[]change{failedOver, func(f *Facts) { f.Status.Partitions[1].NotWritable = "DISK_FULL: a" }}, "failing-over", "Only 2 of 3", "failover dr", verdict.Fail, "failover", 1},
+		{[]change{tail, func(f *Facts) { f.Secured = true }}, "source-back", "", "--dry-run --admin-config admin.properties", verdict.Warn, "return rollback fence", 0},
 		{[]change{tail}, "source-back", "up to 78 records exist only at Kafka", "return dr --dry-run", verdict.Warn, "return rollback fence", 0},
 		{[]change{back(status.SourceTidemark, status.OldSource{})}, "source-back", "the old source is available", "--source west:9093 --no-start && tidemark mirror failback dr-back", verdict.Warn, "rollback", 0},
 		{[]change{back(status.SourceTidemark, status.OldSource{Mirror: true})}, "failed-over", "the old source mirrors it", "", verdict.Pass, "", 0},
@@ -201,11 +202,12 @@ func TestSkippedNamesOnlyRecordsThatKafkaStillHas(t *testing.T) {
 		Partitions:   []status.ReturnProgress{{Topic: "kept", Mode: meta.ModeAppend}, {Topic: "rebuilt", Mode: meta.ModeRebuild}},
 		GroupEffects: []meta.GroupEffect{{Group: "audit", Topic: "rebuilt", Skips: 3}, {Group: "late", Topic: "kept", Repeats: 2}},
 	}
-	if got := Skipped(r); got != "" {
+	if got, _ := Skipped(r); got != "" {
 		t.Errorf("without a skip in an appended topic: %s", got)
 	}
 	r.GroupEffects = append(r.GroupEffects, meta.GroupEffect{Group: "billing", Topic: "kept", Skips: 7})
-	if got := Skipped(r); !strings.Contains(got, "had: billing. The records are still in kept,") {
+	r.Skipped = []status.SavedTail{{Topic: "kept"}}
+	if got, command := Skipped(r); !strings.Contains(got, "had: billing.") || !strings.Contains(command, "--skipped") {
 		t.Errorf("with one: %s", got)
 	}
 }

@@ -23,6 +23,8 @@ type History struct {
 	Changes []DestructiveChange `json:"changes"`
 	// Restores are the restored copies that exist here or are being created.
 	Restores []RestoredCopy `json:"restores"`
+	// Secured is set if the source needs TLS or SASL.
+	Secured bool `json:"secured,omitempty"`
 	// Incomplete says why the history is off, or which nodes are left out.
 	Incomplete []string `json:"incomplete"`
 }

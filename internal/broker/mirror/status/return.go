@@ -212,6 +212,8 @@ type ReturnStatus struct {
 	// replay might double records for another reason. Neither is in Unrecovered.
 	Rewritten []SavedTail `json:"rewritten,omitempty"`
 	Withheld  []SavedTail `json:"withheld,omitempty"`
+	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
+	Skipped []SavedTail `json:"skipped,omitempty"`
 	// Unadvised is set if the plan does not say for every tail in Unrecovered whether applications write it again.
 	Unadvised bool `json:"unadvised,omitempty"`
 	// Secured is set if Kafka's addresses need TLS or SASL.
@@ -270,6 +272,8 @@ type SavedTail struct {
 	Records   int64        `json:"records"`
 	// Entry is the vault entry; absent in a dry run.
 	Entry string `json:"entry,omitempty"`
+	// Compacted is set for a skipped tail whose records would replace newer values.
+	Compacted bool `json:"compacted,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.
 	RewrittenProducers []types.ProducerID `json:"rewrittenProducers,omitempty"`
 }

@@ -150,8 +150,12 @@ func savers(image *meta.Image, p tasks.Part, like int32) (parts []tasks.Part, er
 }
 
 func (d *driver) vaultNotes(saved tasks.Report) (notes findings.List) {
+	target := source.ShellWord(d.ret.Bootstrap[0])
+	if d.kafka.Config().IsSecured() {
+		target += " --command-config " + mirrorconfig.AdminFile
+	}
 	advice := fmt.Sprintf("Once the restore has ended, and before the producers start, replay those that you want back with `tidemark vault replay ID --bootstrap %s`. They are in these entries",
-		source.ShellWord(d.ret.Bootstrap[0]))
+		target)
 	byTopic := map[string][]string{}
 	for _, r := range saved.Results {
 		byTopic[r.Topic] = append(byTopic[r.Topic], r.Entries...)

@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
 
@@ -49,11 +50,19 @@ func skipLine(group string, skips int64, t status.ReturnTopicPlan) string {
 	if t.Mode == meta.ModeRebuild {
 		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
 	}
+	if isDeliverable(t) {
+		return fmt.Sprintf("Group %q skips %s; `vault replay --return --skipped` delivers them afterwards, to every group.", group, records)
+	}
 	line := fmt.Sprintf("Group %q will never read %s. To deliver them, pass --rebuild %s", group, records, t.Topic)
 	if t.TailRecords > 0 {
 		line += ", and replay its tail afterwards"
 	}
 	return line + "."
+}
+
+// isDeliverable reports whether a skipped tail can be appended again without replacing newer values.
+func isDeliverable(t status.ReturnTopicPlan) bool {
+	return t.Mode == meta.ModeAppend && t.TailRecords > 0 && !t.Compacted
 }
 
 // skipCaveats returns, by topic, what a recommendation must add because groups skip records in its plan.
@@ -68,11 +77,29 @@ func skipCaveats(plan status.ReturnPlan) map[string]string {
 	for _, t := range plan.Topics {
 		switch names := verdict.Names(groups[t.Topic]); {
 		case names == "":
-		case t.Mode != meta.ModeRebuild:
+		case t.Mode != meta.ModeRebuild && !isDeliverable(t):
 			caveats[t.Topic] = "; but these groups will never read some of its records: " + names
 		case t.Replay != meta.ReplayNone:
 			caveats[t.Topic] = "; these groups skip its tail until you replay it: " + names
 		}
 	}
 	return caveats
+}
+
+// effectsToStore returns the effects up to a limit. Beyond it, it keeps the group that skips most in each appended
+// partition, because the delivery of skipped records begins at its offset.
+func effectsToStore(ret *meta.Return, effects []meta.GroupEffect, limit int) (stored []meta.GroupEffect) {
+	most := map[types.TopicPartition]meta.GroupEffect{}
+	for _, e := range effects {
+		t, tp := ret.Topic(e.Topic), types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+		if t != nil && t.Mode == meta.ModeAppend && e.Skips > most[tp].Skips {
+			most[tp] = e
+		}
+	}
+	for i, e := range effects {
+		if i < limit || e == most[types.TopicPartition{Topic: e.Topic, Partition: e.Partition}] {
+			stored = append(stored, e)
+		}
+	}
+	return stored
 }

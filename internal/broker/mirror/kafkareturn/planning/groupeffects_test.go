@@ -25,7 +25,7 @@ var skippingPlan = status.ReturnPlan{
 
 func TestTheWarningOfSkippedRecordsFitsTheMode(t *testing.T) {
 	want := []string{
-		`Group "g" will never read 7 records of appended. To deliver them, pass --rebuild appended, and replay its tail afterwards.`,
+		"Group \"g\" skips 7 records of appended; `vault replay --return --skipped` delivers them afterwards, to every group.",
 		`Group "g" will never read 2 records of continued. To deliver them, pass --rebuild continued.`,
 		`Group "g" skips 5 records of output, which the rebuild moves to the vault; exactly-once applications write them again.`,
 		"Group \"g\" skips 6 records of rebuilt, which the rebuild moves to the vault; `vault replay --return` delivers them afterwards.",
@@ -38,8 +38,17 @@ func TestTheWarningOfSkippedRecordsFitsTheMode(t *testing.T) {
 
 func TestARecommendationNamesTheGroupsThatSkipRecords(t *testing.T) {
 	const never = "; but these groups will never read some of its records: g"
-	want := map[string]string{"appended": never, "continued": never, "rebuilt": "; these groups skip its tail until you replay it: g"}
+	const later = "; these groups skip its tail until you replay it: g"
+	want := map[string]string{"appended": later, "continued": never, "rebuilt": later}
 	if got := skipCaveats(skippingPlan); !maps.Equal(got, want) {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestTheLongestSkipOfAnAppendedPartitionIsAlwaysStored(t *testing.T) {
+	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeAppend}}}
+	effects := []meta.GroupEffect{{Group: "a", Topic: "t", Repeats: 1}, {Group: "b", Topic: "t", Skips: 5}, {Group: "c", Topic: "t", Skips: 2}}
+	if got := effectsToStore(ret, effects, 1); !slices.Equal(got, effects[:2]) {
+		t.Errorf("%+v", got)
 	}
 }

@@ -160,7 +160,7 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 func (p *planner) storeEffects() {
 	effects := p.shown.GroupEffects
 	if localstate.StoresSafeguards(p.image) {
-		p.ret.GroupEffects = effects[:min(len(effects), effectsStored)]
+		p.ret.GroupEffects = effectsToStore(p.ret, effects, effectsStored)
 	}
 	if len(p.ret.GroupEffects) < len(effects) {
 		p.notes.Add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")

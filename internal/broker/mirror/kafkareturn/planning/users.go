@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/auth/jaas"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/source"
@@ -29,8 +31,12 @@ func (p *planner) compareUsers(ctx context.Context, kafka source.Writer) error {
 	}
 	missing := map[string][]string{}
 	for e := range p.image.Scrams() {
+		if !atKafka[e.ID.User] && isNodesOwn(p.env.Config, e.ID) {
+			continue
+		}
 		here[e.ID.User] = true
-		if !credentials[e.ID] {
+		worksAsBefore := atKafka[e.ID.User] && p.ret.ClusterID == p.rec.SourceClusterID
+		if !credentials[e.ID] && !worksAsBefore {
 			missing[e.ID.User] = append(missing[e.ID.User], e.ID.Mechanism)
 		}
 	}
@@ -77,4 +83,16 @@ func (p *planner) credentialCommands(user string, mechanisms []string) (commands
 			source.ShellWord(strings.Join(p.ret.Bootstrap, ",")), source.ShellWord(user), mechanism))
 	}
 	return commands
+}
+
+// isNodesOwn reports whether this cluster's nodes authenticate to each other with a credential. Kafka does not need it.
+func isNodesOwn(node *config.Broker, id meta.ScramID) bool {
+	shared, _ := node.Setting("sasl.jaas.config")
+	if login, err := jaas.Parse(shared.Value); err == nil && login.Options["username"] == id.User {
+		return true
+	}
+	return slices.ContainsFunc(node.Listeners, func(l config.Listener) bool {
+		login, _ := node.Login(l.Name, id.Mechanism)
+		return login.Options["username"] == id.User
+	})
 }
