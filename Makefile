@@ -158,6 +158,9 @@ kafka-ci: ## make kafka without its slowest tests, and with kafka-archive and sh
 production: $(BIN) jars ## an old, distant and secured Kafka and its standby are killed together, and Streams must stay exact; FORM=full has 2 GiB and a million transactional ids
 	TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 30m -v ./test/production/
 
+way-back: $(BIN) jars ## a crash with a tail and a return by the printed commands, with Streams running, on self-managed Kafka and emulated platforms; F selects cases (long)
+	TIDEMARK_WAY_BACK=1 TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 90m -v -run '^TestWayBack$$/$(F)' ./test/production/
+
 sweep: jars ## a crash, a lost response and a refusal at steps of returns and restores at Kafka; SWEEP=full takes every step (long), F selects modes
 	TIDEMARK_SWEEP=$(SWEEP) $(KAFKA_TEST) 3h -v -run '^TestSweep$$/$(F)' ./test/sweep/
 

@@ -23,7 +23,7 @@ func (s *Site) StartApplications(bootstrap string) {
 	}
 	if s.Shape {
 		feed(Streams.Input, 50)
-		s.killStreams = Streams.Start(s.t, bootstrap, s.clientProperties(App))
+		s.killStreams = Streams.Start(s.t, bootstrap, s.clientProperties(App), "session.timeout.ms=20000")
 	}
 }
 

@@ -45,6 +45,7 @@ func (s *Site) writeAge() {
 	s.writeTransactionalIDs()
 	s.writeEvents(Events)
 	s.writeEvents(Deleted)
+	delete(s.declared, Deleted)
 	s.createFilled(Changelog, agedPartitions, map[string]*string{"cleanup.policy": new("compact")}, func(p int32, w *logWriter) {
 		for i := range s.Age.LiveKeys {
 			b := batch.NewBuilder(batch.BuilderOptions{})
@@ -107,6 +108,7 @@ func (s *Site) writeTransactionalIDs() {
 			w.add(b)
 		}
 	})
+	delete(s.declared, topic)
 }
 
 // writeBulk writes transactions of 1 MiB, in batches of 16 records of 1 KiB. Its retention.bytes is not reached.

@@ -21,23 +21,8 @@ import (
 
 // TestBothSitesCrash kills a standby together with Kafka, starts it again and fails over consistently.
 func TestBothSitesCrash(t *testing.T) {
-	profile := production.Small()
-	switch form := os.Getenv("TIDEMARK_PRODUCTION"); form {
-	case "full":
-		profile = production.Full()
-	case "", "small":
-	default:
-		t.Fatalf("TIDEMARK_PRODUCTION is %q, want small or full", form)
-	}
-	s := production.Start(t, profile)
-	await.NoErrorEvery(t, time.Second, process.Timeout, "the standby has read the transactional ids", func() error {
-		report := s.AwaitCheck()
-		if !regexp.MustCompile(`PASS +producers`).MatchString(report) {
-			return errors.New(report)
-		}
-		t.Log(report)
-		return nil
-	})
+	s := production.Start(t, chosenProfile(t))
+	awaitProducers(t, s)
 	s.AwaitSavedHistory()
 	bulk := endsOf(t, s, s.Kafka.Bootstrap(), production.Bulk)
 	atKafka := processed(t, s, s.Kafka.Bootstrap())
@@ -108,4 +93,27 @@ func requireAge(t *testing.T, s *production.Site) {
 			t.Fatalf("group %s is at %d, want %d: %v", group, got.At, want, err)
 		}
 	}
+}
+
+func chosenProfile(t *testing.T) production.Profile {
+	profile := production.Small()
+	switch form := os.Getenv("TIDEMARK_PRODUCTION"); form {
+	case "full":
+		profile = production.Full()
+	case "", "small":
+	default:
+		t.Fatalf("TIDEMARK_PRODUCTION is %q, want small or full", form)
+	}
+	return profile
+}
+
+func awaitProducers(t *testing.T, s *production.Site) {
+	await.NoErrorEvery(t, time.Second, process.Timeout, "the standby has read the transactional ids", func() error {
+		report := s.AwaitCheck()
+		if !regexp.MustCompile(`PASS +producers`).MatchString(report) {
+			return errors.New(report)
+		}
+		t.Log(report)
+		return nil
+	})
 }

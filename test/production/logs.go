@@ -95,6 +95,7 @@ func (s *Site) createFilled(topic string, partitions int32, configs map[string]*
 
 // CreateTopic creates a topic at Kafka, with a replica on every broker.
 func (s *Site) CreateTopic(topic string, partitions int32, configs map[string]*string) {
+	s.declared[topic] = declaredTopic{partitions, configs}
 	s.await("all brokers have registered", func() error {
 		_, err := s.admin.CreateTopic(s.t.Context(), partitions, int16(s.brokers()), configs, topic)
 		if errors.Is(err, kerr.InvalidReplicationFactor) {

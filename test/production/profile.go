@@ -14,6 +14,8 @@ type Profile struct {
 	RoundTrip time.Duration
 	// Shape gives each side three brokers and three replicas, TLS, SCRAM and ACLs, and runs Kafka Streams.
 	Shape bool
+	// Platform, unless it is nil, emulates a provider or an operator.
+	Platform *Platform
 
 	// KafkaSettings and StandbySettings are added to the configuration of each broker and node.
 	KafkaSettings, StandbySettings map[string]string

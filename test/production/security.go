@@ -23,7 +23,7 @@ type User string
 
 // The users of a site with Profile.Shape.
 const (
-	Admin      User = "admin"  // a super user
+	Admin      User = "admin"  // a super user, unless the platform has none
 	App        User = "app"    // may use all topics, groups and transactional ids
 	MirrorUser User = "mirror" // has only the ACLs that the manual lists for a mirror
 )
@@ -57,10 +57,14 @@ func (s *Site) ClientOptions(u User) []kgo.Opt {
 	if !s.Shape {
 		return nil
 	}
+	login := scram.Auth{User: string(u), Pass: u.password()}
+	return []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: s.roots()}), kgo.SASL(login.AsSha512Mechanism())}
+}
+
+func (s *Site) roots() *x509.CertPool {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.ca.CertPEM()))
-	login := scram.Auth{User: string(u), Pass: u.password()}
-	return []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: roots}), kgo.SASL(login.AsSha512Mechanism())}
+	return roots
 }
 
 func (s *Site) listenerSettings() map[string]string {
@@ -73,7 +77,6 @@ func (s *Site) listenerSettings() map[string]string {
 }
 
 func (s *Site) secureKafka(o *cluster.Options) {
-	s.ca = authtest.NewCA(s.t)
 	o.Listener, o.Authorizer = "SASL_SSL", true
 	maps.Copy(o.Props, s.listenerSettings())
 	for _, listener := range []string{"client", "distant"} {
@@ -85,12 +88,17 @@ func (s *Site) secureKafka(o *cluster.Options) {
 }
 
 func (s *Site) grant() {
-	for _, acls := range []*kadm.ACLBuilder{
+	all := []*kadm.ACLBuilder{
 		App.allow().Topics("*").Groups("*").TransactionalIDs("*").Operations(kadm.OpAll),
 		MirrorUser.allow().Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs),
 		MirrorUser.allow().Groups("*").Clusters().Operations(kadm.OpDescribe, kadm.OpDescribeConfigs),
 		MirrorUser.allow().TransactionalIDs("*").Operations(kadm.OpDescribe),
-	} {
+	}
+	if p := s.Platform; p != nil && p.AdminOnCluster != nil {
+		all = append(all, Admin.allow().Clusters().Operations(p.AdminOnCluster...),
+			Admin.allow().Topics("*").Groups("*").TransactionalIDs("*").Operations(kadm.OpAll))
+	}
+	for _, acls := range all {
 		results, err := s.admin.CreateACLs(s.t.Context(), acls)
 		s.must(err)
 		for _, r := range results {

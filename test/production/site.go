@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -51,12 +53,22 @@ type Site struct {
 	// stopFeeds and killStreams end the applications that were started last.
 	stopFeeds   []func()
 	killStreams func()
+
+	declared map[string]declaredTopic
+	// disconnected makes the platform's gateways drop their connections.
+	disconnected atomic.Bool
+	// topicOperator is held during a reconciliation, and guards topicOperatorPaused.
+	topicOperator       sync.Mutex
+	topicOperatorPaused bool
 }
 
 // Start returns a site whose standby has made its first copy, while the applications keep running at Kafka.
 func Start(t testing.TB, p Profile) *Site {
 	t.Helper()
-	s, began := &Site{Profile: p, t: t, killStreams: func() {}}, time.Now()
+	s, began := &Site{Profile: p, t: t, killStreams: func() {}, declared: map[string]declaredTopic{}}, time.Now()
+	if p.Shape {
+		s.ca = authtest.NewCA(t)
+	}
 	s.startKafka()
 	if p.isAged() {
 		s.writeAge()
@@ -69,6 +81,7 @@ func Start(t testing.TB, p Profile) *Site {
 		s.CreateTopic(Streams.Input, 3, nil)
 		s.CreateTopic(Streams.Output, 3, nil)
 	}
+	s.startPlatform()
 	s.StartApplications(s.Kafka.Bootstrap())
 	s.startStandby()
 	t.Logf("the mirror was created after %s", time.Since(began).Round(time.Second))
@@ -102,6 +115,14 @@ func (s *Site) startKafka() {
 	o.Props["broker.session.timeout.ms"], o.Props["controller.quorum.fetch.timeout.ms"] = "60000", "20000"
 	if s.Shape {
 		s.secureKafka(&o)
+	}
+	if p := s.Platform; p != nil {
+		o.Gateway = s.startGateway
+		o.Props["broker.session.timeout.ms"] = "20000" // a restarted broker waits this long to register
+		maps.Copy(o.Props, p.Settings)
+		if p.AdminOnCluster != nil {
+			o.Props["super.users"] = "User:ANONYMOUS"
+		}
 	}
 	maps.Copy(o.Props, s.KafkaSettings)
 	s.Kafka = cluster.Start(s.t, o)
@@ -167,6 +188,9 @@ func (s *Site) Status() (st status.Status, err error) {
 func (s *Site) AwaitCopy() {
 	s.t.Helper()
 	ends := s.ends(s.admin)
+	if s.Platform != nil {
+		delete(ends, s.Platform.OwnTopic)
+	}
 	s.await("the standby has Kafka's records", func() error {
 		st, err := s.Status()
 		for _, p := range st.Partitions {

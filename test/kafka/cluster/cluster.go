@@ -57,6 +57,8 @@ type Options struct {
 	Relayed []string
 	// RoundTrip adds a listener like the client listener to every broker, behind that delay. See DistantBootstrap.
 	RoundTrip time.Duration
+	// Gateway, if set, also adds that listener. It starts a proxy for it, and returns the proxy's address.
+	Gateway func(listener string) string
 	// Host is the name that clients are told (default 127.0.0.1); it must resolve to loopback.
 	Host string
 	// ClusterID, if set, is the cluster's id (22 characters).
@@ -424,6 +426,12 @@ func (c *Cluster) Restart(id int) {
 	if err := c.start(c.Node(id)); err != nil {
 		c.tb.Fatal(err)
 	}
+}
+
+// RestartAll starts all nodes together, because none listens before the controllers have a quorum.
+func (c *Cluster) RestartAll() {
+	c.tb.Helper()
+	c.each(c.start)
 }
 
 func (c *Cluster) stopAll() {

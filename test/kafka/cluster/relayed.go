@@ -25,11 +25,15 @@ func (c *Cluster) addRelayedListeners(n *Node, props map[string]string) {
 
 // addDistantListener adds the listener of Options.RoundTrip, named DISTANT, and starts its delay.
 func (c *Cluster) addDistantListener(n *Node, props map[string]string) {
-	if c.opts.RoundTrip == 0 || n.ID == controllerID {
+	if c.opts.RoundTrip == 0 && c.opts.Gateway == nil || n.ID == controllerID {
 		return
 	}
 	address := fmt.Sprintf("%s:%d", relayedHost, ports.Free(c.tb))
-	delay := relay.StartDelay(c.tb, address)
+	target := address
+	if c.opts.Gateway != nil {
+		target = c.opts.Gateway(address)
+	}
+	delay := relay.StartDelay(c.tb, target)
 	delay.SetRoundTrip(c.opts.RoundTrip)
 	c.distant = append(c.distant, delay.Addr().String())
 	c.addClientListener(props, "DISTANT", address, delay.Addr().String())
@@ -46,7 +50,7 @@ func (c *Cluster) addClientListener(props map[string]string, name, address, adve
 
 // DistantBootstrap is Bootstrap for a client that is Options.RoundTrip away.
 func (c *Cluster) DistantBootstrap() string {
-	if c.opts.RoundTrip == 0 {
+	if len(c.distant) == 0 {
 		return c.Bootstrap()
 	}
 	return strings.Join(c.distant, ",")
