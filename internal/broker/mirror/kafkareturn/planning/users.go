@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/auth/jaas"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
@@ -88,7 +87,9 @@ func (p *planner) credentialCommands(user string, mechanisms []string) (commands
 // isNodesOwn reports whether this cluster's nodes authenticate to each other with a credential. Kafka does not need it.
 func isNodesOwn(node *config.Broker, id meta.ScramID) bool {
 	shared, _ := node.Setting("sasl.jaas.config")
-	if login, err := jaas.Parse(shared.Value); err == nil && login.Options["username"] == id.User {
+	props := map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": id.Mechanism, "sasl.jaas.config": shared.Value}
+	own, err := source.NewConfig([]string{"node.invalid:9092"}, props) // only parses the login
+	if err == nil && own.Principal() == "User:"+id.User {
 		return true
 	}
 	return slices.ContainsFunc(node.Listeners, func(l config.Listener) bool {
