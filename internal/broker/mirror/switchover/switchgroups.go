@@ -19,6 +19,27 @@ import (
 
 const finalSyncRetry = 200 * time.Millisecond
 
+var errSourceGrew = errors.New("was written at the source while group offsets were copied: stop its producers first")
+
+// syncDrained calls sync, and returns the end offsets that the groups' offsets belong to. Even without clients, Kafka
+// writes markers when their transactions time out, so after a cut or with an ACL fence it drains and syncs again.
+func (s *sides) syncDrained(ctx context.Context, ends map[types.TopicPartition]types.Offset,
+	sync func(context.Context, map[types.TopicPartition]types.Offset) error) (map[types.TopicPartition]types.Offset, error) {
+	draining, cancel := clock.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	clientsStopped := s.isCut() || s.aclFence != nil
+	for {
+		err := sync(ctx, ends)
+		if !errors.Is(err, errSourceGrew) || !clientsStopped {
+			return ends, err
+		}
+		ends, err = s.awaitStill(draining)
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
 // SyncGroups has every coordinator of this cluster copy the source's stable offsets.
 func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
 	until := clock.Now(ctx).Add(s.timeout)
@@ -60,7 +81,7 @@ func (s *sides) stillDrained(ctx context.Context, drained map[types.TopicPartiti
 	}
 	for _, tp := range host.InOrder(ends, host.Itself) {
 		if ends[tp] != drained[tp] {
-			return fmt.Errorf("%s was written at the source while group offsets were copied: stop its producers first", tp)
+			return fmt.Errorf("%s %w", tp, errSourceGrew)
 		}
 	}
 	return nil

@@ -155,7 +155,7 @@ func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types
 		err = s.complete(ends)
 	}
 	if err == nil {
-		err = s.syncGroups(ctx, ends)
+		ends, err = s.syncDrained(ctx, ends, s.syncGroups)
 	}
 	if err == nil && s.tidemark { // any other source was listed with its last end offsets
 		err = s.refreshUnmirrored(ctx)
