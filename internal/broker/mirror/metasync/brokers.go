@@ -2,6 +2,7 @@ package metasync
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -50,18 +51,38 @@ func withBrokers(old *meta.SourceBrokers, bootstrap, live []string) *meta.Source
 	return &meta.SourceBrokers{Bootstrap: bootstrap, Addresses: all[:min(len(all), brokersRemembered)]}
 }
 
-// probeTimeout is short enough for a check to wait for the result.
-const probeTimeout = 2500 * time.Millisecond
+const (
+	// quickProbe is short enough for a check to wait for the result.
+	quickProbe = 2500 * time.Millisecond
+	// patientProbe allows for TLS and SASL with a distant and busy broker.
+	patientProbe = 15 * time.Second
+)
 
-// bootstrapNotes warns if the mirror depends on brokers that it has learned.
-func (syncer *Syncer) bootstrapNotes() []verdict.Note {
-	client, ok := syncer.link.Client.(interface{ ProbeBootstrap(context.Context) error })
-	if !ok {
-		return nil
-	}
-	ctx, cancel := clock.WithTimeout(syncer.link.Ctx, probeTimeout)
+// probeBootstrap reports whether a configured address responds. An address that was not failing and is only
+// slow counts as good, until a longer probe has failed too. It returns the final error.
+func probeBootstrap(ctx context.Context, probe func(context.Context) error, failing bool, report func(error)) error {
+	quick, cancel := clock.WithTimeout(ctx, quickProbe)
 	defer cancel()
-	err := client.ProbeBootstrap(ctx)
+	err := probe(quick)
+	if errors.Is(err, source.ErrTimeout) && !failing {
+		report(nil)
+		patient, cancel := clock.WithTimeout(ctx, patientProbe)
+		defer cancel()
+		err = probe(patient)
+	}
+	report(err)
+	return err
+}
+
+func (syncer *Syncer) probe(ctx context.Context) error {
+	if client, ok := syncer.link.Client.(interface{ ProbeBootstrap(context.Context) error }); ok {
+		return client.ProbeBootstrap(ctx)
+	}
+	return nil
+}
+
+// bootstrapNotes warns after a failed probe that the mirror depends on brokers that it has learned.
+func (syncer *Syncer) bootstrapNotes(err error) []verdict.Note {
 	if err == nil {
 		return nil
 	}

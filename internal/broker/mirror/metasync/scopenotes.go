@@ -22,6 +22,7 @@ const (
 
 // inspectLoop inspects the source periodically, and when a check asks for it.
 func (syncer *Syncer) inspectLoop(client inspect.Client) {
+	var probeErr error
 	for wait, fails := securityPatience, 0; syncer.link.Ctx.Err() == nil; {
 		_, _ = clock.Wait(syncer.link.Ctx, wait, syncer.inspectDue) // the loop checks the context
 		if down, met := syncer.link.Health.Last(host.SyncMetadata); !met || down != "" || !syncer.link.IsRunning() {
@@ -36,8 +37,10 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			continue
 		}
 		wait, fails = inspectInterval, 0
-		syncer.link.Health.Note(SyncInspect, append(notes, syncer.bootstrapNotes()...))
-		syncer.link.Health.OK(SyncInspect)
+		probeErr = probeBootstrap(syncer.link.Ctx, syncer.probe, probeErr != nil, func(err error) {
+			syncer.link.Health.Note(SyncInspect, append(notes, syncer.bootstrapNotes(err)...))
+			syncer.link.Health.OK(SyncInspect)
+		})
 	}
 }
 
