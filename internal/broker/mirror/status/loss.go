@@ -89,7 +89,8 @@ func LossOf(made *meta.PromotionRecord) *Loss {
 		Known: (!made.NeverFetched || made.SourceEnd == 0) && made.SourceEnd >= 0 && made.SourceSeenAt >= 0,
 	}
 	if l.Known {
-		l.Records = max(int64(max(made.SourceEnd, made.EndBefore)-made.LogEnd), 0)
+		l.SrcEnd = max(made.SourceEnd, made.EndBefore) // after a restart, the stored end can be older than the log
+		l.Records = max(int64(l.SrcEnd-made.LogEnd), 0)
 		l.Ms = max(int64(made.At-made.SourceSeenAt), int64(made.MissingMs), 0)
 		if l.Records > 0 && made.MissingMs == 0 {
 			l.Ms = UnknownMs
