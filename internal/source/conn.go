@@ -163,10 +163,15 @@ func (c *conn) send(k *call, req kmsg.Request, timeout time.Duration) error {
 	if c.err != nil {
 		return c.err
 	}
+	c.calls = append(c.calls, k)
+	return c.writeLocked(k, req, timeout)
+}
+
+// writeLocked writes a request. A response is expected only if the call has been queued.
+func (c *conn) writeLocked(k *call, req kmsg.Request, timeout time.Duration) error {
 	c.nextID++
 	k.id = c.nextID
 	c.lastUsed = time.Now()
-	c.calls = append(c.calls, k)
 	c.out = c.formatter.AppendRequest(c.out[:0], req, k.id)
 	_ = c.nc.SetWriteDeadline(c.lastUsed.Add(timeout))
 	_, err := c.nc.Write(c.out)

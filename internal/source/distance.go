@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tidemark/internal/core/types"
 )
 
@@ -70,4 +72,28 @@ func (m *minDuration) observe(d time.Duration) {
 			return
 		}
 	}
+}
+
+// Upload times a Metadata request that carries bytes in a tagged field, which Kafka ignores. Connection 0 is that
+// of other requests. The time to connect is not included.
+func (c *Client) Upload(ctx context.Context, broker types.BrokerID, connection, bytes int) (time.Duration, error) {
+	const unusedTag = 10_000
+	use := purposeRequests
+	if connection > 0 {
+		use = purposeRanges + purpose(connection)
+	}
+	cn, err := c.brokerConn(ctx, broker, use)
+	if err != nil {
+		return 0, err
+	}
+	req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	if bytes > 0 {
+		req.UnknownTags.Set(unusedTag, make([]byte, bytes))
+	}
+	began := time.Now()
+	_, err = cn.ask(ctx, req)
+	if err == nil && bytes > 0 && !req.IsFlexible() {
+		err = protocolError(cn.address, "Metadata", "version %d has no tagged fields", req.Version)
+	}
+	return time.Since(began), err
 }

@@ -99,16 +99,24 @@ func (w Writer) brokerTimeout() int32 { return int32(w.cfg.RequestTimeout.Millis
 
 // Produce appends one batch with acks=all and returns its base offset.
 func (w Writer) Produce(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, transactionalID string, raw []byte) (types.Offset, error) {
+	resp, err := sendWrite[*kmsg.ProduceResponse](ctx, w, leader, w.produceRequest(tp, transactionalID, raw))
+	if err != nil {
+		return 0, err
+	}
+	return baseOffset(resp)
+}
+
+func (w Writer) produceRequest(tp types.TopicPartition, transactionalID string, raw []byte) *kmsg.ProduceRequest {
 	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: w.brokerTimeout(), Topics: []kmsg.ProduceRequestTopic{{
 		Topic: tp.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: tp.Partition, Records: raw}},
 	}}}
 	if transactionalID != "" {
 		req.TransactionID = &transactionalID
 	}
-	resp, err := sendWrite[*kmsg.ProduceResponse](ctx, w, leader, req)
-	if err != nil {
-		return 0, err
-	}
+	return req
+}
+
+func baseOffset(resp *kmsg.ProduceResponse) (types.Offset, error) {
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return 0, incomplete("Produce")
 	}

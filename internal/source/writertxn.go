@@ -12,17 +12,25 @@ import (
 
 // AppendMarkers writes transaction markers without a coordinator. Each takes one offset.
 func (w Writer) AppendMarkers(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, markers []batch.Marker) error {
+	resp, err := sendWrite[*kmsg.WriteTxnMarkersResponse](ctx, w, leader, markersRequest(tp, markers))
+	if err != nil {
+		return err
+	}
+	return markersError(resp)
+}
+
+func markersRequest(tp types.TopicPartition, markers []batch.Marker) *kmsg.WriteTxnMarkersRequest {
 	req := &kmsg.WriteTxnMarkersRequest{}
 	topics := []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}
 	for _, m := range markers {
 		req.Markers = append(req.Markers, kmsg.WriteTxnMarkersRequestMarker{ProducerID: int64(m.ProducerID), ProducerEpoch: m.ProducerEpoch,
 			Committed: m.Kind == batch.Commit, CoordinatorEpoch: m.CoordinatorEpoch, Topics: topics})
 	}
-	resp, err := sendWrite[*kmsg.WriteTxnMarkersResponse](ctx, w, leader, req)
-	if err != nil {
-		return err
-	}
-	err = incomplete("WriteTxnMarkers")
+	return req
+}
+
+func markersError(resp *kmsg.WriteTxnMarkersResponse) error {
+	err := incomplete("WriteTxnMarkers")
 	for _, m := range resp.Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
