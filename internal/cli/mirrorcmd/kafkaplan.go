@@ -44,6 +44,9 @@ func printDifference(s cmdenv.Streams, d *outcome.Difference, detailed bool) {
 		if c.Padding > 0 {
 			cost += fmt.Sprintf(", including %d empty records that raise the log starts and are deleted as they are written", c.Padding)
 		}
+		if c.Endless {
+			cost += ". That is without new writes; at their present rate it NEVER ENDS"
+		}
 		printLines(s, "", cost+".")
 	}
 }

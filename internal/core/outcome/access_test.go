@@ -76,13 +76,3 @@ func TestCarriedAccessIsShownAndCompared(t *testing.T) {
 		t.Errorf("the mismatches are %q before the return and %q after it", unchanged, done)
 	}
 }
-
-func TestCostOfMarkers(t *testing.T) {
-	facts := Facts{Logs: map[types.TopicPartition]Log{partition: {Fillers: 1_000_000, Transactions: 1000}}}
-	after := After(State{}, replacement(0, 2_000_000), nil)
-	direct := Diff(State{}, after, facts).Cost.Ms
-	facts.FillersThroughCoordinators, facts.CommitsThroughCoordinators = true, true
-	if coordinated := Diff(State{}, after, facts).Cost.Ms; direct != 102_000 || coordinated != 25_010_000 {
-		t.Errorf("the markers take %d ms directly and %d ms through coordinators", direct, coordinated)
-	}
-}

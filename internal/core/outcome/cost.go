@@ -8,26 +8,20 @@ type Cost struct {
 	Padding int64 `json:"padding"`
 	// DiskBytes is what is written, on all replicas together.
 	DiskBytes int64 `json:"diskBytes"`
-	// Ms is a rough time for one broker on a local network.
+	// Ms is the estimated time, at the measured round trip and the present write rate.
 	Ms types.Millis `json:"ms"`
+	// Endless is set if the applications write faster than the copy. Ms is then the time without their writes.
+	Endless bool `json:"endless,omitempty"`
 }
 
-// The rates are rounded down from measurements on one machine. `make bench B=return` measures those of bytes and padding.
 const (
-	paddingPerMs  = 1000
-	fillersPerMs  = 10
-	bytesPerMs    = 100 << 10
-	fillerBytes   = 78
-	transactionMs = 2
-	// Through Kafka's coordinators, a filler is an empty transaction.
-	coordinatedFillerMs      = 25
-	coordinatedTransactionMs = 10
+	fillerBytes = 78
 	// A padding record takes less than a byte. Kafka removes deleted segments every five minutes by default.
-	paddingBytesMax = 300_000 * paddingPerMs
+	paddingBytesMax = 300_000_000
 )
 
 func costOf(before, after State, facts Facts) (c Cost) {
-	var bytes, fillers, transactions int64
+	c.Ms, c.Endless = facts.Ms, facts.Endless
 	for name, next := range after.Topics {
 		old := before.Topics[name]
 		for n, start := range next.Starts {
@@ -37,18 +31,9 @@ func costOf(before, after State, facts Facts) (c Cost) {
 				end = 0
 			}
 			padding := between(end, start)
-			c.Padding, bytes, fillers = c.Padding+padding, bytes+log.Bytes, fillers+log.Fillers
-			transactions += log.Transactions
+			c.Padding += padding
 			c.DiskBytes += (min(padding, paddingBytesMax) + log.Bytes + log.Fillers*fillerBytes) * int64(max(1, next.Replicas))
 		}
 	}
-	fillersMs, transactionsMs := fillers/fillersPerMs, transactions*transactionMs
-	if facts.FillersThroughCoordinators {
-		fillersMs = fillers * coordinatedFillerMs
-	}
-	if facts.CommitsThroughCoordinators {
-		transactionsMs = transactions * coordinatedTransactionMs
-	}
-	c.Ms = types.Millis(c.Padding/paddingPerMs + bytes/bytesPerMs + fillersMs + transactionsMs)
 	return c
 }

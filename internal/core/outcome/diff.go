@@ -56,8 +56,9 @@ type Facts struct {
 	// Kafka is known to deny access to resources without ACLs.
 	Needs            []Need
 	MayAllowEveryone bool
-	// FillersThroughCoordinators and CommitsThroughCoordinators select the slow ways to write markers.
-	FillersThroughCoordinators, CommitsThroughCoordinators bool
+	// Ms and Endless become those of the Cost.
+	Ms      types.Millis
+	Endless bool
 }
 
 // Log relates a partition's records before an operation to those after it.
@@ -70,8 +71,6 @@ type Log struct {
 	Expired types.Offset
 	// Bytes is the size of the records to write, and Fillers counts the empty offsets among them.
 	Bytes, Fillers int64
-	// Transactions counts the markers among them.
-	Transactions int64
 }
 
 // Diff computes the difference between two states.

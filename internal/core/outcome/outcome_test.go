@@ -82,7 +82,7 @@ func TestDiffOfSettingsAndShape(t *testing.T) {
 	if got := Summary(d.Changes); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if d.Cost.Padding != 5_000_100 || d.Cost.Ms == 0 || d.Cost.DiskBytes == 0 {
+	if d.Cost.Padding != 5_000_100 || d.Cost.DiskBytes == 0 {
 		t.Errorf("the cost leaves out the padding: %+v", d.Cost)
 	}
 }

@@ -28,6 +28,8 @@ type Entry struct {
 	Kind          Kind
 	Producer      types.ProducerID
 	Transactional bool
+	// Filler is set for a return's filler marker at its intended offset.
+	Filler bool
 }
 
 // ProducerState is what Kafka checks a producer's next batch or marker against.
@@ -37,7 +39,12 @@ type ProducerState struct {
 	Sequence int32
 	// CoordinatorEpoch is that of the last marker.
 	CoordinatorEpoch int32
+	// Merged is set if the open transaction holds one that is committed here, and Complete if no record has followed that.
+	Merged, Complete bool
 }
+
+// FillerRecords is the local producer in Ledger.Open for a transaction of filler records.
+const FillerRecords types.ProducerID = -2
 
 // LastEpoch is the highest epoch that a return gives a producer. Near the int16 limit, a
 // coordinator would replace the producer id.
@@ -108,6 +115,39 @@ func (l *Ledger) IsBlank(local Entry) bool {
 	return !open
 }
 
+// Skip reports whether a filler may stand for a local entry. For a commit marker it may, and the transaction
+// at Kafka must then be committed later.
+func (l *Ledger) Skip(local Entry) bool {
+	if id, open := l.StandIn(local.Producer); open && local.Kind == Commit {
+		l.setMerged(id, true, true)
+		return true
+	}
+	return l.IsBlank(local)
+}
+
+// End records the end of a producer's transaction at Kafka.
+func (l *Ledger) End(id types.ProducerID) {
+	delete(l.Open, id)
+	if l.Producers[id].Merged {
+		l.setMerged(id, false, false)
+	}
+}
+
+func (l *Ledger) setMerged(id types.ProducerID, merged, complete bool) {
+	state := l.Producers[id]
+	state.Merged, state.Complete = merged, complete
+	l.Producers[id] = state
+}
+
+// FenceFillers raises the epoch of the next filler markers, so that Kafka rejects the late ones of an earlier writer.
+func (l *Ledger) FenceFillers(p Producers) {
+	id, _ := p.Filler(l.Next)
+	if state, used := l.Producers[id]; used && state.Epoch < LastEpoch {
+		state.Epoch++
+		l.Producers[id] = state
+	}
+}
+
 // Match reports whether two entries at one offset mean the same to a reader, given equal
 // content, and tracks their transactions. removed accepts a local gap in place of a record.
 func (l *Ledger) Match(kafka, local Entry, removed bool) bool {
@@ -116,10 +156,17 @@ func (l *Ledger) Match(kafka, local Entry, removed bool) bool {
 	known := open && owner != types.NoProducer
 	if kafka.Kind != Data {
 		ok := removed || l.IsBlank(local) && (kafka.Kind == Abort || local.Kind == Commit)
-		if known {
+		switch state := l.Producers[kafka.Producer]; {
+		case kafka.Filler:
+			ok = l.Skip(local)
+		case state.Merged && kafka.Kind != Commit:
+			ok = false
+		case state.Complete && l.IsBlank(local):
+			ok = true
+		case known:
 			ok = local.Kind == kafka.Kind && local.Producer == owner
 		}
-		delete(l.Open, kafka.Producer)
+		l.End(kafka.Producer)
 		return ok
 	}
 	switch {
@@ -130,6 +177,9 @@ func (l *Ledger) Match(kafka, local Entry, removed bool) bool {
 	case local.Kind != Data || local.Transactional != kafka.Transactional:
 		return false
 	case kafka.Transactional && known:
+		if l.Producers[kafka.Producer].Complete {
+			l.setMerged(kafka.Producer, true, false)
+		}
 		return owner == local.Producer
 	case kafka.Transactional:
 		l.Open[kafka.Producer] = local.Producer
@@ -149,6 +199,12 @@ func ProducersOf(returnID string) Producers {
 // Owns reports whether an id is one of the return's.
 func (p Producers) Owns(id types.ProducerID) bool { return Producers(id)>>32 == p>>32 }
 
+const sparseBit = 1 << 30
+
+// Sparse returns the ids for the part of a log that gets filler records. The rest cannot use them, because
+// compaction removes the evidence of their epochs and sequences.
+func (p Producers) Sparse() Producers { return p | sparseBit }
+
 // Plain writes the records outside transactions.
 func (p Producers) Plain() types.ProducerID { return types.ProducerID(p) }
 
@@ -164,4 +220,10 @@ func (p Producers) StandIn(n int) types.ProducerID {
 // encode that offset, so a marker that lands elsewhere is recognized.
 func (p Producers) Filler(at types.Offset) (types.ProducerID, int32) {
 	return types.ProducerID(p) + 1<<31 + types.ProducerID(at>>31), int32(at & (1<<31 - 1))
+}
+
+// IsFiller reports whether a marker at an offset is that offset's filler, of any return.
+func IsFiller(producer types.ProducerID, coordinatorEpoch int32, at types.Offset) bool {
+	id, stamp := Producers(producer>>32<<32 | 1<<62).Filler(at)
+	return producer&^sparseBit == id && coordinatorEpoch == stamp
 }

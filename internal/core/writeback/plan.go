@@ -33,6 +33,8 @@ type Survey struct {
 	Forecast *Forecast
 	// LogBytes is the size of the local log.
 	LogBytes int64
+	// At is the time of End.
+	At types.Millis
 }
 
 // Backlog measures the records to be written.
@@ -120,7 +122,8 @@ func PlanID(r *meta.Return) string {
 	return hex.EncodeToString(h.Sum(nil)[:6])
 }
 
-// Written lists the topics that aborted returns wrote to. A later return continues them. last may be nil.
+// Written lists the topics that aborted returns wrote to. A later return continues them, unless they still have
+// filler records. last may be nil.
 func Written(last *meta.Return) []meta.ReturnTopic {
 	switch {
 	case last == nil:
@@ -131,7 +134,10 @@ func Written(last *meta.Return) []meta.ReturnTopic {
 	list := slices.DeleteFunc(slices.Clone(last.Earlier), func(t meta.ReturnTopic) bool { return last.Topic(t.Name) != nil })
 	if last.Phase == meta.ReturnAborted {
 		for _, t := range last.Topics {
-			t.Settings = nil
+			t.Settings, t.Partitions = nil, slices.Clone(t.Partitions)
+			for n := 0; n < len(t.Partitions) && last.Fillers == FillersRemoved; n++ {
+				t.Partitions[n].Sparse = 0
+			}
 			list = append(list, t)
 		}
 	}

@@ -63,6 +63,9 @@ type Forecast struct {
 	// Keyless counts the returned records without a key, if Kafka compacts the topic.
 	Keyless      int64
 	LargestBatch int64
+	// Work is that of the whole copy. If filler records can be used below Sparse, Dense is the work above it.
+	Work, Dense Work
+	Sparse      types.Offset
 }
 
 // Outgrows reports whether retention.bytes would delete records that must be kept.

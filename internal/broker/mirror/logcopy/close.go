@@ -26,8 +26,16 @@ func (c *Copy) Close(k Kafka, kafka, local Log, stable types.Offset) error {
 		}
 		return k.DeleteBefore(kafka.End)
 	}
+	if c.FillerRecords { // no later return continues this log, or takes any of it for Kafka's own
+		err := c.AbortOpen(k)
+		if err == nil {
+			c.Verified = writeback.NewLedger(min(kafka.End, c.Plan.Sparse+1))
+		}
+		return err
+	}
 	err := c.Resume(k, kafka, local)
 	if err == nil {
+		c.Pipelined = false // so that each transaction ends at its first marker
 		decided, steps := local, 0
 		decided.End = stable
 		err = c.writeWhile(k, decided, func() bool { steps++; return len(c.Written.Open) > 0 && steps <= closingSteps })

@@ -2,7 +2,6 @@ package logcopy
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"tidemark/internal/batch"
@@ -33,9 +32,10 @@ type Kafka interface {
 	Owns(types.ProducerID) (bool, error)
 }
 
-// Appender extends a log. After an error, a write may or may not have happened.
+// Appender extends a log. After an error, a write may or may not have happened. Its own methods are called
+// only while the Stream has nothing in flight.
 type Appender interface {
-	Produce(raw []byte) (types.Offset, error)
+	Stream
 	// Begin starts a transaction at the log end, with an idle producer and an epoch that no
 	// earlier transaction had.
 	Begin(*writeback.Ledger) (types.ProducerID, int16, error)
@@ -53,6 +53,11 @@ type Copy struct {
 	Compacted bool
 	// BatchBytes bounds the batches that are merged from smaller ones.
 	BatchBytes int
+	// Pipelined lets filler markers be sent without waiting, and stand for the commits in a run of transactions.
+	// It needs the permission to write markers.
+	Pipelined bool
+	// FillerRecords is set for the copy below Plan.Sparse. Another Copy, with other Producers, writes the rest.
+	FillerRecords bool
 	// Attempt should rise with each attempt. It is the coordinator epoch of the markers, so a
 	// marker that is sent again fences its delayed original.
 	Attempt int32
@@ -64,8 +69,9 @@ type Copy struct {
 	Records int64
 	// Added is the size of the verified batches beyond the plan's goal.
 	Added   int64
-	inStep  bool // Written describes Kafka's log
-	padding bool // Written has not reached the first record
+	inStep  bool         // Written describes Kafka's log
+	padding bool         // Written has not reached the first record
+	cleaned types.Offset // no filler record is left below it
 }
 
 // Position returns the offsets up to which Kafka's log has been written and verified.
@@ -86,10 +92,16 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 	if kafka.End < c.Plan.Begin {
 		return &Stop{Interference, fmt.Sprintf("Kafka's log was truncated from offset %d to %d", c.Plan.Begin, kafka.End)}
 	}
+	if c.Plan.Sparse > 0 && !c.FillerRecords {
+		first = c.Plan.Sparse + 1
+		if kafka.End < first {
+			return &Stop{Interference, fmt.Sprintf("Kafka's log was truncated from offset %d to %d", first, kafka.End)}
+		}
+	}
 	if c.Verified.Open == nil || kafka.End < c.Verified.Next {
 		c.Verified, c.Records, c.Added = writeback.NewLedger(first), 0, 0
 	}
-	if first > c.Plan.Begin && kafka.Start < first {
+	if c.Plan.Trim > c.Plan.Begin && kafka.Start < c.Plan.Trim {
 		c.padding = true
 		if err := c.pad(k, kafka); err != nil {
 			return err
@@ -100,6 +112,9 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 		return err
 	}
 	c.Written, c.inStep = c.Verified.Clone(), true
+	if c.Pipelined {
+		c.Written.FenceFillers(c.Producers)
+	}
 	return nil
 }
 
@@ -107,7 +122,7 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 func (c *Copy) Verify(k Kafka, kafka, local Log) error {
 	v, shift := &c.Verified, c.Plan.Map.Shift()
 	theirs, ours := scan(kafka, v.Next), scan(local, v.Next-shift)
-	for checked := types.NoOffset; theirs.next() && theirs.offset() == v.Next; theirs.consume() {
+	for checked := types.NoOffset; theirs.next() && theirs.offset() == v.Next; theirs.pos = v.Next {
 		if h := &theirs.header; h.BaseOffset != checked {
 			if owned, err := k.Owns(h.ProducerID); err != nil || !owned {
 				return cmp.Or(err, foreign(h))
@@ -119,15 +134,21 @@ func (c *Copy) Verify(k Kafka, kafka, local Log) error {
 			c.Progress()
 		}
 		own := ours.at(v.Next - shift)
+		next, equal := v.Next+1, false
+		if c.FillerRecords && theirs.atFillerRecords() {
+			next, equal = theirs.header.NextOffset(), c.matchFillerRecords(&theirs.header, ours)
+		} else if ours.err == nil {
+			equal = v.Next-shift < local.End && c.matches(theirs, ours, own)
+		}
 		if ours.err != nil {
 			return ours.err
 		}
-		if v.Next-shift >= local.End || !c.matches(theirs, ours, own) {
+		if !equal {
 			err := &Stop{Mismatch, fmt.Sprintf("Kafka has %s at offset %d that does not match offset %d here (%s)", theirs.entry().Kind, v.Next, v.Next-shift, own.Kind)}
 			v.Open, c.inStep = nil, false // a retry starts over
 			return err
 		}
-		v.Advance(v.Next + 1)
+		v.Advance(next)
 	}
 	if theirs.err == nil && v.Next < kafka.End {
 		return &Stop{Interference, fmt.Sprintf("offset %d was removed at Kafka before it could be verified", v.Next)}
@@ -137,8 +158,12 @@ func (c *Copy) Verify(k Kafka, kafka, local Log) error {
 
 func (c *Copy) matches(theirs, ours *scanner, own writeback.Entry) bool {
 	at, entry := theirs.offset(), theirs.entry()
-	if id, stamp := c.Producers.Filler(at); entry.Producer == id && theirs.marker.CoordinatorEpoch == stamp && own.Kind == writeback.Data {
+	if entry.Filler && own.Kind == writeback.Data {
 		return c.Compacted // the previous local leader had already compacted this record away
+	}
+	if c.Verified.Open[entry.Producer] == writeback.FillerRecords { // it must never be committed
+		delete(c.Verified.Open, entry.Producer)
+		return entry.Kind == writeback.Abort && c.Verified.IsBlank(own)
 	}
 	removed := c.Compacted || at-c.Plan.Map.Shift() < ours.log.Start
 	if !sameContent(theirs, ours, own) || !c.Verified.Match(entry, own, removed) {
@@ -161,17 +186,4 @@ func foreign(h *batch.Header) error {
 		who = fmt.Sprint("producer id ", h.ProducerID)
 	}
 	return &Stop{Interference, fmt.Sprintf("another writer (%s) appended to Kafka at offset %d", who, h.BaseOffset)}
-}
-
-// errMisplaced makes the caller resume, which finds and names the cause.
-var errMisplaced = errors.New("a batch was not stored at the expected offset")
-
-func produceAt(k Appender, at types.Offset, raw []byte, p batch.Producer) error {
-	batch.Stamp(raw, 0, types.NoLeaderEpoch)
-	batch.SetProducer(raw, p)
-	got, err := k.Produce(raw)
-	if err == nil && got != at {
-		err = fmt.Errorf("%w: %d instead of %d", errMisplaced, got, at)
-	}
-	return err
 }

@@ -54,7 +54,7 @@ func randomLog(r *rand.Rand) *memoryLog {
 func TestCopyIsExactThroughCrashesAndLostResponses(t *testing.T) {
 	for seed := range uint64(150) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		local, k := randomLog(r), fakeKafka{new(memoryLog), t, r}
+		local, k := randomLog(r), newFake(t, r)
 		plan := meta.ReturnPartition{Trim: local.start}
 		if seed%2 == 0 {
 			k.data(0, "unmirrored", "tail")
@@ -76,7 +76,7 @@ func TestCopyIsExactThroughCrashesAndLostResponses(t *testing.T) {
 
 func TestCloseLeavesAPrefix(t *testing.T) {
 	for seed := range uint64(50) {
-		local, k := randomLog(rand.New(rand.NewPCG(seed, 1))), fakeKafka{new(memoryLog), t, nil}
+		local, k := randomLog(rand.New(rand.NewPCG(seed, 1))), newFake(t, nil)
 		plan := meta.ReturnPartition{Trim: local.start}
 		err := errors.Join(copyTo(newCopy(plan), k, local, local.start+10), newCopy(plan).Close(k, k.log(), local.log(), local.end))
 		if tail, failed := FindTail(k.log(), local.log(), History{}); err != nil || failed != nil || tail != k.end {
@@ -100,7 +100,7 @@ func TestCopyStopsAtInterference(t *testing.T) {
 		"writer in an open transaction":  {4, func(k fakeKafka) { k.data(0, "x") }, Interference},
 	} {
 		local := logOf("a", "", "b").data(1, "c", "").marker(1, batch.Commit).data(0, "d")
-		k, cp := fakeKafka{new(memoryLog), t, nil}, newCopy(meta.ReturnPartition{})
+		k, cp := newFake(t, nil), newCopy(meta.ReturnPartition{})
 		if err := copyTo(cp, k, local, c.at); err != nil {
 			t.Fatal(err)
 		}
@@ -118,7 +118,7 @@ func TestCopyStopsAtInterference(t *testing.T) {
 }
 
 func TestNewLeaderHasOtherGaps(t *testing.T) {
-	k := fakeKafka{new(memoryLog), t, nil}
+	k := newFake(t, nil)
 	old := logOf("", "b").data(1, "aborted")
 	next := logOf("a", "").data(1, "").marker(1, batch.Abort).data(0, "c")
 	err := errors.Join(copyTo(newCopy(meta.ReturnPartition{}), k, old, old.end), copyTo(newCopy(meta.ReturnPartition{}), k, next, next.end))
@@ -174,7 +174,7 @@ func TestExportKeepsATransactionThatOnlyKafkaCommitted(t *testing.T) {
 }
 
 func TestDamageGetsNoFreshChecksum(t *testing.T) {
-	local, k := logOf("abc"), fakeKafka{new(memoryLog), t, nil}
+	local, k := logOf("abc"), newFake(t, nil)
 	local.batches[0][len(local.batches[0])-2] ^= 1
 	var stop *Stop
 	if err := copyTo(newCopy(meta.ReturnPartition{}), k, local, local.end); !errors.As(err, &stop) || stop.Reason != Unreadable || k.end > 0 {

@@ -59,6 +59,9 @@ func ExportMissing(w io.Writer, from, held Log, t Straddling) error {
 	s, l := scan(from, from.Start), scan(held, from.Start)
 	exported := map[types.ProducerID]bool{} // open transactions, whose markers must follow
 	for ; s.batch(); s.pos = s.header.NextOffset() {
+		if s.atFillerRecords() {
+			continue
+		}
 		h := &s.header
 		first, straddles := t.first[h.ProducerID]
 		shared := s.pos < t.Tail

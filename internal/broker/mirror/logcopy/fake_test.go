@@ -53,7 +53,7 @@ func (m *memoryLog) log() Log {
 		if i < 0 {
 			return nil, nil
 		}
-		return slices.Concat(m.batches[i:min(i+3, len(m.batches))]...), nil
+		return slices.Concat(m.batches[i:min(i+3+(1-i%2)*60, len(m.batches))]...), nil
 	}}
 }
 
@@ -80,14 +80,32 @@ var (
 	errLost   = errors.New("connection lost")
 )
 
-// fakeKafka checks sequences and gaps as Kafka does. With faults, it loses requests and responses.
+// fakeKafka checks batches as Kafka does. With faults, it loses and rejects requests, and loses responses.
 type fakeKafka struct {
 	*memoryLog
-	t      *testing.T
-	faults *rand.Rand
+	*connection
+	t             *testing.T
+	faults        *rand.Rand
+	producers     writeback.Producers
+	deniesMarkers bool
+}
+
+// connection is the state of a Stream. Only Wait reports its error, as if the pipeline were endless.
+type connection struct {
+	err              error
+	inFlight, closed bool
+	// tooFewReplicas rejects acknowledged writes, up to and including a batch.
+	tooFewReplicas bool
+}
+
+func newFake(t *testing.T, faults *rand.Rand) fakeKafka {
+	return fakeKafka{memoryLog: new(memoryLog), connection: new(connection), t: t, faults: faults, producers: producers}
 }
 
 func (k fakeKafka) do(write func()) error {
+	if k.inFlight {
+		k.t.Fatal("a request overtakes the stream")
+	}
 	lost := func() bool { return k.faults != nil && k.faults.IntN(12) == 0 }
 	if lost() {
 		return errLost
@@ -99,29 +117,77 @@ func (k fakeKafka) do(write func()) error {
 }
 
 func (k fakeKafka) Log() (Log, error)                      { return k.log(), nil }
-func (k fakeKafka) Owns(id types.ProducerID) (bool, error) { return producers.Owns(id), nil }
+func (k fakeKafka) Owns(id types.ProducerID) (bool, error) { return k.producers.Owns(id), nil }
 func (k fakeKafka) DeleteBefore(o types.Offset) error      { return k.do(func() { k.start = o }) }
 
-func (k fakeKafka) Produce(raw []byte) (base types.Offset, err error) {
-	h, sequence := headerOf(raw), int32(0)
+func (k fakeKafka) rarely() bool { return k.faults != nil && k.faults.IntN(60) == 0 }
+
+// arrives reports whether Kafka reads another request of the stream.
+func (k fakeKafka) arrives() bool {
+	k.inFlight, k.tooFewReplicas = true, k.tooFewReplicas || k.rarely()
+	if k.rarely() {
+		k.closed, k.err = true, errLost
+	}
+	return !k.closed
+}
+
+func (k fakeKafka) Wait() error {
+	err := k.err
+	*k.connection = connection{}
+	return err
+}
+
+func (k fakeKafka) SendMarker(m batch.Marker) error {
+	if !k.arrives() || k.tooFewReplicas || k.deniesMarkers {
+		k.err = errLost
+	} else if !k.accept(m) {
+		k.t.Fatalf("Kafka would fence %+v", m)
+	}
+	return nil
+}
+
+func (k fakeKafka) Send(raw []byte, at types.Offset) error {
+	if !k.arrives() {
+		return nil
+	}
+	acknowledged := at != types.NoOffset
+	switch duplicate, valid := k.check(raw); {
+	case !duplicate && !valid && k.err == nil:
+		k.t.Fatalf("Kafka would reject %+v", headerOf(raw))
+	case acknowledged && k.tooFewReplicas:
+		k.err, k.tooFewReplicas = errLost, false
+	case duplicate:
+	case !valid || k.rarely():
+		k.err, k.closed = errLost, !acknowledged
+	case k.add(raw) != at && acknowledged:
+		k.err = errLost
+	}
+	return nil
+}
+
+// check applies Kafka's rules for a producer's next batch. An unknown producer may have any sequence.
+func (k fakeKafka) check(raw []byte) (duplicate, valid bool) {
+	h, sequence, known, open := headerOf(raw), int32(0), false, false
 	for _, stored := range k.batches {
-		switch s := headerOf(stored); {
-		case s.ProducerID != h.ProducerID:
-		case s.ProducerEpoch > h.ProducerEpoch:
+		s := headerOf(stored)
+		if s.ProducerID != h.ProducerID {
+			continue
+		}
+		if s.ProducerEpoch > h.ProducerEpoch {
 			k.t.Fatalf("Kafka would fence %+v", h)
-		case s.ProducerEpoch == h.ProducerEpoch && !s.IsControl():
-			sequence += s.RecordsCount
+		}
+		known, open = true, s.IsTransactional() && !s.IsControl()
+		if s.ProducerEpoch == h.ProducerEpoch && !s.IsControl() {
+			sequence = s.LastSequence() + 1
+			duplicate = s.BaseSequence == h.BaseSequence && s.LastSequence() == h.LastSequence()
 		}
 	}
-	if h.BaseSequence != sequence || h.RecordsCount != h.LastOffsetDelta+1 || batch.VerifyCRC(raw) != nil {
-		k.t.Fatalf("Kafka would reject %+v; the next sequence is %d", h, sequence)
-	}
-	err = k.do(func() { base = k.add(raw) })
-	return base, err
+	whole := h.RecordsCount == h.LastOffsetDelta+1 && batch.VerifyCRC(raw) == nil
+	return duplicate, whole && (!known || h.BaseSequence == sequence) && (!open || h.IsTransactional())
 }
 
 func (k fakeKafka) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
-	id, epoch := l.NextProducer(producers)
+	id, epoch := l.NextProducer(k.producers)
 	return id, epoch, nil
 }
 
@@ -146,6 +212,5 @@ func (m *memoryLog) accept(marker batch.Marker) bool {
 }
 
 func (k fakeKafka) Fill(l *writeback.Ledger, _ types.Offset) (types.Offset, error) {
-	id, stamp := producers.Filler(l.Next)
-	return 1, k.do(func() { k.add(batch.NewMarker(batch.Abort, id, 0, stamp, 0)) })
+	return 1, k.End(FillerMarker(l, k.producers, l.Next))
 }

@@ -1,7 +1,6 @@
 package logcopy
 
 import (
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -222,53 +221,4 @@ func FillersDisplace(l Log, r writeback.Retention, expired types.Offset, now typ
 		needed += int64(len(s.raw))
 	}
 	return recent && needed <= r.Bytes, s.err
-}
-
-// rehearse runs the writer against a Kafka that only measures.
-func rehearse(local Log, o Outlook, f *writeback.Forecast) error {
-	k := &rehearsal{Forecast: f, keys: o.Kafka.Compact}
-	c := Copy{BatchBytes: o.BatchBytes, Written: writeback.NewLedger(o.From), Progress: func() {}}
-	k.written = &c.Written
-	if err := c.Write(k, local.below(f.Kept)); err != nil {
-		return err
-	}
-	f.Bytes, f.Fillers = 0, 0
-	return c.Write(k, local)
-}
-
-// rehearsal is an Appender that adds what it is given to a forecast.
-type rehearsal struct {
-	*writeback.Forecast
-	written *writeback.Ledger
-	keys    bool
-	scratch batch.Scratch
-}
-
-func (k *rehearsal) Produce(raw []byte) (types.Offset, error) {
-	k.Bytes, k.LargestBatch = k.Bytes+int64(len(raw)), max(k.LargestBatch, int64(len(raw)))
-	if !k.keys {
-		return k.written.Next, nil
-	}
-	it := batch.Records(raw, &k.scratch)
-	for it.Next() {
-		if it.Record.Key == nil {
-			k.Keyless++
-		}
-	}
-	return k.written.Next, it.Err()
-}
-
-func (k *rehearsal) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
-	id, epoch := l.NextProducer(0)
-	return id, epoch, nil
-}
-
-func (k *rehearsal) End(batch.Marker) error {
-	k.Bytes += markerBytes
-	return nil
-}
-
-func (k *rehearsal) Fill(_ *writeback.Ledger, n types.Offset) (types.Offset, error) {
-	k.Bytes, k.Fillers = k.Bytes+int64(n)*markerBytes, k.Fillers+int64(n)*markerBytes
-	return n, nil
 }

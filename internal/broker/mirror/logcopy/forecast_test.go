@@ -16,7 +16,7 @@ var forever = writeback.Retention{Ms: -1, Bytes: -1}
 
 func TestForecastMeasuresWhatTheCopyWrites(t *testing.T) {
 	for seed := range uint64(50) {
-		local, k := randomLog(rand.New(rand.NewPCG(seed, 2))), fakeKafka{new(memoryLog), t, nil}
+		local, k := randomLog(rand.New(rand.NewPCG(seed, 2))), newFake(t, nil)
 		f, err := Forecast(Log{}, local.log(), Outlook{Here: forever, Kafka: writeback.Retention{Compact: true, Ms: -1, Bytes: 1 << 30}, From: local.start, BatchBytes: 140})
 		if err == nil {
 			err = copyTo(newCopy(meta.ReturnPartition{Trim: local.start}), k, local, local.end)

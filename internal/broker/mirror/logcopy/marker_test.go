@@ -12,7 +12,7 @@ import (
 
 func TestRepeatedMarkerDecidesNoLaterTransaction(t *testing.T) {
 	local := new(memoryLog).data(1, "committed").marker(1, batch.Commit).data(1, "aborted").marker(1, batch.Abort)
-	k := fakeKafka{new(memoryLog), t, nil}
+	k := newFake(t, nil)
 	if err := copyTo(newCopy(meta.ReturnPartition{}), k, local, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func TestRepeatedMarkerDecidesNoLaterTransaction(t *testing.T) {
 }
 
 func TestResentMarkerFencesItsOriginal(t *testing.T) {
-	local, k := new(memoryLog).data(1, "a").marker(1, batch.Commit).data(1, "b").marker(1, batch.Abort), fakeKafka{new(memoryLog), t, nil}
+	local, k := new(memoryLog).data(1, "a").marker(1, batch.Commit).data(1, "b").marker(1, batch.Abort), newFake(t, nil)
 	second := newCopy(meta.ReturnPartition{})
 	second.Attempt = 2
 	if err := copyTo(second, k, local, 2); err != nil {

@@ -38,6 +38,8 @@ func (c *Copy) pad(k Kafka, kafka Log) error {
 
 // writePadding appends empty records up to an offset.
 func (c *Copy) writePadding(k Kafka, end types.Offset, timestamp types.Millis) (err error) {
+	pipe := newPipeline(k)
+	defer func() { err = pipe.finish(err) }()
 	var raw []byte
 	for built := types.Offset(0); c.Written.Next < end; {
 		at := c.Written.Next
@@ -51,7 +53,7 @@ func (c *Copy) writePadding(k Kafka, end types.Offset, timestamp types.Millis) (
 			}
 			built = n
 		}
-		if err := produceAt(k, at, raw, batch.Producer{ID: c.Producers.Padding(), BaseSequence: int32((at - c.Plan.Begin) & math.MaxInt32)}); err != nil {
+		if err := pipe.produce(at, raw, batch.Producer{ID: c.Producers.Padding(), BaseSequence: int32((at - c.Plan.Begin) & math.MaxInt32)}); err != nil {
 			return err
 		}
 		c.Written.Next = at + built

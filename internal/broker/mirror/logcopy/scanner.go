@@ -37,7 +37,8 @@ type scanner struct {
 	header  batch.Header
 	raw     []byte
 	records batch.RecordIterator
-	decoded bool // records is at a record of raw
+	decoded bool  // records is at a record of raw
+	unread  int32 // the records of raw after that one
 	marker  batch.Marker
 	scratch batch.Scratch
 }
@@ -79,8 +80,9 @@ func (s *scanner) next() bool {
 			return s.offset() < s.log.End
 		}
 		if !s.decoded {
-			s.records = batch.Records(s.raw, &s.scratch)
+			s.records, s.unread = batch.Records(s.raw, &s.scratch), s.header.RecordsCount
 		}
+		s.unread--
 		if s.decoded = s.records.Next(); !s.decoded {
 			s.fail(s.records.Err())
 			s.pos = s.header.NextOffset()
@@ -107,6 +109,7 @@ func (s *scanner) entry() writeback.Entry {
 		e.Kind = writeback.Commit
 	case s.marker.Kind == batch.Abort:
 		e.Kind = writeback.Abort
+		e.Filler = writeback.IsFiller(e.Producer, s.marker.CoordinatorEpoch, s.offset())
 	}
 	return e
 }

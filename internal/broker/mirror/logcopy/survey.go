@@ -46,9 +46,12 @@ func FindTail(kafka, local Log, h History) (types.Offset, error) {
 // compareShared compares the offsets that both logs still hold, and returns the first that differs.
 func compareShared(kafka, local Log, from, shift types.Offset) (agreed types.Offset, records int, err error) {
 	k, l := scan(kafka, from), scan(local, from-shift)
-	for ; k.next(); k.consume() {
+	for k.next() {
+		k.consume()
 		theirs, own := k.entry(), l.at(k.offset()-shift)
 		switch {
+		case k.atFillerRecords():
+			k.pos = k.header.NextOffset()
 		case k.offset()-shift >= local.End:
 			return local.End + shift, records, l.err
 		case own.Kind == writeback.Gap:

@@ -1,38 +1,49 @@
 package logcopy
 
 import (
+	"fmt"
+
 	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 )
 
-// wholeBytes is the size from which a batch is sent as it is. Smaller ones are merged, because
-// a partition takes one batch per round trip.
-const wholeBytes = 64 << 10
+const (
+	// wholeBytes is the size from which a batch is sent as it is. Smaller ones are merged, because Kafka
+	// replicates each request before it reads the next.
+	wholeBytes = 64 << 10
+	// shortestRun is how many more commits of a producer must follow for its transactions to be merged.
+	shortestRun = 4
+	// pipelinedFillers is the largest gap in a run whose markers are sent without waiting.
+	pipelinedFillers = 16
+)
 
 // Write copies the local log up to local.End, below which every transaction must be decided.
 func (c *Copy) Write(k Appender, local Log) error {
 	return c.writeWhile(k, local, func() bool { return true })
 }
 
-func (c *Copy) writeWhile(k Appender, local Log, more func() bool) error {
+func (c *Copy) writeWhile(k Appender, local Log, more func() bool) (err error) {
 	shift := c.Plan.Map.Shift()
-	w := writer{Copy: c, kafka: k, scanner: scan(local, c.Written.Next-shift)}
-	for c.Written.Next-shift < local.End && more() {
-		if err := w.step(c.Written.Next - shift); err != nil {
-			c.inStep = false
-			return err
-		}
+	w := writer{Copy: c, kafka: k, pipe: newPipeline(k), scanner: scan(local, c.Written.Next-shift),
+		inRun: map[types.ProducerID]bool{}}
+	for err == nil && c.Written.Next-shift < local.End && more() {
+		err = w.step(c.Written.Next - shift)
 		c.Progress()
 	}
-	return nil
+	err = w.pipe.finish(err)
+	c.inStep = c.inStep && err == nil
+	return err
 }
 
 type writer struct {
 	*Copy
 	*scanner
 	kafka   Appender
+	pipe    *pipeline
 	builder batch.Builder
+	// inRun has the stand-ins for which this writer has seen a later commit.
+	inRun map[types.ProducerID]bool
 }
 
 // step writes what belongs at a local offset: a batch, a marker or fillers.
@@ -52,11 +63,10 @@ func (w *writer) step(at types.Offset) error {
 	case w.err != nil:
 		return w.err
 	case next > at:
-		return w.fill(next - at)
+		return w.fill(at, next-at)
 	case w.header.IsControl():
-		id, _ := w.Written.StandIn(w.header.ProducerID)
 		w.consume()
-		return w.end(id, w.marker.Kind)
+		return w.writeMarker(at)
 	}
 	return w.merge(at)
 }
@@ -99,17 +109,23 @@ func sizeOf(r *batch.Record) int {
 }
 
 func (w *writer) send(raw []byte, original batch.Header, records int32) (err error) {
-	l, id := &w.Written, w.Producers.Plain()
+	id := w.Producers.Plain()
 	if original.IsTransactional() {
 		if id, err = w.standIn(original.ProducerID); err != nil {
 			return err
 		}
 	}
+	return w.sendAs(id, raw, records)
+}
+
+func (w *writer) sendAs(id types.ProducerID, raw []byte, records int32) error {
+	l := &w.Written
 	state := l.Producers[id]
-	if err := produceAt(w.kafka, l.Next, raw, batch.Producer{ID: id, Epoch: state.Epoch, BaseSequence: state.Sequence}); err != nil {
+	producer := batch.Producer{ID: id, Epoch: state.Epoch, BaseSequence: state.Sequence}
+	if err := w.pipe.produce(l.Next, raw, producer); err != nil {
 		return err
 	}
-	state.Sequence = batch.AddSequence(state.Sequence, records)
+	state.Sequence, state.Complete = batch.AddSequence(state.Sequence, records), false
 	l.Producers[id] = state
 	l.Advance(l.Next + types.Offset(records))
 	return nil
@@ -120,6 +136,9 @@ func (w *writer) standIn(local types.ProducerID) (types.ProducerID, error) {
 	l := &w.Written
 	if id, open := l.StandIn(local); open {
 		return id, nil
+	}
+	if err := w.pipe.wait(); err != nil {
+		return 0, err
 	}
 	id, epoch, err := w.kafka.Begin(l)
 	if err != nil {
@@ -133,27 +152,94 @@ func (w *writer) standIn(local types.ProducerID) (types.ProducerID, error) {
 	return id, nil
 }
 
+// writeMarker ends the scanner's transaction. If its producer's next one is committed too, a filler can take the
+// marker's offset, and one transaction at Kafka holds both. Only a real marker has to wait for the batches before it.
+func (w *writer) writeMarker(at types.Offset) error {
+	id, _ := w.Written.StandIn(w.header.ProducerID)
+	needed := shortestRun
+	if w.inRun[id] {
+		needed = 1
+	}
+	withRecord := w.FillerRecords && w.isGapAhead()
+	mayMerge := w.marker.Kind == batch.Commit && (withRecord || w.Pipelined)
+	if !mayMerge || !w.commitsAhead(w.header.ProducerID, needed, w.transactionLimit(at)) {
+		return w.end(id, w.marker.Kind)
+	}
+	w.inRun[id] = true
+	w.Written.Skip(w.entry())
+	if withRecord {
+		return w.sendFillerRecords(1)
+	}
+	return w.fillWithMarkers(1)
+}
+
+// transactionLimit returns the local offset below which a transaction should end, so that it lasts seconds
+// and does not time out at Kafka.
+func (w *writer) transactionLimit(at types.Offset) types.Offset {
+	span := types.Offset(1 << 16)
+	if w.FillerRecords {
+		span = 1 << 24
+	}
+	return min(w.log.End, (at/span+1)*span)
+}
+
+// end writes a transaction's marker, once everything before it is known to be at its offset.
 func (w *writer) end(id types.ProducerID, kind batch.MarkerKind) error {
 	state := w.Written.Producers[id]
+	if state.Merged && kind == batch.Abort {
+		return &Stop{Mismatch, fmt.Sprintf("an abort at offset %d would include committed records", w.Written.Next)}
+	}
+	if err := w.pipe.wait(); err != nil {
+		return err
+	}
 	m := w.markerFor(id, state, kind)
 	if err := w.kafka.End(m); err != nil {
 		return err
 	}
 	state.CoordinatorEpoch = m.CoordinatorEpoch
 	w.Written.Producers[id] = state
-	delete(w.Written.Open, id)
+	w.Written.End(id)
+	delete(w.inRun, id)
 	w.Written.Advance(w.Written.Next + 1)
 	return nil
 }
 
-// fill uses up some of n blank offsets, first by aborting transactions whose records are gone here.
-func (w *writer) fill(n types.Offset) error {
+// fill uses up some of the n blank offsets from a local one. It first ends the transactions of earlier writers
+// whose records or marker this replica may have compacted away.
+func (w *writer) fill(at, n types.Offset) error {
 	if id, ok := w.Written.StandIn(types.NoProducer); ok {
 		return w.end(id, batch.Abort)
 	}
-	filled, err := w.kafka.Fill(&w.Written, n)
+	for id := range w.Written.Open {
+		if w.Written.Producers[id].Complete && !w.inRun[id] {
+			return w.end(id, batch.Commit)
+		}
+	}
+	if w.FillerRecords {
+		return w.fillWithRecords(at, n)
+	}
+	return w.fillWithMarkers(n)
+}
+
+func (w *writer) fillWithMarkers(n types.Offset) error {
+	l := &w.Written
+	if w.Pipelined && len(w.inRun) > 0 && n <= pipelinedFillers {
+		m := FillerMarker(l, w.Producers, l.Next)
+		l.Advance(l.Next + 1)
+		return w.pipe.marker(m)
+	}
+	if err := w.pipe.wait(); err != nil {
+		return err
+	}
+	filled, err := w.kafka.Fill(l, n)
 	if err == nil {
-		w.Written.Advance(w.Written.Next + filled)
+		l.Advance(l.Next + filled)
 	}
 	return err
+}
+
+// FillerMarker returns the marker that fills an offset.
+func FillerMarker(l *writeback.Ledger, p writeback.Producers, at types.Offset) batch.Marker {
+	id, stamp := p.Filler(at)
+	return batch.Marker{Kind: batch.Abort, ProducerID: id, ProducerEpoch: l.Producers[id].Epoch, CoordinatorEpoch: stamp}
 }

@@ -59,6 +59,8 @@ func (f Facts) returning() status.Situation {
 		s.Happening = "Returning to " + kafka + ": the copy has caught up"
 		s.Next, s.Command = "Cut over. Stop the consumers first, or add --move-clients.", f.command("return")
 		s.Operations, s.Suggested = []string{opResume, opAbort}, opResume
+	case r.Behind != "":
+		s.Level, s.Next = verdict.Fail, "The return is falling behind: "+r.Behind+"."
 	case r.Waiting != "":
 		s.Next = "The return is waiting for the cause below, and then continues by itself."
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: verdict.Brief(r.Waiting)})

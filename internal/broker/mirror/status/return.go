@@ -185,6 +185,8 @@ type ReturnStatus struct {
 	Incomplete []string `json:"incomplete,omitempty"`
 	// Waiting says what the return is waiting for or retrying.
 	Waiting string `json:"waiting,omitempty"`
+	// Behind is set while the backlog grows. It says what to do.
+	Behind string `json:"behind,omitempty"`
 	// CaughtUp is set while the copy keeps up with the clients.
 	CaughtUp  bool         `json:"caughtUp,omitempty"`
 	CopyOnly  bool         `json:"copyOnly,omitempty"`

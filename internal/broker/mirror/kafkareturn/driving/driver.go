@@ -232,6 +232,9 @@ func (d *driver) checkTopics() error {
 }
 
 func (d *driver) copy(ctx context.Context) error {
+	if sparse := d.sparseParts(); len(sparse) > 0 {
+		return d.copySparse(ctx, sparse)
+	}
 	if err := d.padExposed(ctx); err != nil {
 		return err
 	}
@@ -258,6 +261,7 @@ func (d *driver) follow(ctx context.Context) error {
 		}
 		took := clock.Since(ctx, began)
 		caughtUp := took < shortRound || previous > 0 && took > previous*3/4 && took < mirrorconfig.Duration(d.ret.TimeoutMs)/2
+		d.shown.endRound(previous > 0 && took >= previous && !caughtUp)
 		previous = took
 		if !caughtUp {
 			d.shown.wait(nil, false)

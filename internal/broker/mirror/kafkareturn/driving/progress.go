@@ -5,20 +5,26 @@ import (
 	"sync"
 
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
+	"tidemark/internal/broker/mirror/kafkareturn/pace"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // progress is what the driving node knows beyond the record.
 type progress struct {
 	returnID string
+	now      func() types.Millis
 
 	mu       sync.Mutex // guards the following
 	results  map[types.TopicPartition]tasks.Result
 	waiting  string
 	caughtUp bool
+	trend    pace.Trend
+	// longerRounds counts the rounds in a row that were too long for a cutover, and no shorter than the one before.
+	longerRounds int
 }
 
 func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
@@ -28,7 +34,8 @@ func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	if p := svc.progress[mirror]; p == nil || p.returnID != ret.ID {
-		svc.progress[mirror] = &progress{returnID: ret.ID, results: map[types.TopicPartition]tasks.Result{}}
+		svc.progress[mirror] = &progress{returnID: ret.ID, now: svc.env.Node.Now, trend: pace.Trend{},
+			results: map[types.TopicPartition]tasks.Result{}}
 	}
 	return svc.progress[mirror]
 }
@@ -43,6 +50,7 @@ func (p *progress) observe(results []tasks.Result) {
 			p.results[r.TopicPartition] = old
 		} else {
 			p.results[r.TopicPartition], advanced = r, advanced || r.Copied > old.Copied
+			p.trend.Observe(p.now(), r.TopicPartition, r.Copied, r.End)
 		}
 	}
 	if advanced && !p.caughtUp && !slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Error != "" }) {
@@ -50,11 +58,37 @@ func (p *progress) observe(results []tasks.Result) {
 	}
 }
 
+func (p *progress) endRound(longer bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.longerRounds++
+	if !longer {
+		p.longerRounds = 0
+	}
+}
+
+// behind explains a return that will not catch up, with the way out. It is called with mu held.
+func (p *progress) behind(ret *meta.Return) string {
+	topics := p.trend.Behind()
+	if len(topics) == 0 && p.longerRounds < 2 {
+		return ""
+	}
+	text := "the applications write faster than the return copies"
+	if len(topics) > 0 {
+		text += " " + verdict.Names(topics)
+	}
+	if ret.KeepsOffsets() {
+		return text + "; pause them, or abort and preview again, which recommends --renumber where that keeps up"
+	}
+	return text + "; pause them, or raise Kafka's quotas and socket buffers"
+}
+
 // wait records what the driver waits for, and reports whether that is new.
 func (p *progress) wait(reason error, caughtUp bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := p.waiting
+	clear(p.trend)
 	if p.waiting, p.caughtUp = "", caughtUp; reason != nil {
 		p.waiting = reason.Error()
 	}
@@ -70,7 +104,7 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, message []string) st
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ret.Active() && ret.Halted == "" {
-		st.Waiting, st.CaughtUp = p.waiting, p.caughtUp
+		st.Waiting, st.CaughtUp, st.Behind = p.waiting, p.caughtUp, p.behind(ret)
 	}
 	for _, t := range ret.Topics {
 		for n, plan := range t.Partitions {

@@ -142,7 +142,11 @@ func (d *driver) measureStaged(ctx context.Context, topics []meta.ReturnTopic, p
 		topics[i].LargestBatch = largest[t.Name]
 		topics[i].Settings = admitBatch(t.Settings, d.env.Config.Topic(local.Record.Configs), largest[t.Name])
 	}
-	return all, nil
+	if d.ret.Phase == meta.RestoreStaging { // an undo does without settings that Kafka might refuse
+		err = d.chooseFillerRecords(ctx, topics, found)
+	}
+	all.Transactional = all.Transactional || slices.ContainsFunc(topics, writeback.HasFillerRecords)
+	return all, err
 }
 
 // inspect runs a task that writes nothing to the source.

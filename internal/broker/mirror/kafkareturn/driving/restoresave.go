@@ -63,6 +63,7 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 	notes.About(findings.NoteLaterGroups, later...)
 	return d.update(ctx, func(r *meta.Return) {
 		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
+		r.Fillers, r.Records = "", 0
 		r.ID, r.Prepared, r.Notes = d.env.IDs.Fresh(), false, append(r.Notes, notes.Lines()...)
 		writeback.Advance(r, writeback.PhaseDone)
 		recordOld(r, spans, groups)

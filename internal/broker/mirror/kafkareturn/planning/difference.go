@@ -22,6 +22,7 @@ func (p *planner) difference(before kafkastate.Snapshot, commits []meta.Restored
 		before.GroupSettings[s.GroupKey] = s.Before
 	}
 	after := outcome.Finished(outcome.After(before.State, p.ret, commits), p.ret)
+	facts.Ms, facts.Endless = p.duration.ms, p.duration.endless
 	d := outcome.Diff(before.State, after, facts)
 	blocking := map[outcome.Harm][]outcome.Change{}
 	for _, c := range d.Unaccepted(p.ret.Accepted) {

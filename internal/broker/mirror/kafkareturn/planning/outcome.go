@@ -96,10 +96,12 @@ func sameOffsetsBelow(s writeback.Survey) types.Offset {
 func (p *planner) relateSurveys() outcome.Facts {
 	facts := outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, ExpireAnyway: true} // checkRetention blocks on any others
 	facts.Needs, facts.MayAllowEveryone = p.carried.needs, p.carried.mayAllowEveryone
-	facts.FillersThroughCoordinators, facts.CommitsThroughCoordinators = !p.ret.Markers, !p.ret.Direct
 	for _, t := range p.ret.Topics {
 		for n, s := range p.surveys[t.Name] {
-			log := outcome.Log{Shared: s.Tail, Deleted: p.deletedBelow(t, int32(n), s), Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps, Transactions: s.Backlog.Markers}
+			log := outcome.Log{Shared: s.Tail, Deleted: p.deletedBelow(t, int32(n), s), Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps}
+			if t.Partitions[n].Sparse > 0 { // a filler record takes about a byte
+				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0
+			}
 			if f := s.Forecast; f != nil && f.Due > 0 {
 				log.Expired = t.Partitions[n].Map.Position(f.Kept)
 			}

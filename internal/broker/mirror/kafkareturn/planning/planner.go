@@ -52,6 +52,7 @@ type planner struct {
 	backlog   writeback.Backlog
 	moving    tasks.GroupSet
 	carried   carried
+	duration  duration
 	vaultNeed map[types.BrokerID]int64
 	// offsetsUnsearched is set if the user may not look for hanging transactions in Kafka's offsets topic.
 	offsetsUnsearched bool
@@ -216,7 +217,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 		err = p.anticipateGrants(ctx)
 	}
 	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror,
-		p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planOutcome, p.checkVersions} {
+		p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planDuration, p.planOutcome, p.checkVersions} {
 		if err == nil && readable {
 			err = step(ctx)
 		}

@@ -2,14 +2,16 @@ package planning
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
 )
 
-// Preview plans a return. If topics need a choice, it also plans the recommended one.
+// Preview plans a return. If topics need a choice, or are too slow with equal offsets, it also plans the recommended one.
 func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (status.ReturnPlan, error) {
 	r, err := svc.recall(ctx, rec.Name, r)
 	if err != nil {
@@ -21,7 +23,7 @@ func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 	}
 	svc.previews.remember(rec.Name, p.shown.Plan, r)
 	open := slices.DeleteFunc(slices.Clone(p.shown.Topics), func(t status.ReturnTopicPlan) bool { return t.Recommended == "" })
-	if len(open) == 0 {
+	if len(open) == 0 && len(p.duration.renumber) == 0 {
 		return p.shown, nil
 	}
 	r.Append, r.Rebuild = slices.Clone(r.Append), slices.Clone(r.Rebuild)
@@ -32,7 +34,14 @@ func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 			r.Append = append(r.Append, t.Topic)
 		}
 	}
-	chosen, err := svc.plan(ctx, rec, r)
+	chosen := p
+	if len(open) > 0 {
+		chosen, err = svc.plan(ctx, rec, r)
+	}
+	if err == nil && len(chosen.duration.renumber) > 0 {
+		r.Renumber = slices.Concat(r.Renumber, chosen.duration.renumber)
+		chosen, err = svc.planRenumbered(ctx, rec, r, chosen)
+	}
 	if err != nil {
 		return status.ReturnPlan{}, err
 	}
@@ -46,4 +55,16 @@ func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 	}
 	p.shown.Recommendation = &chosen.shown
 	return p.shown, nil
+}
+
+// planRenumbered plans a request that renumbers what is too slow in another plan, and says why first.
+func (svc *Service) planRenumbered(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest, slow *planner) (*planner, error) {
+	p, err := svc.plan(ctx, rec, r)
+	if err != nil {
+		return nil, err
+	}
+	why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the modes as flags, with --yes.",
+		slow.duration.why(), verdict.Names(slow.duration.renumber))
+	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
+	return p, nil
 }

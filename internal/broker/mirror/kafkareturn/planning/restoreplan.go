@@ -260,8 +260,12 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 		return err
 	}
 	p.explainMirroring()
+	facts := p.relateLogs(past, before)
+	if err := p.planRestoreDuration(ctx, facts); err != nil {
+		return err
+	}
 	grants, err := p.planRehearsal(ctx)
-	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, p.relateLogs(past, before))
+	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
 		p.notes.Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
 	}

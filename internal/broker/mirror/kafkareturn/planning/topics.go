@@ -83,6 +83,10 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 		chosen = meta.ModeAppend
 	}
 	mode, err := writeback.Mode(p.view.Topics[name] != nil, chosen, surveys, p.tombstonesExpire(local))
+	if e := p.earlier(name); e != nil && writeback.HasFillerRecords(*e) && mode != meta.ModeRebuild {
+		p.blockers.About("An aborted return may have left filler records at Kafka. Choose --rebuild for", name)
+		return meta.ModeRebuild
+	}
 	if hasCommittedHere(surveys) {
 		return p.modeForCommitted(name, mode)
 	}

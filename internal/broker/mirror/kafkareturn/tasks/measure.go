@@ -65,3 +65,14 @@ func (v *visit) findExpired() error {
 	v.result.Displaced, err = logcopy.FillersDisplace(kafka, *v.Final, kept, now)
 	return err
 }
+
+func (v *visit) measureGrowth() error {
+	local, err := v.openLocal()
+	if err != nil {
+		return err
+	}
+	f := &writeback.Forecast{}
+	v.result.Survey = &writeback.Survey{End: local.End, At: v.env.Node.Now(), Forecast: f}
+	f.Work, err = logcopy.MeasureWork(local, max(v.Newer.From, local.Start), mergedBytes)
+	return err
+}

@@ -25,6 +25,10 @@ const attemptMs = 250
 
 func newCopy(env *host.Env, ret *meta.Return, p Part) *logcopy.Copy {
 	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID), BatchBytes: mergedBytes}
+	c.FillerRecords = c.Plan.Sparse > 0 && ret.Fillers != writeback.FillersRemoved
+	if c.FillerRecords && ret.Fillers != writeback.FillersWritten {
+		c.Producers = c.Producers.Sparse()
+	}
 	if t, ok := env.Node.Image().Topic(p.ID); ok {
 		settings := env.Config.Topic(t.Record.Configs)
 		c.Compacted, c.BatchBytes = settings.Compact, batchBytes(settings)
@@ -52,12 +56,13 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	case gone:
 		return errors.New("the topic at Kafka is not the one in the plan; if it was recreated, abort the return")
 	}
-	k := &target{visit: v, ret: ret, producers: c.Producers}
+	k := newTarget(v, ret, c.Producers)
+	c.Pipelined = ret.Pipelined
 	c.Attempt = int32(min(max(0, v.env.Node.Now()-ret.StartedAt)/attemptMs, math.MaxInt32))
 	c.Progress = func() {
 		r := &v.result
 		r.Copied, r.Verified = c.Position()
-		r.End, r.Records, r.Added = v.marks.HighWatermark+c.Plan.Map.Shift(), c.Records, c.Added
+		r.End, r.Records, r.Added = v.presentEnd(ret)+c.Plan.Map.Shift(), c.Records, c.Added
 		v.publish()
 	}
 	if kind == Drain {
@@ -89,6 +94,16 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	return v.copy(kind, k, c, local)
 }
 
+// presentEnd returns how far the local log is to be copied. A return's grows during the task.
+func (v *visit) presentEnd(ret *meta.Return) types.Offset {
+	if ret.ToSource == nil && v.partition != nil {
+		if marks, open := v.partition.View(); open {
+			return marks.HighWatermark
+		}
+	}
+	return v.marks.HighWatermark
+}
+
 // isStale reports whether the view may have missed a topic with this id, because a broker's metadata lagged.
 func (v *visit) isStale(id types.TopicID) bool {
 	for range 3 {
@@ -105,12 +120,21 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	if err != nil {
 		return err
 	}
-	if kind == Close {
+	switch kind {
+	case Close:
 		return c.Close(k, kafka, local, v.marks.LastStable)
+	case Sparse:
+		return c.WriteSparse(k, kafka, local)
+	case Clean:
+		v.result.Cleaned, err = c.Clean(k, kafka)
+		return err
 	}
 	if err := c.Resume(k, kafka, local); err != nil || kind == Pad {
 		return err
 	}
+	compared := local
+	compared.Read = v.reader(&v.comparedBytes)
+	k.readBack = func(stored types.Offset) error { return c.Verify(k, v.kafkaLog(kafka.Start, stored), compared) }
 	decided := local
 	decided.End = v.marks.LastStable
 	if err := c.Write(k, decided); err != nil || kind == Copy {

@@ -8,11 +8,12 @@ import (
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
+	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
 
 // Lanes is how many partitions a broker works on at once. It bounds memory and connections.
-const Lanes = 16
+const Lanes = writeback.Lanes
 
 // pool holds a broker's connections to Kafka.
 type pool struct {
@@ -23,8 +24,8 @@ type pool struct {
 
 // lane has its own client, because Kafka serves a connection's requests one at a time.
 type lane struct {
-	client                 source.Writer
-	localBytes, kafkaBytes []byte
+	client                                source.Writer
+	localBytes, comparedBytes, kafkaBytes []byte
 }
 
 func newPool(env *host.Env, to Connection) (*pool, error) {
@@ -68,6 +69,9 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 			for i := next.Add(1) - 1; int(i) < len(j.Parts) && ctx.Err() == nil; i = next.Add(1) - 1 {
 				tp := j.Parts[i].TopicPartition
 				v := &visit{ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp], result: Result{TopicPartition: tp}}
+				if j.Revision != 0 {
+					v.fetchBytes = int32(readBackBytes / len(j.Parts))
+				}
 				v.publish = func() { j.update(func(r *Report) { r.Results[i] = v.result }) }
 				if err := guarded(v, f); err != nil {
 					v.result.Error, v.result.Permanent, v.result.Code = err.Error(), halts.IsPermanent(err), halts.Code(err)

@@ -28,7 +28,7 @@ func (v *visit) survey(save bool) error {
 }
 
 func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
-	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.marks.Size}
+	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.marks.Size, At: v.env.Node.Now()}
 	var kafka logcopy.Log
 	if b := v.bounds; b != nil {
 		s.KafkaStart, s.KafkaEnd, s.Undecided = b.Start, b.High, b.Stable < b.End
@@ -74,6 +74,12 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	}
 	forecast, err := logcopy.Forecast(kafka, local, o)
 	s.Forecast = &forecast
+	if err == nil && s.Backlog.Gaps > 0 && from == local.Start {
+		forecast.Sparse, err = logcopy.FindSparse(local, o.Now)
+	}
+	if err == nil && forecast.Sparse > 0 {
+		forecast.Dense, err = logcopy.MeasureWork(local, forecast.Sparse+1, o.BatchBytes)
+	}
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"tidemark/internal/batch"
@@ -21,7 +22,6 @@ import (
 const (
 	// TransactionalPrefix begins every transactional id of a return.
 	TransactionalPrefix = "tidemark-return-"
-	fillersPerRequest   = 1000
 )
 
 // target implements logcopy.Kafka.
@@ -32,6 +32,18 @@ type target struct {
 	// standIns are used unless ret.Direct is set. The last one is not initialized.
 	standIns []*source.Transactor
 	began    bool
+
+	stream *source.Stream
+	// readBack, if set, verifies what Kafka has stored while later batches are on their way.
+	readBack   func(stored types.Offset) error
+	unverified int
+	// markersInFlight is set if the stream has sent a marker since its last Wait.
+	markersInFlight bool
+}
+
+func newTarget(v *visit, ret *meta.Return, producers writeback.Producers) *target {
+	stream := v.client.Stream(v.ctx, v.view.Leader(v.TopicPartition), v.TopicPartition)
+	return &target{visit: v, ret: ret, producers: producers, stream: stream}
 }
 
 func (t *target) leader() types.BrokerID { return t.view.Leader(t.TopicPartition) }
@@ -41,10 +53,10 @@ func (t *target) Log() (logcopy.Log, error) {
 	return t.settledLog()
 }
 
-func (t *target) Produce(raw []byte) (types.Offset, error) {
+func (t *target) Send(raw []byte, at types.Offset) error {
 	h, err := batch.ParseHeader(raw)
 	if err = cmp.Or(err, t.leading()); err != nil {
-		return 0, err
+		return err
 	}
 	name := ""
 	if h.IsTransactional() && t.ret.Direct {
@@ -52,11 +64,46 @@ func (t *target) Produce(raw []byte) (types.Offset, error) {
 	} else if h.IsTransactional() {
 		s, err := t.standIn(h.ProducerID)
 		if s == nil {
-			return 0, cmp.Or(err, errStandInLost)
+			return cmp.Or(err, errStandInLost)
 		}
 		name = s.Name
 	}
-	return t.client.Produce(t.ctx, t.leader(), t.TopicPartition, name, raw)
+	if t.readBack != nil && t.unverified+len(raw) > int(max(readBytes, t.fetchBytes/2)) && !t.markersInFlight {
+		t.unverified = 0
+		if err := t.readBack(t.stream.Stored); err != nil {
+			return err
+		}
+	}
+	t.unverified += len(raw)
+	return t.stream.Produce(name, raw, at)
+}
+
+func (t *target) SendMarker(m batch.Marker) error {
+	if err := t.leading(); err != nil {
+		return err
+	}
+	t.markersInFlight = true
+	return t.stream.AppendMarker(m)
+}
+
+func (t *target) Wait() error {
+	err := t.stream.Wait()
+	if err != nil && t.markersInFlight {
+		t.awaitLateMarkers(err, math.MaxInt64)
+	}
+	t.markersInFlight = false
+	return err
+}
+
+// awaitLateMarkers follows a failure after which Kafka may still append markers, up to an offset.
+func (t *target) awaitLateMarkers(failure error, end types.Offset) {
+	var quiet time.Duration
+	if errors.Is(failure, source.ErrTimeout) { // a stalled disk can hold the request up for long
+		quiet = t.client.Config().RequestTimeout
+	}
+	awaitStill(t.ctx, end, quiet, func() *source.Bounds {
+		return t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+	})
 }
 
 func (t *target) DeleteBefore(o types.Offset) error {
@@ -99,20 +146,13 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 		return 1, t.endCoordinated(id, false)
 	}
 	at := l.Next
-	markers := make([]batch.Marker, min(n, fillersPerRequest))
+	markers := make([]batch.Marker, min(n, writeback.FillersPerRequest))
 	for i := range markers {
-		markers[i].Kind = batch.Abort
-		markers[i].ProducerID, markers[i].CoordinatorEpoch = t.producers.Filler(at + types.Offset(i))
+		markers[i] = logcopy.FillerMarker(l, t.producers, at+types.Offset(i))
 	}
 	err := t.appendMarkers(markers)
 	if err != nil && len(markers) > 1 {
-		var quiet time.Duration
-		if errors.Is(err, source.ErrTimeout) { // a stalled disk can hold the request up for long
-			quiet = t.client.Config().RequestTimeout
-		}
-		awaitStill(t.ctx, at+types.Offset(len(markers)), quiet, func() *source.Bounds {
-			return t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
-		})
+		t.awaitLateMarkers(err, at+types.Offset(len(markers)))
 	}
 	if err != nil || len(markers) == 1 {
 		return 1, err

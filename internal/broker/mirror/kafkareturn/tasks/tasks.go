@@ -36,6 +36,8 @@ const (
 	SaveCopy  = "save-copy"
 	// Expiry finds out which of Kafka's records a retention would delete.
 	Expiry = "expiry"
+	// Growth measures the work to copy what follows Newer.From.
+	Growth = "growth"
 )
 
 // Tasks of a driver. Each first ends the broker's previous one.
@@ -43,6 +45,8 @@ const (
 	Quiesce = "quiesce"
 	Save    = "save"
 	Pad     = "pad"
+	Sparse  = "sparse"
+	Clean   = "clean"
 	Copy    = "copy"
 	Verify  = "verify"
 	Prepare = "prepare-clients"
@@ -120,6 +124,7 @@ type Result struct {
 	Permanent             bool              `json:",omitempty"`
 	Code                  string            `json:",omitempty"` // of a permanent error
 	Expired               types.Offset      `json:",omitempty"`
+	Cleaned               bool              `json:",omitempty"` // no filler record is left
 	Displaced             bool              `json:",omitempty"` // fillers make records expire
 	Survey                *writeback.Survey `json:",omitempty"`
 	Entries               []string          `json:",omitempty"`

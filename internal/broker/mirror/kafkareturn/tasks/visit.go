@@ -17,7 +17,9 @@ import (
 )
 
 const (
-	readBytes      = 1 << 20
+	readBytes = 1 << 20
+	// readBackBytes is what a driver's task fetches in one round trip, if it has few partitions.
+	readBackBytes  = 8 << 20
 	servingTimeout = 2 * time.Second
 )
 
@@ -31,6 +33,8 @@ type visit struct {
 	bounds  *source.Bounds // nil if Kafka does not have the partition
 	result  Result
 	publish func()
+	// fetchBytes is this lane's share of readBackBytes.
+	fetchBytes int32
 
 	partition host.Partition // nil until openLocal
 	marks     log.View
@@ -57,7 +61,16 @@ func (v *visit) openLocal() (logcopy.Log, error) {
 		return logcopy.Log{}, fmt.Errorf("it is not being served here: %w", cmp.Or(err, log.ErrClosed))
 	}
 	v.partition, v.marks = p, l.View()
-	return logcopy.Log{Start: v.marks.LogStart, End: v.marks.LogEnd, Index: l, Read: func(from types.Offset) ([]byte, error) {
+	return logcopy.Log{Start: v.marks.LogStart, End: v.marks.LogEnd, Index: l, Read: v.reader(&v.localBytes)}, nil
+}
+
+// reader returns a Read function for the open local log, which reuses a buffer.
+func (v *visit) reader(buffer *[]byte) func(types.Offset) ([]byte, error) {
+	l := v.partition.Log()
+	return func(from types.Offset) ([]byte, error) {
+		if l == nil {
+			return nil, log.ErrClosed
+		}
 		end, err := l.UndamagedEnd(from, v.marks.LogEnd)
 		if err != nil {
 			return nil, &logcopy.Stop{Reason: logcopy.Unreadable, Detail: err.Error()}
@@ -65,10 +78,10 @@ func (v *visit) openLocal() (logcopy.Log, error) {
 		chunk, err := l.Read(from, log.ReadLimit{To: end, MaxBytes: readBytes, MinOne: true})
 		defer chunk.Release()
 		if err == nil {
-			v.localBytes, err = chunk.ReadInto(v.localBytes)
+			*buffer, err = chunk.ReadInto(*buffer)
 		}
-		return v.localBytes, cmp.Or(err, v.leading())
-	}}, nil
+		return *buffer, cmp.Or(err, v.leading())
+	}
 }
 
 // leading fails once this broker has lost the partition or the task has ended.
@@ -83,7 +96,7 @@ func (v *visit) leading() (err error) {
 func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
 	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) ([]byte, error) {
 		p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition), source.FetchPartition{TopicPartition: v.TopicPartition,
-			TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: readBytes})
+			TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
 		if err != nil {
 			return nil, err
 		}

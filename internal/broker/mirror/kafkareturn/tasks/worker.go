@@ -184,6 +184,8 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 			return v.count()
 		case j.Kind == Expiry:
 			return v.findExpired()
+		case j.Kind == Growth && v.Newer != nil:
+			return v.measureGrowth()
 		case j.Kind == Measure:
 			return v.measure()
 		case j.Kind == SaveNewer && v.Newer != nil:
@@ -225,8 +227,8 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 			return err
 		}
 	}
-	if s.returnID != ret.ID {
-		s.returnID, s.copies = ret.ID, map[types.TopicPartition]*logcopy.Copy{}
+	if id := ret.ID + ret.Fillers; s.returnID != id { // each step with filler records has its own copies
+		s.returnID, s.copies = id, map[types.TopicPartition]*logcopy.Copy{}
 	}
 	for _, p := range j.Parts {
 		if t := ret.Topic(p.Topic); t == nil || p.Partition < 0 || int(p.Partition) >= len(t.Partitions) {

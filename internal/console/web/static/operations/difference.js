@@ -31,9 +31,10 @@ export const harmsOf = (difference, accepted) => [...Map.groupBy(difference?.cha
 export const acceptance = (accepted) => accepted.length > 0 && `You accept ${visible(names(accepted))}.`;
 
 /** @param {OutcomeDifference['cost']} cost */
-function costText({ ms, diskBytes, padding }) {
+function costText({ ms, diskBytes, padding, endless }) {
+  const outrun = endless ? ' That is without new writes; at their present rate it never ends.' : '';
   const padded = padding > 0 ? `, including ${count(padding, 'empty record')} that raise the log starts and are deleted as they are written` : '';
-  return `It takes about ${duration(Math.max(ms, 1000))} and needs ${bytes(diskBytes)} of disk space at Kafka${padded}.`;
+  return `It takes about ${duration(Math.max(ms, 1000))} and needs ${bytes(diskBytes)} of disk space at Kafka${padded}.${outrun}`;
 }
 
 /** Shows a change that several topics share once. @param {OutcomeDifference | undefined} difference @param {string[]} accepted */

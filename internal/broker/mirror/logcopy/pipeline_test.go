@@ -1,0 +1,155 @@
+package logcopy
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+)
+
+// busyLog has runs of small transactions of two producers, a few plain batches, and gaps of up to maxGap offsets.
+func busyLog(r *rand.Rand, maxGap int) *memoryLog {
+	m := new(memoryLog)
+	for n := range 120 {
+		switch producer, kind := types.ProducerID(1+r.IntN(2)), r.IntN(30); {
+		case kind == 0:
+			m.marker(producer, batch.Abort)
+		case kind < 3:
+			m.data(0, fmt.Sprint(n), "", "plain")
+		case kind < 14:
+			m.marker(producer, batch.Commit)
+		default:
+			m.data(producer, fmt.Sprint(n))
+		}
+		m.end += types.Offset(r.IntN(2) * r.IntN(maxGap+1))
+	}
+	return m.marker(1, batch.Commit).marker(2, batch.Commit)
+}
+
+// compact removes the filler records, which must be aborted.
+func (m *memoryLog) compact(t *testing.T) {
+	for _, r := range m.visible(0) {
+		if r[4:6] == "  " && !strings.HasSuffix(r, batch.Abort.String()) {
+			t.Fatalf("the filler record %q is not aborted", r)
+		}
+	}
+	m.batches = slices.DeleteFunc(m.batches, func(raw []byte) bool {
+		it := batch.Records(raw, nil)
+		return it.Next() && string(it.Record.Key) == string(fillerKey)
+	})
+}
+
+func TestPipelinedCopyIsExactThroughRejectionsAndCrashes(t *testing.T) {
+	for seed := range uint64(150) {
+		r := rand.New(rand.NewPCG(seed, 2))
+		local, k := busyLog(r, int(seed%3)), newFake(t, r)
+		for c := newCopy(meta.ReturnPartition{}); c.Verified.Clean != local.end; {
+			if r.IntN(3) == 0 {
+				c = newCopy(meta.ReturnPartition{})
+			}
+			c.Pipelined = true
+			if err := copyTo(c, k, local, local.end); err != nil && !errors.Is(err, errLost) {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
+		}
+		if got, want := k.visible(0), local.visible(0); !slices.Equal(got, want) {
+			t.Fatalf("seed %d:\n got %q\nwant %q", seed, got, want)
+		}
+		if tail, err := FindTail(k.log(), local.log(), History{}); err != nil || tail != k.end {
+			t.Fatalf("seed %d: a later return finds a tail at %d of %d: %v", seed, tail, k.end, err)
+		}
+	}
+}
+
+func commits(n int) *memoryLog {
+	m := new(memoryLog)
+	for i := range n {
+		m.data(1, fmt.Sprint(i)).marker(1, batch.Commit)
+	}
+	return m
+}
+
+func TestRunOfTransactionsTakesThreeRoundTrips(t *testing.T) {
+	w, err := MeasureWork(commits(20).log(), 0, 1000)
+	if err != nil || w.Waits != 2 || w.Transactions != 1 || w.Markers != 19 || w.Batches != 20 {
+		t.Errorf("%+v: %v", w, err)
+	}
+}
+
+func TestMisplacedBatchIsNeverCommitted(t *testing.T) {
+	local, k, c := commits(10), newFake(t, nil), newCopy(meta.ReturnPartition{})
+	c.Pipelined, k.deniesMarkers = true, true
+	first := copyTo(c, k, local, local.end)
+	k.deniesMarkers = false
+	var stop *Stop
+	if err := copyTo(c, k, local, local.end); first == nil || !errors.As(err, &stop) {
+		t.Fatalf("the copy goes on: %v, then %v", first, err)
+	}
+	if err := c.Close(k, k.log(), local.log(), local.end); err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range k.visible(0) {
+		if !strings.HasSuffix(r, batch.Abort.String()) {
+			t.Errorf("%q is not aborted", r)
+		}
+	}
+}
+
+func TestNewLeaderHasCompactedTheRestOfARun(t *testing.T) {
+	k, c, steps := newFake(t, nil), newCopy(meta.ReturnPartition{}), 0
+	c.Pipelined, c.Written = true, writeback.NewLedger(0)
+	if err := c.writeWhile(k, commits(10).log(), func() bool { steps++; return steps <= 4 }); err != nil {
+		t.Fatal(err)
+	}
+	next := commits(2)
+	next.end = 20
+	next.data(1, "aborted").marker(1, batch.Abort)
+	err := copyTo(newCopy(meta.ReturnPartition{}), k, next, next.end)
+	if err != nil || !slices.Equal(k.visible(0), next.visible(0)) {
+		t.Errorf("got %q, %v", k.visible(0), err)
+	}
+}
+
+func TestFillerRecordsLeaveTheLiveRecordsAtTheirOffsets(t *testing.T) {
+	for seed := range uint64(60) {
+		r := rand.New(rand.NewPCG(seed, 3))
+		local, k := busyLog(r, 25), newFake(t, r)
+		local.end += 3
+		local.data(0, "newest")
+		sparse, err := FindSparse(local.log(), 1000)
+		if err != nil || sparse != local.end-2 {
+			t.Fatalf("seed %d: the sparse part ends at %d of %d: %v", seed, sparse, local.end, err)
+		}
+		plan := meta.ReturnPartition{Sparse: sparse}
+		for err = errLost; errors.Is(err, errLost); {
+			c := newCopy(plan)
+			c.FillerRecords, c.Pipelined = true, seed%2 == 0
+			err = c.WriteSparse(k, k.log(), local.log())
+		}
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		k.faults, k.producers = nil, producers.Sparse()
+		c := newCopy(plan)
+		c.Producers = k.producers
+		for round := range 3 {
+			if round == 2 {
+				k.compact(t)
+			}
+			if cleaned, err := c.Clean(k, k.log()); err != nil || cleaned != (round == 2) {
+				t.Fatalf("seed %d, round %d: cleaned %t: %v", seed, round, cleaned, err)
+			}
+		}
+		err = copyTo(c, k, local, local.end)
+		if got, want := k.visible(0), local.visible(0); err != nil || !slices.Equal(got, want) {
+			t.Fatalf("seed %d: %v\n got %q\nwant %q", seed, err, got, want)
+		}
+	}
+}
