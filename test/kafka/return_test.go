@@ -415,7 +415,7 @@ func (r returnCase) kills() {
 	r.transact(r.here, orders, 60)
 	r.transact(r.here, rebuilt, 10)
 	r.commit(r.here, "kills", orders, 50)
-	want, killed := r.read(r.here, orders, rebuilt), map[string]bool{}
+	want, killed := r.read(r.here, orders, rebuilt), map[meta.ReturnPhase]bool{}
 	r.start(status.ReturnRequest{Rebuild: []string{rebuilt}})
 	r.watch(killed, isDone)
 	r.t.Log("killed in", killed)
