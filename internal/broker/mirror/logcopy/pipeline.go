@@ -26,7 +26,7 @@ const (
 
 // pipeline chains writes so that none lands after a batch that Kafka has rejected; it would take that batch's
 // offsets. How a batch is sent depends on what follows it, so the newest one is held back.
-// docs/internals/return.md has the reasoning.
+// docs/internals/equal-offsets.md has the reasoning.
 type pipeline struct {
 	stream Stream
 	// held is empty, or the batch that belongs at heldAt.
