@@ -135,13 +135,14 @@ func (c *Client) GroupOffsets(ctx context.Context, groups []string, stable bool)
 func (c *Client) atCoordinators(ctx context.Context, groups []string, fetch func(types.BrokerID, []string, map[string]GroupOffsets)) map[string]GroupOffsets {
 	out := make(map[string]GroupOffsets, len(groups))
 	byBroker := map[types.BrokerID][]string{}
-	for _, g := range groups {
-		id, err := c.coordinator(ctx, g)
-		if err != nil {
-			out[g] = GroupOffsets{Err: err}
+	coordinators, errs := make([]types.BrokerID, len(groups)), make([]error, len(groups))
+	pipelined(len(groups), func(i int) { coordinators[i], errs[i] = c.coordinator(ctx, groups[i]) })
+	for i, g := range groups {
+		if errs[i] != nil {
+			out[g] = GroupOffsets{Err: errs[i]}
 			continue
 		}
-		byBroker[id] = append(byBroker[id], g)
+		byBroker[coordinators[i]] = append(byBroker[coordinators[i]], g)
 	}
 	var mu sync.Mutex // guards out
 	var work sync.WaitGroup
@@ -156,6 +157,20 @@ func (c *Client) atCoordinators(ctx context.Context, groups []string, fetch func
 	}
 	work.Wait()
 	return out
+}
+
+// pipelined makes n calls, so many at a time that their requests share round trips and leave room for others.
+func pipelined(n int, call func(i int)) {
+	const width = pipelineMax * 3 / 4
+	var work sync.WaitGroup
+	for first := range min(n, width) {
+		work.Go(func() {
+			for i := first; i < n; i += width {
+				call(i)
+			}
+		})
+	}
+	work.Wait()
 }
 
 // coordinator finds a group's coordinator, by memory if it has been seen.

@@ -207,6 +207,7 @@ type GroupPosition struct {
 func (w Writer) CommitOffsets(ctx context.Context, group string, offsets []GroupPosition) error {
 	for _, list := range splitCommit(group, offsets) {
 		if err := w.commitOffsets(ctx, group, list); err != nil {
+			w.forgetCoordinator(group)
 			return err
 		}
 	}
@@ -234,7 +235,6 @@ func (w Writer) commitOffsets(ctx context.Context, group string, offsets []Group
 	if err != nil {
 		return err
 	}
-	defer w.forgetCoordinator(group)
 	req := &kmsg.OffsetCommitRequest{Group: group, Generation: -1}
 	grouped(offsets, func(o GroupPosition) types.TopicPartition { return o.TopicPartition },
 		func(name string) { req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: name}) },

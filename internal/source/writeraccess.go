@@ -103,10 +103,27 @@ func (w Writer) MayTransact(ctx context.Context, name string) (bool, error) {
 	return false, err
 }
 
-// MayCommit tests the permission on a group, with a member that cannot exist.
-func (w Writer) MayCommit(ctx context.Context, group string) (bool, error) {
-	resp, err := sendWrite[*kmsg.HeartbeatResponse](ctx, w, types.NoBroker, &kmsg.HeartbeatRequest{Group: group, Generation: -1})
-	return err == nil && Code(resp.ErrorCode) != CodeGroupAuthorizationFailed, err
+// DeniedGroups returns the groups for which the user may not commit, in their order. It tests the permission
+// with a member that cannot exist.
+func (w Writer) DeniedGroups(ctx context.Context, groups []string) (denied []string, err error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	codes := make([]Code, len(groups))
+	pipelined(len(groups), func(i int) {
+		req := &kmsg.HeartbeatRequest{Group: groups[i], Generation: -1}
+		resp, err := sendWrite[*kmsg.HeartbeatResponse](ctx, w, types.NoBroker, req)
+		if err != nil {
+			fail(err)
+			return
+		}
+		codes[i] = Code(resp.ErrorCode)
+	})
+	for i, group := range groups {
+		if codes[i] == CodeGroupAuthorizationFailed {
+			denied = append(denied, group)
+		}
+	}
+	return denied, context.Cause(ctx)
 }
 
 // BrokerConfig returns a value in force at a broker, or "" for an unknown key. pinned reports

@@ -22,7 +22,7 @@ func TestWayBack(t *testing.T) {
 		t.Skip("it takes minutes for each case; run make way-back")
 	}
 	for _, c := range []wayBack{
-		{name: "same-kafka", source: production.SelfManaged()},
+		{name: "same-kafka", source: production.SelfManaged(), groups: 2000},
 		{name: "same-msk-node-down", source: production.MSK(), nodeDown: true},
 		{name: "same-strimzi", source: production.Strimzi()},
 		{name: "new-msk", source: production.MSK(), replacement: production.MSK()},
@@ -38,12 +38,14 @@ type wayBack struct {
 	name string
 	// replacement is nil if the source comes back.
 	source, replacement *production.Platform
+	groups              int
 	nodeDown            bool
 }
 
 func (c wayBack) run(t *testing.T) {
 	profile := chosenProfile(t)
 	profile.Platform = c.source
+	profile.Age.IdleGroups = max(profile.Age.IdleGroups, c.groups)
 	s := production.Start(t, profile)
 	awaitProducers(t, s)
 	settings := declaredSettings(t, s)

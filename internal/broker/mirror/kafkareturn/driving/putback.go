@@ -130,16 +130,11 @@ func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 	if err != nil {
 		return nil, err
 	}
-	skipped := present.Running(offsets)
-	for _, name := range names {
-		allowed, err := kafka.MayCommit(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		if !allowed {
-			skipped = append(skipped, name)
-		}
+	denied, err := kafka.DeniedGroups(ctx, names)
+	if err != nil {
+		return nil, err
 	}
+	skipped := append(present.Running(offsets), denied...)
 	offsets = slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return slices.Contains(skipped, o.Group) })
 	var notes findings.List
 	notes.About("These groups did not get their earlier offsets at Kafka back, because they have members or the user lacks Read on them", skipped...)

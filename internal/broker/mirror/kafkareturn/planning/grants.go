@@ -99,17 +99,12 @@ func (p *planner) anticipateGrants(ctx context.Context) error {
 
 // requireGroups adds a blocker for each group whose offsets the user may not commit.
 func (p *planner) requireGroups(ctx context.Context, groups []string) error {
-	for _, name := range groups {
-		allowed, err := p.kafka.MayCommit(ctx, name)
-		if err != nil {
-			return err
-		}
-		if !allowed {
-			p.blockers.About(p.lacks(acl.Read, "groups"), name)
-			p.needed.add(onGroup(name), acl.Read)
-		}
+	denied, err := p.kafka.DeniedGroups(ctx, groups)
+	for _, name := range denied {
+		p.blockers.About(p.lacks(acl.Read, "groups"), name)
+		p.needed.add(onGroup(name), acl.Read)
 	}
-	return nil
+	return err
 }
 
 // blockOnTransactionalIDs reports that the user may not use the return's transactional ids.

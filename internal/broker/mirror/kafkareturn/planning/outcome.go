@@ -54,23 +54,21 @@ func (p *planner) planOldOffsets(ctx context.Context, groups kafkastate.Groups, 
 	if localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans {
 		return nil, nil
 	}
-	allowed := map[string]bool{}
+	denied, err := p.kafka.DeniedGroups(ctx, planrecord.GroupsOf(groups.On(rebuilt)))
+	if err != nil {
+		return nil, err
+	}
 	var active []string
 	for _, o := range groups.On(rebuilt) {
 		surveys := p.surveys[o.Topic]
 		if int(o.Partition) >= len(surveys) {
 			continue
 		}
-		if _, asked := allowed[o.Group]; !asked {
-			if allowed[o.Group], err = p.kafka.MayCommit(ctx, o.Group); err != nil {
-				return nil, err
-			}
-		}
 		s := surveys[o.Partition]
 		o.Offset = outcome.KeptOffset(o.Offset, sameOffsetsBelow(s), s.Start)
 		staysActive := groups.Active[o.Group] && !namelist.Has(p.moving.Names, o.Group)
 		waived := outcome.Accepted(p.ret.Accepted).Has(outcome.GroupPosition, o.Topic)
-		if !allowed[o.Group] || staysActive && waived {
+		if slices.Contains(denied, o.Group) || staysActive && waived {
 			continue
 		}
 		kept = append(kept, o)
