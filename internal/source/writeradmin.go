@@ -3,7 +3,9 @@ package source
 import (
 	"context"
 	"errors"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
@@ -26,8 +28,33 @@ type TopicDefaults struct {
 	Configs  map[string]string
 }
 
+// whileRetriable repeats a request for about six seconds, plus its throttle times, while the controller is busy or moving.
+// A deletion is not repeated here, because its caller must first check the topic again.
+func whileRetriable(ctx context.Context, send func() error) error {
+	for pause := 100 * time.Millisecond; ; pause *= 2 {
+		err := send()
+		code := CodeOf(err)
+		if !kerr.IsRetriable(kerr.ErrorForCode(int16(code))) || code == CodeUnknownTopicOrPartition || pause > 4*time.Second {
+			return err
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
 // CreateTopic creates a topic, or only validates it.
 func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (d TopicDefaults, err error) {
+	err = whileRetriable(ctx, func() (err error) {
+		d, err = w.createTopic(ctx, controller, t, validateOnly)
+		return err
+	})
+	return d, err
+}
+
+func (w Writer) createTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (d TopicDefaults, err error) {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas}
 	for key, value := range t.Configs {
 		if value != nil {
@@ -91,7 +118,7 @@ func configResource(name string) (kmsg.ConfigResourceType, kmsg.ConfigSource, st
 
 // AlterConfigs sets and removes configs, or only validates that. Other keys keep their values.
 func (w Writer) AlterConfigs(ctx context.Context, values ConfigValues, validateOnly bool) error {
-	return w.alterConfigs(ctx, values, validateOnly, configResource)
+	return whileRetriable(ctx, func() error { return w.alterConfigs(ctx, values, validateOnly, configResource) })
 }
 
 func (w Writer) alterConfigs(ctx context.Context, values ConfigValues, validateOnly bool, resource func(name string) (kmsg.ConfigResourceType, kmsg.ConfigSource, string)) error {

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/mirror/kafkaadmin"
-	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/source"
 )
@@ -66,7 +65,7 @@ func PlanGroupSettings(ctx context.Context, kafka GroupStore, wanted map[string]
 			switch {
 			case err == nil:
 				changes = append(changes, differing...)
-			case kafkaadmin.IsRefusal(err) || source.CodeOf(err) == errcode.InvalidRequest:
+			case kafkaadmin.IsRefusal(err):
 				rejected[group] = err
 			default:
 				return nil, nil, err

@@ -32,8 +32,15 @@ func IsRefusal(err error) bool {
 	case errcode.TopicAuthorizationFailed, errcode.GroupAuthorizationFailed, errcode.ClusterAuthorizationFailed,
 		errcode.TransactionalIDAuthorizationFailed, errcode.SaslAuthenticationFailed, errcode.MessageTooLarge,
 		errcode.RecordListTooLarge, errcode.InvalidRecord, errcode.InvalidTimestamp, errcode.InvalidConfig, errcode.PolicyViolation,
-		errcode.InvalidPartitions, errcode.TopicDeletionDisabled, errcode.OffsetMetadataTooLarge, errcode.UnsupportedVersion:
+		errcode.InvalidPartitions, errcode.TopicDeletionDisabled, errcode.OffsetMetadataTooLarge, errcode.UnsupportedVersion,
+		errcode.InvalidRequest, errcode.InvalidReplicaAssignment:
 		return true
 	}
 	return false
+}
+
+// IsForbidden reports whether Kafka objects to a value, as opposed to the user who sends it.
+func IsForbidden(err error) bool {
+	code := source.CodeOf(err)
+	return code == errcode.PolicyViolation || code == errcode.InvalidConfig || code == errcode.InvalidRequest
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/clock"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -161,7 +162,7 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 	var created []types.TopicID // the brokers may not list them yet
 	defer func() {
 		for _, id := range created {
-			err = cmp.Or(err, r.Kafka.DeleteTopic(ctx, md.Controller, id))
+			err = cmp.Or(err, r.deleteCreated(ctx, md.Controller, id))
 		}
 	}()
 	final := source.ConfigValues{}
@@ -182,6 +183,16 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 		return err
 	}
 	return r.tryFreeze(ctx, md.Brokers, topics)
+}
+
+// deleteCreated waits out the controller's quota, which the creation may just have used up.
+func (r Rehearsal) deleteCreated(ctx context.Context, controller types.BrokerID, id types.TopicID) error {
+	for {
+		err := r.Kafka.DeleteTopic(ctx, controller, id)
+		if source.CodeOf(err) != errcode.ThrottlingQuotaExceeded || clock.Sleep(ctx, propagationPoll) != nil {
+			return err
+		}
+	}
 }
 
 // tryFreeze sets the limit with which a restore stops late writes, and then the topic's earlier one.
