@@ -29,7 +29,9 @@ func Compare(got State, plan *meta.Return, commits []meta.RestoredOffset) (misma
 	}
 	for _, o := range commits {
 		at := PositionOf(o)
-		if offset, ok := got.Offsets[at]; !ok || offset < o.Offset {
+		offset, ok := got.Offsets[at]
+		notRewound := offset > o.Offset && offset == o.Before && !got.Running[o.Group]
+		if !ok || offset < o.Offset || notRewound {
 			mismatches = append(mismatches, fmt.Sprintf("group %q does not have offset %d on %s", o.Group, o.Offset, at.TopicPartition))
 		}
 	}

@@ -173,3 +173,17 @@ func TestAnUndoMayLoseOldRecordsOnlyToTheTopicsOwnRetention(t *testing.T) {
 		}
 	}
 }
+
+func TestCompareFindsAGroupThatWasNotRewound(t *testing.T) {
+	rewind := meta.RestoredOffset{Group: "g", Topic: "t", Before: 90, Offset: 60}
+	for _, c := range []struct {
+		offset  types.Offset
+		running bool
+		want    int
+	}{{60, false, 0}, {70, false, 0}, {90, true, 0}, {90, false, 1}} {
+		got := State{Offsets: map[Position]types.Offset{PositionOf(rewind): c.offset}, Running: map[string]bool{"g": c.running}}
+		if mismatches := Compare(got, &meta.Return{}, []meta.RestoredOffset{rewind}); len(mismatches) != c.want {
+			t.Errorf("%+v: got %q", c, mismatches)
+		}
+	}
+}

@@ -19,6 +19,8 @@ type State struct {
 	Topics map[string]Topic
 	// Offsets has the position of every group on those topics.
 	Offsets map[Position]types.Offset
+	// Running marks the groups that have members.
+	Running map[string]bool
 	// GroupSettings has the configs that are set on the groups whose settings the plan changes.
 	GroupSettings map[meta.GroupKey]string
 	// ACLs is nil if they have not been read.

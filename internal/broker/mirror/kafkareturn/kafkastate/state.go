@@ -103,6 +103,7 @@ func (s *Snapshot) readPositions(ctx context.Context, kafka source.Writer, what 
 	if err != nil {
 		return err
 	}
+	s.Running = s.Groups.Active
 	for _, o := range s.Groups.On(what.Topics) {
 		s.Offsets[outcome.PositionOf(o)] = o.Offset
 	}
