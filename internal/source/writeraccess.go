@@ -26,6 +26,8 @@ type TopicAccess struct {
 	// Replicas is the first partition's replication factor, and InSync the size of each ISR.
 	Replicas int16
 	InSync   []ReplicaCount
+	// Placement lists the brokers of each partition.
+	Placement map[int32][]types.BrokerID
 }
 
 // ReplicaCount is the size of a partition's ISR and replica set.
@@ -48,7 +50,7 @@ func (w Writer) TopicAccess(ctx context.Context, topics []string) (map[string]To
 	}
 	out := map[string]TopicAccess{}
 	for _, t := range resp.Topics {
-		a := TopicAccess{Operations: Operations(t.AuthorizedOperations)}
+		a := TopicAccess{Operations: Operations(t.AuthorizedOperations), Placement: map[int32][]types.BrokerID{}}
 		if Code(t.ErrorCode) == CodeTopicAuthorizationFailed {
 			a.Operations = 0
 		}
@@ -56,6 +58,9 @@ func (w Writer) TopicAccess(ctx context.Context, topics []string) (map[string]To
 			a.Replicas = int16(len(t.Partitions[0].Replicas))
 		}
 		for _, p := range t.Partitions {
+			for _, id := range p.Replicas {
+				a.Placement[p.Partition] = append(a.Placement[p.Partition], types.BrokerID(id))
+			}
 			a.InSync = append(a.InSync, ReplicaCount{p.Partition, len(p.ISR), len(p.Replicas), countOffline(p, resp.Brokers)})
 		}
 		out[text(t.Topic)] = a

@@ -16,6 +16,8 @@ type NewTopic struct {
 	Name       string
 	Partitions int32
 	Replicas   int16
+	// Placement, if set, lists the brokers of each partition.
+	Placement [][]types.BrokerID
 	// Configs leaves out nil values.
 	Configs map[string]*string
 }
@@ -56,6 +58,17 @@ func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t Ne
 
 func (w Writer) createTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (d TopicDefaults, err error) {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas}
+	if constraints := t.Configs["confluent.placement.constraints"]; text(constraints) != "" { // they exclude both
+		topic.ReplicationFactor, t.Placement = -1, nil
+	}
+	for n, brokers := range t.Placement {
+		assignment := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(n)}
+		for _, id := range brokers {
+			assignment.Replicas = append(assignment.Replicas, int32(id))
+		}
+		topic.NumPartitions, topic.ReplicationFactor = -1, -1
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment, assignment)
+	}
 	for key, value := range t.Configs {
 		if value != nil {
 			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: value})

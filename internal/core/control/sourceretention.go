@@ -12,13 +12,28 @@ func SetSourceRetention(image *meta.Image, t *meta.Topic, values map[string]stri
 	if t.Fault != nil || maps.Equal(t.Record.SourceRetention, values) || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceFacts {
 		return nil, nil
 	}
+	record := *t.Record
+	record.SourceRetention = values
+	return recordSource(image, t, record, me)
+}
+
+// SetOriginal records the source's topic. It plans nothing below feature level 8.
+func SetOriginal(image *meta.Image, t *meta.Topic, original *meta.OriginalTopic, me Me) ([]meta.Plan, error) {
+	if t.Fault != nil || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
+		return nil, nil
+	}
+	record := *t.Record
+	record.Original = original
+	return recordSource(image, t, record, me)
+}
+
+func recordSource(image *meta.Image, t *meta.Topic, record meta.TopicRecord, me Me) ([]meta.Plan, error) {
 	if err := me.registered(image); err != nil {
 		return nil, err
 	}
-	record, key := *t.Record, image.Keys().Topic(t.ID)
-	record.SourceRetention = values
+	key := image.Keys().Topic(t.ID)
 	return []meta.Plan{{
-		Why:  "record the source's retention of topic " + record.Name,
+		Why:  "record the source's settings of topic " + record.Name,
 		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, t.ModRevision)},
 		Then: []meta.Op{meta.Put(key, record.Encode())},
 	}}, nil

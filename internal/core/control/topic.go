@@ -22,8 +22,9 @@ type CreateTopicRequest struct {
 	ReplicationFactor int
 	// Assignment lists the replicas of each partition, nil to place them.
 	Assignment [][]types.BrokerID
-	// SourceRetention is for the record of a mirrored topic.
+	// SourceRetention and Original are for the record of a mirrored topic.
 	SourceRetention map[string]string
+	Original        *meta.OriginalTopic
 	// Configs are validated settings, MinISR their min.insync.replicas (1 if 0).
 	Configs  map[string]string
 	MinISR   int
@@ -49,6 +50,9 @@ func CreateTopic(image *meta.Image, r CreateTopicRequest, me Me, limits Limits) 
 	topic := meta.TopicRecord{ID: r.ID, Name: r.Name, Partitions: r.Partitions, Configs: r.Configs, Internal: r.Internal}
 	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts {
 		topic.SourceRetention = r.SourceRetention
+	}
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning {
+		topic.Original = r.Original
 	}
 	visible := meta.Plan{
 		Why: fmt.Sprintf("create topic %s", r.Name),

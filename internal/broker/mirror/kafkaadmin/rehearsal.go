@@ -46,8 +46,21 @@ func (r Rehearsal) name(topic string) string {
 	return fmt.Sprintf("%s%x", Prefix(topic), sum[:4])
 }
 
+// NewTopic describes a planned topic with the settings of a stage.
+func NewTopic(t meta.ReturnTopic, at writeback.Stage) source.NewTopic {
+	return source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: t.Replicas, Placement: t.Placement,
+		Configs: writeback.Values(t.Settings, at)}
+}
+
 func (r Rehearsal) newTopic(t meta.ReturnTopic) source.NewTopic {
-	return source.NewTopic{Name: r.name(t.Name), Partitions: int32(len(t.Partitions)), Replicas: t.Replicas, Configs: writeback.Values(t.Settings, writeback.During)}
+	t.Name = r.name(t.Name)
+	return NewTopic(t, writeback.During)
+}
+
+// Validate asks whether Kafka would create a topic under its rehearsal's name.
+func (r Rehearsal) Validate(ctx context.Context, controller types.BrokerID, t source.NewTopic) (source.TopicDefaults, error) {
+	t.Name = r.name(t.Name)
+	return r.Kafka.CreateTopic(ctx, controller, t, true)
 }
 
 // Defaults returns the settings that a new topic would get, or nil if Kafka does not say.

@@ -366,11 +366,12 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	if err := syncer.endCutOf(ctx, id); err != nil {
 		return err
 	}
-	set := configs.set
+	set, policy := configs.set, syncer.link.ConfigPolicy()
+	resolved := policy.Resolve(configs.at, nil)
 	req := control.CreateTopicRequest{
 		Name: t.Name, ID: id, Partitions: int32(len(t.Partitions)),
 		Configs: set, MinISR: int(syncer.link.Config.Topic(set).MinInsyncReplicas), TimelineID: syncer.link.IDs.Fresh(),
-		SourceRetention: syncer.link.ConfigPolicy().Resolve(configs.at, nil).SourceRetention,
+		SourceRetention: resolved.SourceRetention, Original: policy.Original(t, configs.at, resolved),
 	}
 	err := syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		req.ReplicationFactor = host.Replicas(image, syncer.link.Settings())

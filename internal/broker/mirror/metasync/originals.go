@@ -1,6 +1,11 @@
 package metasync
 
 import (
+	"context"
+
+	"tidemark/internal/broker/mirror/topicconfig"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/history"
 	"tidemark/internal/source"
 )
@@ -14,9 +19,19 @@ func (syncer *Syncer) recordOriginal(listed *source.Topic, configs source.TopicC
 	if !exists || !ok || e.Record.Writing().Topic(listed.Name) != nil {
 		return
 	}
-	replicas := listed.Partitions[0].Replicas
-	for _, p := range listed.Partitions {
-		replicas = min(replicas, p.Replicas) // a partition that is being reassigned has more
-	}
-	syncer.link.Past.SeeOriginal(local.ID, history.Original{Configs: configs.Set, Replicas: replicas})
+	syncer.link.Past.SeeOriginal(local.ID, history.Original{Configs: configs.Set, Replicas: topicconfig.ReplicasOf(listed)})
+}
+
+// rememberOriginal stores what a return needs to create the topic again. Only the controller's node writes it.
+func (syncer *Syncer) rememberOriginal(ctx context.Context, topic string, original *meta.OriginalTopic) error {
+	return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		t, ok := image.TopicByName(topic)
+		if !ok || !syncer.writesSecurity(image) || t.Record.Original.Equal(original) {
+			return nil, nil
+		}
+		if follows, promoted := syncer.follows(image, t.ID); !follows || promoted {
+			return nil, nil
+		}
+		return control.SetOriginal(image, t, original, syncer.link.Node.Me())
+	})
 }

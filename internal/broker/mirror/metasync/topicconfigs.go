@@ -64,6 +64,7 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topics []string) error {
 	var faults []error
 	results, round := map[string]topicconfig.Result{}, syncer.newSettingsRound()
+	listed, recording := topicsByName(md), syncer.link.Past.IsOn(syncer.link.Name)
 	apply := func(name string, at source.TopicConfigs, err error) {
 		var result topicconfig.Result
 		if err == nil {
@@ -72,6 +73,9 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 		if err == nil {
 			err = syncer.rememberRetention(ctx, name, result.SourceRetention)
 		}
+		if err == nil {
+			err = syncer.rememberOriginal(ctx, name, syncer.link.ConfigPolicy().Original(listed[name], at, result))
+		}
 		if err != nil {
 			faults = append(faults, fmt.Errorf("topic %s: %w", name, err))
 			return
@@ -79,7 +83,6 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 		results[name] = result
 		round.remember(name, at)
 	}
-	listed, recording := topicsByName(md), syncer.link.Past.IsOn(syncer.link.Name)
 	deferred := map[string]source.TopicConfigs{}
 	for chunk := range slices.Chunk(topics, topicsPerDescribe) {
 		configs := syncer.sourceConfigs(ctx, chunk)

@@ -50,7 +50,8 @@ type driver struct {
 	parts     []tasks.Part
 	kafka     source.Writer
 	shown     *progress
-	aborted   []string // transactional ids
+	aborted   []string       // transactional ids
+	impostors map[string]int // how often each topic was deleted because a client had created it
 	rehearsed bool
 	paused    bool // before an abort
 
@@ -67,7 +68,7 @@ func (svc *Service) Drive(ctx context.Context, e *meta.Mirror) {
 	d := &driver{env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers),
 		failback: svc.failback, routes: svc.routes, history: svc.history,
 		id: svc.env.IDs.Fresh(), rec: e.Record, revision: e.ModRevision, ret: e.Record.Writing(),
-		shown: svc.progressOf(e.ID, e.Record.Writing())}
+		impostors: map[string]int{}, shown: svc.progressOf(e.ID, e.Record.Writing())}
 	for _, t := range d.ret.Topics {
 		d.parts = append(d.parts, tasks.PartsOf(t)...)
 	}

@@ -3,7 +3,9 @@ package driving
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"tidemark/internal/broker/mirror/aclfence"
@@ -15,6 +17,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
@@ -40,16 +43,12 @@ func (d *driver) prepare(ctx context.Context) error {
 		}
 		values[t.Name] = writeback.Values(t.Settings, writeback.During)
 	}
-	err = halts.Await(ctx, func() (err error) {
-		view, err = kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
-		for _, t := range d.ret.Topics {
-			if at := view.Topics[t.Name]; at == nil || len(at.Partitions) < len(t.Partitions) || t.Mode == meta.ModeRebuild && at.ID == t.KafkaID {
-				return cmp.Or(err, fmt.Errorf("topic %s is not ready at Kafka", t.Name))
-			}
-		}
-		return err
-	})
+	view, err = d.awaitPrepared(ctx)
+	var moved findings.List
 	var notes []string
+	if err == nil {
+		moved, err = d.checkCreated(ctx, view)
+	}
 	if err == nil {
 		notes, err = d.clearStale(ctx, view, d.ret.Topics, writeback.During)
 	}
@@ -71,11 +70,27 @@ func (d *driver) prepare(ctx context.Context) error {
 	host.Sleep(ctx, applyPause)
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Prepared, r.Notes = true, append(r.Notes, notes...)
+		r.Prepared, r.Notes = true, slices.Concat(r.Notes, notes, moved.Lines())
 		for i, t := range r.Topics {
 			r.Topics[i].KafkaID = view.Topics[t.Name].ID
 		}
 	})
+}
+
+// awaitPrepared waits until a broker shows the created and grown topics.
+func (d *driver) awaitPrepared(ctx context.Context) (view kafkastate.View, err error) {
+	err = halts.Await(ctx, func() (err error) {
+		view, err = kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+		for _, t := range d.ret.Topics {
+			at := view.Topics[t.Name]
+			isOld := at == nil || t.Mode == meta.ModeRebuild && at.ID == t.KafkaID
+			if isOld || len(at.Partitions) < len(t.Partitions) && !isImpostor(t, at) {
+				return cmp.Or(err, fmt.Errorf("topic %s is not ready at Kafka", t.Name))
+			}
+		}
+		return err
+	})
+	return view, err
 }
 
 func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
@@ -84,6 +99,8 @@ func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.
 		return halts.Outdatedf("topic %s has been deleted at Kafka since the plan was made", t.Name)
 	case at == nil:
 		return d.createTopic(ctx, view, t, writeback.During)
+	case isImpostor(t, at):
+		return d.replaceImpostor(ctx, view, t)
 	case planrecord.Recreates(t.Mode) && len(at.Partitions) > len(t.Partitions):
 		return halts.Outdatedf("somebody else has given topic %s %d partitions at Kafka", t.Name, len(at.Partitions))
 	case t.Mode == meta.ModeRebuild && at.ID == t.KafkaID:
@@ -111,11 +128,66 @@ func (d *driver) deleteSaved(ctx context.Context, view kafkastate.View, t meta.R
 }
 
 func (d *driver) createTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, at writeback.Stage) error {
-	topic := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: t.Replicas, Configs: writeback.Values(t.Settings, at)}
-	if _, err := d.kafka.CreateTopic(ctx, view.Controller, topic, false); source.CodeOf(err) != errcode.TopicAlreadyExists {
+	topic := kafkaadmin.NewTopic(t, at)
+	_, err := d.kafka.CreateTopic(ctx, view.Controller, topic, false)
+	// A policy that expects a replication factor fails on a placement. checkCreated reports the other brokers.
+	if topic.Placement != nil && (kafkaadmin.IsRefusal(err) || source.CodeOf(err) == errcode.UnknownServerError) {
+		topic.Placement = nil
+		_, err = d.kafka.CreateTopic(ctx, view.Controller, topic, false)
+	}
+	if source.CodeOf(err) == errcode.TopicAlreadyExists {
+		return nil
+	}
+	return err
+}
+
+// checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
+func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes findings.List, err error) {
+	access, err := d.kafka.TopicAccess(ctx, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return notes, err
+	}
+	for _, t := range d.ret.Topics {
+		if isImpostor(t, view.Topics[t.Name]) {
+			return notes, fmt.Errorf("a client has created topic %s at Kafka", t.Name)
+		}
+		for n, brokers := range t.Placement {
+			if !slices.Equal(access[t.Name].Placement[int32(n)], brokers) {
+				notes.About("These topics are not on their earlier brokers. Reassign them if that matters", t.Name)
+				break
+			}
+		}
+	}
+	return notes, nil
+}
+
+// isImpostor reports whether a client has created a topic that a return was about to create, and in a shape that cannot be used.
+func isImpostor(t meta.ReturnTopic, at *source.Topic) bool {
+	if at == nil || !t.Recreates() || t.Past != nil || at.ID == t.KafkaID {
+		return false
+	}
+	return topicconfig.ReplicasOf(at) < t.Replicas || len(at.Partitions) > len(t.Partitions)
+}
+
+// replaceImpostor creates a topic again, provided that nobody has written to the one that a client has created.
+func (d *driver) replaceImpostor(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, []string{t.Name})
+	if _, busy := errors.AsType[kafkastate.BusyError](err); err != nil && !busy {
 		return err
 	}
-	return nil
+	if slices.Max(spans[t.Name].Ends) > 0 {
+		return halts.Errorf(meta.HaltClients, "a client has created topic %s at Kafka and written to it; "+
+			"stop it, abort the return, and return again with --rebuild", t.Name)
+	}
+	if d.impostors[t.Name] == repeatsMax {
+		return halts.Errorf(meta.HaltClients, "a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
+			"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
+	}
+	if err := d.kafka.DeleteTopic(ctx, view.Controller, spans[t.Name].ID); err != nil {
+		return err
+	}
+	d.impostors[t.Name]++
+	return d.createTopic(ctx, view, t, writeback.During)
 }
 
 // configure sets configs and waits until every live broker reports them.

@@ -316,6 +316,7 @@ func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo met
 		return undo, false, halts.Outdatedf("the standby has no copy of the deleted topic")
 	}
 	undo = meta.ReturnTopic{Name: t.Name, ID: local.ID, KafkaID: t.KafkaID, Mode: meta.ModeCreate, Replicas: old.Replicas,
+		Placement:  old.Placement,
 		Partitions: make([]meta.ReturnPartition, len(old.Span.Ends)),
 		Past: &meta.PastTopic{Of: t.Name, OfID: local.ID, Ends: old.Span.Ends, Saved: t.Past.Saved, Mirrored: t.Past.Mirrored,
 			Final: writeback.PendingOf(d.ret.ToSource.Unfinished, t.Name, old.Span.ID)}}

@@ -46,6 +46,12 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 		p.blockers.About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
 		return nil
 	}
+	if p.query.ReplicationFactor > 0 { // a provider may put its own in place of it
+		fresh.Replicas = t.Replicas
+		if granted, err := p.validateCreation(ctx, fresh); err == nil && granted.Replicas > 0 {
+			t.Replicas = granted.Replicas
+		}
+	}
 	if exists {
 		maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(t.Partitions), t.Replicas))
 		p.planOld(t, at)
@@ -72,7 +78,7 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 			return err
 		}
 	}
-	return nil
+	return p.planPlacement(ctx, t, past.Of)
 }
 
 func (p *restorePlanner) copyNeeds(local map[string]string, replicas int16) writeback.Needs {
@@ -93,6 +99,7 @@ func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	configs := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Recreated: true}
 	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas))
 	t.Past.Old = &meta.OldTopic{Span: meta.SavedTopic{ID: at.ID, Starts: at.Starts, Ends: at.Ends}, Replicas: at.Replicas, Settings: settings}
+	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
 	local, here := p.image.TopicByName(t.Name)
 	if !here || !localstate.IsSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
 		p.notes.About("The standby is not copying these topics, so --abort may be unable to put them back once they are deleted", t.Name)

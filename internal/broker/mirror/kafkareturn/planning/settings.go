@@ -76,7 +76,11 @@ func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicCo
 		if err != nil && source.CodeOf(err) != errcode.TopicAlreadyExists {
 			return nil, err
 		}
-		if d.replicas = p.access[name].Replicas; int(d.replicas) > len(p.view.Brokers) {
+		d.replicas = p.access[name].Replicas
+		if !p.wasMirrored(name, local.ID) { // a client may have created it with the default
+			d.replicas = max(d.replicas, min(originalOf(local).Replicas, int16(len(p.view.Brokers))))
+		}
+		if int(d.replicas) > len(p.view.Brokers) {
 			p.blockers.About("Too few Kafka brokers are running to recreate", name)
 		}
 	}
@@ -84,22 +88,11 @@ func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicCo
 		return nil, source.Rejection("describe configs of "+name, at.Code, nil)
 	}
 	d.configs = p.finalConfigs(local, at, d.replicas)
-	return d, nil
-}
-
-// defaultsFor returns the configs and replication factor that a new topic would get.
-func (p *planner) defaultsFor(ctx context.Context, local *meta.Topic) (source.TopicDefaults, error) {
-	fresh := source.NewTopic{Name: local.Record.Name, Partitions: local.Record.Partitions, Replicas: -1}
-	if p.request.ReplicationFactor > 0 {
-		fresh.Replicas = p.request.ReplicationFactor
+	if p.wasMirrored(name, local.ID) {
+		return d, nil
 	}
-	d, err := p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
-	if err == nil && len(d.Configs) == 0 {
-		err = fmt.Errorf("no default configs came from Kafka for topic %s; create it there first", fresh.Name)
-	}
-	if rec, _ := p.image.Partition(local.ID, 0); p.request.ReplicationFactor == 0 {
-		d.Replicas = max(d.Replicas, int16(min(len(rec.Target()), len(p.view.Brokers))))
-	}
+	err := p.dropForbidden(ctx, local, d)
+	p.explainLacking(local, d)
 	return d, err
 }
 
@@ -122,7 +115,7 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
 	})
 	for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
-		if p.promotions(local.ID) == 0 || !policy.Overrides(key, own, local.Record.SourceRetention) {
+		if p.promotions(local.ID) == 0 || !policy.IsStandbyLimit(key, local.Record) {
 			continue
 		}
 		stays = append(stays, key)
@@ -144,9 +137,12 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 			wanted[writeback.MinISR] = own[writeback.MinISR]
 		}
 	}
+	if replicas > 0 && !mirrored {
+		p.addOriginalSettings(local, wanted, mirror.ConfigExclude, replicas)
+	}
 	c := writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
 	if creates && p.ret.ClusterID == p.rec.SourceClusterID && p.promotions(local.ID) > 0 { // Kafka had a topic of this name
-		c.Stale = slices.Collect(maps.Keys(own))
+		c.Stale = slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(originalOf(local).Configs))
 	}
 	for key, value := range at.Set {
 		if _, kept := wanted[key]; !kept && config.IsTopicValue(key, value) && !slices.Contains(stays, key) {
@@ -171,9 +167,16 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 	if !localstate.StoresSafeguards(p.image) {
 		p.dropEmptyValues(t)
 	}
-	if len(t.Settings) == 0 || !p.require(t.Name, acl.AlterConfigs) {
-		return nil
+	if len(t.Settings) > 0 && p.require(t.Name, acl.AlterConfigs) {
+		err = p.validateSettings(ctx, t, local)
 	}
+	if err != nil || !t.Recreates() {
+		return err
+	}
+	return p.planPlacement(ctx, t, t.Name)
+}
+
+func (p *planner) validateSettings(ctx context.Context, t *meta.ReturnTopic, local *meta.Topic) (err error) {
 	for _, stage := range []writeback.Stage{writeback.During, writeback.After} {
 		if values := writeback.Values(t.Settings, stage); t.Mode == meta.ModeCreate {
 			_, err = p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: t.Name, Partitions: local.Record.Partitions, Replicas: t.Replicas, Configs: values}, true)
