@@ -13,6 +13,8 @@ type Harm string
 const (
 	// OlderRecords leave Kafka, because this cluster does not have them.
 	OlderRecords Harm = "older-records"
+	// StandbyRecords are lost, because only the standby has them and its vault has no room.
+	StandbyRecords Harm = "standby-records"
 	// ErasedRecords come back, because this cluster has kept them longer than Kafka.
 	ErasedRecords Harm = "erased-records"
 	// UnreadRecords are deleted by retention before a group has read them.
@@ -29,7 +31,7 @@ const (
 	Mismatch Harm = "mismatch"
 )
 
-var harms = []Harm{OlderRecords, ErasedRecords, UnreadRecords, GroupPosition, NewReaders, Lockout, Unrehearsed, Mismatch}
+var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, NewReaders, Lockout, Unrehearsed, Mismatch}
 
 // On returns the name under which the harm is accepted for one topic.
 func (h Harm) On(topic string) string { return string(h) + ":" + topic }
@@ -57,6 +59,6 @@ func (a Accepted) Validate() error {
 func (a Accepted) AffectsRun() bool {
 	return slices.ContainsFunc(a, func(name string) bool {
 		harm, _, _ := strings.Cut(name, ":")
-		return Harm(harm) == Unrehearsed || Harm(harm) == Mismatch
+		return Harm(harm) == Unrehearsed || Harm(harm) == StandbyRecords || Harm(harm) == Mismatch
 	})
 }

@@ -17,6 +17,7 @@ const (
 	KindOlderLeave = "older-records-leave"
 	KindErased     = "erased-records-return"
 	KindExpire     = "records-expire"
+	KindStandby    = "standby-records-leave"
 	KindPartitions = "partitions"
 	KindReplicas   = "replicas"
 	KindSetting    = "setting"
@@ -69,6 +70,12 @@ type Log struct {
 	Deleted types.Offset
 	// Expired is the offset below which the retention in force afterwards deletes the records.
 	Expired types.Offset
+	// Irreplaceable counts the offsets below Expired that only Kafka has, and that its present retention keeps.
+	Irreplaceable int64
+	// OnlyAtStandby counts the older offsets that leave the standby's topic although Kafka will not have them.
+	// They go to the vault, unless Unsaved is set.
+	OnlyAtStandby int64
+	Unsaved       bool
 	// Bytes is the size of the records to write, and Fillers counts the empty offsets among them.
 	Bytes, Fillers int64
 }
@@ -102,7 +109,8 @@ func (d Difference) Unaccepted(accepted Accepted) []Change {
 func between(from, to types.Offset) int64 { return int64(max(0, to-from)) }
 
 func recordChanges(name string, old, next Topic, facts Facts) (changes []Change) {
-	var newer, older, obsolete, erased, expiring int64
+	var newer, older, obsolete, erased, expiring, irreplaceable int64
+	standby := map[bool]int64{} // by Unsaved
 	for n := range max(len(old.Ends), len(next.Ends)) {
 		log := facts.Logs[types.TopicPartition{Topic: name, Partition: int32(n)}]
 		oldStart, oldEnd := old.span(n)
@@ -115,7 +123,9 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 		}
 		older += between(max(oldStart, log.Deleted), min(start, shared))
 		obsolete += between(oldStart, min(log.Deleted, start, shared))
-		expiring += between(start, log.Expired)
+		expiring += between(start, log.Expired) - log.Irreplaceable
+		irreplaceable += log.Irreplaceable
+		standby[log.Unsaved] += log.OnlyAtStandby
 	}
 	add := func(kind string, harm Harm, offsets int64, format string) {
 		if offsets > 0 {
@@ -123,6 +133,10 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 		}
 	}
 	add(KindOlderLeave, OlderRecords, older, "loses %s of older records, which this cluster does not have; they go to the vault")
+	add(KindExpire, OlderRecords, irreplaceable,
+		"its new retention or cleanup.policy deletes up to %s of older records, which neither this cluster nor the vault has")
+	add(KindStandby, StandbyRecords, standby[true], "the standby loses %s of older records that only it has; they do NOT go to the vault")
+	add(KindStandby, "", standby[false], "the standby loses %s of older records that only it has; they go to the vault")
 	add(KindErased, ErasedRecords, erased, "gets back %s of records that the source had deleted")
 	add(KindNewerLeave, "", newer, "loses %s of newer records; they go to the vault")
 	add(KindOlderLeave, "", obsolete, "loses %s of records that have been deleted here; they go to the vault")

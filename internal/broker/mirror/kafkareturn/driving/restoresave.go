@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
@@ -229,6 +230,9 @@ func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *met
 		what := &tasks.Newer{}
 		if local.ID == t.Past.OfID && int(n) < len(t.Past.Ends) && !t.Past.Archived {
 			what.From = t.Past.Ends[n]
+			if !outcome.Accepted(d.ret.Accepted).Has(outcome.StandbyRecords, t.Name) {
+				what.Start = t.Partitions[n].Trim
+			}
 		}
 		if int(n) < len(mirrored.Ends) && localstate.IsSameTopic(image, local.ID, mirrored.ID) {
 			what.Saved = writeback.Range{From: mirrored.Starts[n], To: mirrored.Ends[n]}

@@ -42,12 +42,13 @@ func (p *planner) difference(before kafkastate.Snapshot, commits []meta.Restored
 }
 
 var harmRemedies = map[outcome.Harm]string{
-	outcome.OlderRecords:  "Keep Kafka's topic instead, with --prefix in a restore or --append in a return",
-	outcome.ErasedRecords: "Delete those records afterwards if they must stay erased",
-	outcome.UnreadRecords: "Let the groups catch up first",
-	outcome.GroupPosition: "Grant the user Read on the groups and stop their consumers, or reset them afterwards",
-	outcome.NewReaders:    "Deny them the new name first",
-	outcome.Lockout:       "Grant those permissions at Kafka first, or leave the ACLs out with mirror.acl.exclude",
+	outcome.OlderRecords:   "Keep Kafka's topic instead, with --prefix in a restore or --append in a return",
+	outcome.StandbyRecords: "Make room in the vault with `tidemark vault purge` or vault.max.bytes, or restore under a --prefix",
+	outcome.ErasedRecords:  "Delete those records afterwards if they must stay erased",
+	outcome.UnreadRecords:  "Let the groups catch up first",
+	outcome.GroupPosition:  "Grant the user Read on the groups and stop their consumers, or reset them afterwards",
+	outcome.NewReaders:     "Deny them the new name first",
+	outcome.Lockout:        "Grant those permissions at Kafka first, or leave the ACLs out with mirror.acl.exclude",
 }
 
 // describeHarm states the changes of one kind of harm, and the option that accepts them.
@@ -65,7 +66,11 @@ func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
 	if len(topics) > 1 || topics[0] == "" {
 		name = string(harm)
 	}
-	return fmt.Sprintf("%s. %s. To proceed anyway, add --accept %s", text, harmRemedies[harm], name)
+	remedy := harmRemedies[harm]
+	if changes[0].Kind == outcome.KindExpire {
+		remedy = "Give the topic here the values that it has at Kafka"
+	}
+	return fmt.Sprintf("%s. %s. To proceed anyway, add --accept %s", text, remedy, name)
 }
 
 // deleted returns those of the topics that the plan deletes at Kafka.

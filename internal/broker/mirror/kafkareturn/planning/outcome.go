@@ -44,7 +44,11 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.shown.Difference = p.difference(before, append(kept, p.moving.Translated(p.ret)...), p.relateSurveys())
+	facts := p.relateSurveys()
+	if err := p.addOlderAtKafka(ctx, facts); err != nil {
+		return err
+	}
+	p.shown.Difference = p.difference(before, append(kept, p.moving.Translated(p.ret)...), facts)
 	return nil
 }
 
@@ -100,6 +104,9 @@ func (p *planner) relateSurveys() outcome.Facts {
 			if t.Partitions[n].Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0
 			}
+			if t.Recopy && !t.Recreates() && len(s.Map) == 0 {
+				log.OnlyAtStandby = int64(max(0, min(s.KafkaStart, s.Tail)-s.Start))
+			}
 			if f := s.Forecast; f != nil && f.Due > 0 {
 				log.Expired = t.Partitions[n].Map.Position(f.Kept)
 			}
@@ -120,10 +127,8 @@ func (p *planner) deletedBelow(t meta.ReturnTopic, partition int32, s writeback.
 	promotion := rec.Promotions[len(rec.Promotions)-1]
 	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
 	policy := topicconfig.Policy{Node: p.env.Config, Mirror: settings}
-	overrides := func(key string) bool {
-		return policy.Overrides(key, local.Record.Configs, local.Record.SourceRetention)
-	}
-	ownRetention := overrides(writeback.RetentionMs) || overrides(writeback.RetentionBytes)
+	ownRetention := len(local.Record.SourceRetention) > 0 || // even if it has been changed since the failover
+		policy.IsStandbyLimit(writeback.RetentionMs, local.Record) || policy.IsStandbyLimit(writeback.RetentionBytes, local.Record)
 	if !ownRetention && promotion.Coverage.Omitted+promotion.Coverage.BelowStart == 0 {
 		return s.Start
 	}

@@ -46,7 +46,8 @@ func (svc *Service) CheckAccepted(accept outcome.Accepted) error {
 		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 	}
 	if accept.AffectsRun() && localstate.FeatureLevel(svc.env) < meta.LevelCheckedPlans {
-		return fmt.Errorf("accepting %s or %s needs feature level %d: %w; run `tidemark cluster upgrade`", outcome.Unrehearsed, outcome.Mismatch, meta.LevelCheckedPlans, status.ErrState)
+		return fmt.Errorf("accepting %s, %s or %s needs feature level %d: %w; run `tidemark cluster upgrade`",
+			outcome.StandbyRecords, outcome.Unrehearsed, outcome.Mismatch, meta.LevelCheckedPlans, status.ErrState)
 	}
 	return nil
 }

@@ -264,6 +264,9 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	if err := p.planRestoreDuration(ctx, facts); err != nil {
 		return err
 	}
+	if err := p.addOlderAtStandby(ctx, facts); err != nil {
+		return err
+	}
 	grants, err := p.planRehearsal(ctx)
 	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {

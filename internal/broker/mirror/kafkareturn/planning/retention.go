@@ -54,9 +54,6 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 	if all.Keyless > 0 {
 		p.notes.Add(fmt.Sprintf("Topic %s: %d records have no key. They are copied, and compaction then removes them.", t.Name, all.Keyless))
 	}
-	if all.Due > 0 {
-		p.notes.About(noteDue, t.Name)
-	}
 	return all
 }
 

@@ -119,7 +119,6 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		case more > 0:
 			p.notes.About(noteExtraPartitions, t.Name)
 		case more < 0 && t.Mode != meta.ModeRebuild:
-			p.notes.About("Partitions are added at Kafka", t.Name)
 			p.require(t.Name, acl.Alter)
 		}
 	}
@@ -135,9 +134,6 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		}
 		if !planrecord.Recreates(t.Mode) && s.Start < s.KafkaStart && len(s.Map) == 0 {
 			p.notes.About(noteOlderHere, t.Name)
-		}
-		if !planrecord.Deletes(t.Mode, plan) && s.KafkaStart < min(s.Start, s.Tail) {
-			p.notes.About(noteOlderAtKafka, t.Name)
 		}
 	}
 }

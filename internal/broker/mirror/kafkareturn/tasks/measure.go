@@ -76,3 +76,15 @@ func (v *visit) measureGrowth() error {
 	f.Work, err = logcopy.MeasureWork(local, max(v.Newer.From, local.Start), mergedBytes)
 	return err
 }
+
+func (v *visit) measureOlder() error {
+	local, err := v.openLocal()
+	if err != nil {
+		return err
+	}
+	rest, err := local.Index.SizeFrom(min(max(local.Start, v.Newer.End), local.End))
+	if err == nil {
+		v.result.Survey = &writeback.Survey{Start: local.Start, LogBytes: max(0, v.marks.Size-rest)}
+	}
+	return err
+}

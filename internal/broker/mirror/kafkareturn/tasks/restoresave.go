@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/log"
 	"tidemark/internal/vault"
 )
 
@@ -26,8 +27,7 @@ func (v *visit) saveNewerAtSource() (err error) {
 	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged)
 }
 
-// saveNewerHere saves a local log from Newer.From on. If Newer.End is set, it saves only the records
-// below it, and the markers of their transactions.
+// saveNewerHere saves what a local log has outside the restored range or, if Newer.End is set, from Newer.From up to that.
 func (v *visit) saveNewerHere() error {
 	local, err := v.openLocal()
 	if err != nil {
@@ -39,15 +39,26 @@ func (v *visit) saveNewerHere() error {
 		v.localBytes = nil
 		return raw, err
 	}
-	if v.Newer.End == 0 {
-		return v.saveNewer(held, held)
+	if v.Newer.End > 0 {
+		return v.saveRange(vault.CauseSourceTail, held, v.Newer.From, v.Newer.End)
 	}
-	straddling, err := logcopy.FindStraddling(held, min(v.Newer.End, held.End))
+	if err := v.saveRange(vault.CauseSourceOnly, held, held.Start, v.Newer.Start); err != nil {
+		return err
+	}
+	return v.saveNewer(held, held)
+}
+
+// saveRange saves the records between two offsets, and the markers of their transactions.
+func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset) error {
+	if to <= l.Start {
+		return nil
+	}
+	straddling, err := logcopy.FindStraddling(l, min(to, l.End))
 	if err != nil {
 		return err
 	}
-	held.Start, held.End = max(held.Start, v.Newer.From), straddling.End
-	_, err = v.keep(vault.CauseSourceTail, held, func(w io.Writer) error { return logcopy.ExportMissing(w, held, logcopy.Log{}, straddling) })
+	l.Start, l.End = max(l.Start, from), straddling.End
+	_, err = v.keep(cause, l, func(w io.Writer) error { return logcopy.ExportMissing(w, l, logcopy.Log{}, straddling) })
 	return err
 }
 

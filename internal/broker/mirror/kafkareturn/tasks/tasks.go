@@ -34,6 +34,8 @@ const (
 	Measure   = "measure"
 	SaveNewer = "save-newer"
 	SaveCopy  = "save-copy"
+	// MeasureOlder finds the start of a local log, and its size below Newer.End.
+	MeasureOlder = "measure-older"
 	// Expiry finds out which of Kafka's records a retention would delete.
 	Expiry = "expiry"
 	// Growth measures the work to copy what follows Newer.From.

@@ -186,6 +186,8 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 			return v.findExpired()
 		case j.Kind == Growth && v.Newer != nil:
 			return v.measureGrowth()
+		case j.Kind == MeasureOlder && v.Newer != nil:
+			return v.measureOlder()
 		case j.Kind == Measure:
 			return v.measure()
 		case j.Kind == SaveNewer && v.Newer != nil:
