@@ -33,7 +33,8 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 		for name, run := range map[string]func(*harmCase){
 			"settings": (*harmCase).settings, "policy": (*harmCase).policy, "older": (*harmCase).older, "erased": (*harmCase).erased,
 			"finish": (*harmCase).finish, "rights": (*harmCase).rights, "rebuild": (*harmCase).rebuild, "padding": (*harmCase).padding,
-			"undo": (*harmCase).undo, "twice": (*harmCase).twice,
+			"undo": (*harmCase).undo, "twice": (*harmCase).twice, "forbidden": (*harmCase).forbidden, "shortened": (*harmCase).shortened,
+			"operator": (*harmCase).operator,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -154,7 +155,7 @@ func (r *harmCase) settings() {
 	r.keepsSettings(deleted, "unclean.leader.election.enable=true")
 }
 
-// policy has Kafka reject the replacement: the preview blocks, and an abort puts the topic back.
+// policy has Kafka reject an unrehearsed replacement, and an abort puts the topic back.
 func (r *harmCase) policy() {
 	topic, named, group := r.seed(r.kafka, ".createlimited", "retention.ms", "86400000"), r.seed(r.kafka, ".strictname"), r.name+".group"
 	r.follow(topic)
@@ -165,9 +166,9 @@ func (r *harmCase) policy() {
 	before, id := r.read(r.kafka, topic), r.topicID(topic)
 
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace"}
-	r.restore(1, "retention must be limited", append(replace, topic)...)
+	r.restore(0, "Kafka forbids retention.ms=-1", append(replace, topic, "--dry-run")...)
 	if r.topicID(topic) != id {
-		r.t.Fatal("a blocked restore has deleted the topic")
+		r.t.Fatal("a preview has deleted the topic")
 	}
 	r.restore(1, "HALTED", append(replace, topic, "--accept", "unrehearsed:"+topic)...)
 	r.expect(0, "back as they were", "mirror", "restore", "standby", "--to-source", "--abort", "--yes")
@@ -252,7 +253,8 @@ func (r *harmCase) erased() {
 	r.write(r.kafka, topic, 0, 1, "good")
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)
-	r.restore(0, "", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.restore(0, "the standby loses 6 offsets", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.expect(0, "SOURCE_ONLY 0 ", "vault", "list", "--topic", topic)
 	r.requireEqual(want, r.read(r.kafka, topic))
 	r.finishRestore(0, "retention.ms: -1 -> 604800000")
 	r.keepsSettings(topic)
@@ -318,7 +320,7 @@ func (r *harmCase) rights() {
 
 // rebuild removes a setting, and keeps the position of a group that only Kafka has.
 func (r *harmCase) rebuild() {
-	topic, limited := r.seed(r.kafka, ".orders", "segment.jitter.ms", "7"), r.seed(r.kafka, ".createlimited")
+	topic, limited := r.seed(r.kafka, ".orders", "segment.jitter.ms", "7"), r.seed(r.kafka, ".strictname")
 	r.follow(topic)
 	r.awaitStandby(r.kafka, limited)
 	r.mirror("failover", "--yes")
@@ -328,7 +330,7 @@ func (r *harmCase) rebuild() {
 	r.write(r.here, topic, 0, 5, "new")
 	results, err := r.admin(r.here).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "segment.jitter.ms"}}, topic)
 	r.must(err, results[0].Err)
-	r.goBack(1, "retention must be limited", "--rebuild", topic, "--rebuild", limited, "--keep-broker-settings")
+	r.goBack(1, "not in the catalog", "--rebuild", topic, "--rebuild", limited, "--keep-broker-settings")
 
 	fromStart := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: "rebuild.share", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}}

@@ -176,7 +176,7 @@ type ReturnTopic struct {
 	Rejected []ReturnSetting `json:"rejected,omitempty" level:"7"`
 	// Placement lists the brokers of each partition of a created topic. Without it, Kafka chooses them.
 	Placement [][]types.BrokerID `json:"placement,omitempty" level:"8"`
-	// UnderRetention is set if Kafka does not let the copy suspend its retention, so that records which are due may expire meanwhile.
+	// UnderRetention is set while the copy does without lifting the limits on timestamps, because its records are recent.
 	UnderRetention bool `json:"underRetention,omitempty" level:"8"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty" level:"6"`

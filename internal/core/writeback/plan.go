@@ -20,6 +20,10 @@ type Survey struct {
 	Map  meta.OffsetMap
 	// Mirrored is the offset up to which the local log was fetched from this Kafka partition.
 	Mirrored types.Offset
+	// FirstAt is the time of the first batch of records to write, or the present if there is none. It is zero if unknown.
+	FirstAt types.Millis
+	// HasFuture is set if a local record has a timestamp more than FutureMs ahead.
+	HasFuture bool
 	// Undecided is set if Kafka has an open transaction or unreplicated records.
 	Undecided bool
 	// CommittedHere is set if a transaction that was open at the failover is committed here and not at Kafka.

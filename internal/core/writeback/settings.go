@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -12,15 +13,17 @@ import (
 
 // Kafka's configs that callers treat specially.
 const (
-	CleanupPolicy  = "cleanup.policy"
-	RetentionMs    = "retention.ms"
-	RetentionBytes = "retention.bytes"
-	CompactionLag  = "min.compaction.lag.ms"
-	TimestampType  = "message.timestamp.type"
-	MaxBytes       = "max.message.bytes"
-	SegmentBytes   = "segment.bytes"
-	MinISR         = "min.insync.replicas"
-	Verification   = "transaction.partition.verification.enable"
+	CleanupPolicy    = "cleanup.policy"
+	RetentionMs      = "retention.ms"
+	RetentionBytes   = "retention.bytes"
+	CompactionLag    = "min.compaction.lag.ms"
+	MaxCompactionLag = "max.compaction.lag.ms"
+	TimestampAfter   = "message.timestamp.after.max.ms"
+	TimestampType    = "message.timestamp.type"
+	MaxBytes         = "max.message.bytes"
+	SegmentBytes     = "segment.bytes"
+	MinISR           = "min.insync.replicas"
+	Verification     = "transaction.partition.verification.enable"
 )
 
 // FrozenBytes, as max.message.bytes, makes Kafka reject any batch with more than about ten bytes
@@ -86,21 +89,26 @@ func (c Configs) Number(key string) int64 {
 func (c Configs) during(n Needs) map[string]string {
 	atLeast := func(key string) string { return strconv.FormatInt(max(c.Number(key), n.BatchBytes), 10) }
 	values := map[string]string{
-		RetentionMs: "-1", RetentionBytes: "-1", TimestampType: "CreateTime", "message.timestamp.before.max.ms": unlimited,
-		"message.timestamp.after.max.ms": unlimited, "message.timestamp.difference.max.ms": unlimited,
+		TimestampType: "CreateTime", "message.timestamp.before.max.ms": unlimited,
+		TimestampAfter: unlimited, "message.timestamp.difference.max.ms": unlimited,
 		"compression.type": "producer", "max.decompressed.message.bytes": strconv.Itoa(math.MaxInt32 - 8),
 		MaxBytes: atLeast(MaxBytes), SegmentBytes: atLeast(SegmentBytes),
 	}
 	policy := c.Final(CleanupPolicy)
 	compact := strings.Contains(policy, "compact")
 	if compact {
-		values[CompactionLag], values["max.compaction.lag.ms"] = unlimited, unlimited
+		values[CompactionLag], values[MaxCompactionLag] = unlimited, unlimited
 	}
 	switch trims := n.Trims && !strings.Contains(policy, "delete"); {
 	case compact && n.Keyless, trims && !compact:
 		values[CleanupPolicy] = "delete"
 	case trims:
 		values[CleanupPolicy] = "compact,delete"
+	}
+	present, known := c.present(CleanupPolicy)
+	deletesNow := !known || !c.Recreated && strings.Contains(present, "delete") // an abort goes back to that
+	if deletesNow || strings.Contains(cmp.Or(values[CleanupPolicy], policy), "delete") {
+		values[RetentionMs], values[RetentionBytes] = "-1", "-1"
 	}
 	if n.Replicas > 0 && c.Number(MinISR) > int64(n.Replicas) { // older releases of Kafka do not cap it
 		values[MinISR] = strconv.Itoa(int(n.Replicas))
@@ -204,7 +212,7 @@ func Changes(s meta.ReturnSetting) bool {
 
 // SuspendsCompaction reports whether a setting keeps the cleaner away during the copy.
 func SuspendsCompaction(s meta.ReturnSetting) bool {
-	return s.Key == CompactionLag && s.During == unlimited
+	return s.Key == CompactionLag && (s.During == unlimited || s.During == century)
 }
 
 // IsApplied reports whether Kafka's own value of a config is the wanted one. nil means not set.

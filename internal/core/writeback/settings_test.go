@@ -30,6 +30,8 @@ func TestSettings(t *testing.T) {
 		"empty, created":     {inherited: "cleanup.policy=delete", wanted: "cleanup.policy=", recreated: true, want: `cleanup.policy:default/""/""`},
 		"empty, trimmed":     {set: "cleanup.policy=", needs: Needs{Trims: true}, want: `cleanup.policy:""/delete/""`},
 		"compacted, trimmed": {set: "cleanup.policy=compact", needs: Needs{Trims: true}, want: "cleanup.policy:compact/compact,delete/compact"},
+		"compacted":          {set: "cleanup.policy=compact", inherited: "retention.ms=5"},
+		"compacted, padded":  {set: "cleanup.policy=compact retention.ms=5", needs: Needs{Trims: true}, want: "cleanup.policy:compact/compact,delete/compact retention.ms:5/-1/5"},
 		"keyless":            {set: "cleanup.policy=compact", needs: Needs{Keyless: true}, want: "cleanup.policy:compact/delete/compact"},
 		"recompression":      {inherited: "compression.type=uncompressed", want: "compression.type:default/producer/default"},
 		"large batch":        {set: "segment.bytes=100 max.message.bytes=900", needs: Needs{BatchBytes: 500}, want: "segment.bytes:100/500/100"},

@@ -1,10 +1,13 @@
 import java.util.Map;
+import java.util.Objects;
 import org.apache.kafka.common.errors.PolicyViolationException;
 import org.apache.kafka.server.policy.AlterConfigPolicy;
 import org.apache.kafka.server.policy.CreateTopicPolicy;
 
 /** A create and alter policy whose rules a test chooses by words in a topic's name. */
 public class TopicPolicy implements CreateTopicPolicy, AlterConfigPolicy {
+    private static final long WEEK_MS = 604_800_000;
+
     @Override
     public void validate(CreateTopicPolicy.RequestMetadata request) {
         checkRetention(request.topic(), "createlimited", request.configs());
@@ -16,6 +19,17 @@ public class TopicPolicy implements CreateTopicPolicy, AlterConfigPolicy {
     @Override
     public void validate(AlterConfigPolicy.RequestMetadata request) {
         checkRetention(request.resource().name(), "alterlimited", request.configs());
+        String topic = request.resource().name();
+        long retention = Long.parseLong(Objects.requireNonNullElse(request.configs().get("retention.ms"), "0"));
+        if (topic.contains("weekatmost") && retention > WEEK_MS || topic.contains("capped") && (retention < 0 || retention > WEEK_MS)) {
+            throw new PolicyViolationException("retention must be at most a week");
+        }
+        if (topic.contains("nogzip") && "gzip".equals(request.configs().get("compression.type"))) {
+            throw new PolicyViolationException("gzip is no longer allowed");
+        }
+        if (topic.contains("fixedpolicy") && request.configs().containsKey("cleanup.policy")) {
+            throw new PolicyViolationException("cleanup.policy is set at creation");
+        }
     }
 
     private static void checkRetention(String topic, String word, Map<String, String> configs) {

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
@@ -38,18 +40,8 @@ func Configure(ctx context.Context, kafka source.Writer, brokers []source.Broker
 	if len(values) == 0 {
 		return nil
 	}
-	perRequest := TopicsPerRequest
-	for _, configs := range values {
-		perRequest = min(perRequest, configsPerRequest/len(configs))
-	}
-	for names := range slices.Chunk(slices.Sorted(maps.Keys(values)), perRequest) {
-		chunk := source.ConfigValues{}
-		for _, name := range names {
-			chunk[name] = values[name]
-		}
-		if err := kafka.AlterConfigs(ctx, chunk, false); err != nil {
-			return err
-		}
+	if err := alter(ctx, kafka, values, false); err != nil {
+		return err
 	}
 	for _, b := range brokers {
 		if err := Await(ctx, IsRefusal, func() error { return checkApplied(ctx, kafka, b, values) }); err != nil {
@@ -57,6 +49,78 @@ func Configure(ctx context.Context, kafka source.Writer, brokers []source.Broker
 		}
 	}
 	return nil
+}
+
+// Validate asks whether Kafka would accept a Configure.
+func Validate(ctx context.Context, kafka source.Writer, values source.ConfigValues) error {
+	return alter(ctx, kafka, values, true)
+}
+
+func alter(ctx context.Context, kafka source.Writer, values source.ConfigValues, validateOnly bool) error {
+	for _, chunk := range chunks(values) {
+		err := kafka.AlterConfigs(ctx, chunk, validateOnly)
+		if step, differs := viaCompact(chunk); differs && IsForbidden(err) {
+			err = kafka.AlterConfigs(ctx, step, validateOnly)
+			if err == nil && !validateOnly {
+				err = Await(ctx, func(err error) bool { return !IsForbidden(err) }, func() error { return kafka.AlterConfigs(ctx, chunk, false) })
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// viaCompact returns the values with the policy compact in place of compact,delete. Confluent Cloud
+// allows the change from delete only by way of that.
+func viaCompact(values source.ConfigValues) (step source.ConfigValues, differs bool) {
+	step = maps.Clone(values)
+	for name, configs := range values {
+		if policy := configs[writeback.CleanupPolicy]; policy != nil && strings.Contains(*policy, "compact") && strings.Contains(*policy, "delete") {
+			step[name], differs = maps.Clone(configs), true
+			step[name][writeback.CleanupPolicy] = new("compact")
+		}
+	}
+	return step, differs
+}
+
+// chunks divides values into requests, without the resources that have none.
+func chunks(values source.ConfigValues) (list []source.ConfigValues) {
+	perRequest := TopicsPerRequest
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if n := len(values[name]); n > 0 {
+			all, perRequest = append(all, name), min(perRequest, configsPerRequest/n)
+		}
+	}
+	for names := range slices.Chunk(all, perRequest) {
+		chunk := source.ConfigValues{}
+		for _, name := range names {
+			chunk[name] = values[name]
+		}
+		list = append(list, chunk)
+	}
+	return list
+}
+
+// Changed returns the keys of each resource that do not have the expected values.
+func Changed(ctx context.Context, kafka source.Writer, expected source.ConfigValues) (map[string][]string, error) {
+	changed := map[string][]string{}
+	for _, chunk := range chunks(expected) {
+		have, err := kafka.ConfigsAt(ctx, types.NoBroker, chunk)
+		if err != nil {
+			return nil, err
+		}
+		for name, configs := range chunk {
+			for _, key := range slices.Sorted(maps.Keys(configs)) {
+				if !writeback.IsApplied(have[name][key], configs[key]) {
+					changed[name] = append(changed[name], key)
+				}
+			}
+		}
+	}
+	return changed, nil
 }
 
 func checkApplied(ctx context.Context, kafka source.Writer, b source.Broker, values source.ConfigValues) error {
@@ -159,4 +223,35 @@ func ApplyFinal(ctx context.Context, kafka source.Writer, brokers []source.Broke
 		return err
 	}
 	return Configure(ctx, kafka, brokers, values)
+}
+
+// ApplyAllowed is ApplyFinal without the values that Kafka forbids, which it returns. A topic that cannot get
+// its cleanup.policy keeps all of its temporary settings, because its retention must not apply under another policy.
+func ApplyAllowed(ctx context.Context, kafka source.Writer, brokers []source.Broker, values source.ConfigValues) (left []string, err error) {
+	if err := ApplyFinal(ctx, kafka, brokers, values); !IsForbidden(err) {
+		return nil, err
+	}
+	changed, err := Changed(ctx, kafka, values)
+	for _, name := range slices.Sorted(maps.Keys(changed)) {
+		keys := changed[name]
+		slices.Reverse(keys) // the minimum compaction lag falls before the maximum
+		if i := slices.Index(keys, writeback.CleanupPolicy); i >= 0 {
+			keys = slices.Insert(slices.Delete(keys, i, i+1), 0, writeback.CleanupPolicy)
+		}
+		keepsPolicy := false
+		for _, key := range keys {
+			if !keepsPolicy {
+				err := Configure(ctx, kafka, brokers, source.ConfigValues{name: {key: values[name][key]}})
+				if err == nil {
+					continue
+				}
+				if !IsForbidden(err) {
+					return nil, err
+				}
+				keepsPolicy = key == writeback.CleanupPolicy
+			}
+			left = append(left, key+" of "+cmp.Or(name, "the brokers"))
+		}
+	}
+	return left, err
 }

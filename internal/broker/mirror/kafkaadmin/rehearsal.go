@@ -146,6 +146,9 @@ func distinct(topics []meta.ReturnTopic) []meta.ReturnTopic {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(topics, func(t meta.ReturnTopic) bool {
 		kind := fmt.Sprintf("%d %d %t %#v", len(t.Partitions), t.Replicas, trims(t), t.Settings)
+		if t.Past != nil {
+			kind += fmt.Sprint(t.Past.Final)
+		}
 		repeats := seen[kind]
 		seen[kind] = true
 		return repeats
@@ -178,13 +181,14 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 			err = cmp.Or(err, r.deleteCreated(ctx, md.Controller, id))
 		}
 	}()
-	final := source.ConfigValues{}
+	final, finished := source.ConfigValues{}, source.ConfigValues{}
 	for _, t := range topics {
 		d, err := r.Kafka.CreateTopic(ctx, md.Controller, r.newTopic(t), false)
 		if err != nil {
 			return err
 		}
 		created = append(created, d.ID)
+		finished[r.name(t.Name)] = writeback.OwnValues(&t)
 		final[r.name(t.Name)] = writeback.Values(t.Settings, writeback.After)
 	}
 	for _, t := range topics {
@@ -193,6 +197,9 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 		}
 	}
 	if err := ApplyFinal(ctx, r.Kafka, md.Brokers, final); err != nil {
+		return err
+	}
+	if err := Validate(ctx, r.Kafka, finished); err != nil {
 		return err
 	}
 	return r.tryFreeze(ctx, md.Brokers, topics)

@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
@@ -41,9 +42,32 @@ func restoreNotes(image *meta.Image, st *status.Status) (notes []verdict.Note) {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
 			Detail: verdict.Names(atRisk) + ": Kafka's next restart may bring back settings of the topics that a restore replaced, and reject every write"})
 	}
-	if waiting := writeback.Waiting(unfinished); len(waiting) > 0 {
+	reverted, keys := revertedSettings(image, unfinished)
+	if len(reverted) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
+			Detail: fmt.Sprintf("%s: somebody, perhaps a topic operator, has changed %s since a restore, so the source may delete restored records",
+				verdict.Names(reverted), verdict.Names(keys))})
+	}
+	waiting := slices.DeleteFunc(writeback.Waiting(unfinished), func(name string) bool { return slices.Contains(reverted, name) })
+	if len(waiting) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
 			Detail: verdict.Names(waiting) + ": retention or compaction has been off since a restore"})
 	}
 	return notes
+}
+
+// revertedSettings returns the restored topics that no longer have the restore's settings at the source, and those keys.
+func revertedSettings(image *meta.Image, unfinished []meta.UnfinishedTopic) (topics, keys []string) {
+	for _, t := range unfinished {
+		local, mirrored := image.Topic(t.KafkaID)
+		if !mirrored || local.Record.Original == nil {
+			continue
+		}
+		for _, s := range t.Settings {
+			if !writeback.IsStale(s) && !writeback.SameValue(topicconfig.AtSource(local.Record, s.Key), s.Before) {
+				topics, keys = append(topics, t.Name), append(keys, s.Key)
+			}
+		}
+	}
+	return topics, keys
 }

@@ -156,7 +156,7 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 	if step == nil {
 		return halts.Outdatedf("unknown phase %q", d.ret.Phase)
 	}
-	return step(ctx)
+	return d.beforeHalt(ctx, d.guarded(ctx, step))
 }
 
 func (d *driver) run(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
@@ -194,6 +194,7 @@ func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 		next = d.ret.Clone()
 		*d.slot(rec) = next
 		change(rec)
+		next.Notes = d.shown.remarks.after(next.Notes)
 		next.FitLevel(localstate.FeatureLevel(d.env))
 		if !next.Active() {
 			next.ClientConfig, next.MirrorConfig = nil, nil
@@ -307,6 +308,9 @@ func (d *driver) nextStep(ctx context.Context, groups tasks.GroupSet) (next func
 	next, err = refreshGroupSettings(ctx, d.kafka, d.env.Node.Image(), d.rec, groups)
 	if next != nil || err != nil {
 		return next, err
+	}
+	if err := d.checkFinalSettings(ctx); err != nil {
+		return nil, err
 	}
 	// A new Kafka creates its offsets topic now, instead of during the pause.
 	for _, g := range kafkastate.FetchPositions(ctx, d.kafka, groups.Names, groups.Shares, tasks.TopicsOf(d.parts)) {

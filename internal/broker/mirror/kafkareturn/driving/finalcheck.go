@@ -85,7 +85,7 @@ func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
 		return notes, err
 	case d.ret.IsUndoing():
 		return nil, halts.Errorf(meta.HaltOutcome, "%w. Correct that and repeat --abort, or add --force", err)
-	case outcome.Accepted(d.ret.Accepted).Has(outcome.Mismatch, ""):
+	case d.acceptsMismatch():
 		return append(notes, fmt.Sprintf("You accepted that %v.", err)), nil
 	}
 	return nil, halts.Errorf(meta.HaltOutcome, "%w. Correct that and repeat the command, or repeat it with --accept %s", err, outcome.Mismatch)

@@ -41,7 +41,7 @@ func (d *driver) prepare(ctx context.Context) error {
 		if err := d.prepareTopic(ctx, view, t); err != nil {
 			return err
 		}
-		values[t.Name] = writeback.Values(t.Settings, writeback.During)
+		values[t.Name] = writeback.Values(writeback.Applied(t), writeback.During)
 	}
 	view, err = d.awaitPrepared(ctx)
 	var moved findings.List

@@ -3,6 +3,7 @@ package driving
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/kafkareturn/pace"
@@ -17,6 +18,9 @@ import (
 type progress struct {
 	returnID string
 	now      func() types.Millis
+	remarks  remarks
+	// unwritten is set from the end of a postponement until Kafka has the postponed settings.
+	unwritten atomic.Bool
 
 	mu       sync.Mutex // guards the following
 	results  map[types.TopicPartition]tasks.Result
@@ -101,6 +105,7 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, message []string) st
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
 		Message: slices.Concat(message, ret.Notes)}
 	p := svc.progressOf(name, ret)
+	st.Message = p.remarks.after(st.Message)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ret.Active() && ret.Halted == "" {

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/kafkareturn/findings"
+	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
@@ -203,4 +204,34 @@ func (d *driver) clearUnprepared(ctx context.Context, view kafkastate.View, crea
 		return nil, nil
 	}
 	return d.clearStale(ctx, view, created, writeback.During)
+}
+
+// giveGroupsBack commits the earlier offsets on topics that an abort cannot complete, where Kafka has the partition.
+func (d *driver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *findings.List) error {
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
+	}
+	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(d.oldOffsetsOf(topics), func(o meta.RestoredOffset) bool {
+		at := view.Topics[o.Topic]
+		return at == nil || int(o.Partition) >= len(at.Partitions)
+	}))
+	notes.Add(skipped...)
+	return err
+}
+
+// beforeHalt gives the groups back if an error is about to halt an undo. A retry takes the halt's place until that has worked.
+func (d *driver) beforeHalt(ctx context.Context, cause error) error {
+	if !d.ret.IsUndoing() || !halts.IsPermanent(cause) {
+		return cause
+	}
+	var notes findings.List
+	switch err := d.giveGroupsBack(ctx, d.ret.Topics, &notes); {
+	case halts.IsPermanent(err):
+		return fmt.Errorf("%w. The groups have not got their offsets back: %s", cause, err.Error())
+	case err != nil:
+		return err
+	}
+	d.shown.remarks.add(notes.Lines()...)
+	return cause
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"tidemark/internal/broker/mirror/aclfence"
-	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/mirrorconfig"
@@ -54,12 +53,12 @@ func (d *driver) restoreSettings(ctx context.Context) error {
 		if d.ret.Committed() || t.Mode == meta.ModeCreate {
 			stage = writeback.After
 		}
-		values[t.Name] = writeback.Values(t.Settings, stage)
+		values[t.Name] = writeback.Values(writeback.Applied(t), stage)
 		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID) && d.hasEmptyPolicy(t) {
 			values[t.Name][writeback.CleanupPolicy] = new("")
 		}
 	}
-	return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
+	return d.applyFinal(ctx, view, values)
 }
 
 // hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which plans made

@@ -71,9 +71,7 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 			return err
 		}
 	}
-	unseen := d.ret.Force && d.ret.ToSource.Changed // even complete topics may be lost with the source
-	unsaved := unseen || len(d.ret.Earlier) > 0 || restored && len(earlier.Earlier) > 0
-	if err := d.keepOrDiscardStaged(ctx, unsaved, &notes); err != nil {
+	if err := d.keepOrDiscardStaged(ctx, mayHaveLostRecords(d.ret, earlier.Earlier, restored), &notes); err != nil {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
@@ -83,6 +81,17 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 			r.ToSource.Fence, r.Checked, r.Earlier = nil, true, earlier.Earlier
 		}
 	})
+}
+
+// mayHaveLostRecords reports whether an abort may leave the source without records that it has not saved in the vault.
+func mayHaveLostRecords(ret *meta.Return, incomplete []meta.ReturnTopic, fromBackup bool) bool {
+	switch {
+	case ret.Force && ret.ToSource.Changed: // even complete topics may be lost with the source
+		return true
+	case len(ret.Earlier) > 0: // the abort was known to leave topics incomplete when it began
+		return true
+	}
+	return fromBackup && len(incomplete) > 0 // otherwise sortOut has saved their records
 }
 
 // keepOrDiscardStaged keeps the staged topics if the abort leaves replaced topics incomplete without
@@ -142,6 +151,9 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings.Li
 			return earlier, err
 		}
 		earlier.Earlier = left
+		if err := d.giveGroupsBack(ctx, left, notes); err != nil {
+			return earlier, err
+		}
 		return earlier, d.leave(ctx, view, left, notes)
 	}
 	earlier.Earlier = d.ret.Earlier
@@ -316,13 +328,13 @@ func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo met
 		return undo, false, halts.Outdatedf("the standby has no copy of the deleted topic")
 	}
 	undo = meta.ReturnTopic{Name: t.Name, ID: local.ID, KafkaID: t.KafkaID, Mode: meta.ModeCreate, Replicas: old.Replicas,
-		Placement:  old.Placement,
+		Placement: old.Placement, Settings: slices.Clone(old.Settings),
 		Partitions: make([]meta.ReturnPartition, len(old.Span.Ends)),
 		Past: &meta.PastTopic{Of: t.Name, OfID: local.ID, Ends: old.Span.Ends, Saved: t.Past.Saved, Mirrored: t.Past.Mirrored,
 			Final: writeback.PendingOf(d.ret.ToSource.Unfinished, t.Name, old.Span.ID)}}
 	parts := tasks.PartsOf(undo)
 	for n := range parts {
-		parts[n].Newer = &tasks.Newer{End: old.Span.Ends[n]}
+		parts[n].Newer, parts[n].Final = &tasks.Newer{End: old.Span.Ends[n]}, keyCheck(old.Settings)
 	}
 	found, err := d.inspect(ctx, tasks.Measure, parts)
 	if err != nil {
@@ -331,9 +343,9 @@ func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo met
 	for _, r := range found.Results {
 		start, end := old.Span.Starts[r.Partition], old.Span.Ends[r.Partition]
 		undo.Partitions[r.Partition] = meta.ReturnPartition{Trim: min(end, max(start, r.Survey.Start)), Goal: end}
-		undo.LargestBatch, transactional = max(undo.LargestBatch, r.Survey.Forecast.LargestBatch), transactional || r.Survey.Backlog.Transactional
+		admit(&undo, d.env.Config.Topic(local.Record.Configs), r.Survey.Forecast)
+		transactional = transactional || r.Survey.Backlog.Transactional
 	}
-	undo.Settings = admitBatch(old.Settings, d.env.Config.Topic(local.Record.Configs), undo.LargestBatch)
 	for _, s := range t.Settings { // the restore's own topic is deleted in turn
 		if !slices.ContainsFunc(undo.Settings, func(other meta.ReturnSetting) bool { return other.Key == s.Key }) {
 			undo.Settings = append(undo.Settings, meta.ReturnSetting{Key: s.Key})
@@ -358,7 +370,7 @@ func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.
 		return err
 	}
 	notes.Add(stale...)
-	return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
+	return d.applyFinal(ctx, view, values)
 }
 
 // undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.

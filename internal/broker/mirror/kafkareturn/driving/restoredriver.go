@@ -97,7 +97,7 @@ func (d *driver) stage(ctx context.Context) error {
 			} else if p.Trim < start || p.Goal > end {
 				moved.About("Another replica's history has more offsets of the chosen time than the preview showed, for", tp.String())
 			}
-			parts = append(parts, tasks.Part{TopicPartition: tp, ID: t.ID})
+			parts = append(parts, tasks.Part{TopicPartition: tp, ID: t.ID, Final: keyCheck(t.Settings)})
 		}
 	}
 	backlog, err := d.measureStaged(ctx, topics, parts)
@@ -128,19 +128,19 @@ func (d *driver) measureStaged(ctx context.Context, topics []meta.ReturnTopic, p
 	if err = halts.Await(ctx, func() (err error) { found, err = d.inspect(ctx, tasks.Measure, parts); return err }); err != nil {
 		return all, err
 	}
-	largest, plan := map[string]int64{}, meta.Return{Topics: topics}
+	plan := meta.Return{Topics: topics}
 	for _, r := range found.Results {
 		all.Add(r.Survey.Backlog)
-		largest[r.Topic] = max(largest[r.Topic], r.Survey.Forecast.LargestBatch)
 		plan.Topic(r.Topic).Partitions[r.Partition].Goal = r.Survey.End
-	}
-	for i, t := range topics {
+		t := plan.Topic(r.Topic)
 		local, ok := d.env.Node.Image().Topic(t.ID)
 		if !ok {
 			return all, halts.ErrDeletedHere
 		}
-		topics[i].LargestBatch = largest[t.Name]
-		topics[i].Settings = admitBatch(t.Settings, d.env.Config.Topic(local.Record.Configs), largest[t.Name])
+		admit(t, d.env.Config.Topic(local.Record.Configs), r.Survey.Forecast)
+		if err := checkLifetime(t, r.Survey.FirstAt, d.env.Node.Now()); err != nil {
+			return all, err
+		}
 	}
 	if d.ret.Phase == meta.RestoreStaging { // an undo does without settings that Kafka might refuse
 		err = d.chooseFillerRecords(ctx, topics, found)

@@ -18,6 +18,7 @@ const (
 		"The topic gets a new id, and an abort does not bring the old topic back"
 	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
 	noteOlderAtKafka    = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
+	notePostponed       = "The records are recent, so retention.ms and message.timestamp.after.max.ms are lifted only if the return takes more than a day, for"
 	noteRecopy          = "Afterwards the local logs move to the vault and are mirrored again in full"
 	noteGaps            = "Each offset that compaction has emptied takes a 78-byte marker at Kafka, which consumers do not see"
 	noteAppendTime      = "Returned records keep their append time, but its type becomes CreateTime"
@@ -33,7 +34,7 @@ const (
 
 // isRoutine reports whether a note explains what every such return does, or what the difference shows.
 func isRoutine(note string) bool {
-	return slices.Contains([]string{noteAppend, noteRebuild, noteRecopy, noteGaps, noteAppendTime, noteHandover, noteUncompared}, note)
+	return slices.Contains([]string{noteAppend, noteRebuild, notePostponed, noteRecopy, noteGaps, noteAppendTime, noteHandover, noteUncompared}, note)
 }
 
 // explain states what a topic's mode means. Until one is chosen, it states both.

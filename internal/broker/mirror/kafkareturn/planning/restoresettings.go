@@ -67,23 +67,25 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 		return err
 	}
 	p.decideSettings(t, past, at, original[past.Of].Set)
-	for _, stage := range []writeback.Stage{writeback.During, writeback.After} {
-		fresh.Replicas, fresh.Configs = t.Replicas, writeback.Values(t.Settings, stage)
-		if exists {
-			err = p.kafka.AlterConfigs(ctx, source.ConfigValues{t.Name: fresh.Configs}, true)
-		} else {
-			_, err = p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
+	final := writeback.Configs{Inherited: at.Defaults, Set: map[string]string{}}
+	for key, value := range writeback.OwnValues(t) {
+		if value != nil {
+			final.Set[key] = *value
 		}
-		if err != nil {
-			return err
-		}
+	}
+	if err := p.validateSettings(ctx, t, final.Retention().Ms); err != nil {
+		return err
+	}
+	if p.to.Replace {
+		p.notes.About(fmt.Sprintf(noteOperator, "restore has been finished with --finish"), t.Name)
 	}
 	return p.planPlacement(ctx, t, past.Of)
 }
 
-func (p *restorePlanner) copyNeeds(local map[string]string, replicas int16) writeback.Needs {
+// copyNeeds leaves out what only the staged logs show: larger batches, and records without a key.
+func (p *restorePlanner) copyNeeds(local map[string]string, replicas int16, pads bool) writeback.Needs {
 	here := p.env.Config.Topic(local)
-	return writeback.Needs{BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), Replicas: replicas, Trims: true, Keyless: true}
+	return writeback.Needs{BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), Replicas: replicas, Trims: pads}
 }
 
 // presentCopy returns the settings of the standby's topic of a name, or nil.
@@ -97,7 +99,7 @@ func (p *restorePlanner) presentCopy(name string) map[string]string {
 // planOld records how an abort would recreate the topic that the restore deletes.
 func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	configs := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Recreated: true}
-	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas))
+	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas, true))
 	t.Past.Old = &meta.OldTopic{Span: meta.SavedTopic{ID: at.ID, Starts: at.Starts, Ends: at.Ends}, Replicas: at.Replicas, Settings: settings}
 	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
 	local, here := p.image.TopicByName(t.Name)
@@ -147,7 +149,7 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 		c.Stale = slices.AppendSeq([]string{writeback.MaxBytes}, maps.Keys(p.presentCopy(t.Name)))
 	}
 	var unsupported []string
-	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas))
+	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
 	p.notes.About("The source does not know these topic settings, so they are left out", unsupported...)
 }
 
@@ -171,7 +173,7 @@ func keepEverything(t outcome.Topic, unknown []string) map[string]string {
 	}
 	if !known || strings.Contains(policy, "compact") {
 		never := strconv.FormatInt(math.MaxInt64, 10)
-		values[writeback.CompactionLag], values["max.compaction.lag.ms"] = never, never
+		values[writeback.CompactionLag], values[writeback.MaxCompactionLag] = never, never
 	}
 	maps.DeleteFunc(values, func(key, value string) bool {
 		present, _ := t.Setting(key)

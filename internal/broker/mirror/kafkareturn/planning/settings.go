@@ -168,26 +168,23 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 		p.dropEmptyValues(t)
 	}
 	if len(t.Settings) > 0 && p.require(t.Name, acl.AlterConfigs) {
-		err = p.validateSettings(ctx, t, local)
+		leastMs := leastRetention(t, d.configs, f)
+		p.keepIrreversible(ctx, t, leastMs)
+		err = p.validateSettings(ctx, t, leastMs)
+	}
+	if localstate.FeatureLevel(p.env) >= meta.LevelLongRunning {
+		t.UnderRetention = writeback.CanPostpone(t, d.configs, p.surveys[t.Name], p.env.Node.Now())
+	}
+	if t.Recreates() || len(writeback.Applied(*t)) > 0 {
+		p.notes.About(fmt.Sprintf(noteOperator, "return has ended"), t.Name)
+	}
+	if t.UnderRetention {
+		p.notes.About(notePostponed, t.Name)
 	}
 	if err != nil || !t.Recreates() {
 		return err
 	}
 	return p.planPlacement(ctx, t, t.Name)
-}
-
-func (p *planner) validateSettings(ctx context.Context, t *meta.ReturnTopic, local *meta.Topic) (err error) {
-	for _, stage := range []writeback.Stage{writeback.During, writeback.After} {
-		if values := writeback.Values(t.Settings, stage); t.Mode == meta.ModeCreate {
-			_, err = p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: t.Name, Partitions: local.Record.Partitions, Replicas: t.Replicas, Configs: values}, true)
-		} else {
-			err = p.kafka.AlterConfigs(ctx, source.ConfigValues{t.Name: values}, true)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // checkISR blocks if Kafka would reject acks=all, and returns the topic's smallest replication factor.

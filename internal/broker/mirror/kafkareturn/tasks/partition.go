@@ -12,9 +12,11 @@ import (
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/source"
 )
 
 // mergedBytes bounds a batch that is merged from smaller ones.
@@ -120,6 +122,9 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	if err != nil {
 		return err
 	}
+	if err := v.skipExpired(k.ret, c, kafka, local); err != nil {
+		return err
+	}
 	switch kind {
 	case Close:
 		return c.Close(k, kafka, local, v.marks.LastStable)
@@ -134,7 +139,13 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	}
 	compared := local
 	compared.Read = v.reader(&v.comparedBytes)
-	k.readBack = func(stored types.Offset) error { return c.Verify(k, v.kafkaLog(kafka.Start, stored), compared) }
+	k.readBack = func(stored types.Offset) error {
+		err := c.Verify(k, v.kafkaLog(kafka.Start, stored), compared)
+		if source.CodeOf(err) == errcode.OffsetOutOfRange { // skipExpired decides once the writes are complete
+			return nil
+		}
+		return err
+	}
 	decided := local
 	decided.End = v.marks.LastStable
 	if err := c.Write(k, decided); err != nil || kind == Copy {

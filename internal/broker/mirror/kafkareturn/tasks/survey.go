@@ -67,6 +67,9 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	if !ok {
 		return halts.ErrDeletedHere
 	}
+	if err := v.surveyAges(s, local, from); err != nil {
+		return err
+	}
 	settings := v.env.Config.Topic(t.Record.Configs)
 	o := logcopy.Outlook{Here: retentionOf(settings), Kafka: *v.Final, Now: v.env.Node.Now(), From: from, Map: s.Map, BatchBytes: batchBytes(settings)}
 	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
