@@ -48,6 +48,8 @@ type injector struct {
 	dead   bool
 	kill   func()
 	stored [2]*meta.Return
+	// abortedFrom is the phase in which the abort was stored.
+	abortedFrom meta.ReturnPhase
 }
 
 // next counts a step and returns its fault, if any. The caller holds the lock.
@@ -140,6 +142,9 @@ func (s faultyStore) Txn(ctx context.Context, txn metastore.Txn) (metastore.TxnR
 	}
 	result, err := s.Store.Txn(ctx, txn)
 	if result.Succeeded {
+		if aborts && in.abortedFrom == "" {
+			in.abortedFrom = in.stored[slot].Phase
+		}
 		in.stored[slot] = plan
 	}
 	if f == crash {

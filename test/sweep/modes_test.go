@@ -15,6 +15,10 @@ import (
 // in which c is a transaction, and a group "g" at offset 2.
 type mode struct {
 	name string
+	// leastSteps is well below the usual number, and shows that the relay and the store still see the operation.
+	leastSteps int
+	// twoTopics adds a topic "u", so that a fault can fall between the two.
+	twoTopics bool
 	// prepare creates the situation, and returns the operation that deals with it.
 	prepare func(*run) operation
 	// changes is what the complete operation changes at Kafka.
@@ -46,22 +50,23 @@ var (
 
 // Modes that leave topics behind come last, because every topic slows down all mirrors.
 var modes = []mode{
-	{name: "continue", prepare: prepareContinue(true), changes: continued, keepsCopy: true},
-	{name: "append", prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "7"}, keepsCopy: true},
-	{name: "abort-cutover", prepare: prepareContinue(true), changes: continued, keepsCopy: true, holdAt: meta.ReturnRestoring},
-	{name: "prefix", prepare: preparePrefix, changes: state{"copy.t": "log: 1=b 2=c", "copy.t settings": restoredSettings, "copy.g on copy.t": "2"}},
-	{name: "group", prepare: prepareGroup, changes: state{"g on t": "2"}},
-	{name: "finish", prepare: prepareFinish, changes: state{"t settings": originalSettings}},
-	{name: "acls", prepare: prepareACLs, changes: state{"acl ALLOW User:reader READ": "yes", "acl DENY User:writer WRITE": ""}, alone: true},
-	{name: "carry", prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true, alone: true},
-	{name: "abort-carry", prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true, alone: true, holdAt: meta.ReturnRestoring},
-	{name: "broker-settings", prepare: prepareContinue(false), changes: continued, keepsCopy: true, alone: true},
-	{name: "create", prepare: prepareCreate, changes: continued.with(state{"t settings": originalSettings}), keepsCopy: true, recreates: true},
-	{name: "rebuild", prepare: prepareRebuild, changes: rebuilt, keepsCopy: true, recreates: true},
-	{name: "undelete", prepare: prepareUndelete, changes: restored, recreates: true},
-	{name: "replace", prepare: prepareReplace(true), changes: restored, recreates: true},
-	{name: "abort-replace", prepare: prepareReplace(false), changes: restored, recreates: true, holdAt: meta.ReturnMirroring},
-	{name: "abort-pad", prepare: prepareReplace(false), recreates: true, holdAt: meta.ReturnMirroring, limitsRetention: true,
+	{name: "continue", leastSteps: 14, prepare: prepareContinue(true), changes: continued, keepsCopy: true},
+	{name: "append", leastSteps: 14, prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "7"}, keepsCopy: true},
+	{name: "abort-cutover", leastSteps: 4, prepare: prepareContinue(true), changes: continued, keepsCopy: true, holdAt: meta.ReturnRestoring},
+	{name: "prefix", leastSteps: 16, prepare: preparePrefix, changes: state{"copy.t": "log: 1=b 2=c", "copy.t settings": restoredSettings, "copy.g on copy.t": "2"}},
+	{name: "group", leastSteps: 5, prepare: prepareGroup, changes: state{"g on t": "2"}},
+	{name: "finish", leastSteps: 5, prepare: prepareFinish, changes: state{"t settings": originalSettings}},
+	{name: "acls", leastSteps: 5, prepare: prepareACLs, changes: state{"acl ALLOW User:reader READ": "yes", "acl DENY User:writer WRITE": ""}, alone: true},
+	{name: "carry", leastSteps: 15, prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true, alone: true},
+	{name: "abort-carry", leastSteps: 5, prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true, alone: true, holdAt: meta.ReturnRestoring},
+	{name: "broker-settings", leastSteps: 11, prepare: prepareContinue(false), changes: continued, keepsCopy: true, alone: true},
+	{name: "create", leastSteps: 20, prepare: prepareCreate, changes: continued.with(state{"t settings": originalSettings}), keepsCopy: true, recreates: true},
+	{name: "rebuild", leastSteps: 34, twoTopics: true, prepare: prepareRebuild, changes: rebuilt, keepsCopy: true, recreates: true},
+	{name: "undelete", leastSteps: 18, prepare: prepareUndelete, changes: restored, recreates: true},
+	{name: "replace", leastSteps: 40, twoTopics: true, prepare: prepareReplace(true),
+		changes: restored.with(state{"u settings": "retention.ms=-1"}), recreates: true},
+	{name: "abort-replace", leastSteps: 20, prepare: prepareReplace(false), changes: restored, recreates: true, holdAt: meta.ReturnMirroring},
+	{name: "abort-pad", leastSteps: 22, prepare: prepareReplace(false), recreates: true, holdAt: meta.ReturnMirroring, limitsRetention: true,
 		changes: restored.with(state{"t settings": "cleanup.policy=compact min.compaction.lag.ms=9223372036854775807 " + originalSettings})},
 }
 
@@ -120,7 +125,7 @@ func prepareRebuild(r *run) operation {
 	r.must(err)
 	r.must(results[0].Err)
 	r.saved = "tail"
-	return r.returning(status.ReturnRequest{Rebuild: []string{r.topic}, KeepBrokerSettings: true})
+	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true})
 }
 
 func prepareCreate(r *run) operation {
@@ -145,7 +150,7 @@ func preparePrefix(r *run) operation {
 func prepareReplace(fence bool) func(*run) operation {
 	return func(r *run) operation {
 		r.saved = "bad"
-		return r.restoring(status.SourceRestoreRequest{At: r.spoil(), Replace: []string{r.topic}, FenceACL: fence, KeepBrokerSettings: true})
+		return r.restoring(status.SourceRestoreRequest{At: r.spoil(), Replace: r.seeded, FenceACL: fence, KeepBrokerSettings: true})
 	}
 }
 

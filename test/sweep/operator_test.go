@@ -44,7 +44,7 @@ func (r *run) returningAgain() operation {
 	if _, blockers, err := op.preview(); err == nil && len(blockers) == 0 {
 		return op
 	}
-	return r.returning(status.ReturnRequest{Rebuild: []string{r.topic}, KeepBrokerSettings: true})
+	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true})
 }
 
 func (r *run) restoring(q status.SourceRestoreRequest) operation {

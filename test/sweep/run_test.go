@@ -42,6 +42,8 @@ type run struct {
 	t           *testing.T
 	ctx         context.Context
 	name, topic string
+	// seeded are topic and, in some modes, a second one.
+	seeded []string
 	// saved is a record that the operation removes from Kafka.
 	saved string
 
@@ -121,6 +123,7 @@ func (r *run) storedStart() (at types.Millis) {
 }
 
 func (r *run) seed() {
+	r.seeded = []string{r.topic}
 	_, err := r.admin.CreateTopic(r.ctx, 1, 1, map[string]*string{"retention.ms": new("86400000"), "segment.jitter.ms": new("7")}, r.topic)
 	r.must(err)
 	r.write("a")
@@ -132,6 +135,18 @@ func (r *run) seed() {
 	if r.in.limitsRetention {
 		r.makeCompacted()
 	}
+}
+
+// seedSecond adds the mirrored topic "u" with one record, which the group has read.
+func (r *run) seedSecond() {
+	second := *r
+	second.topic = r.name + "u"
+	r.seeded = append(r.seeded, second.topic)
+	_, err := r.admin.CreateTopic(r.ctx, 1, 1, nil, second.topic)
+	r.must(err)
+	second.write("x")
+	second.commit(r.admin, "g", 1)
+	second.awaitStandby(1, 1)
 }
 
 func (r *run) makeCompacted() {
@@ -190,6 +205,9 @@ func (r *run) awaitStandby(end types.Offset, committed int64) {
 	defer admin.Close()
 	r.await("the standby has caught up", func() error {
 		st, err := r.node.Mirrors().Status(r.ctx, mirror)
+		for len(st.Partitions) > 0 && st.Partitions[0].Topic != r.topic {
+			st.Partitions = st.Partitions[1:]
+		}
 		if err != nil || len(st.Partitions) == 0 || st.Partitions[0].State != meta.MirrorMirroring || st.Partitions[0].End != end {
 			return fmt.Errorf("%+v: %v", st.Partitions, err)
 		}
@@ -232,9 +250,10 @@ func (r *run) clean(keepTopic bool) {
 	ctx := context.WithoutCancel(r.ctx)
 	_, err := r.admin.DeleteACLs(ctx, r.acls().Allow().AllowHosts().Deny().DenyHosts().Operations())
 	_, groupsErr := r.admin.DeleteGroups(ctx, r.groups()...)
+	topics := append([]string{copyPrefix + r.topic}, r.seeded[1:]...)
 	if !keepTopic {
-		_, topicsErr := r.admin.DeleteTopics(ctx, r.topic, copyPrefix+r.topic)
-		err = errors.Join(err, topicsErr)
+		topics = append(topics, r.topic)
 	}
-	r.must(errors.Join(err, groupsErr))
+	_, topicsErr := r.admin.DeleteTopics(ctx, topics...)
+	r.must(errors.Join(err, groupsErr, topicsErr))
 }

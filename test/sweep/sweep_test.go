@@ -4,11 +4,15 @@ package sweep
 
 import (
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -43,9 +47,10 @@ func TestSweep(t *testing.T) {
 	if os.Getenv("TIDEMARK_SWEEP") == "full" {
 		s.stride = 1
 	}
+	skew := chooseSkew(t)
 	kafka := s.startKafka(t)
 	for i, m := range modes {
-		t.Run(m.name, func(t *testing.T) { s.sweepMode(t, m, i) })
+		t.Run(m.name, func(t *testing.T) { s.sweepMode(t, m, skew+i) })
 	}
 	t.Logf("%d runs", s.runs)
 
@@ -59,6 +64,17 @@ func TestSweep(t *testing.T) {
 			t.Errorf("after a restart of Kafka, %s has the settings %q, want %q", topic, got[topic+" settings"], want)
 		}
 	}
+}
+
+// chooseSkew gives each commit its own share of the trials, unless TIDEMARK_SWEEP is a number.
+func chooseSkew(t *testing.T) int {
+	skew, err := strconv.ParseUint(os.Getenv("TIDEMARK_SWEEP"), 10, 16)
+	if err != nil {
+		commit, _ := exec.Command("git", "rev-parse", "HEAD").Output() // a source archive gets the first share
+		skew = uint64(crc32.ChecksumIEEE(commit) % shortStride)
+	}
+	t.Logf("`make sweep SWEEP=%d` repeats this choice of trials", skew)
+	return int(skew)
 }
 
 func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
@@ -91,6 +107,9 @@ func (s *sweep) sweepMode(t *testing.T, m mode, skew int) {
 	var steps []string
 	t.Run("no-fault", func(t *testing.T) { steps = s.try(t, m, trial{abort: m.holdAt != ""}) })
 	t.Logf("%d steps: %s", len(steps), strings.Join(steps, ", "))
+	if len(steps) < m.leastSteps {
+		t.Fatalf("want at least %d steps", m.leastSteps)
+	}
 	if m.limitsRetention && !strings.Contains(strings.Join(steps, ", "), "DeleteRecords, IncrementalAlterConfigs") {
 		t.Error("the topic did not get its own cleanup.policy after the padding")
 	}
@@ -104,21 +123,28 @@ func (s *sweep) sweepMode(t *testing.T, m mode, skew int) {
 		}
 	}
 	var running sync.WaitGroup
+	var tried, missed atomic.Int32
 	slots := make(chan struct{}, map[bool]int{false: lanes, true: 1}[m.alone])
-	for i := skew % s.stride; i < len(trials); i += s.stride {
+	for i := skew % max(1, min(s.stride, len(trials))); i < len(trials); i += s.stride {
 		tr := trials[i]
 		name := fmt.Sprintf("%d-%s-%s-%s", tr.step, steps[tr.step-1], tr.fault, map[bool]string{false: "resume", true: "abort"}[tr.abort])
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
 			t.Run(name, func(t *testing.T) {
-				if taken := s.try(t, m, tr); len(taken) < tr.step {
+				tried.Add(1)
+				taken := s.try(t, m, tr)
+				if len(taken) < tr.step {
+					missed.Add(1)
 					t.Skipf("this run had only %d steps", len(taken))
 				}
 			})
 		})
 	}
 	running.Wait()
+	if missed.Load() > 1+tried.Load()/5 { // retries make the number of steps vary a little
+		t.Errorf("%d of %d trials did not reach their step", missed.Load(), tried.Load())
+	}
 }
 
 // try carries out one trial and judges Kafka's state. It returns the steps that were taken.
@@ -133,12 +159,17 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	r := newRun(t, s.site, via, name, in)
 	keepsTopic := false
 	defer func() { r.clean(keepsTopic) }()
+	if m.twoTopics {
+		r.seedSecond()
+	}
 	op := m.prepare(r)
 	before, plan := r.read(), r.preview(op)
 	after := before.with(m.changes)
 
 	in.locked(func() { in.holdAt, in.counting = m.holdAt, m.holdAt == "" })
 	st := r.operate(op, plan)
+	var tooLate bool
+	in.locked(func() { tooLate = in.abortedFrom == meta.ReturnMirroring })
 	in.locked(func() { steps, in.counting, in.holdAt, in.held = in.steps, false, "", false })
 	defer func() {
 		if t.Failed() {
@@ -147,12 +178,14 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	}()
 	var got state
 	switch {
-	case st.Phase == meta.ReturnDone:
+	case m.holdAt != "" && (st.Phase != meta.ReturnAborted || tooLate):
+		t.Fatal("the operation was not aborted in time")
+	case st.Phase == meta.ReturnDone || tooLate:
 		got = r.awaitState("Kafka is as the plan says", after)
 	case !tr.abort:
 		t.Fatal("the operation has ended without being complete")
 	case !m.keepsCopy:
-		got = r.awaitState("Kafka is as before, or as after an abort that came too late", before, after)
+		got = r.awaitState("Kafka is as before", before)
 	default:
 		got = r.awaitAbortedReturn(before, after, m.recreates)
 	}
@@ -199,10 +232,14 @@ func (r *run) awaitAbortedReturn(before, after state, recreates bool) (got state
 	r.awaitBriefly("Kafka is as before, apart from copied records", func() error {
 		got = r.read()
 		want := before
-		if log := got["t"]; log != "" && strings.HasPrefix(after["t"], log) && (recreates || strings.HasPrefix(log, before["t"])) {
-			want = before.with(state{"t": log})
-			if before["t"] == "" {
-				want["t settings"] = after["t settings"]
+		for _, topic := range []string{"t", "u"} {
+			log := got[topic]
+			if log == "" || !strings.HasPrefix(after[topic], log) || !recreates && !strings.HasPrefix(log, before[topic]) {
+				continue
+			}
+			want = want.with(state{topic: log})
+			if before[topic] == "" {
+				want[topic+" settings"] = after[topic+" settings"]
 			}
 		}
 		if !maps.Equal(got, want) {
