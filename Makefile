@@ -260,8 +260,8 @@ bench-cpu: $(BIN) jars #: broker CPU as ratios to a warmed-up Apache Kafka (need
 bench-share: $(BIN) jars #: throughput and broker CPU of a share group, as ratios to a warmed-up Apache Kafka
 	$(BENCH) 30m -bench ShareGroups
 
-bench-return: $(BIN) jars #: speed, memory and write pause of a return to Kafka, and the time of a rehearsal and of padding
-	$(BENCH) 30m -bench '^Benchmark(Return|Rehearsal|Padding)$$'
+bench-return: $(BIN) jars #: speed, memory and write pause of a return to Kafka, and the time of a rehearsal and of padding; at 80 ms: F=DistantReturn, or DistantReturnPackets (needs root)
+	$(BENCH) 30m -bench '^Benchmark($(or $(F),Return|Rehearsal|Padding))$$'
 
 OLD ?= $(FIRST_RELEASE_BIN)
 bench-clients: $(BIN) $(OLD) #: produce and fetch CPU as ratios to the binary OLD (default: the first release)

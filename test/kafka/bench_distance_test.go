@@ -237,17 +237,21 @@ func startKafkaAt(b *testing.B, at cluster.Place) string {
 		Props: map[string]string{"broker.session.timeout.ms": "300000"}}).Bootstrap()
 }
 
+func startStandbyAt(b *testing.B, far cluster.Place, source, topics string) *node {
+	n := newNode(b, "standby", "--source", source, "--topics", topics)
+	listen := slices.Index(n.Args, n.kafka)
+	n.kafka = net.JoinHostPort(far.Host, strconv.Itoa(ports.Free(b)))
+	n.Addr, n.Args[listen], n.Launch = n.kafka, n.kafka, far.Start
+	n.start()
+	return n
+}
+
 func BenchmarkDistancePackets(b *testing.B) {
 	const mib = 256
 	near, far := delayedNamespaces(b)
 	source := startKafkaAt(b, near)
 	r := regions{source: source, dial: kgo.Dialer(near.Dial), standby: func(b *testing.B, topics string) *node {
-		n := newNode(b, "standby", "--source", source, "--topics", topics)
-		listen := slices.Index(n.Args, n.kafka)
-		n.kafka = net.JoinHostPort(far.Host, strconv.Itoa(ports.Free(b)))
-		n.Addr, n.Args[listen], n.Launch = n.kafka, n.kafka, far.Start
-		n.start()
-		return n
+		return startStandbyAt(b, far, source, topics)
 	}}
 	r.fill(b, "backlog", mib, 64<<10)
 	b.Run("catch-up", func(b *testing.B) {
