@@ -129,6 +129,7 @@ var mirrorLayers = [][]string{
 	{"kafkareturn/planrecord", "kafkareturn/localstate"},
 	{"kafkareturn/kafkastate"},
 	{"kafkareturn/tasks"},
+	{"kafkareturn/pace"},
 	{"kafkareturn/planning", "kafkareturn/driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"."},

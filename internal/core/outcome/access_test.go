@@ -6,7 +6,6 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
 )
 
 func writeACL(permission acl.Permission, principal string) acl.Binding {

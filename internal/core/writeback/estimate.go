@@ -1,7 +1,5 @@
 package writeback
 
-import "time"
-
 const (
 	// Lanes is how many partitions a broker works on at once. It bounds memory and connections.
 	Lanes = 16
@@ -30,7 +28,8 @@ func (w Work) Without(part Work) Work {
 
 // Link is the way to Kafka, and what the copy may do there. See meta.Return for the flags.
 type Link struct {
-	RoundTrip time.Duration
+	// RoundTrip is in seconds.
+	RoundTrip float64
 	// BytesPerSecond is the speed of one connection, or zero if it was not measured.
 	BytesPerSecond             float64
 	Markers, Direct, Pipelined bool
@@ -48,7 +47,7 @@ const (
 	setupRoundTrips = 150
 )
 
-func (l Link) request() float64 { return l.RoundTrip.Seconds() + requestTime }
+func (l Link) request() float64 { return l.RoundTrip + requestTime }
 
 // transaction is the time to begin and end a transaction.
 func (l Link) transaction() float64 {

@@ -3,16 +3,15 @@ package writeback
 import (
 	"slices"
 	"testing"
-	"time"
 )
 
 func TestTenCommitsASecondOutrunOnlyACopyThatWaitsForEach(t *testing.T) {
 	second := Work{Bytes: 3000, Batches: 10, Markers: 10}
 	for link, want := range map[Link]bool{
-		{RoundTrip: 80 * time.Millisecond}:                                 false,
-		{RoundTrip: 80 * time.Millisecond, Markers: true, Direct: true}:    false,
-		{RoundTrip: 80 * time.Millisecond, Markers: true, Pipelined: true}: true,
-		{RoundTrip: time.Millisecond}:                                      true,
+		{RoundTrip: 0.08}: false,
+		{RoundTrip: 0.08, Markers: true, Direct: true}:    false,
+		{RoundTrip: 0.08, Markers: true, Pipelined: true}: true,
+		{RoundTrip: 0.001}: true,
 	} {
 		if _, finishes := Seconds([]Load{{Backlog: 10, Growth: link.Copy(second)}}, 1); finishes != want {
 			t.Errorf("%+v: finishes is %t", link, finishes)

@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
 )
@@ -19,7 +20,7 @@ func HasFillerRecords(t meta.ReturnTopic) bool {
 
 // CleaningValues make Kafka roll a segment after a second, and compact all closed ones regardless of their dirty ratio.
 func CleaningValues() map[string]*string {
-	return map[string]*string{CompactionLag: new("0"), "max.compaction.lag.ms": new("1000")}
+	return map[string]*string{CompactionLag: new("0"), MaxCompactionLag: new("1000")}
 }
 
 // WithCleaning returns a created topic's settings with an entry for each of the CleaningValues, so that those are
@@ -28,6 +29,10 @@ func WithCleaning(settings []meta.ReturnSetting) []meta.ReturnSetting {
 	during := Values(settings, During)
 	if !slices.ContainsFunc(settings, SuspendsCompaction) || IsApplied(during[CleanupPolicy], new("delete")) {
 		return nil
+	}
+	deletes := during[CleanupPolicy] != nil && strings.Contains(*during[CleanupPolicy], "delete")
+	if limit := during[RetentionMs]; limit != nil && *limit != "-1" && *limit != century && deletes {
+		return nil // filler records are dated 1970
 	}
 	settings = slices.Clone(settings)
 	for key := range CleaningValues() {

@@ -17,7 +17,7 @@ import (
 // LinkOf returns what an operation may do at Kafka, and the round trip that its requests have had.
 func LinkOf(ctx context.Context, kafka source.Writer, view kafkastate.View, ret *meta.Return) (writeback.Link, error) {
 	_, err := kafka.Upload(ctx, view.Controller, 0, 0)
-	return writeback.Link{RoundTrip: kafka.RoundTrip(view.Controller), Markers: ret.Markers, Direct: ret.Direct,
+	return writeback.Link{RoundTrip: kafka.RoundTrip(view.Controller).Seconds(), Markers: ret.Markers, Direct: ret.Direct,
 		Pipelined: ret.Pipelined}, err
 }
 

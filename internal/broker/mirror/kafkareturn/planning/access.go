@@ -71,7 +71,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	}
 	slowGaps := p.backlog.Gaps > 0 && !p.ret.Markers
 	if slowGaps {
-		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so each compacted offset takes an empty transaction, which is very slow."))
+		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
 		p.helpful.add(onCluster, acl.ClusterAction)
 	}
 	_, inUse := p.image.TopicByName(transactions.StateTopic)

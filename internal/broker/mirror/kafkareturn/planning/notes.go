@@ -20,7 +20,7 @@ const (
 	noteOlderAtKafka    = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
 	notePostponed       = "The records are recent, so retention.ms and message.timestamp.after.max.ms are lifted only if the return takes more than a day, for"
 	noteRecopy          = "Afterwards the local logs move to the vault and are mirrored again in full"
-	noteGaps            = "Each offset that compaction has emptied takes a 78-byte marker at Kafka, which consumers do not see"
+	noteGaps            = "Offsets that compaction has emptied get fillers at Kafka, which consumers do not see"
 	noteAppendTime      = "Returned records keep their append time, but its type becomes CreateTime"
 	noteSkippedTopics   = "These topics stay here, because they are outside the mirror's filter, belong to another mirror or are not fully writable"
 	noteExtraPartitions = "Kafka has partitions that do not exist here, and they are left as they are"

@@ -338,7 +338,7 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 		return err
 	}
 	if !p.ret.Markers {
-		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so each compacted offset takes an empty transaction, which is very slow."))
+		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
 	}
 	direct := *p.planner
 	direct.notes = findings.List{}
