@@ -14,6 +14,7 @@ const (
 	metadataFolder = "metadata"
 	vaultFolder    = "vault"
 	eventsFolder   = "events"
+	renumberedDir  = "renumbered"
 	reportsFolder  = "verify"
 )
 

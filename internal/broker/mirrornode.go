@@ -108,7 +108,8 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 	m := mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: groups, Transactions: txns, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), TransactionsDir: filepath.Join(b.dirs.First().Path, "transactions"),
-		Events: events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
+		RenumberedDir: filepath.Join(b.dirs.First().Path, renumberedDir),
+		Events:        events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects, OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(),
 	})

@@ -20,6 +20,7 @@ func (s *Server) returnRoutes() []route {
 		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*kafkareturn.Restorer).Abort)},
 		{"POST", "/api/v1/client-properties", s.clientProperties},
 		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*kafkareturn.Service).SaveTail)},
+		{"POST", "/api/v1/mirrors/{name}/translate", returnHandler(s, (*kafkareturn.Service).Translate)},
 		{"GET", "/api/v1/mirrors/{name}/clients", s.mirrorClients},
 		{"GET", "/api/v1/mirrors/{name}/transactions", s.mirrorTransactions},
 		{"POST", "/api/v1/mirrors/{name}/fence", returnHandler(s, fence)},
@@ -84,4 +85,10 @@ func (c *Client) SaveTail(ctx context.Context, name string, r status.SaveTailReq
 func (c *Client) Unfence(ctx context.Context, name string, r status.UnfenceRequest) (d Done, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/unfence"), r, &d)
 	return d, err
+}
+
+// TranslateOffsets translates positions from before a return or a restore.
+func (c *Client) TranslateOffsets(ctx context.Context, name string, r status.TranslateRequest) (t status.Translation, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/translate"), r, &t)
+	return t, err
 }

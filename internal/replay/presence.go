@@ -41,6 +41,8 @@ type presence struct {
 	seed maphash.Seed
 	// expected holds the entry's records by the offset that they would have in the destination.
 	expected map[types.Offset]uint64
+	// renumbered holds those offsets by the entry's own, where a return has renumbered the records.
+	renumbered map[types.Offset]types.Offset
 	// found is true for committed records that are equal, and false for anything else at such an offset.
 	found     map[types.Offset]bool
 	undecided map[int64][]types.Offset // by producer
@@ -52,7 +54,7 @@ type presence struct {
 // findPresent reads the destination from the first offset that can hold the entry's records.
 func findPresent(ctx context.Context, r *Request, d destination, wanted func(*batch.Header) bool) (*presence, error) {
 	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
-		undecided: map[int64][]types.Offset{}}
+		undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
 	from := types.Offset(0)
 	if r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition {
 		// A topic that ended below the entry has an earlier replay at lower offsets. Those records
@@ -63,7 +65,10 @@ func findPresent(ctx context.Context, r *Request, d destination, wanted func(*ba
 				return nil
 			}
 			return eachRecord(raw, func(rec *batch.Record) error {
-				p.expected[r.Entry.KafkaOffset(rec.Offset)] = p.hash(asClientRecord(rec))
+				if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil && rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
+					p.renumbered[rec.Offset] = at.Renumbered.Begin + types.Offset(len(p.renumbered))
+				}
+				p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
 				oldest = min(oldest, rec.Timestamp)
 				return nil
 			})
@@ -75,10 +80,21 @@ func findPresent(ctx context.Context, r *Request, d destination, wanted func(*ba
 			return nil, err
 		}
 		from = min(from, r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
+		if len(p.renumbered) > 0 {
+			from = min(from, r.Entry.AtKafka.Renumbered.Begin)
+		}
 	}
 	var err error
 	p.first, p.last, err = d.scan(ctx, from, p.observe)
 	return p, err
+}
+
+// offsetOf returns the offset that one of the entry's records would have in the destination.
+func (p *presence) offsetOf(r *Request, own types.Offset) types.Offset {
+	if at, ok := p.renumbered[own]; ok {
+		return at
+	}
+	return r.Entry.KafkaOffset(own)
 }
 
 func (p *presence) observe(s stored) {

@@ -149,7 +149,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 			switch {
 			case present.wasReplayed(id, written):
 				out.Present++
-			case !r.Deliver && present.isInPlace(r.Entry.KafkaOffset(rec.Offset)):
+			case !r.Deliver && present.isInPlace(present.offsetOf(&r, rec.Offset)):
 				out.Present, out.InPlace = out.Present+1, out.InPlace+1
 			case r.DryRun:
 				out.Replayed++

@@ -24,6 +24,7 @@ type MirrorCmd struct {
 	Failback   mirrorFailbackCmd   `cmd:"" help:"Make this cluster a mirror again; records that only it has move to the vault. With --rollback, undo its own failover."`
 	Switchover mirrorSwitchoverCmd `cmd:"" help:"Take over without data loss: fence the source, catch up and promote."`
 	Return     mirrorReturnCmd     `cmd:"" help:"Copy new records and group offsets to Apache Kafka, and become its standby again."`
+	Translate  mirrorTranslateCmd  `cmd:"" help:"Translate offsets that are stored outside Kafka, after a return or a restore."`
 	SaveTail   mirrorSaveTailCmd   `cmd:"" name:"save-tail" help:"After a failover, save the records that only Apache Kafka has in the vault."`
 	Clients    mirrorClientsCmd    `cmd:"" help:"Show which groups and producers have arrived here, and which still use the source."`
 	Fence      mirrorFenceCmd      `cmd:"" help:"After a failover, stop writes to the promoted topics at Apache Kafka with ACLs."`

@@ -23,6 +23,7 @@ type toSourceFlags struct {
 	adminFlag
 	acceptFlag
 	Replace            []string `help:"Delete this topic, or those that match an RE2 pattern, at the source and recreate it as it was; repeatable. Newer records go to the vault." placeholder:"TOPIC"`
+	Renumber           []string `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	Group              []string `help:"Restore only the offsets of this group at the source; repeatable." sep:"none"`
 	ACLs               bool     `name:"acls" help:"Restore only the source's ACLs: add those removed since, and remove those added."`
 	Finish             bool     `help:"Give restored topics their retention and compaction back. --topic selects some of them."`
@@ -38,7 +39,7 @@ type toSourceFlags struct {
 
 func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err error) {
 	r = status.SourceRestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, Replace: c.Replace, Groups: c.Group, ACLs: c.ACLs, KeepNewACLs: c.KeepNewACLs,
-		FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor, KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
+		Renumber: c.Renumber, FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor, KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
 	switch {
 	case c.Discard:
 		return r, fmt.Errorf("%w: --discard applies only to copies on the standby", cmdenv.ErrUsage)
@@ -112,6 +113,7 @@ func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Strea
 		}
 		warning += " It deletes and recreates " + strings.Join(replaced, ", ") + " there."
 	}
+	warning += renumberWarning(p.Topics, func(t status.SourceRestoreTopic) (string, bool) { return t.Topic, t.Renumber })
 	return cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
 }
 
@@ -120,7 +122,7 @@ func sourcePlanTables(p status.SourceRestorePlan) (tables []cmdenv.Table) {
 	topics := cmdenv.Table{Columns: []string{"TOPIC", "OF", "MODE", "PARTITIONS", "REPLICAS", "OFFSETS", "TO-VAULT"}}
 	settings := status.ReturnPlan{Settings: p.Settings}
 	for _, t := range p.Topics {
-		topics.Rows = append(topics.Rows, []string{t.Topic, t.Of, t.Mode, fmt.Sprint(t.Partitions), fmt.Sprint(t.Replicas), fmt.Sprint(t.Offsets), fmt.Sprint(t.Newer)})
+		topics.Rows = append(topics.Rows, []string{t.Topic, t.Of, modeText(t.Mode, t.Renumber), fmt.Sprint(t.Partitions), fmt.Sprint(t.Replicas), fmt.Sprint(t.Offsets), fmt.Sprint(t.Newer)})
 		settings.Topics = append(settings.Topics, status.ReturnTopicPlan{Topic: t.Topic, Settings: t.Settings})
 	}
 	offsets := cmdenv.Table{Columns: []string{"GROUP", "TOPIC", "PARTITION", "NOW", "AFTER"}}
@@ -189,7 +191,8 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 func (c *mirrorRestoreCmd) confirmation(plan, at string) command {
 	line := commandLine("mirror", "restore", c.Name, "--to-source").flag("--at", at).flag("--replace", c.Replace...).flag("--topic", c.Topic...).
 		flag("--prefix", c.Prefix).flag("--group", c.Group...).toggle("--acls", c.ACLs).toggle("--keep-new-acls", c.KeepNewACLs).toggle("--finish", c.Finish).
-		toggle("--fence-acl", c.FenceACL).toggle("--keep-broker-settings", c.KeepBrokerSettings).flag("--accept", c.Accept...)
+		toggle("--fence-acl", c.FenceACL).toggle("--keep-broker-settings", c.KeepBrokerSettings).flag("--accept", c.Accept...).
+		flag("--renumber", c.Renumber...)
 	if c.ReplicationFactor != 0 {
 		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))
 	}
@@ -258,7 +261,7 @@ func (c *mirrorRestoreCmd) printSourceRestore(s cmdenv.Streams, st status.Return
 	return c.Print(s.Out, st, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "COPIED", "VERIFIED", "END", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
-			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), p.Mode, fmt.Sprint(p.Copied), fmt.Sprint(p.Verified), fmt.Sprint(p.End), errorCell(st, p)})
+			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), modeText(p.Mode, p.Renumber), fmt.Sprint(p.Copied), fmt.Sprint(p.Verified), fmt.Sprint(p.End), errorCell(st, p)})
 		}
 		return out
 	})

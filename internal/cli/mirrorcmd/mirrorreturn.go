@@ -48,6 +48,7 @@ type mirrorReturnCmd struct {
 	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
 	Append             []string       `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
+	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
 	Carry              []string       `help:"Also give Kafka this cluster's ACLs, client quotas, or both: acls,quotas. Nothing is removed there." enum:"acls,quotas" placeholder:"WHAT"`
@@ -68,7 +69,7 @@ type mirrorReturnCmd struct {
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
-		KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}
@@ -180,6 +181,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	if len(rebuilt) > 0 {
 		warning += " It deletes and recreates " + strings.Join(rebuilt, ", ") + " there."
 	}
+	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
 	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {
 		warning += " It aborts the listed hanging transactions, which cannot be undone."
 	}

@@ -132,12 +132,12 @@ func returnTopicsTable(p status.ReturnPlan) cmdenv.Table {
 	}
 	var routine [][]string
 	for _, t := range p.Topics {
-		row := []string{t.Topic, cmp.Or(t.Mode, "CHOOSE"), fmt.Sprint(t.Partitions), fmt.Sprint(t.Records), cmdenv.BytesText(t.Bytes), fmt.Sprint(t.TailRecords),
+		row := []string{t.Topic, modeText(cmp.Or(t.Mode, "CHOOSE"), t.Renumber), fmt.Sprint(t.Partitions), fmt.Sprint(t.Records), cmdenv.BytesText(t.Bytes), fmt.Sprint(t.TailRecords),
 			fmt.Sprint(t.Gaps), fmt.Sprint(t.DueRecords), "-"}
 		if t.Recommended != "" {
 			row[len(row)-1] = t.Recommended + ", because " + t.Why
 		}
-		if t.Mode == meta.ModeContinue || t.Mode == meta.ModeCreate {
+		if !t.Renumber && (t.Mode == meta.ModeContinue || t.Mode == meta.ModeCreate) {
 			routine = append(routine, row)
 		} else {
 			out.Rows = append(out.Rows, row)
@@ -243,6 +243,9 @@ func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl 
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
 			var shifts []string
+			if p.Renumber {
+				shifts = append(shifts, fmt.Sprint("renumbered from ", p.RenumberedFrom))
+			}
 			for _, m := range p.OffsetMap {
 				shifts = append(shifts, fmt.Sprintf("%+d from %d", m.To-m.From, m.From))
 			}

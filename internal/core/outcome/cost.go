@@ -31,6 +31,9 @@ func costOf(before, after State, facts Facts) (c Cost) {
 				end = 0
 			}
 			padding := between(end, start)
+			if next.Renumbered {
+				padding, log.Fillers = 0, 0
+			}
 			c.Padding += padding
 			c.DiskBytes += (min(padding, paddingBytesMax) + log.Bytes + log.Fillers*fillerBytes) * int64(max(1, next.Replicas))
 		}

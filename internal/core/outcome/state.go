@@ -38,6 +38,8 @@ type Topic struct {
 	Own, Defaults map[string]string
 	// Starts and Ends have one offset for each partition.
 	Starts, Ends []types.Offset
+	// Renumbered is set if a plan gives the records new offsets. Until they are copied, the state has the old ones.
+	Renumbered bool
 }
 
 // Position names a group's offset on a partition.
@@ -136,6 +138,7 @@ func (s State) changeACLs(add, remove []acl.Binding) {
 
 func topicAfter(old Topic, plan *meta.ReturnTopic, copied bool) Topic {
 	t := old.withSettings(plan.Settings)
+	t.Renumbered = plan.Renumber
 	t.ID, t.Starts, t.Ends = plan.KafkaID, slices.Clone(old.Starts), slices.Clone(old.Ends)
 	if plan.Recreates() {
 		t.Replicas, t.Starts, t.Ends = plan.Replicas, nil, nil
@@ -147,9 +150,12 @@ func topicAfter(old Topic, plan *meta.ReturnTopic, copied bool) Topic {
 		if n == len(t.Ends) {
 			t.Starts, t.Ends = append(t.Starts, 0), append(t.Ends, 0)
 		}
+		if copied && plan.Renumber {
+			p.Trim = 0
+		}
 		t.Starts[n], t.Ends[n] = max(t.Starts[n], p.Trim), p.Goal
 		if copied {
-			t.Ends[n] = p.Verified
+			t.Ends[n] = plan.KafkaEnd(n)
 		}
 	}
 	return t

@@ -22,6 +22,9 @@ func GroupRanges(mode string, s Survey, p meta.ReturnPartition, here, old types.
 	shifts, kept := p.Map, s.KafkaEnd
 	if mode == meta.ModeRebuild {
 		shifts, kept = s.Map, s.Tail
+		if s.Renumbered {
+			shifts = shifts[:len(shifts)-1]
+		}
 		skipped = append(skipped, Range{From: max(old, s.Tail), To: s.KafkaEnd})
 	} else if len(shifts) == 0 {
 		skipped = append(skipped, Range{From: max(here, old, s.Start), To: min(s.KafkaStart, s.End), Local: true})

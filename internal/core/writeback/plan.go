@@ -18,6 +18,9 @@ type Survey struct {
 	// Tail is the Kafka offset up to which the logs agree under Map, which an aborted return left.
 	Tail types.Offset
 	Map  meta.OffsetMap
+	// Renumbered is set if an aborted return has renumbered records. The last element of Map then only relates the
+	// ends of that copy. Spoiled is set if the copy cannot be continued.
+	Renumbered, Spoiled bool
 	// Mirrored is the offset up to which the local log was fetched from this Kafka partition.
 	Mirrored types.Offset
 	// FirstAt is the time of the first batch of records to write, or the present if there is none. It is zero if unknown.
@@ -119,6 +122,9 @@ func PlanID(r *meta.Return) string {
 	}
 	for _, t := range r.Topics {
 		fmt.Fprintf(h, "%q %s %s %q %d %#v\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)
+		if t.Renumber {
+			fmt.Fprintln(h, "renumber")
+		}
 		for _, p := range t.Partitions {
 			fmt.Fprintln(h, p.Tail, p.End, p.Trim > p.Begin && p.Begin > 0)
 		}
@@ -141,6 +147,9 @@ func Written(last *meta.Return) []meta.ReturnTopic {
 			t.Settings, t.Partitions = nil, slices.Clone(t.Partitions)
 			for n := 0; n < len(t.Partitions) && last.Fillers == FillersRemoved; n++ {
 				t.Partitions[n].Sparse = 0
+			}
+			if t.Renumber {
+				t.Series = last.SeriesOf(&t)
 			}
 			list = append(list, t)
 		}

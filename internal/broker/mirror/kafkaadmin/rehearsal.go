@@ -156,7 +156,7 @@ func distinct(topics []meta.ReturnTopic) []meta.ReturnTopic {
 }
 
 func trims(t meta.ReturnTopic) bool {
-	return slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Trim > 0 })
+	return t.Pads()
 }
 
 func rounds(topics []meta.ReturnTopic) (list [][]meta.ReturnTopic) {

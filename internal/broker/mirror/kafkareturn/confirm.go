@@ -80,8 +80,12 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 			}
 		}
 		if at := e.AtKafka; at != nil && !at.MayExpire {
+			from, to := e.KafkaOffset(e.From), e.KafkaOffset(e.To-1)+1
+			if r := at.Renumbered; r != nil {
+				from, to = min(from, r.Begin), r.End
+			}
 			list = append(list, claim{TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, KafkaID: at.TopicID,
-				From: e.KafkaOffset(e.From), To: e.KafkaOffset(e.To-1) + 1, Epoch: e.Epochs[len(e.Epochs)-1].Epoch, Cause: e.Cause, entry: e.ID, records: e.Records})
+				From: from, To: to, Epoch: e.Epochs[len(e.Epochs)-1].Epoch, Cause: e.Cause, entry: e.ID, records: e.Records})
 		}
 	}
 	return list, err
@@ -96,7 +100,11 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 			continue
 		}
 		if p := t.Partitions[e.Partition]; (e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned) && e.To == p.Verified-p.Map.Shift() {
-			return &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire}
+			at := &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire}
+			if t.Renumber {
+				at.Renumbered = &vault.Renumbered{From: p.From(), Begin: p.Begin, End: p.DenseEnd}
+			}
+			return at
 		}
 	}
 	return nil

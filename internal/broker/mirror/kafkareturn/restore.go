@@ -45,7 +45,7 @@ func newRestorer(svc *Service) *Restorer {
 // normalize validates a request and sorts its names.
 func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, error) {
 	set := func(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
-	q.Topics, q.Replace, q.Groups = set(q.Topics), set(q.Replace), set(q.Groups)
+	q.Topics, q.Replace, q.Groups, q.Renumber = set(q.Topics), set(q.Replace), set(q.Groups), set(q.Renumber)
 	if len(q.Topics) == 0 {
 		q.Topics = q.Replace
 	}
@@ -64,6 +64,8 @@ func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, erro
 		problem = "--keep-new-acls applies only with --acls"
 	case q.FenceACL && len(q.Replace) == 0:
 		problem = "--fence-acl applies only with --replace"
+	case len(q.Renumber) > 0 && q.Prefix == "" && len(q.Replace) == 0:
+		problem = "--renumber applies only with --prefix or --replace"
 	case q.ReplicationFactor < 0:
 		problem = "the replication factor cannot be negative"
 	case (q.ReplicationFactor > 0 || q.KeepBrokerSettings) && (q.ACLs || q.Finish || len(q.Groups) > 0):

@@ -43,6 +43,7 @@ func New(env *host.Env, peers *peer.Router, failback driving.Failback, routes dr
 	svc.restorer = newRestorer(svc)
 	peers.Handle(tasks.OpTask, svc.worker.Serve)
 	peers.Handle(opConfirm, svc.serveConfirm)
+	peers.Handle(opTranslate, svc.serveTranslate)
 	peers.Handle(opTails, svc.serveTails)
 	peers.Handle(opSkipped, svc.serveSkipped)
 	peers.Handle(opStranded, svc.serveStranded)

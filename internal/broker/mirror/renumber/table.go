@@ -27,6 +27,9 @@ type Point struct{ Local, Kafka types.Offset }
 // Table maps the local offsets of verified records to Kafka's. Its file is a sequence of checksummed blocks,
 // and whatever follows a damaged block is ignored. docs/internals/format/log-dir.md has the format.
 type Table struct {
+	// ReadOnly keeps all changes in memory.
+	ReadOnly bool
+
 	fs   vfs.FS
 	path string
 	// End follows the last record, and stored the last one in the file.
@@ -108,7 +111,7 @@ func (t *Table) unstored() []byte {
 
 // store appends a block with the records that are only in memory.
 func (t *Table) store() error {
-	if t.End == t.stored {
+	if t.End == t.stored || t.ReadOnly {
 		return nil
 	}
 	var body bytes.Buffer
@@ -148,11 +151,11 @@ func (t *Table) Sync() error {
 
 // reset forgets every record.
 func (t *Table) reset() error {
-	if err := t.fs.RemoveAll(t.path); err != nil {
-		return err
+	*t = Table{ReadOnly: t.ReadOnly, fs: t.fs, path: t.path, origin: t.origin, stored: t.origin, End: t.origin}
+	if t.ReadOnly {
+		return nil
 	}
-	*t = Table{fs: t.fs, path: t.path, origin: t.origin, stored: t.origin, End: t.origin}
-	return nil
+	return t.fs.RemoveAll(t.path)
 }
 
 // Translate returns, for each local position, Kafka's offset of the first record at or above it.

@@ -44,7 +44,11 @@ func (d *driver) cutOver(ctx context.Context) error {
 	if err = cmp.Or(err, groups.Idle()); err != nil {
 		return err
 	}
-	if err := commitOffsets(ctx, d.kafka, groups.Translated(d.ret)); err != nil {
+	offsets, err := d.renumbered(ctx, groups.Translated(d.ret))
+	if err != nil {
+		return err
+	}
+	if err := commitOffsets(ctx, d.kafka, offsets); err != nil {
 		return err
 	}
 	if err := kafkaaccess.SetQuotas(ctx, d.kafka, d.ret.Quotas); err != nil { // any earlier, they could throttle the copy
@@ -71,7 +75,7 @@ func (d *driver) cutOver(ctx context.Context) error {
 func recordResults(r *meta.Return, final tasks.Report) {
 	for _, res := range final.Results {
 		p := &r.Topic(res.Topic).Partitions[res.Partition]
-		p.Verified = max(p.Verified, res.Verified)
+		p.Verified, p.DenseEnd = max(p.Verified, res.Verified), res.DenseEnd
 		r.Records += res.Records
 	}
 }

@@ -61,6 +61,9 @@ type driver struct {
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
 	removed    removals
+
+	// differing are the replicas that cannot continue a renumbered copy.
+	differing map[types.TopicPartition][]types.BrokerID
 }
 
 // Drive repeats the phase until it succeeds, halts or is replaced.
@@ -161,8 +164,13 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 
 func (d *driver) run(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
 	began := clock.Now(ctx)
+	parts, err := d.chooseReplicas(ctx, kind, parts)
+	if err != nil {
+		return tasks.Report{}, err
+	}
 	d.sequence++
 	r, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Revision: d.revision, Driver: d.id, Sequence: d.sequence, Parts: parts}, d.shown.observe)
+	d.retryOnOtherReplicas(r.Results)
 	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
 		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", clock.Since(ctx, began).Round(time.Millisecond))
 	}
@@ -195,6 +203,9 @@ func (d *driver) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 		*d.slot(rec) = next
 		change(rec)
 		next.Notes = d.shown.remarks.after(next.Notes)
+		if next.Phase == meta.ReturnMirroring {
+			rec.NoteRenumbered(next)
+		}
 		next.FitLevel(localstate.FeatureLevel(d.env))
 		if !next.Active() {
 			next.ClientConfig, next.MirrorConfig = nil, nil

@@ -39,6 +39,10 @@ func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
 // says what it waits for, and is nil once the clients are ready.
 func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
 	now := d.env.Node.Now()
+	d.awaited = checkReadersStopped(d.ret, groups)
+	if d.awaited != nil {
+		return nil, nil
+	}
 	if d.ret.HandoverAt == 0 {
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
 	}

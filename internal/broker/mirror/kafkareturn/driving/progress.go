@@ -120,6 +120,9 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, message []string) st
 			}
 			shown := status.ReturnProgress{Topic: t.Name, Partition: int32(n), Mode: t.Mode, Begin: plan.Begin, OffsetMap: plan.Map, Error: r.Error,
 				Copied: max(r.Copied, plan.Verified), Verified: max(r.Verified, plan.Verified), End: max(r.End, plan.Verified)}
+			if t.Renumber {
+				showRenumbered(&shown, ret, &t)
+			}
 			st.Partitions, st.Records = append(st.Partitions, shown), st.Records+r.Records
 			st.Total += int64(shown.End - plan.Begin)
 			st.Copied += int64(shown.Copied - plan.Begin)

@@ -22,11 +22,16 @@ import (
 // keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, unless
 // the cutover sets them. It returns a note about the groups that Kafka would reject.
 func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
-	deleted := d.oldOffsetsOf(d.replacing(d.ret.Topics))
+	deleted := append(d.oldOffsetsOf(d.replacing(d.ret.Topics)), d.offsetsAhead()...)
+	slices.SortFunc(deleted, planrecord.CompareOffsets)
 	if d.ret.ToSource != nil || len(deleted) == 0 {
 		return nil, nil
 	}
 	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	deleted, err = d.renumbered(ctx, deleted)
 	if err != nil {
 		return nil, err
 	}
@@ -55,10 +60,17 @@ func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
 	if err != nil {
 		return err
 	}
-	moved := here.Translated(d.ret)
-	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, d.ret.OldOffsets, present.Share)
+	moved, err := d.renumbered(ctx, here.Translated(d.ret))
+	if err != nil {
+		return err
+	}
+	old, err := d.earlierOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, old, present.Share)
 	notes.About("These share groups keep their start offsets at Kafka, because consumers there may have set them. Check them", uncertain...)
-	return d.undoOffsets(ctx, committed, notes)
+	return d.undoOffsets(ctx, committed, old, notes)
 }
 
 // cutoverOffsets returns those of Kafka's offsets that a cutover may have committed. A start offset
@@ -83,7 +95,7 @@ func cutoverOffsets(atKafka, moved, old []meta.RestoredOffset, shares []string) 
 }
 
 // undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
-func (d *driver) undoOffsets(ctx context.Context, committed []meta.RestoredOffset, notes *findings.List) error {
+func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.RestoredOffset, notes *findings.List) error {
 	if len(committed) == 0 {
 		return nil
 	}
@@ -96,13 +108,13 @@ func (d *driver) undoOffsets(ctx context.Context, committed []meta.RestoredOffse
 	added := map[string][]types.TopicPartition{}
 	for _, o := range committed {
 		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
-		i, had := slices.BinarySearchFunc(d.ret.OldOffsets, o, planrecord.CompareOffsets)
+		i, had := slices.BinarySearchFunc(old, o, planrecord.CompareOffsets)
 		switch {
 		case !has || now.Offset != o.Offset || now.Epoch != types.NoLeaderEpoch: // a consumer has committed it
 		case !had:
 			added[o.Group] = append(added[o.Group], planrecord.PartitionOf(o))
-		case d.ret.OldOffsets[i].Offset != o.Offset:
-			earlier = append(earlier, d.ret.OldOffsets[i])
+		case old[i].Offset != o.Offset:
+			earlier = append(earlier, old[i])
 		}
 	}
 	for group, partitions := range added {
@@ -178,7 +190,11 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 	if err != nil {
 		return nil, err
 	}
-	skipped, err := d.commitMissing(ctx, d.oldOffsetsOf(rebuilt))
+	offsets, err := d.renumbered(ctx, d.oldOffsetsOf(rebuilt))
+	if err != nil {
+		return nil, err
+	}
+	skipped, err := d.commitMissing(ctx, offsets)
 	return slices.Concat(notes.Lines(), stale, skipped), err
 }
 

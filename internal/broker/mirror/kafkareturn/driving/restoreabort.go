@@ -376,7 +376,7 @@ func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.
 // undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.
 func (d *driver) undoChanges(ctx context.Context, notes *findings.List) error {
 	to := d.ret.ToSource
-	err := errors.Join(d.undoOffsets(ctx, to.Offsets, notes), kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
+	err := errors.Join(d.undoOffsets(ctx, to.Offsets, d.ret.OldOffsets, notes), kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
 	if halts.IsPermanent(err) {
 		notes.Add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, run the restore again.", verdict.Brief(err.Error())))
 		return nil

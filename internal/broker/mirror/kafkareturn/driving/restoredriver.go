@@ -130,7 +130,9 @@ func (d *driver) measureStaged(ctx context.Context, topics []meta.ReturnTopic, p
 	}
 	plan := meta.Return{Topics: topics}
 	for _, r := range found.Results {
-		all.Add(r.Survey.Backlog)
+		if !plan.Topic(r.Topic).Renumber {
+			all.Add(r.Survey.Backlog)
+		}
 		plan.Topic(r.Topic).Partitions[r.Partition].Goal = r.Survey.End
 		t := plan.Topic(r.Topic)
 		local, ok := d.env.Node.Image().Topic(t.ID)
@@ -281,8 +283,13 @@ func (d *driver) verifyRestored(ctx context.Context) error {
 	if err := d.protectVerified(ctx); err != nil {
 		return err
 	}
+	offsets, err := d.renumbered(ctx, d.ret.ToSource.Offsets)
+	if err != nil {
+		return err
+	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
+		r.ToSource.Offsets = offsets
 		recordResults(r, verified)
 	})
 }

@@ -78,7 +78,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	if inUse {
 		p.planTwoPhase(ctx)
 	}
-	if !inUse && !p.backlog.Transactional && !slowGaps {
+	if !p.ret.KeepsOffsets() || !inUse && !p.backlog.Transactional && !slowGaps {
 		return nil
 	}
 	p.transacts = true

@@ -69,7 +69,7 @@ func (p *planner) planClients(ctx context.Context) error {
 	p.checkWayToKafka(found.Clients)
 	p.explainFranzGo(clients.Merge(found.Clients), p.env.Node.Now())
 	for _, t := range p.ret.Topics {
-		if slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
+		if !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
 			p.notes.About(noteRereads, t.Name)
 		}
 	}
@@ -104,7 +104,7 @@ func (p *planner) checkWayToKafka(connected []clients.Client) {
 
 // checkMarkers blocks unless the handover's markers can be copied.
 func (p *planner) checkMarkers(ctx context.Context) error {
-	if p.ret.Markers {
+	if p.ret.Markers || !p.ret.KeepsOffsets() {
 		return nil
 	}
 	p.transacts = true

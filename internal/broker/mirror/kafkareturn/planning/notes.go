@@ -50,7 +50,7 @@ func (p *planner) explain(t meta.ReturnTopic, shown status.ReturnTopicPlan) {
 	note(t.Mode == "" || t.Mode == meta.ModeRebuild, noteRebuild)
 	note(t.Mode == meta.ModeCreate, fmt.Sprintf("Created at Kafka with replication factor %d", t.Replicas))
 	note(t.Recopy, noteRecopy)
-	note(shown.Gaps > 0, noteGaps)
+	note(shown.Gaps > 0 && !t.Renumber, noteGaps)
 	for _, s := range t.Settings {
 		note(s.Key == writeback.TimestampType && s.During != s.After, noteAppendTime)
 		note(s.Key == writeback.MaxBytes && s.During != s.After, "Batches here can exceed Kafka's max.message.bytes, which is raised to "+s.During+" for the copy")

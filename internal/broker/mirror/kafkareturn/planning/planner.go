@@ -68,13 +68,14 @@ type planner struct {
 
 // newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
 func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*planner, error) {
+	r.Renumber = namelist.Sorted(r.Renumber)
 	r.Topics, r.Append, r.Rebuild, r.AllowExpiry = namelist.Sorted(r.Topics), namelist.Sorted(r.Append), namelist.Sorted(r.Rebuild), namelist.Sorted(r.AllowExpiry)
 	p := svc.plannerFor(rec)
 	p.request = r
 	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
 		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelSourceState, status.ErrState)
 	}
-	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept), svc.checkCarry(r.Carry),
+	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept), svc.checkCarry(r.Carry), checkRenumber(svc.env, r.Renumber),
 		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig))
 	if err == nil {
 		err = p.selectTopics()
@@ -141,7 +142,7 @@ func (p *planner) selectTopics() error {
 	r := p.request
 	p.topics = slices.DeleteFunc(topics, func(t string) bool { return len(r.Topics) > 0 && !namelist.Has(r.Topics, t) })
 	appended := namelist.Named(r.Append)
-	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, namelist.Named(r.AllowExpiry)) {
+	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, namelist.Named(r.AllowExpiry), namelist.Named(r.Renumber)) {
 		if !namelist.Has(p.topics, name) {
 			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s", mirrorconfig.ErrSpec, name, p.rec.Name)
 		}
@@ -193,7 +194,7 @@ func (p *planner) survey(ctx context.Context, kind string) (found tasks.Report, 
 				next.Final = new(d.configs.Retention())
 			}
 			if earlier != nil && int(n) < len(earlier.Partitions) {
-				next.Earlier = &earlier.Partitions[n]
+				next.Earlier, next.Series = &earlier.Partitions[n], earlier.Series
 			}
 			t.Parts = append(t.Parts, next)
 		}
@@ -217,7 +218,7 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 		err = p.anticipateGrants(ctx)
 	}
 	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror,
-		p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planDuration, p.planOutcome, p.checkVersions} {
+		p.planRenumberedClients, p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planDuration, p.planOutcome, p.checkVersions} {
 		if err == nil && readable {
 			err = step(ctx)
 		}
@@ -255,7 +256,7 @@ func PlanInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects, MoveClients: ret.MoveClients,
 		Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
 	for _, t := range ret.Topics {
-		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Partitions: len(t.Partitions), Settings: t.Settings})
+		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: t.Settings})
 	}
 	return plan
 }

@@ -98,6 +98,7 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 	}
 	r.Topics, r.AllowExpiry, r.To = or(r.Topics, earlier.Topics), or(r.AllowExpiry, earlier.AllowExpiry), or(r.To, earlier.To)
 	r.Accept, r.Carry = slices.Concat(r.Accept, earlier.Accept), or(r.Carry, earlier.Carry)
+	r.Renumber = slices.Concat(r.Renumber, earlier.Renumber)
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, earlier.ReplicationFactor)
 	r.KeepBrokerSettings, r.MoveClients = r.KeepBrokerSettings || earlier.KeepBrokerSettings, r.MoveClients || earlier.MoveClients
 	return r

@@ -26,6 +26,7 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	case ret.Phase == meta.ReturnAborting:
 		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
 	case differs(r.Topics, "") || differs(r.AllowExpiry, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
+		!renumbersAll(ret, r.Renumber),
 		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
 		r.KeepBrokerSettings && len(ret.Settings) > 0, slices.ContainsFunc(r.Carry, func(kind string) bool { return !slices.Contains(ret.Carry, kind) }):
 		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
@@ -55,5 +56,8 @@ func (svc *Service) CheckAccepted(accept outcome.Accepted) error {
 // Fingerprint identifies a normalized request, apart from its time and credentials.
 func Fingerprint(q status.SourceRestoreRequest) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %t %t %t %d %t", q.Topics, q.Prefix, q.Replace, q.Groups, q.ACLs, q.KeepNewACLs, q.FenceACL, q.ReplicationFactor, q.KeepBrokerSettings))
+	if len(q.Renumber) > 0 {
+		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q", q.Renumber))
+	}
 	return fmt.Sprintf("%x", sum[:8]) // --finish is the one form without any of the other four
 }

@@ -162,7 +162,8 @@ func DescribeRestore(mirror string, ret *meta.Return) status.SourceRestorePlan {
 	plan := status.SourceRestorePlan{Mirror: mirror, ClusterID: ret.ClusterID, At: to.At, Plan: ret.Plan, Settings: ret.Settings,
 		Topics: []status.SourceRestoreTopic{}, Offsets: append([]meta.RestoredOffset{}, to.Offsets...)}
 	for _, t := range ret.Topics {
-		shown := status.SourceRestoreTopic{Topic: t.Name, Of: t.Past.Of, Mode: RestoreMode(ret), Partitions: len(t.Partitions), Replicas: t.Replicas, Settings: t.Settings}
+		shown := status.SourceRestoreTopic{Topic: t.Name, Of: t.Past.Of, Mode: RestoreMode(ret), Renumber: t.Renumber,
+			Partitions: len(t.Partitions), Replicas: t.Replicas, Settings: t.Settings}
 		for n, part := range t.Partitions {
 			shown.Offsets += int64(t.Past.Ends[n] - part.Trim)
 		}
@@ -210,6 +211,9 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	}
 	if len(p.topics) == 0 {
 		return fmt.Errorf("%w: mirror %s had no topic at %s", mirrorconfig.ErrSpec, p.rec.Name, status.TimeText(past.At))
+	}
+	if err := p.selectRenumbered(); err != nil {
+		return err
 	}
 	if err := localstate.CheckFollows(p.image, p.rec.Name, p.ret.Topics, p.to.Replace); err != nil {
 		return fmt.Errorf("%w: %w", err, status.ErrState)
@@ -260,6 +264,7 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 		return err
 	}
 	p.explainMirroring()
+	p.adviseRenumbered(p.to.Offsets, nil, nil)
 	facts := p.relateLogs(past, before)
 	if err := p.planRestoreDuration(ctx, facts); err != nil {
 		return err
@@ -301,7 +306,7 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			if present {
 				log.Shared = plan.Goal
 			}
-			if compacted { // only staging shows how many offsets are empty
+			if compacted && !t.Renumber { // only staging shows how many offsets are empty
 				log.Fillers = int64(plan.Goal - plan.Trim)
 			}
 			switch {
@@ -323,7 +328,7 @@ func (p *restorePlanner) checkTopicAccess() {
 		for _, operation := range []acl.Operation{acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs} {
 			p.require(t.Name, operation)
 		}
-		if p.to.Replace || slices.ContainsFunc(t.Partitions, func(part meta.ReturnPartition) bool { return part.Trim > 0 }) {
+		if p.to.Replace || t.Pads() {
 			p.require(t.Name, acl.Delete)
 		}
 	}
@@ -336,6 +341,9 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 	}
 	if p.ret.Markers, err = p.kafka.MayAppendMarkers(ctx, p.topics[0]); err != nil {
 		return err
+	}
+	if !p.ret.KeepsOffsets() { // only an abort would write any
+		return nil
 	}
 	if !p.ret.Markers {
 		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))

@@ -156,7 +156,7 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *meta.Topic, d *draft, f writeback.Forecast) (err error) {
 	here := p.env.Config.Topic(local.Record.Configs)
 	needs := writeback.Needs{BatchBytes: max(f.LargestBatch, int64(min(here.MaxMessageBytes, here.SegmentBytes))), Replicas: d.replicas, Keyless: f.Keyless > 0,
-		Trims: slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Trim > p.Begin })}
+		Trims: t.Pads()}
 	t.Replicas, t.LargestBatch = d.replicas, f.LargestBatch
 	if !planrecord.Recreates(t.Mode) {
 		needs.Replicas = p.checkISR(t.Name, d.configs.Number(writeback.MinISR))

@@ -52,13 +52,17 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 func (p *planner) planTopic(ctx context.Context, name string, surveys []writeback.Survey) error {
 	local, _ := p.image.TopicByName(name)
 	t := meta.ReturnTopic{Name: name, ID: local.ID, Promotions: p.promotions(local.ID), Mode: p.chooseMode(local, surveys)}
-	shown := status.ReturnTopicPlan{Topic: name, Mode: t.Mode, Partitions: len(surveys), Compacted: p.env.Config.Topic(local.Record.Configs).Compact}
+	p.chooseNumbering(&t, surveys)
+	shown := status.ReturnTopicPlan{Topic: name, Mode: t.Mode, Renumber: t.Renumber,
+		Partitions: len(surveys), Compacted: p.env.Config.Topic(local.Record.Configs).Compact}
 	var backlog writeback.Backlog
 	for _, s := range surveys {
 		backlog.Add(s.Backlog)
 		shown.TailRecords += s.TailRecords
 	}
-	p.backlog.Add(backlog)
+	if !t.Renumber {
+		p.backlog.Add(backlog)
+	}
 	p.place(&t, surveys)
 	p.checkNewPartitions(&t)
 	if d := p.drafts[name]; d != nil {
@@ -124,8 +128,11 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 	}
 	for _, s := range surveys {
 		plan, recopy := writeback.Place(t.Mode, s)
+		if t.Renumber {
+			plan, recopy = writeback.PlaceRenumbered(t, s, p.earlier(t.Name), len(t.Partitions))
+		}
 		t.Partitions, t.Recopy = append(t.Partitions, plan), t.Recopy || recopy
-		if planrecord.Deletes(t.Mode, plan) {
+		if t.Mode == meta.ModeRebuild || !t.Renumber && planrecord.Deletes(t.Mode, plan) {
 			p.require(t.Name, acl.Delete)
 			older := s.KafkaStart < min(s.Start, s.Tail)
 			if older || s.TailBytes > 0 {

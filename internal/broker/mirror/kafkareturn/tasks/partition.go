@@ -43,11 +43,11 @@ func batchBytes(t config.Topic) int {
 }
 
 // perform does a driver's task for one partition.
-func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
-	topic := ret.Topic(v.Topic)
+func (v *visit) perform(kind string, ret *meta.Return, s *session) error {
+	topic, c := ret.Topic(v.Topic), s.copies[v.TopicPartition]
 	gone := v.bounds == nil || v.view.Topics[v.Topic].ID != topic.KafkaID
 	switch {
-	case gone && kind == Close, v.bounds == nil && kind == Save && c.Plan.End == 0:
+	case gone && (kind == Close || ret.Phase == meta.ReturnAborting), v.bounds == nil && kind == Save && c.Plan.End == 0:
 		return nil
 	case gone && ret.ToSource != nil && v.isStale(topic.KafkaID):
 		return errors.New("the source's brokers do not agree on the topic yet")
@@ -59,6 +59,9 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 		return errors.New("the topic at Kafka is not the one in the plan; if it was recreated, abort the return")
 	}
 	k := newTarget(v, ret, c.Producers)
+	if topic.Renumber && kind != Save && kind != Archive {
+		return v.performRenumbered(kind, k, s.renumbered[v.TopicPartition])
+	}
 	c.Pipelined = ret.Pipelined
 	c.Attempt = int32(min(max(0, v.env.Node.Now()-ret.StartedAt)/attemptMs, math.MaxInt32))
 	c.Progress = func() {
@@ -79,7 +82,7 @@ func (v *visit) perform(kind string, ret *meta.Return, c *logcopy.Copy) error {
 	case err != nil:
 		return err
 	case kind == Save:
-		return v.save(topic.Mode, c.Plan, local)
+		return v.save(topic.Mode, c.Plan, local, renumberedBy(ret, topic))
 	case kind == Archive:
 		return v.archive(topic, c.Plan, local)
 	}

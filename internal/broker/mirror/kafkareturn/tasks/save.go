@@ -9,13 +9,14 @@ import (
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
 	"tidemark/internal/log"
 	"tidemark/internal/vault"
 )
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there
 // and that the local log does not hold.
-func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log) error {
+func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers) error {
 	b := v.bounds
 	if b.End != plan.End {
 		return halts.MovedSincePlan(plan.End, b.End)
@@ -27,7 +28,9 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log) 
 			return err
 		}
 		older := v.kafkaLog(b.Start, straddling.End)
-		if _, err := v.keep(vault.CauseSourceOnly, older, func(w io.Writer) error { return logcopy.ExportMissing(w, older, local, straddling) }); err != nil {
+		if _, err := v.keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
+			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, straddling)
+		}); err != nil {
 			return err
 		}
 	}

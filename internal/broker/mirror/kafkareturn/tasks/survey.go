@@ -5,6 +5,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/broker/mirror/opentxns"
+	"tidemark/internal/broker/mirror/renumber"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
@@ -30,10 +31,12 @@ func (v *visit) survey(save bool) error {
 func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.marks.Size, At: v.env.Node.Now()}
 	var kafka logcopy.Log
+	var renumbered *renumber.Table
 	if b := v.bounds; b != nil {
 		s.KafkaStart, s.KafkaEnd, s.Undecided = b.Start, b.High, b.Stable < b.End
 		kafka = v.kafkaLog(b.Start, b.High)
-		if s.Tail, err = logcopy.FindTail(kafka, local, v.history(s)); err != nil {
+		renumbered, err = v.findTail(s, kafka, local)
+		if err != nil {
 			return err
 		}
 		tail, err := logcopy.Measure(kafka, s.Tail)
@@ -77,6 +80,9 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	}
 	forecast, err := logcopy.Forecast(kafka, local, o)
 	s.Forecast = &forecast
+	if err == nil && renumbered != nil {
+		err = checkRenumberedStart(s, renumbered)
+	}
 	if err == nil && s.Backlog.Gaps > 0 && from == local.Start {
 		forecast.Sparse, err = logcopy.FindSparse(local, o.Now)
 	}

@@ -57,6 +57,9 @@ const (
 	Unfence = "unfence"
 	Close   = "close"
 	Archive = "archive"
+	// Final reports the end of a fenced log as its only position, and Translate renumbers positions.
+	Final     = "final"
+	Translate = "translate"
 )
 
 // Connection says how to reach Kafka.
@@ -95,6 +98,11 @@ type Part struct {
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
 	Newer   *Newer                `json:",omitempty"`
+	// Series is set if Earlier is of a renumbered topic.
+	Series string `json:",omitempty"`
+	// Positions are local offsets to translate, and FinalEnd is the leader's log end for a follower that drains.
+	Positions []types.Offset `json:",omitempty"`
+	FinalEnd  types.Offset   `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
 	Final *writeback.Retention `json:",omitempty"`
 }
@@ -133,6 +141,9 @@ type Result struct {
 	Copied, Verified, End types.Offset
 	Records               int64
 	Added                 int64 `json:",omitempty"`
+	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
+	DenseEnd  types.Offset   `json:",omitempty"`
+	Positions []types.Offset `json:",omitempty"`
 }
 
 // Failure sums up the partitions' errors. It is permanent once no partition can get further.

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/renumber"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -45,6 +46,9 @@ type session struct {
 	returnID string
 	pool     *pool
 	copies   map[types.TopicPartition]*logcopy.Copy
+
+	renumberedID string
+	renumbered   map[types.TopicPartition]*renumber.Copy
 }
 
 // NewWorker returns a broker's worker.
@@ -240,5 +244,8 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 			s.copies[p.TopicPartition] = newCopy(w.env, ret, p)
 		}
 	}
-	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s.copies[v.TopicPartition]) })
+	if err := s.openRenumbered(w.env, ret, j.Parts); err != nil {
+		return err
+	}
+	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s) })
 }

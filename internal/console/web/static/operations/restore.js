@@ -5,6 +5,7 @@ import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
 import { el, folded, link, notice, paragraphs } from '../ui/widgets.js';
 import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
+import { modeText, renumberField, renumberWarning } from './renumber.js';
 import { adminField, follow, list, notes, progressOf, properties } from './return.js';
 /** @import { Done, Restore, ReturnStatus, SourceRestorePlan, SourceRestoreRequest } from 'api' */
 /** @import { Field, Operation, Plan } from './flow.js' */
@@ -61,7 +62,7 @@ function sourceDetails(plan, accepted) {
     ['Change', ([change]) => change], ['ACL', ([, acl]) => acl],
   ], previewRows);
   const topics = plan.topics.length > 0 && table('restored', plan.topics, '', [
-    ['Topic', (t) => t.topic], ['Mode', (t) => t.mode], ['Partitions', (t) => t.partitions], ['Offsets restored', (t) => t.offsets], ['Newer, to the vault', (t) => t.newer],
+    ['Topic', (t) => t.topic], ['Mode', modeText], ['Partitions', (t) => t.partitions], ['Offsets restored', (t) => t.offsets], ['Newer, to the vault', (t) => t.newer],
   ], previewRows);
   const difference = differenceDetails(plan.difference, accepted);
   return [obstacles(plan), topics ? [topics, difference] : offsets || acls || difference, notes(plan.message), topics && offsets && folded('Group offsets by partition', offsets)];
@@ -84,7 +85,7 @@ async function previewAtSource(mirror, values, options) {
     details: [admin.warnings && notice('warn', paragraphs(admin.warnings)), sourceDetails(plan, order.accept)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The restore is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
     warning: [order.finish ? `Plan ${plan.plan} turns retention and compaction back on in cluster ${plan.clusterId}.` : `Plan ${plan.plan} writes to cluster ${plan.clusterId}, as of ${time(plan.at)}.`,
-      replaced.length > 0 && `It deletes and recreates ${replaced.join(', ')} there.`, acceptance(order.accept)].filter(Boolean).join(' '),
+      replaced.length > 0 && `It deletes and recreates ${replaced.join(', ')} there.`, renumberWarning(plan.topics), acceptance(order.accept)].filter(Boolean).join(' '),
     async run(report) {
       await send(url`mirrors/${mirror}/source-restore`, { ...order, at: order.finish ? '' : exactTime(plan.at), plan: plan.plan });
       return follow(mirror, report, (st) => st.phase === 'done', order.finish ? 'The restore is finished.' : 'The source is restored.', 'restore');
@@ -112,10 +113,10 @@ const finish = (mirror) => ({
 export const restores = {
   copy: copyHere,
   create: atSource('Copy to the source', 'Create new topics and groups at the source, next to the damaged ones.',
-    (query) => [topicsField(query), prefixField], (v) => ({ topics: list(v.topics), prefix: v.prefix })),
+    (query) => [topicsField(query), prefixField, renumberField], (v) => ({ topics: list(v.topics), prefix: v.prefix, renumber: list(v.renumber) })),
   replace: atSource('Replace at the source', 'Delete topics at the source and recreate them as they were. Newer records go to the vault first. Stop their clients.',
-    (query) => [topicsField(query, ''), { name: 'fence', kind: 'checkbox', label: 'Stop the producers with a DENY ACL meanwhile (needs a super user)' }],
-    (v) => ({ replace: list(v.topics), fenceAcl: Boolean(v.fence) })),
+    (query) => [topicsField(query, ''), { name: 'fence', kind: 'checkbox', label: 'Stop the producers with a DENY ACL meanwhile (needs a super user)' }, renumberField],
+    (v) => ({ replace: list(v.topics), fenceAcl: Boolean(v.fence), renumber: list(v.renumber) })),
   offsets: atSource('Group offsets', 'Set a group’s offsets at the source back to what they were. Stop its consumers.',
     (query) => [{ name: 'group', label: 'Group', initial: query.get('group') ?? '' }], (v) => ({ groups: [v.group] })),
   acls: atSource('ACLs', 'Add the ACLs that were removed at the source since, and remove those that were added.',

@@ -6,6 +6,7 @@ import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
 import { badge, card, el, folded, link, loaded, notice, paragraphs, prose } from '../ui/widgets.js';
 import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
+import { modeText, renumberField, renumberWarning } from './renumber.js';
 /** @import { ReturnPlan, ReturnStatus } from 'api' */
 /** @import { Operation, Report } from './flow.js' */
 
@@ -72,7 +73,7 @@ function planDetails(plan, accepted) {
   return [
     obstacles(plan),
     !plan.resumes && table('topics', plan.topics.toSorted((a, b) => chosen(b) - chosen(a)), 'No topic can return yet.', [
-      ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(t.mode === 'rebuild' ? 'warn' : 'plain', t.mode)],
+      ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(t.mode === 'rebuild' ? 'warn' : 'plain', modeText(t))],
       ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only at Kafka', (t) => t.tailRecords],
       ['Due to expire', (t) => t.dueRecords ?? 0], ['Replay afterwards', (t) => t.replay ?? ''], ['Recommended because', (t) => t.why ?? ''],
     ], previewRows),
@@ -116,7 +117,7 @@ async function previewReturn(mirror, values, options) {
       whole.recommendation && notice('info', 'Some topics need a choice between append and rebuild. This plan has the recommended modes; go back to choose others.'), planDetails(plan, order.accept)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
     warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${rebuilt.join(', ')} there.`,
-      acceptance(order.accept),
+      renumberWarning(plan.topics), acceptance(order.accept),
       plan.hanging?.some((t) => t.action === 'abort') && 'It aborts the listed hanging transactions, which cannot be undone.',
       !order.copyOnly && 'The topics then become read-only here.',
       !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
@@ -144,6 +145,7 @@ export const returnToKafka = (mirror) => ({
     { name: 'topics', more: true, label: 'Topics (comma-separated; empty for all)' },
     { name: 'append', more: true, label: 'Append: topics that keep Kafka’s unmirrored records (* for all)' },
     { name: 'rebuild', more: true, label: 'Rebuild: topics to delete and recreate in Kafka' },
+    renumberField,
     { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' },
     { name: 'to', more: true, label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
     { name: 'acls', more: true, kind: 'checkbox', label: 'Give Kafka this cluster’s ACLs' },
@@ -153,7 +155,7 @@ export const returnToKafka = (mirror) => ({
   ],
   preview: (values) => previewReturn(mirror, values, {
     topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to), keepBrokerSettings: Boolean(values.keep),
-    carry: ['acls', 'quotas'].filter((kind) => values[kind]),
+    renumber: list(values.renumber), carry: ['acls', 'quotas'].filter((kind) => values[kind]),
   }),
 });
 
@@ -206,7 +208,7 @@ export function LatestReturn({ mirror }) {
     st.halted && notice('fail', paragraphs([`Halted: ${st.halted}`])), paragraphs([progressOf(st), ...st.message ?? []]),
     table('partitions', st.partitions, 'No partition has started.', [
       ['Partition', partitionName], ['Mode', (p) => p.mode], ['Copied to', (p) => p.copied], ['Verified to', (p) => p.verified], ['End', (p) => p.end],
-      ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? 'Equal'], ['Error', (p) => p.error ?? ''],
+      ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? (p.renumber ? 'Renumbered' : 'Equal')], ['Error', (p) => p.error ?? ''],
     ]),
   ])));
 }

@@ -4,6 +4,7 @@ import { get, url } from '../api.js';
 import { time } from '../format.js';
 import { Flow } from '../operations/flow.js';
 import { deleteDrill, drill, verify } from '../operations/rehearsals.js';
+import { Translate } from '../operations/renumber.js';
 import { LatestReturn, abortReturn, fence, resumeReturn, returnToKafka } from '../operations/return.js';
 import { failback, failover, rollback, switchover } from '../operations/sides.js';
 import { usePoll } from '../poll.js';
@@ -45,5 +46,6 @@ export function Operations(props) {
       h('a', { href: href('operations', { op: name }), 'aria-current': name === op ? 'page' : undefined }, make(mirror).title))),
     session.readOnly ? notice('plain', 'Operations need the admin token.')
       : operation ? h(Flow, { operation, onEnd: () => setEnded(ended + 1) }) : loaded(polled, () => notice('plain', 'No operation applies now.')),
-    op === 'drill' && h(Drills, { ...props, key: ended }), op?.endsWith('return') && h(LatestReturn, { ...props, key: ended }));
+    op === 'drill' && h(Drills, { ...props, key: ended }), op?.endsWith('return') && h(LatestReturn, { ...props, key: ended }),
+    !session.readOnly && h(Translate, props));
 }
