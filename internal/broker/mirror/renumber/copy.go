@@ -43,6 +43,8 @@ type Copy struct {
 
 	// Written and Verified are the local offsets below which every committed record has got that far.
 	Written, Verified types.Offset
+	// Expired counts the records that Kafka has deleted before they could be compared.
+	Expired int64
 	// Added is the size of the batches that this Copy has verified beyond the local offset Goal.
 	Added int64
 	Goal  types.Offset
@@ -61,6 +63,9 @@ func (c *Copy) Verify(kafka logcopy.Log, local Local) error {
 	}
 	c.Verified = t.End.Local
 	theirs, ours := newCursor(Local{Log: kafka}, t.End.Kafka), newCursor(local, t.End.Local)
+	if err := c.skipExpired(ours, kafka.Start); err != nil {
+		return err
+	}
 	for t.End.Kafka < kafka.End {
 		got, want := theirs.peek(), ours.peek()
 		if err := cmp.Or(theirs.err, ours.err); err != nil {
@@ -87,6 +92,17 @@ func (c *Copy) Verify(kafka logcopy.Log, local Local) error {
 		c.Verified = max(c.Verified, local.End)
 	}
 	c.Written = c.Verified
+	return ours.err
+}
+
+// skipExpired adds the records below Kafka's log start to the table, as far as they were due.
+func (c *Copy) skipExpired(ours *cursor, start types.Offset) error {
+	for r := ours.peek(); r != nil && r.Offset < ours.log.Due && c.Table.End.Kafka < start; r = ours.peek() {
+		if err := c.Table.add(r.Offset); err != nil {
+			return err
+		}
+		ours.pos, c.Verified, c.Expired = r.Offset+1, r.Offset+1, c.Expired+1
+	}
 	return ours.err
 }
 

@@ -246,3 +246,16 @@ func TestRecordsThatKafkaLosesAreWrittenAgain(t *testing.T) {
 		t.Fatalf("%d of %d records, %v", emptied.end, len(h.committed), err)
 	}
 }
+
+func TestOnlyDueRecordsMayExpireBeforeVerification(t *testing.T) {
+	h, k := generate(rand.New(rand.NewPCG(1, 0)), 40), &fakeKafka{}
+	local := h.local()
+	must(0, run(open(vfs.NewMem(), meta.ReturnPartition{}), k, local))
+	local.Due = h.committed[30]
+	for start, allowed := range map[types.Offset]bool{30: true, 31: false} {
+		c := open(vfs.NewMem(), meta.ReturnPartition{})
+		if err := c.Verify(k.Range(start, k.end), local); (err == nil) != allowed || c.Expired != 30 {
+			t.Errorf("Kafka starts at %d: %d expired, %v", start, c.Expired, err)
+		}
+	}
+}

@@ -16,6 +16,8 @@ type Local struct {
 	Aborted func(from, to types.Offset) []log.AbortedTxn
 	// Behind is set if another replica may have copied records beyond End.
 	Behind bool
+	// Due is the offset below which Kafka may delete records before they have been read back.
+	Due types.Offset
 }
 
 // cursor reads a log as a read_committed consumer does. Without Local.Aborted it skips no batch.

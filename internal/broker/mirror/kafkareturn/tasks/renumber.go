@@ -81,7 +81,7 @@ func (v *visit) performRenumbered(kind string, k *target, c *renumber.Copy) erro
 	c.Progress = func() {
 		r, shift := &v.result, plan.Map.Shift()
 		r.Copied, r.Verified, r.End = max(c.Written, c.Verified)+shift, c.Verified+shift, v.presentEnd(k.ret)+shift
-		r.DenseEnd, r.Records, r.Added = c.Table.End.Kafka, int64(c.Table.End.Kafka-plan.Begin), c.Added
+		r.DenseEnd, r.Records, r.Added = c.Table.End.Kafka, int64(c.Table.End.Kafka-plan.Begin)-c.Expired, c.Added
 		v.publish()
 	}
 	defer c.Progress()
@@ -90,6 +90,9 @@ func (v *visit) performRenumbered(kind string, k *target, c *renumber.Copy) erro
 
 func (v *visit) copyRenumbered(kind string, k *target, c *renumber.Copy, local renumber.Local) error {
 	kafka, err := v.settledLog()
+	if err == nil && kafka.Start > c.Table.End.Kafka {
+		local.Due, err = v.dueBelow(k.ret, local.Log)
+	}
 	if err == nil {
 		err = c.Verify(kafka, local)
 	}
