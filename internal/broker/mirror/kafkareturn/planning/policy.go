@@ -81,12 +81,12 @@ func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validat
 }
 
 // leastRetention returns the shortest retention.ms under which a return loses nothing that it would otherwise keep, or -1.
-func leastRetention(t *meta.ReturnTopic, c writeback.Configs, f writeback.Forecast) types.Millis {
+func leastRetention(t *meta.ReturnTopic, c writeback.Configs) types.Millis {
 	final, present := c.Retention().Ms, writeback.Configs{Set: c.Set, Inherited: c.Inherited}.Retention().Ms
 	if t.Recreates() {
 		present = final
 	}
-	if final < 0 || present < 0 || t.Renumber && f.Due > 0 { // renumbering must read every record back
+	if final < 0 || present < 0 {
 		return -1
 	}
 	return max(final, present)

@@ -77,6 +77,7 @@ func (p *restorePlanner) selectRenumbered() error {
 	for i, t := range p.ret.Topics {
 		p.ret.Topics[i].Renumber = namelist.Covers(p.query.Renumber, t.Name) || namelist.Has(p.query.Renumber, t.Past.Of)
 	}
+	p.notes.About("The preview shows the groups' offsets before their translation, in", planrecord.Renumbered(p.ret)...)
 	if p.to.Replace {
 		p.notes.About("After the deletion, --abort needs the time and the permissions for equal offsets to put back",
 			planrecord.Renumbered(p.ret)...)

@@ -168,7 +168,7 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 		p.dropEmptyValues(t)
 	}
 	if len(t.Settings) > 0 && p.require(t.Name, acl.AlterConfigs) {
-		leastMs := leastRetention(t, d.configs, f)
+		leastMs := leastRetention(t, d.configs)
 		p.keepIrreversible(ctx, t, leastMs)
 		err = p.validateSettings(ctx, t, leastMs)
 	}
