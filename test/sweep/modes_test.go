@@ -33,6 +33,8 @@ type mode struct {
 	alone bool
 	// limitsRetention makes the topic compacted, and has Kafka's policy reject unlimited retention during the abort.
 	limitsRetention bool
+	// renumbers adds --renumber to the operation.
+	renumbers bool
 }
 
 const (
@@ -53,6 +55,8 @@ var modes = []mode{
 	{name: "continue", leastSteps: 14, prepare: prepareContinue(true), changes: continued, keepsCopy: true},
 	{name: "append", leastSteps: 14, prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "7"}, keepsCopy: true},
 	{name: "abort-cutover", leastSteps: 4, prepare: prepareContinue(true), changes: continued, keepsCopy: true, holdAt: meta.ReturnRestoring},
+	{name: "renumber", leastSteps: 8, renumbers: true, prepare: prepareAppend, keepsCopy: true,
+		changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "6"}},
 	{name: "prefix", leastSteps: 16, prepare: preparePrefix, changes: state{"copy.t": "log: 1=b 2=c", "copy.t settings": restoredSettings, "copy.g on copy.t": "2"}},
 	{name: "group", leastSteps: 5, prepare: prepareGroup, changes: state{"g on t": "2"}},
 	{name: "finish", leastSteps: 5, prepare: prepareFinish, changes: state{"t settings": originalSettings}},
@@ -62,6 +66,10 @@ var modes = []mode{
 	{name: "broker-settings", leastSteps: 11, prepare: prepareContinue(false), changes: continued, keepsCopy: true, alone: true},
 	{name: "create", leastSteps: 20, prepare: prepareCreate, changes: continued.with(state{"t settings": originalSettings}), keepsCopy: true, recreates: true},
 	{name: "rebuild", leastSteps: 34, twoTopics: true, prepare: prepareRebuild, changes: rebuilt, keepsCopy: true, recreates: true},
+	{name: "renumber-rebuild", leastSteps: 18, renumbers: true, prepare: prepareRebuild, keepsCopy: true, recreates: true,
+		changes: rebuilt.with(state{"t": "log: 0=b 1=c 2=d", "g on t": "3", "other on t": "1"})},
+	{name: "renumber-replace", leastSteps: 20, renumbers: true, prepare: prepareReplace(false), recreates: true,
+		changes: restored.with(state{"t": "log: 0=b 1=c", "g on t": "1"})},
 	{name: "undelete", leastSteps: 18, prepare: prepareUndelete, changes: restored, recreates: true},
 	{name: "replace", leastSteps: 40, twoTopics: true, prepare: prepareReplace(true),
 		changes: restored.with(state{"u settings": "retention.ms=-1"}), recreates: true},

@@ -24,6 +24,7 @@ type service interface {
 }
 
 func (r *run) returning(q status.ReturnRequest) operation {
+	q.Renumber = r.renumbered
 	return operation{
 		preview: func() (string, []string, error) {
 			plan, err := r.node.Mirrors().Returns().Preview(r.ctx, mirror, q)
@@ -48,6 +49,7 @@ func (r *run) returningAgain() operation {
 }
 
 func (r *run) restoring(q status.SourceRestoreRequest) operation {
+	q.Renumber = r.renumbered
 	return operation{
 		preview: func() (string, []string, error) {
 			plan, err := r.node.Mirrors().Returns().ToSource().Preview(r.ctx, mirror, q)

@@ -44,6 +44,8 @@ type run struct {
 	name, topic string
 	// seeded are topic and, in some modes, a second one.
 	seeded []string
+	// renumbered are the topics that every operation renumbers.
+	renumbered []string
 	// saved is a record that the operation removes from Kafka.
 	saved string
 

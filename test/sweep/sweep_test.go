@@ -162,6 +162,9 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	if m.twoTopics {
 		r.seedSecond()
 	}
+	if m.renumbers {
+		r.renumbered = r.seeded
+	}
 	op := m.prepare(r)
 	before, plan := r.read(), r.preview(op)
 	after := before.with(m.changes)
@@ -189,8 +192,12 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	default:
 		got = r.awaitAbortedReturn(before, after, m.recreates)
 	}
-	if st.Phase != meta.ReturnDone && m.keepsCopy && m.recreates {
-		r.complete(r.returningAgain())
+	if st.Phase != meta.ReturnDone && m.keepsCopy && (m.recreates || m.renumbers) {
+		again := op
+		if m.recreates {
+			again = r.returningAgain()
+		}
+		r.complete(again)
 		got = r.awaitState("another return completes the topic", after)
 	}
 	r.requireSaved(got)
@@ -241,6 +248,9 @@ func (r *run) awaitAbortedReturn(before, after state, recreates bool) (got state
 			if before[topic] == "" {
 				want[topic+" settings"] = after[topic+" settings"]
 			}
+		}
+		if recreates && r.renumbered != nil && got["t"] != before["t"] && got["other on t"] == after["other on t"] {
+			want = want.with(state{"g on t": "1", "other on t": "1"}) // both are still before c
 		}
 		if !maps.Equal(got, want) {
 			return fmt.Errorf("\n got %q\nwant %q", got, want)
