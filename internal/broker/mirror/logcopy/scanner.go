@@ -45,6 +45,17 @@ type scanner struct {
 
 func scan(l Log, from types.Offset) *scanner { return &scanner{log: l, pos: max(from, l.Start)} }
 
+// EachBatch calls f for a log's batches, from the one that holds an offset.
+func EachBatch(l Log, from types.Offset, f func(h *batch.Header, raw []byte) error) error {
+	s := scan(l, from)
+	for ; s.batch(); s.pos = s.header.NextOffset() {
+		if err := f(&s.header, s.raw); err != nil {
+			return err
+		}
+	}
+	return s.err
+}
+
 // batch moves to the first batch that reaches pos.
 func (s *scanner) batch() bool {
 	for fetched := false; s.err == nil && s.pos < s.log.End; {

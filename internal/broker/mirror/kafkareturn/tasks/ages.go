@@ -14,7 +14,7 @@ import (
 func (v *visit) surveyAges(s *writeback.Survey, local logcopy.Log, from types.Offset) error {
 	now := v.env.Node.Now()
 	s.FirstAt = now
-	err := eachBatch(local, from, func(h *batch.Header, _ []byte) error {
+	err := logcopy.EachBatch(local, from, func(h *batch.Header, _ []byte) error {
 		if h.IsControl() || h.RecordsCount == 0 {
 			return nil
 		}

@@ -61,7 +61,7 @@ func collectCommits(l logcopy.Log, since types.Millis, found map[writeback.Offse
 	var scratch batch.Scratch
 	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; l.End -= commitsPerStep {
 		next := max(l.Start, l.End-commitsPerStep)
-		err := eachBatch(l, next, func(h *batch.Header, raw []byte) error {
+		err := logcopy.EachBatch(l, next, func(h *batch.Header, raw []byte) error {
 			hasGap := h.BaseOffset > next || types.Offset(h.RecordsCount) < h.NextOffset()-h.BaseOffset
 			compacted = compacted || hasGap && h.MaxTimestamp >= since
 			oldest, next = min(oldest, h.MaxTimestamp), h.NextOffset()

@@ -33,7 +33,7 @@ var errAllFound = errors.New("all markers are found")
 // firstOutcomes reports for some producers whether their first marker from an offset on is a commit.
 func firstOutcomes(l logcopy.Log, from types.Offset, producers map[types.ProducerID]string) (map[types.ProducerID]bool, error) {
 	commits := map[types.ProducerID]bool{}
-	err := eachBatch(l, from, func(h *batch.Header, raw []byte) error {
+	err := logcopy.EachBatch(l, from, func(h *batch.Header, raw []byte) error {
 		if _, found := commits[h.ProducerID]; found || producers[h.ProducerID] == "" || !h.IsControl() || h.RecordsCount == 0 {
 			return nil
 		}
