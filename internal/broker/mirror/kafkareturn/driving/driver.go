@@ -138,6 +138,8 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 		return d.abort(ctx, restored)
 	case d.ret.Halted != "" && d.ret.Phase == meta.ReturnDraining && !restored:
 		return d.reopen(ctx)
+	case d.ret.Halted != "" && !restored:
+		return d.protectHalted(ctx)
 	case d.ret.Halted != "":
 		return nil
 	case restored && d.ret.ToSource != nil:

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
@@ -67,7 +68,7 @@ func (d *driver) guarded(ctx context.Context, step func(context.Context) error) 
 // watchSettings returns when the step has ended, or with the reason to interrupt it.
 func (d *driver) watchSettings(ctx context.Context) error {
 	for pause := guardInterval; host.Sleep(ctx, pause); {
-		if d.hasPostponed() && d.env.Node.Now()-d.ret.StartedAt > writeback.PostponeMs {
+		if d.hasPostponed() && d.untilPostponed() <= 0 {
 			return errPostponed
 		}
 		began := clock.Now(ctx)
@@ -77,6 +78,34 @@ func (d *driver) watchSettings(ctx context.Context) error {
 		pause = min(max(guardInterval, 4*clock.Since(ctx, began)), time.Minute)
 	}
 	return nil
+}
+
+// protectHalted writes the postponed settings of a halted return in time. It could not resume once its records have expired.
+func (d *driver) protectHalted(ctx context.Context) (err error) {
+	if !d.ret.Prepared || !d.ret.Phase.IsBeforeCutover() {
+		return nil
+	}
+	if d.hasPostponed() {
+		host.Sleep(ctx, d.untilPostponed())
+		return d.endPostponement(ctx) // it does nothing once the driver is replaced
+	}
+	if !d.shown.unwritten.Load() {
+		return nil
+	}
+	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer d.kafka.Close()
+	if _, err := d.enforceSettings(ctx); !halts.IsPermanent(err) { // resuming reports a rejection
+		return err
+	}
+	return nil
+}
+
+// untilPostponed returns the time until the postponed settings are due.
+func (d *driver) untilPostponed() time.Duration {
+	return mirrorconfig.Duration(max(0, d.ret.StartedAt+writeback.PostponeMs-d.env.Node.Now()))
 }
 
 func (d *driver) hasPostponed() bool {
