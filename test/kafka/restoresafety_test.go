@@ -34,11 +34,12 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 			"settings": (*harmCase).settings, "policy": (*harmCase).policy, "older": (*harmCase).older, "erased": (*harmCase).erased,
 			"finish": (*harmCase).finish, "rights": (*harmCase).rights, "rebuild": (*harmCase).rebuild, "padding": (*harmCase).padding,
 			"undo": (*harmCase).undo, "twice": (*harmCase).twice, "forbidden": (*harmCase).forbidden, "shortened": (*harmCase).shortened,
-			"operator": (*harmCase).operator,
+			"operator": (*harmCase).operator, "fullvault": (*harmCase).fullVault,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1, "log.retention.check.interval.ms=1000"), name, kafka.Bootstrap()}}, settings}
+				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1, "log.retention.check.interval.ms=1000", "vault.max.bytes=1048576"),
+					name, kafka.Bootstrap()}}, settings}
 				r.progress = r.api.SourceRestoreStatus
 				run(r)
 			})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror/status"
@@ -33,7 +34,9 @@ func (r *harmCase) forbidden() {
 	for _, topic := range all {
 		r.write(r.here, topic, 1, 3, "new")
 	}
+	all = append(all, r.seed(r.here, ".nojitter", "segment.jitter.ms", "7"))
 	want := r.read(r.here, all...)
+	r.goBack(0, "will LACK segment.jitter.ms=7", "--keep-broker-settings", "--dry-run")
 	r.goBack(0, "stays in force during the copy of: "+legacy, "--keep-broker-settings", "--dry-run")
 	r.goBack(1, "gzip is no longer allowed", "--keep-broker-settings")
 	r.awaitReturn("the halt precedes the cutover", func(st status.ReturnStatus) bool { return st.Phase.IsBeforeCutover() })
@@ -99,4 +102,18 @@ func (r *harmCase) operator() {
 	r.awaitReturn("the key is named", func(st status.ReturnStatus) bool { return strings.Contains(fmt.Sprint(st.Message), named) })
 	r.goBack(0, named, "--keep-broker-settings")
 	r.requireSettings(topic, "retention.ms=3600000")
+}
+
+// fullVault has a standby whose older records do not fit in its vault.
+func (r *harmCase) fullVault() {
+	topic := r.create(r.kafka, ".orders")
+	r.returnCase.produce(r.kafka, topic, 2000, kilobyte)
+	r.follow(topic, "-c", "mirror.retention.ms=-1")
+	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 2000}}})
+	r.must(err, results.Error())
+	r.write(r.kafka, topic, 0, 1, "good")
+	r.chooseMoment(topic)
+	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}
+	r.restore(1, "2000 offsets of older records that only it has; they do NOT go to the vault", replace...)
+	r.restore(0, "Start the clients", append(replace, "--accept", "standby-records:"+topic)...)
 }
