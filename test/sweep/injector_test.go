@@ -37,8 +37,8 @@ type injector struct {
 	trial
 	// holdAt is a phase just before which the operation is aborted. Only the abort's steps are counted then.
 	holdAt meta.ReturnPhase
-	// limitsRetention is the mode's.
-	limitsRetention bool
+	// limitsRetention and pipelines are the mode's.
+	limitsRetention, pipelines bool
 
 	mu       sync.Mutex
 	counting bool
@@ -96,12 +96,18 @@ func (in *injector) intercept(key kmsg.Key, decode func() (kmsg.Request, error))
 	if in.held {
 		return relay.Treatment{Drop: true}
 	}
+	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.Acks == 0 { // it has no response
+		return relay.Treatment{}
+	}
 	switch in.next(key.Name()) {
 	case crash:
 		return relay.Treatment{LoseResponse: func() { in.locked(in.die) }}
 	case lost:
 		return relay.Treatment{LoseResponse: func() {}}
 	case refusal:
+		if in.pipelines && (key == kmsg.Produce || key == kmsg.WriteTxnMarkers) {
+			return relay.Treatment{Drop: true}
+		}
 		return relay.Treatment{Response: refuse(request)}
 	}
 	return relay.Treatment{}

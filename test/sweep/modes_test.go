@@ -31,6 +31,8 @@ type mode struct {
 	recreates bool
 	// alone is set if the operation reads or changes something that belongs to the whole cluster.
 	alone bool
+	// pipelines is set if several writes are in flight. The relay cannot reject one of those, and closes the connection instead.
+	pipelines bool
 	// limitsRetention makes the topic compacted, and has Kafka's policy reject unlimited retention during the abort.
 	limitsRetention bool
 	// renumbers adds --renumber to the operation.
@@ -53,6 +55,8 @@ var (
 // Modes that leave topics behind come last, because every topic slows down all mirrors.
 var modes = []mode{
 	{name: "continue", leastSteps: 14, prepare: prepareContinue(true), changes: continued, keepsCopy: true},
+	{name: "merged", leastSteps: 25, prepare: prepareMerged, keepsCopy: true, pipelines: true,
+		changes: continued.with(state{"t": "log: 1=b 2=c 4=d 6=d 8=d 10=d 12=d 14=d"})},
 	{name: "append", leastSteps: 14, prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "7"}, keepsCopy: true},
 	{name: "abort-cutover", leastSteps: 4, prepare: prepareContinue(true), changes: continued, keepsCopy: true, holdAt: meta.ReturnRestoring},
 	{name: "renumber", leastSteps: 8, renumbers: true, prepare: prepareAppend, keepsCopy: true,
@@ -91,6 +95,15 @@ func prepareContinue(keepBrokerSettings bool) func(*run) operation {
 		r.failOver()
 		return r.returning(status.ReturnRequest{KeepBrokerSettings: keepBrokerSettings})
 	}
+}
+
+// prepareMerged commits enough transactions of one producer for the return to merge them.
+func prepareMerged(r *run) operation {
+	op := prepareContinue(true)(r)
+	for range 5 {
+		r.transact(r.node.Addr, "d")
+	}
+	return op
 }
 
 // prepareCarry leaves the standby with an ACL that Kafka no longer has, and a quota that has changed there.

@@ -155,7 +155,7 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	s.runs++
 	name := fmt.Sprintf("r%d-", s.runs)
 	s.mu.Unlock()
-	in := &injector{trial: tr, limitsRetention: m.limitsRetention}
+	in := &injector{trial: tr, limitsRetention: m.limitsRetention, pipelines: m.pipelines}
 	r := newRun(t, s.site, via, name, in)
 	keepsTopic := false
 	defer func() { r.clean(keepsTopic) }()
