@@ -58,7 +58,7 @@ func TestStatesAndItemsAreExplained(t *testing.T) {
 	source := productSource(t)
 	for page, pattern := range map[string]string{
 		"docs/readiness.md": `\tSituation\w+ += "([a-z-]+)"`,
-		"docs/concepts.md":  `\tRe(?:turn|store)[A-Z]\w+ += "([a-z]+ing)"`,
+		"docs/concepts.md":  `\tRe(?:turn|store)[A-Z]\w+ +ReturnPhase = "([a-z]+ing)"`,
 		"docs/checklist.md": `\t\w+ +Area = "([a-z-]+)"`,
 	} {
 		names := captures(pattern, source)
