@@ -58,7 +58,5 @@ func (s *Store) config() []byte {
 func (s *Store) shippedPolicy(file string) string {
 	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", "archive", file))
 	s.check(err)
-	// SeaweedFS 4.18 checks a listing with a prefix as s3:ListBucket on that prefix, whether or not it lists versions.
-	const listing = `"Statement": [{"Effect": "Allow", "Action": "s3:ListBucket", "Resource": "arn:aws:s3:::BUCKET/PREFIX/*"},`
-	return strings.NewReplacer("BUCKET", "*", "PREFIX", Prefix).Replace(strings.Replace(string(text), `"Statement": [`, listing, 1))
+	return strings.NewReplacer("BUCKET", "*", "PREFIX", Prefix).Replace(string(text))
 }
