@@ -251,8 +251,8 @@ bench-source: $(BIN) $(RELEASE_BIN) jars #: CPU that a standby adds to Apache Ka
 bench-history: $(BIN) jars #: the history: F=CatchUp (against the history off), Restore (against a drill) or Disk; all without
 	$(BENCH) 60m -bench 'History$(F)'
 
-bench-archive: $(BIN) #: the archive in SeaweedFS (needs weed on the PATH): F=Transfer (against a plain S3 client) or Trickle (50,000 partitions); both without
-	$(TEST) -tags s3 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/
+bench-archive: $(BIN) #: the archive in SeaweedFS (needs weed on the PATH): F=Transfer (against a plain S3 client), Trickle (50,000 partitions) or Aged (38 days, in a mock); all without
+	$(TEST) -tags s3,bench -p 1 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/ ./internal/archive/
 
 bench-cpu: $(BIN) jars #: broker CPU as ratios to a warmed-up Apache Kafka (needs kcat); F selects cases
 	$(BENCH) 30m -bench 'BrokerCPU/$(F)'

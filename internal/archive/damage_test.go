@@ -47,7 +47,7 @@ func TestACopyOfTheBucketIsRestored(t *testing.T) {
 	t.Parallel()
 	s, _ := threeRounds(t)
 	for _, other := range []bucket.Bucket{&buckettest.Memory{}, bucket.Directory(t.TempDir())} {
-		for _, o := range slices.Backward(must(s.memory.List(s.Context(), ""))) { // so that the version ids differ
+		for _, o := range slices.Backward(must(bucket.List(s.Context(), s.memory, ""))) { // so that the version ids differ
 			must(other.Put(s.Context(), o.Name, must(s.memory.Get(s.Context(), o.Name, "", 0, o.Size))))
 		}
 		s.bucket = other

@@ -11,7 +11,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"sync"
 
 	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/catalog"
@@ -42,22 +41,6 @@ type Index struct {
 
 	bucket   bucket.Bucket
 	versions map[catalog.Name][]bucket.Object // oldest first
-}
-
-// List lists the manifests of an archive.
-func List(ctx context.Context, b bucket.Bucket, id string) (*Index, error) {
-	objects, err := b.List(ctx, id+"/"+catalog.ManifestDir)
-	if err != nil {
-		return nil, fmt.Errorf("cannot list the archive: %w", err)
-	}
-	ix := &Index{ID: id, bucket: b, versions: map[catalog.Name][]bucket.Object{}}
-	for _, o := range objects {
-		if name, ok := catalog.ParseName(ix.relative(o.Name)); ok && !o.DeleteMarker {
-			ix.versions[name] = append(ix.versions[name], o)
-		}
-	}
-	ix.Listing = slices.SortedFunc(maps.Keys(ix.versions), catalog.Name.Compare)
-	return ix, nil
 }
 
 func (ix *Index) path(name string) string     { return ix.ID + "/" + name }
@@ -95,6 +78,9 @@ func decodeManifest(name string, object []byte) (*catalog.Manifest, error) {
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(r, objectBytesMax)).Decode(m)
 	}
+	if err == nil {
+		err = m.Validate()
+	}
 	switch {
 	case m.Version > catalog.Version:
 		return nil, Damage{name, fmt.Sprintf("has format %d, which needs a newer release", m.Version)}
@@ -110,41 +96,15 @@ type fetchedManifest struct {
 	err error
 }
 
-const manifestsAhead = 4
+// manifestBytesAhead counts compressed bytes. They take about twenty times as many in memory.
+const manifestBytesAhead = 2 << 20
 
-func (ix *Index) manifests(ctx context.Context, names []catalog.Name) iter.Seq[fetchedManifest] {
-	return ahead(ctx, manifestsAhead, slices.Values(names), func(ctx context.Context, name catalog.Name) fetchedManifest {
+func (ix *Index) manifests(ctx context.Context, names iter.Seq[catalog.Name]) iter.Seq[fetchedManifest] {
+	size := func(name catalog.Name) int64 { return ix.versions[name][0].Size }
+	return ahead(ctx, bySize(manifestBytesAhead, size), names, func(ctx context.Context, name catalog.Name) fetchedManifest {
 		m, err := ix.manifest(ctx, name)
 		return fetchedManifest{name, m, err}
 	})
-}
-
-// ahead yields the results of fetch in the order of the inputs, and runs up to width calls in advance.
-func ahead[In, Out any](ctx context.Context, width int, inputs iter.Seq[In], fetch func(context.Context, In) Out) iter.Seq[Out] {
-	return func(yield func(Out) bool) {
-		var work sync.WaitGroup
-		defer work.Wait()
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		var queue []chan Out
-		for in := range inputs {
-			result := make(chan Out, 1)
-			work.Go(func() { result <- fetch(ctx, in) })
-			queue = append(queue, result)
-			if len(queue) < width {
-				continue
-			}
-			if !yield(<-queue[0]) {
-				return
-			}
-			queue = queue[1:]
-		}
-		for _, result := range queue {
-			if !yield(<-result) {
-				return
-			}
-		}
-	}
 }
 
 // Point is the state that an archive has for a time.
@@ -153,13 +113,26 @@ type Point struct {
 	Archive string
 	// Damage lists the manifests that could not be used. Their nodes' parts are older instead, or missing.
 	Damage []Damage
+	// Complete is the time of a nearby state without shortfalls, if this one has any and its user has looked for one.
+	Complete types.Millis
 
 	nodes []catalog.NodeState
 }
 
-// PointAt reads the last state of each node at or before a time.
+// PointAt reads the last state of each node at or before a time, with no group ahead of the oldest partition.
 func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
-	return ix.pointOf(ctx, ix.Listing.UpTo(at))
+	p, err := ix.pointOf(ctx, ix.Listing.UpTo(at))
+	if err != nil {
+		return nil, err
+	}
+	if oldest, groupsAhead := p.RecordsAsOf(); groupsAhead {
+		earlier, err := ix.pointOf(ctx, ix.Listing.UpTo(oldest))
+		if err != nil {
+			return nil, err
+		}
+		p.RewindGroups(&earlier.Point)
+	}
+	return p, nil
 }
 
 // pointFrom repeats the point that used these manifests, whatever has been written since.
@@ -222,7 +195,7 @@ func (ix *Index) addNode(ctx context.Context, p *Point, names []catalog.Name) er
 }
 
 func (ix *Index) replay(ctx context.Context, names []catalog.Name) (node catalog.NodeState, err error) {
-	for m := range ix.manifests(ctx, names) {
+	for m := range ix.manifests(ctx, slices.Values(names)) {
 		switch {
 		case m.err != nil:
 			return node, m.err

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/catalog"
@@ -34,11 +33,7 @@ const deletesAtOnce = 16
 // complete state at or before cutoff, so also the newest one of an archive that is no longer written.
 func (ix *Index) Prune(ctx context.Context, cutoff types.Millis, dryRun bool) (Pruned, error) {
 	result := Pruned{Archive: ix.ID}
-	packs, err := ix.bucket.List(ctx, ix.path(catalog.PackDir))
-	if err != nil {
-		return result, fmt.Errorf("cannot list the archive: %w", err)
-	}
-	oldest, err := ix.completePoint(ctx, cutoff, packs, &result)
+	oldest, err := ix.completePoint(ctx, cutoff, &result)
 	if oldest == nil {
 		return result, err
 	}
@@ -46,15 +41,20 @@ func (ix *Index) Prune(ctx context.Context, cutoff types.Millis, dryRun bool) (P
 	keep := ix.Listing.KeepFrom(&oldest.Point)
 	// Manifests go first, oldest first, so that an interruption leaves nothing that looks restorable and is not.
 	for _, dir := range []string{catalog.ManifestDir, catalog.PackDir} {
-		objects, err := ix.bucket.List(ctx, ix.path(dir))
-		if err != nil {
-			return result, fmt.Errorf("cannot list the archive: %w", err)
-		}
-		objects = slices.DeleteFunc(objects, func(o bucket.Object) bool {
-			order, ours := catalog.OrderOf(ix.relative(o.Name))
-			return !ours || order >= keep
+		var objects []bucket.Object
+		list := ix.scanner(dir)
+		err := list.each(ctx, 0, func(some []bucket.Object) bool {
+			for _, o := range some {
+				if order, _ := list.orderOf(o); order >= keep {
+					return false
+				}
+				objects = append(objects, o)
+			}
+			return true
 		})
-		slices.SortStableFunc(objects, func(a, b bucket.Object) int { return strings.Compare(a.Name, b.Name) })
+		if err != nil {
+			return result, err
+		}
 		ix.delete(ctx, objects, dryRun, &result)
 		if result.Failed > 0 {
 			break // a manifest that stays must keep its packs
@@ -68,7 +68,7 @@ func (ix *Index) delete(ctx context.Context, objects []bucket.Object, dryRun boo
 		bucket.Object
 		err error
 	}
-	for o := range ahead(ctx, deletesAtOnce, slices.Values(objects), func(ctx context.Context, o bucket.Object) outcome {
+	for o := range ahead(ctx, share[bucket.Object](deletesAtOnce), slices.Values(objects), func(ctx context.Context, o bucket.Object) outcome {
 		if dryRun {
 			return outcome{Object: o}
 		}
@@ -89,11 +89,7 @@ func (ix *Index) delete(ctx context.Context, objects []bucket.Object, dryRun boo
 
 // completePoint returns a complete state at or before a time whose objects all exist, or nil. It steps
 // back in growing strides, so it may pass over a newer one.
-func (ix *Index) completePoint(ctx context.Context, at types.Millis, packs []bucket.Object, result *Pruned) (*Point, error) {
-	sizes := map[string]int64{}
-	for _, o := range packs {
-		sizes[o.Name] = max(sizes[o.Name], o.Size)
-	}
+func (ix *Index) completePoint(ctx context.Context, at types.Millis, result *Pruned) (*Point, error) {
 	times := ix.Listing.Times()
 	after, _ := slices.BinarySearch(times, at+1)
 	for i, stride := after-1, 1; i >= 0; i, stride = i-stride, min(2*stride, 1+i/8) {
@@ -104,7 +100,11 @@ func (ix *Index) completePoint(ctx context.Context, at types.Millis, packs []buc
 		if !p.IsComplete() && len(p.Damage) == 0 {
 			continue
 		}
-		err = ix.checkExtents(ctx, p, sizes)
+		if len(p.Damage) > 0 {
+			err = p.Damage[0]
+		} else {
+			err = ix.checkExtents(ctx, p, func(_ catalog.PartitionID, d Damage, _ types.Millis) error { return d })
+		}
 		damage, damaged := errors.AsType[Damage](err)
 		switch {
 		case damaged:
@@ -116,22 +116,4 @@ func (ix *Index) completePoint(ctx context.Context, at types.Millis, packs []buc
 		}
 	}
 	return nil, nil
-}
-
-// checkExtents returns a Damage unless the manifests cover every offset of a point, with packs that are long enough.
-func (ix *Index) checkExtents(ctx context.Context, p *Point, sizes map[string]int64) error {
-	if len(p.Damage) > 0 {
-		return p.Damage[0]
-	}
-	from := map[catalog.PartitionID]types.Offset{}
-	for id, part := range p.Partitions {
-		from[id] = part.Start
-	}
-	r := ix.newReading(p, from, sink{lost: func(_ catalog.PartitionID, d Damage, _ types.Millis) error { return d }})
-	for s := range r.spans(ctx, r.names(p)) {
-		if last := s.pieces[len(s.pieces)-1]; sizes[s.pack] < last.Position+last.Size {
-			return Damage{s.pack, problemShort}
-		}
-	}
-	return r.finish()
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 const (
-	rangesAhead = 4
+	packBytesAhead = 128 << 20
 	// skipBytesMax is how much of a pack is read in vain rather than with another request.
 	skipBytesMax = 1 << 20
 )
@@ -38,6 +39,13 @@ type wanted struct {
 	last catalog.Order
 }
 
+// wantedRun is finished once its partition has been found up to end.
+type wantedRun struct {
+	of    *wanted
+	order catalog.Order
+	end   types.Offset
+}
+
 // piece is the part of an extent that belongs to a chain.
 type piece struct {
 	catalog.Extent
@@ -51,11 +59,19 @@ type span struct {
 	pieces          []piece
 }
 
+func (s span) size() int64 {
+	last := s.pieces[len(s.pieces)-1]
+	return last.Position + last.Size - s.pieces[0].Position
+}
+
 // reading finds the extents of some partitions. It reads each manifest and each pack once.
 type reading struct {
 	*Index
 	wanted map[catalog.PartitionID]*wanted
-	sink   sink
+	// runs has each stream's unfinished runs, oldest first, and last the order of the point's newest manifest.
+	runs map[string][]wantedRun
+	last catalog.Order
+	sink sink
 	// damaged are the manifests that could not be read.
 	damaged []damagedManifest
 	err     error
@@ -75,7 +91,7 @@ func (ix *Index) read(ctx context.Context, p *Point, from map[catalog.PartitionI
 		data [][]byte // nil for a piece that is lost
 		err  error
 	}
-	for f := range ahead(ctx, rangesAhead, r.spans(ctx, r.names(p)), func(ctx context.Context, s span) fetched {
+	for f := range ahead(ctx, bySize(packBytesAhead, span.size), r.spans(ctx), func(ctx context.Context, s span) fetched {
 		data, err := ix.fetch(ctx, s)
 		return fetched{s, data, err}
 	}) {
@@ -87,11 +103,24 @@ func (ix *Index) read(ctx context.Context, p *Point, from map[catalog.PartitionI
 }
 
 func (ix *Index) newReading(p *Point, from map[catalog.PartitionID]types.Offset, to sink) *reading {
-	r := &reading{Index: ix, wanted: map[catalog.PartitionID]*wanted{}, sink: to}
+	r := &reading{Index: ix, wanted: map[catalog.PartitionID]*wanted{}, runs: map[string][]wantedRun{}, sink: to}
 	for id, next := range from {
 		if part := p.Partitions[id]; next < part.End {
 			r.wanted[id] = &wanted{runs: part.Chain.Runs, next: next, end: part.End}
 		}
+	}
+	for _, w := range r.wanted {
+		end := w.end
+		for _, run := range slices.Backward(w.runs) {
+			r.runs[run.Stream] = append(r.runs[run.Stream], wantedRun{w, run.Order, end})
+			end = min(end, run.From)
+		}
+	}
+	for _, runs := range r.runs {
+		slices.SortFunc(runs, func(a, b wantedRun) int { return cmp.Compare(a.order, b.order) })
+	}
+	for _, n := range p.Used {
+		r.last = max(r.last, n.Order)
 	}
 	return r
 }
@@ -106,28 +135,25 @@ func (r *reading) finish() error {
 	return r.err
 }
 
-// names returns the manifests that can have extents of the wanted runs.
-func (r *reading) names(p *Point) []catalog.Name {
-	first, last := map[string]catalog.Order{}, catalog.Order(0)
-	for _, w := range r.wanted {
-		for _, run := range w.runs {
-			if order, ok := first[run.Stream]; !ok || run.Order < order {
-				first[run.Stream] = run.Order
-			}
+// names yields the manifests that can have extents of unfinished runs. A quiet partition's runs are short,
+// so the manifests between them are not read.
+func (r *reading) names(yield func(catalog.Name) bool) {
+	for _, n := range r.Listing {
+		runs := r.runs[n.Stream]
+		for len(runs) > 0 && runs[0].of.next >= runs[0].end {
+			runs = runs[1:]
+			r.runs[n.Stream] = runs
+		}
+		needed := len(runs) > 0 && runs[0].order <= n.Order && n.Order <= r.last
+		if needed && !yield(n) {
+			return
 		}
 	}
-	for _, n := range p.Used {
-		last = max(last, n.Order)
-	}
-	return slices.DeleteFunc(slices.Clone(r.Listing), func(n catalog.Name) bool {
-		order, ok := first[n.Stream]
-		return !ok || n.Order < order || n.Order > last
-	})
 }
 
-func (r *reading) spans(ctx context.Context, names []catalog.Name) iter.Seq[span] {
+func (r *reading) spans(ctx context.Context) iter.Seq[span] {
 	return func(yield func(span) bool) {
-		for m := range r.manifests(ctx, names) {
+		for m := range r.manifests(ctx, r.names) {
 			if damage, ok := errors.AsType[Damage](m.err); ok {
 				r.damaged = append(r.damaged, damagedManifest{m.name, damage})
 				continue
@@ -217,7 +243,7 @@ func (ix *Index) fetch(ctx context.Context, s span) (data [][]byte, err error) {
 	if err == nil {
 		return data, nil
 	}
-	versions, errList := ix.bucket.List(ctx, s.pack)
+	versions, errList := bucket.List(ctx, ix.bucket, s.pack)
 	if errList != nil {
 		return data, fmt.Errorf("%v, and its versions cannot be listed: %w", err, errList)
 	}
@@ -236,8 +262,7 @@ func (ix *Index) fetch(ctx context.Context, s span) (data [][]byte, err error) {
 
 // fetchVersion fills in the pieces that match their checksums, and returns a Damage if any is still missing.
 func (ix *Index) fetchVersion(ctx context.Context, s span, versionID string, data [][]byte) error {
-	first, last := s.pieces[0], s.pieces[len(s.pieces)-1]
-	size := last.Position + last.Size - first.Position
+	first, size := s.pieces[0], s.size()
 	if size > objectBytesMax || slices.ContainsFunc(s.pieces, func(p piece) bool { return min(p.Position, p.Size) < 0 || max(p.Position, p.Size) > objectBytesMax }) {
 		return Damage{s.pack, "has an impossible extent"}
 	}

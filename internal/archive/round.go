@@ -127,7 +127,7 @@ func (r *round) follow(p *sighted) bool {
 		r.note(p, err)
 	}
 	r.cursors[p.ID] = c
-	return c.broken || c.chain.IsDue(r.time, r.u.o.RefreshMs)
+	return c.broken || c.chain.IsDue(r.time, r.u.o.RefreshMs) || catalog.IsBloated(c.position.Bytes, p.view.Size)
 }
 
 // resume returns the cursor at which a partition's upload continues.
@@ -137,6 +137,8 @@ func (r *round) resume(p *sighted) cursor {
 	fresh := cursor{log: p.Log, edits: p.edits, since: cmp.Or(c.since, r.time), broken: true}
 	switch {
 	case at == nil || sameLog && (c.broken || c.edits.Replacements != p.edits.Replacements):
+		return fresh
+	case p.view.LogStart < at.Start, r.u.isLost(p.ID, r.state.Chains[p.ID]): // the log has records that the bucket lacks
 		return fresh
 	case sameLog && c.edits.Truncations == p.edits.Truncations:
 		r.countSkipped(p, c.position.End)
@@ -192,7 +194,10 @@ func (r *round) copy(p *sighted, c cursor, isBase bool) (_ cursor, err error) {
 	for more := true; more && err == nil && at.End < p.view.HighWatermark; more = r.u.o.Now() < r.deadline {
 		err = r.copyOnce(p, &c, isBase)
 	}
-	at.Bytes, at.Unchecked, at.Source = p.view.Size, p.unchecked, p.Source
+	at.Unchecked, at.Source = p.unchecked, p.Source
+	if !p.Compact || at.Start == at.End { // otherwise the chain also has what compaction has removed since
+		at.Bytes = p.view.Size
+	}
 	c.followed = c.followed || at.End >= p.view.HighWatermark
 	return c, err
 }
@@ -225,6 +230,7 @@ func (r *round) copyOnce(p *sighted, c *cursor, isBase bool) error {
 		c.chain = c.chain.With(catalog.Run{Stream: r.u.o.Stream, ID: c.run, From: from, Order: r.order, At: r.time})
 	}
 	c.position = next
+	c.position.Bytes += int64(len(batches))
 	r.packs.add(catalog.Extent{Partition: p.ID, Run: c.run, From: from, To: next.End}, batches)
 	return nil
 }

@@ -48,6 +48,8 @@ type partition struct {
 	leader  types.BrokerID
 	epoch   types.LeaderEpoch
 	written int
+	// sourceEnd is set while the mirror is behind.
+	sourceEnd types.Offset
 }
 
 func must[T any](value T, err error) T {
@@ -94,7 +96,7 @@ func (s *site) observe(node types.BrokerID) Observation {
 	for _, p := range s.partitions {
 		seen.Topics[p.id.Topic] = &catalog.Topic{ID: p.id.Topic, Name: p.name().Topic, Partitions: 1}
 		if p.leader == node {
-			seen.Led = append(seen.Led, Led{ID: p.id, Name: p.name(), Log: p.log, Compact: p.compact})
+			seen.Led = append(seen.Led, Led{ID: p.id, Name: p.name(), Log: p.log, Compact: p.compact, Source: catalog.SourceRange{End: p.sourceEnd}})
 		}
 	}
 	if node == s.coordinator {
@@ -229,5 +231,5 @@ func (s *site) verify(at types.Millis) Verification {
 }
 
 func (s *site) objects(dir string) []bucket.Object {
-	return must(s.bucket.List(s.Context(), archiveID+"/"+dir))
+	return must(bucket.List(s.Context(), s.bucket, archiveID+"/"+dir))
 }

@@ -46,7 +46,12 @@ type stagedLog struct {
 }
 
 func (d *Downloads) download(ctx context.Context, job *download, r Request) (err error) {
-	ix, err := List(ctx, d.o.Bucket, r.Archive)
+	needs := catalog.Order(math.MaxInt64)
+	for _, text := range r.Manifests {
+		name, _ := catalog.ParseName(text) // pointFrom rejects any other text
+		needs = min(needs, name.Needs)
+	}
+	ix, err := listFrom(ctx, d.o.Bucket, r.Archive, needs)
 	if err != nil {
 		return err
 	}
@@ -58,16 +63,23 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 		return err
 	}
 	defer func() { err = errors.Join(err, closeAll(job.logs, err == nil)) }()
-	from := map[catalog.PartitionID]types.Offset{}
+	from, needed := map[catalog.PartitionID]types.Offset{}, map[string]int64{}
 	for id, s := range job.logs {
 		if err := errors.Join(ctx.Err(), s.reopen()); err != nil {
 			return err
 		}
 		from[id] = s.Start
 		job.total.Add(s.Bytes)
+		needed[s.logDir] += s.Bytes
 		if s.log != nil {
 			from[id] = max(s.Start, s.log.View().LogEnd)
 			job.bytes.Add(s.log.View().Size)
+			needed[s.logDir] -= s.log.View().Size
+		}
+	}
+	for logDir, bytes := range needed {
+		if err := vfs.CheckRoom(d.o.FS, logDir, bytes); err != nil {
+			return err
 		}
 	}
 	checked := map[string]int64{}

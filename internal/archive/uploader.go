@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -66,6 +67,8 @@ type Status struct {
 	// From and Gaps describe the whole archive, as the node last listed it.
 	From types.Millis  `json:"from"`
 	Gaps []catalog.Gap `json:"gaps,omitempty"`
+	// Shortfalls are those of all nodes' merged state, if two readings in a row have had any.
+	Shortfalls []string `json:"shortfalls,omitempty"`
 	// Pending counts the partitions that have no complete copy yet, or need a new one.
 	Pending int `json:"pending"`
 	// Skipped counts the offsets that left a log before they were uploaded, since Started.
@@ -82,6 +85,9 @@ const fullEvery = 60
 type Uploader struct {
 	o      UploaderOptions
 	status atomic.Pointer[Status]
+	// stored is the state of the last manifest, for the audit, which sets lost.
+	stored atomic.Pointer[catalog.NodeState]
+	lost   atomic.Pointer[lostRuns]
 
 	// The rest belongs to the goroutine that calls Round.
 	progress
@@ -89,9 +95,12 @@ type Uploader struct {
 	unsent *outgoing
 	// unread is a manifest that has not been read back yet.
 	unread *unread
+	index  *Index
 	listed bool
-	seen   catalog.Order
-	runs   int64
+	// incomplete counts the rounds since the merged state was last seen to be complete.
+	incomplete int
+	seen       catalog.Order
+	runs       int64
 }
 
 // progress is what a stored manifest makes true.
@@ -118,7 +127,8 @@ type unread struct {
 // NewUploader starts nothing.
 func NewUploader(o UploaderOptions) *Uploader {
 	o.PackBytes = cmp.Or(o.PackBytes, defaultPackBytes)
-	u := &Uploader{o: o}
+	u := &Uploader{o: o, index: newIndex(o.Bucket, o.Archive)}
+	u.lost.Store(&lostRuns{})
 	u.status.Store(&Status{Started: o.Now()})
 	return u
 }
@@ -135,6 +145,9 @@ func (u *Uploader) report(change func(*Status)) {
 // Run uploads until ctx ends.
 func (u *Uploader) Run(ctx context.Context) {
 	interval := time.Duration(u.o.IntervalMs) * time.Millisecond
+	var audits sync.WaitGroup
+	defer audits.Wait()
+	audits.Go(func() { u.runAudits(ctx, interval) })
 	for {
 		next, before := time.After(interval), u.Status().Error
 		err := u.Round(ctx)
@@ -179,10 +192,16 @@ func (u *Uploader) upload(ctx context.Context) error {
 	}
 	full := u.last.Time == 0 || u.deltas >= fullEvery || u.o.Now() <= u.last.Time
 	state := u.state.Clone()
+	var others *Point
 	if full || !u.listed || slices.ContainsFunc(seen.Led, u.isNew) {
-		if state, err = u.catchUp(ctx, state, seen); err != nil {
+		others, err = u.readOthers(ctx)
+		if err == nil {
+			seen, err = u.o.Observe(ctx) // again, because the state is dated after the reading
+		}
+		if err != nil {
 			return err
 		}
+		state = u.catchUp(state, others, seen)
 	}
 	r := u.newRound(ctx, state, seen)
 	if len(seen.Topics) == 0 && len(state.Topics) == 0 && u.last.Time == 0 { // so that a cluster that waits for a rebuild has no archive
@@ -197,7 +216,33 @@ func (u *Uploader) upload(ctx context.Context) error {
 	if err := u.send(ctx); err != nil {
 		return err
 	}
+	u.judge(others, seen)
 	return r.fault
+}
+
+// judge reports the shortfalls of the merged state, if this round has read the other nodes' part. While there are
+// any, or the mirror is behind, it has that read again in the next rounds, and then in every tenth.
+func (u *Uploader) judge(others *Point, seen Observation) {
+	const often = 10
+	if u.incomplete > 0 || slices.ContainsFunc(seen.Led, func(p Led) bool { return p.Source.End > 0 }) {
+		u.incomplete++
+	}
+	if others != nil {
+		own := *u.stored.Load()
+		nodes := slices.DeleteFunc(others.nodes, func(n catalog.NodeState) bool { return n.Name.Node == u.o.Node })
+		merged := catalog.Merge(append(nodes, own), min(own.Name.Order, u.index.Listing.Oldest()))
+		shortfalls := merged.Shortfalls()
+		switch {
+		case len(shortfalls) == 0:
+			u.incomplete = 0
+		case u.incomplete <= 1: // the other nodes may be about to upload a new topic
+			u.incomplete, shortfalls = 1, nil
+		}
+		u.report(func(s *Status) { s.Shortfalls = shortfalls })
+	}
+	if u.incomplete > 0 && (u.incomplete < often || u.incomplete%often == 0) {
+		u.listed = false
+	}
 }
 
 // isNew reports whether another node may have archived a partition since this one last did.
@@ -206,21 +251,23 @@ func (u *Uploader) isNew(p Led) bool {
 	return p.Log != nil && !followed
 }
 
-// catchUp reads the other nodes' states. It takes over their chains of the partitions that are new
-// here, and drops what they have taken over or what has been deleted from the bucket.
-func (u *Uploader) catchUp(ctx context.Context, state catalog.State, seen Observation) (catalog.State, error) {
-	ix, err := List(ctx, u.o.Bucket, u.o.Archive)
-	if err != nil {
-		return state, err
+// readOthers reads the other nodes' newest states, and after a start also this node's.
+func (u *Uploader) readOthers(ctx context.Context) (*Point, error) {
+	const leastOverlapMs = 10 * 60_000
+	if err := u.index.follow(ctx, catalog.Order(max(fullEvery*u.o.IntervalMs, leastOverlapMs))); err != nil {
+		return nil, err
 	}
-	own, nodes := u.last.Time, ix.Listing.UpTo(Newest)
-	if own > 0 {
-		delete(nodes, u.o.Node) // state has all of that
+	nodes := u.index.readable()
+	if u.last.Time > 0 {
+		delete(nodes, u.o.Node)
 	}
-	p, err := ix.pointOf(ctx, nodes)
-	if err != nil {
-		return state, err
-	}
+	return u.index.pointOf(ctx, nodes)
+}
+
+// catchUp takes over the other nodes' chains of the partitions that are new here, and drops what they have
+// taken over or what has been pruned.
+func (u *Uploader) catchUp(state catalog.State, p *Point, seen Observation) catalog.State {
+	ix, own := u.index, u.last.Time
 	if i := slices.IndexFunc(p.nodes, func(n catalog.NodeState) bool { return n.Name.Node == u.o.Node }); own == 0 && i >= 0 {
 		state, own = p.nodes[i].State, p.nodes[i].Name.Time
 		freeze(state, own)
@@ -247,13 +294,10 @@ func (u *Uploader) catchUp(ctx context.Context, state catalog.State, seen Observ
 	}
 	maps.DeleteFunc(state.Coordinators, func(number int32, c *catalog.Coordinator) bool { return p.Coordinators[number] > cmp.Or(c.AsOf, own) })
 	u.listed = true
-	times := ix.Listing.Times()
 	u.report(func(s *Status) {
-		if s.Gaps = ix.Listing.Gaps(catalog.Tolerance(max(p.IntervalMs, u.o.IntervalMs))); len(times) > 0 {
-			s.From = times[0]
-		}
+		s.From, s.Gaps = ix.Listing.Beginning(), ix.Listing.Gaps(catalog.Tolerance(max(p.IntervalMs, u.o.IntervalMs)))
 	})
-	return state, nil
+	return state
 }
 
 // freeze dates the entries that were current in a manifest.
@@ -313,6 +357,7 @@ func (u *Uploader) send(ctx context.Context) error {
 	}
 	r, previous := out.round, u.last.Time
 	u.progress, u.unsent = out.progress, nil
+	u.stored.Store(&catalog.NodeState{Name: u.last, IntervalMs: u.o.IntervalMs, State: u.state})
 	if out.last.Full {
 		u.unread = &unread{out.last, versionID, int64(len(out.object))}
 	}

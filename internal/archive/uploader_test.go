@@ -30,7 +30,7 @@ func TestRequestsFollowBytes(t *testing.T) {
 	}
 	s.round(1)
 	s.round(1) // lists the archive once more
-	requests := func() int { return s.memory.Requests("Put") + s.memory.Requests("Get") + s.memory.Requests("List") }
+	requests := func() int { return s.memory.Requests("Put") + s.memory.Requests("Get") + s.memory.Requests("Scan") }
 	for _, p := range s.partitions {
 		s.write(p, "k")
 	}

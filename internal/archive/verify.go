@@ -35,6 +35,12 @@ type Verification struct {
 	GroupsMissing bool    `json:"groupsMissing"`
 	Faults        []Fault `json:"faults"`
 	Restorable    bool    `json:"restorable"`
+	// Shortfalls say why the state is incomplete, and Caveats what its cluster did not know of the source.
+	Shortfalls []string `json:"shortfalls,omitempty"`
+	Caveats    []string `json:"caveats,omitempty"`
+	// OldestComplete and NewestComplete are the times of states without shortfalls, or 0. Their records have not been read.
+	OldestComplete types.Millis `json:"oldestComplete"`
+	NewestComplete types.Millis `json:"newestComplete"`
 }
 
 // Fault is a damaged object.
@@ -58,7 +64,18 @@ func (ix *Index) Verify(ctx context.Context, at types.Millis, progress func(done
 	v := Verification{Archive: ix.ID, At: p.Time, Reached: p.Reached(), Topics: len(p.Topics), Partitions: len(p.Partitions), Groups: len(p.Groups),
 		Gaps: ix.Listing.Gaps(p.Tolerance()), Missing: []string{}, Behind: []string{}, Faults: []Fault{}}
 	if times := ix.Listing.Times(); len(times) > 0 {
-		v.From, v.To = times[0], times[len(times)-1]
+		v.From, v.To = ix.Listing.Beginning(), times[len(times)-1]
+	}
+	v.Shortfalls, v.Caveats = p.Shortfalls(), p.Caveats()
+	if v.OldestComplete, err = ix.OldestComplete(ctx); err != nil {
+		return v, err
+	}
+	v.NewestComplete = p.Time
+	if p.Time < v.To || !p.isWhole() {
+		v.NewestComplete, err = ix.NewestComplete(ctx, Newest)
+	}
+	if err != nil {
+		return v, err
 	}
 	if at == Newest {
 		at = max(v.To, p.Time)
@@ -93,7 +110,7 @@ func (ix *Index) Verify(ctx context.Context, at types.Millis, progress func(done
 		name, _ := catalog.ParseName(ix.relative(d.Object))
 		fault(d, name.Time)
 	}
-	v.Restorable = err == nil && p.IsComplete() && len(p.Damage)+len(v.Behind) == 0 && !v.GroupsMissing
+	v.Restorable = err == nil && p.IsComplete() && len(p.Damage)+len(v.Behind)+len(v.Shortfalls) == 0 && !v.GroupsMissing
 	for _, d := range slices.SortedFunc(maps.Keys(faults), func(a, b Damage) int { return cmp.Compare(a.Error(), b.Error()) }) {
 		f := faults[d]
 		f.Partitions = slices.Compact(slices.Sorted(slices.Values(f.Partitions)))

@@ -20,12 +20,22 @@ type Bucket interface {
 	Put(ctx context.Context, name string, data []byte) (versionID string, err error)
 	// Get reads size bytes from a position. An empty versionID means the current version.
 	Get(ctx context.Context, name, versionID string, position, size int64) ([]byte, error)
-	// List returns all versions and delete markers whose names start with prefix. The versions of one name are oldest first.
-	List(ctx context.Context, prefix string) ([]Object, error)
+	// Scan passes on the versions and delete markers whose names start with prefix and sort behind after, page by page,
+	// for as long as take returns true. They are sorted by name, and within a page the versions of one name are oldest first.
+	Scan(ctx context.Context, prefix, after string, take func(page []Object, last bool) bool) error
 	// Dirs returns the first path elements of all names.
 	Dirs(ctx context.Context) ([]string, error)
 	// Delete removes one version or delete marker permanently.
 	Delete(ctx context.Context, name, versionID string) error
+}
+
+// List returns all that Scan finds under a prefix.
+func List(ctx context.Context, b Bucket, prefix string) (all []Object, err error) {
+	err = b.Scan(ctx, prefix, "", func(page []Object, _ bool) bool {
+		all = append(all, page...)
+		return true
+	})
+	return all, err
 }
 
 // Object is one version of an object.

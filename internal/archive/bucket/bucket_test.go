@@ -35,7 +35,7 @@ func TestDirectory(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "mount")
 	d := Directory(root)
 	_, errPut := d.Put(t.Context(), "a/b/one", []byte("x"))
-	_, errList := d.List(t.Context(), "a/b/")
+	_, errList := List(t.Context(), d, "a/b/")
 	if !errors.Is(errPut, fs.ErrNotExist) || !errors.Is(errList, fs.ErrNotExist) {
 		t.Fatalf("without its directory: %v, %v", errPut, errList)
 	}
@@ -53,11 +53,11 @@ func TestDirectory(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if list, err := d.List(t.Context(), "a/b/"); err != nil || len(list) != 1 || list[0] != (Object{Name: "a/b/one", Size: 5}) {
+	if list, err := List(t.Context(), d, "a/b/"); err != nil || len(list) != 1 || list[0] != (Object{Name: "a/b/one", Size: 5}) {
 		t.Errorf("%v, %v", list, err)
 	}
 	err := d.Delete(t.Context(), "a/b/one", "")
-	if list, _ := d.List(t.Context(), "a/b/"); err != nil || len(list) > 0 {
+	if list, _ := List(t.Context(), d, "a/b/"); err != nil || len(list) > 0 {
 		t.Errorf("%v, %v", list, err)
 	}
 }

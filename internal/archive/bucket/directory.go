@@ -86,31 +86,35 @@ func (d Directory) Get(ctx context.Context, name, _ string, position, size int64
 	return data, err
 }
 
-func (d Directory) List(_ context.Context, prefix string) (list []Object, err error) {
+// Scan has one page, because a directory cannot be read from a name on.
+func (d Directory) Scan(_ context.Context, prefix, after string, take func([]Object, bool) bool) error {
 	if _, err := os.Stat(string(d)); err != nil {
-		return nil, err
+		return err
 	}
 	dir, begin := path.Split(prefix)
 	full, err := d.path(dir + ".")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	entries, err := os.ReadDir(full)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return err
 	}
+	var list []Object
 	for _, e := range entries {
-		if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), begin) || strings.HasSuffix(e.Name(), partialSuffix) {
+		name := dir + e.Name()
+		if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), begin) || strings.HasSuffix(name, partialSuffix) || name <= after {
 			continue
 		}
 		switch info, err := e.Info(); {
 		case err == nil:
-			list = append(list, Object{Name: dir + e.Name(), Size: info.Size()})
+			list = append(list, Object{Name: name, Size: info.Size()})
 		case !errors.Is(err, fs.ErrNotExist):
-			return nil, err
+			return err
 		}
 	}
-	return list, nil
+	take(list, true)
+	return nil
 }
 
 func (d Directory) Dirs(context.Context) (names []string, err error) {

@@ -11,28 +11,28 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 
 	"tidemark/internal/archive/bucket"
 )
 
-// The timeouts include the SDK's retries. A transfer must move a pack of 16 MiB within its own.
-const (
-	requestTimeout  = time.Minute
-	transferTimeout = 5 * time.Minute
-)
+// idleConnections keeps those of a reader's parallel requests open.
+const idleConnections = 256
 
 type s3Bucket struct {
 	at bucket.Location
+	// reached is set once a request has succeeded, and unversioned once the store has failed to list versions.
+	reached, unversioned atomic.Bool
 
 	mu     sync.Mutex
 	client *s3.Client
@@ -57,6 +57,17 @@ func (b *s3Bucket) connect(ctx context.Context) (*s3.Client, error) {
 		if b.at.Endpoint != "" {
 			o.BaseEndpoint = &b.at.Endpoint
 		}
+		o.Retryer = aws.NopRetryer{}
+		if client, ok := o.HTTPClient.(*awshttp.BuildableClient); ok {
+			o.HTTPClient = client.WithTransportOptions(func(t *http.Transport) {
+				t.MaxIdleConns, t.MaxIdleConnsPerHost, t.DisableCompression = idleConnections, idleConnections, true
+			})
+		}
+		// Google changes the Accept-Encoding header before it checks the signature, so none is sent.
+		o.APIOptions = append(o.APIOptions, func(stack *middleware.Stack) error {
+			_, _ = stack.Finalize.Remove("DisableAcceptEncodingGzip") // fails only if the operation lacks it
+			return nil
+		})
 		// Several stores reject chunked checksums. Put sends Content-MD5, which Object Lock accepts.
 		o.RequestChecksumCalculation, o.ResponseChecksumValidation = aws.RequestChecksumCalculationWhenRequired, aws.ResponseChecksumValidationWhenRequired
 	})
@@ -72,110 +83,68 @@ func optional(text string) *string {
 	return &text
 }
 
-func (b *s3Bucket) Put(ctx context.Context, name string, data []byte) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	client, err := b.connect(ctx)
-	if err != nil {
-		return "", err
-	}
+func (b *s3Bucket) Put(ctx context.Context, name string, data []byte) (versionID string, err error) {
 	sum := md5.Sum(data)
-	in := &s3.PutObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), Body: bytes.NewReader(data), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:]))}
+	in := s3.PutObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:]))}
 	if b.at.KMSKey != "" {
 		in.ServerSideEncryption, in.SSEKMSKeyId = types.ServerSideEncryptionAwsKms, &b.at.KMSKey
 	}
-	out, err := client.PutObject(ctx, in)
-	if err != nil {
-		return "", err
-	}
-	return aws.ToString(out.VersionId), nil
+	err = b.do(ctx, writePatience, func(ctx context.Context, client *s3.Client, progress func()) error {
+		body := bytes.NewReader(data)
+		in.Body = struct {
+			io.Reader
+			io.Seeker
+		}{watched{body, progress}, body}
+		out, err := client.PutObject(ctx, &in)
+		if err == nil {
+			versionID = aws.ToString(out.VersionId)
+		}
+		return err
+	})
+	return versionID, err
 }
 
+// Get continues an interrupted download where it ended. Its callers compare checksums.
 func (b *s3Bucket) Get(ctx context.Context, name, versionID string, position, size int64) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	client, err := b.connect(ctx)
-	if err != nil || size == 0 {
-		return nil, err
+	if size == 0 {
+		return nil, nil
 	}
-	out, err := client.GetObject(ctx, &s3.GetObjectInput{
-		Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID), Range: aws.String(fmt.Sprintf("bytes=%d-%d", position, position+size-1)),
+	var data []byte
+	err := b.do(ctx, readPatience, func(ctx context.Context, client *s3.Client, progress func()) error {
+		have := int64(len(data))
+		out, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID),
+			Range: aws.String(fmt.Sprintf("bytes=%d-%d", position+have, position+size-1))})
+		if isAbsent(err) {
+			return bucket.ErrNotFound
+		} else if err != nil {
+			return err
+		}
+		defer out.Body.Close()
+		if out.ContentLength != nil && *out.ContentLength < size-have {
+			return fmt.Errorf("the object is too short: %w", bucket.ErrNotFound)
+		}
+		data = slices.Grow(data, int(size-have))
+		n, err := io.ReadFull(watched{out.Body, progress}, data[have:size])
+		data = data[:len(data)+n]
+		if err != nil {
+			return fmt.Errorf("%w: %w", errInterrupted, err)
+		}
+		return nil
 	})
-	if isAbsent(err) {
-		return nil, bucket.ErrNotFound
-	} else if err != nil {
-		return nil, err
-	}
-	defer out.Body.Close()
-	if out.ContentLength != nil && *out.ContentLength < size {
-		return nil, fmt.Errorf("the object is too short: %w", bucket.ErrNotFound)
-	}
-	data := make([]byte, size)
-	_, err = io.ReadFull(out.Body, data)
 	return data, err
 }
 
 // isAbsent includes a version id of another bucket, which a copied archive has.
 func isAbsent(err error) bool {
-	var response interface{ HTTPStatusCode() int }
-	if !errors.As(err, &response) {
-		return false
-	}
 	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "InvalidArgument" {
 		return true
 	}
-	return slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestedRangeNotSatisfiable}, response.HTTPStatusCode())
-}
-
-// pages lists versions, so that a delete marker hides nothing.
-func (b *s3Bucket) pages(ctx context.Context, prefix, delimiter string, take func(*s3.ListObjectVersionsOutput)) error {
-	client, err := b.connect(ctx)
-	if err != nil {
-		return err
-	}
-	pages := s3.NewListObjectVersionsPaginator(client, &s3.ListObjectVersionsInput{Bucket: &b.at.Bucket, Prefix: b.key(prefix), Delimiter: optional(delimiter)})
-	for pages.HasMorePages() {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		page, err := pages.NextPage(ctx)
-		cancel()
-		if err != nil {
-			return err
-		}
-		take(page)
-	}
-	return nil
-}
-
-func (b *s3Bucket) List(ctx context.Context, prefix string) (list []bucket.Object, err error) {
-	name := func(key *string) string { return strings.TrimPrefix(aws.ToString(key), b.at.Prefix) }
-	err = b.pages(ctx, prefix, "", func(page *s3.ListObjectVersionsOutput) {
-		for _, v := range page.Versions {
-			list = append(list, bucket.Object{Name: name(v.Key), VersionID: aws.ToString(v.VersionId), Size: aws.ToInt64(v.Size)})
-		}
-		for _, m := range page.DeleteMarkers {
-			list = append(list, bucket.Object{Name: name(m.Key), VersionID: aws.ToString(m.VersionId), DeleteMarker: true})
-		}
-	})
-	slices.Reverse(list) // S3 lists the newest version first
-	return list, err
-}
-
-func (b *s3Bucket) Dirs(ctx context.Context) (names []string, err error) {
-	err = b.pages(ctx, "", "/", func(page *s3.ListObjectVersionsOutput) {
-		for _, p := range page.CommonPrefixes {
-			names = append(names, strings.TrimSuffix(strings.TrimPrefix(aws.ToString(p.Prefix), b.at.Prefix), "/"))
-		}
-	})
-	return names, err
+	return slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestedRangeNotSatisfiable}, statusOf(err))
 }
 
 func (b *s3Bucket) Delete(ctx context.Context, name, versionID string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	client, err := b.connect(ctx)
-	if err != nil {
+	return b.do(ctx, writePatience, func(ctx context.Context, client *s3.Client, _ func()) error {
+		_, err := client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID)})
 		return err
-	}
-	_, err = client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID)})
-	return err
+	})
 }

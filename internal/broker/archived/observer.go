@@ -33,6 +33,10 @@ type Observer struct {
 	History *history.Store
 }
 
+// inheritedKeys decide which records a topic accepts and keeps.
+var inheritedKeys = []string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
+	"min.compaction.lag.ms", "max.compaction.lag.ms", "max.message.bytes", "message.timestamp.type"}
+
 // Observe implements archive.UploaderOptions.Observe.
 func (o Observer) Observe(ctx context.Context) (archive.Observation, error) {
 	if o.Lapsed() {
@@ -41,6 +45,12 @@ func (o Observer) Observe(ctx context.Context) (archive.Observation, error) {
 	offsets, hasMembers := o.Offsets(ctx) // before the logs, so that the offsets are not ahead of them
 	image, sources := o.Image(), o.History.Present()
 	seen := archive.Observation{Cluster: clusterOf(image, sources), Topics: map[types.TopicID]*catalog.Topic{}, HasMembers: hasMembers}
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning {
+		seen.Cluster.Defaults = map[string]string{}
+		for _, key := range inheritedKeys {
+			seen.Cluster.Defaults[key] = o.Config.TopicText(nil, key)
+		}
+	}
 	for t := range image.TopicsByName() {
 		first, _ := image.Partition(t.ID, 0)
 		if first == nil || !t.Record.IsProduction() || o.Excluded.MatchString(t.Record.Name) {

@@ -30,7 +30,8 @@ func (c *rebuildCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	if c.RestoreRetention && !c.DryRun {
+	if c.RestoreRetention && !c.DryRun && !c.Yes {
+		printLines(s.Err, "", r.Message...)
 		if err := cmdenv.Confirm(s, c.Yes, "This turns retention on for the rebuilt topics, and so deletes their records that have expired.", "delete"); err != nil {
 			return err
 		}
@@ -56,7 +57,7 @@ func (c *rebuildCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if len(r.LeftOut) > 0 {
-		return fmt.Errorf("the archive lacks a partition of %s at that time; repeat the command with an earlier --at", verdict.Names(r.LeftOut))
+		return fmt.Errorf("the archive lacks a partition of %s at that time; repeat the command with the --at of a complete state", verdict.Names(r.LeftOut))
 	}
 	return nil
 }

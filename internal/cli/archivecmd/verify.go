@@ -58,6 +58,9 @@ func printVerification(w io.Writer, v archive.Verification) {
 	if v.To > 0 {
 		say("Archive %s reaches from %s to %s.", v.Archive, status.TimeText(v.From), status.TimeText(v.To))
 	}
+	if v.OldestComplete > 0 && v.NewestComplete > 0 && (v.OldestComplete != v.From || v.NewestComplete != v.To) {
+		say("Its oldest complete state is that of %s, and its newest that of %s.", status.TimeText(v.OldestComplete), status.TimeText(v.NewestComplete))
+	}
 	if hidden := len(v.Gaps) - gapsShown; hidden > 0 {
 		say("Not shown: %s. --output json lists all.", verdict.Count(hidden, "earlier gap"))
 	}
@@ -79,6 +82,10 @@ func printVerification(w io.Writer, v archive.Verification) {
 	if v.GroupsMissing {
 		say("The groups of some coordinators are not in the archive at that time.")
 	}
+	if len(v.Missing)+len(v.Behind) == 0 && !v.GroupsMissing {
+		printLines(w, "INCOMPLETE: ", v.Shortfalls...)
+	}
+	printLines(w, "WARNING: ", v.Caveats...)
 	switch {
 	case v.At == 0:
 		say("The archive has no state at or before that time.")

@@ -71,6 +71,9 @@ func (c *Chain) IsDue(now, refresh types.Millis) bool {
 	return len(c.Runs) > 0 && now-c.Runs[0].At >= refresh
 }
 
+// IsBloated reports whether a compacted log's chain has so many superseded records that the log should be uploaded again.
+func IsBloated(chainBytes, logBytes int64) bool { return chainBytes > 2*logBytes+256<<10 }
+
 // Log is a leader's log, as far as it decides where an upload continues.
 type Log struct {
 	Start, End types.Offset

@@ -44,6 +44,18 @@ func (l Listing) Times() (times []types.Millis) {
 	return times
 }
 
+// Beginning returns the first time at which no running node's manifest has expired, or 0 if all have.
+func (l Listing) Beginning() (at types.Millis) {
+	expired := map[string]bool{}
+	for _, n := range l {
+		if !l.IsExpired(n) && (at == 0 || expired[n.Stream]) {
+			at = max(at, n.Time)
+		}
+		expired[n.Stream] = l.IsExpired(n)
+	}
+	return at
+}
+
 // Gap is a period in which no node has written a manifest, or a node that kept running has written none.
 type Gap struct {
 	From types.Millis `json:"from"`
@@ -56,7 +68,13 @@ func (l Listing) Gaps(tolerance types.Millis) []Gap {
 	var found []Gap
 	const anyStream = ""
 	last := map[string]types.Millis{}
-	for _, n := range slices.SortedFunc(slices.Values(l), func(a, b Name) int { return cmp.Compare(a.Time, b.Time) }) {
+	byTime := make([]int32, len(l))
+	for i := range byTime {
+		byTime[i] = int32(i)
+	}
+	slices.SortFunc(byTime, func(a, b int32) int { return cmp.Compare(l[a].Time, l[b].Time) })
+	for _, i := range byTime {
+		n := l[i]
 		if l.IsExpired(n) {
 			continue
 		}

@@ -26,6 +26,22 @@ type Manifest struct {
 	Packs []Pack `json:"packs,omitempty"`
 }
 
+// Validate rejects the counts by which a reader would allocate or loop without bound.
+func (m *Manifest) Validate() error {
+	const partitionsMax = 10_000_000
+	var partitions int64
+	for _, t := range m.State.Topics {
+		if t == nil {
+			continue
+		}
+		partitions += int64(t.Partitions)
+		if t.Partitions < 0 || partitions > partitionsMax {
+			return fmt.Errorf("topic %q has %d partitions", t.Name, t.Partitions)
+		}
+	}
+	return nil
+}
+
 // Pack is an object that consists of record batches, as they are in a log.
 type Pack struct {
 	// Name is empty if no extent has a batch.
@@ -84,10 +100,12 @@ type State struct {
 type Cluster struct {
 	ID string `json:"id"`
 	// Coordinators is the number of partitions of __consumer_offsets, or 0.
-	Coordinators int32          `json:"coordinators,omitempty"`
-	Mirrors      []Mirror       `json:"mirrors,omitempty"`
-	ACLs         []ACL          `json:"acls,omitempty"`
-	Entities     []EntityConfig `json:"entities,omitempty"`
+	Coordinators int32 `json:"coordinators,omitempty"`
+	// Defaults are the values of the topic configs that a topic does not set, from feature level 8 on.
+	Defaults map[string]string `json:"defaults,omitempty"`
+	Mirrors  []Mirror          `json:"mirrors,omitempty"`
+	ACLs     []ACL             `json:"acls,omitempty"`
+	Entities []EntityConfig    `json:"entities,omitempty"`
 }
 
 // Mirror is a mirror without its client properties and settings.
@@ -162,7 +180,7 @@ type Position struct {
 	AsOf types.Millis `json:"asOf,omitempty"`
 	// Tail identifies the last archived batch, so that a leader can check that its log continues it.
 	Tail Tail `json:"tail"`
-	// Bytes estimates the size of the range.
+	// Bytes estimates the size of the range in the packs.
 	Bytes         int64 `json:"bytes,omitempty"`
 	Transactional bool  `json:"transactional,omitempty"`
 	// Unchecked means that the log had copied compaction gaps and was not compared with its source yet.

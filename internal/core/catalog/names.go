@@ -84,13 +84,19 @@ func OrderOf(name string) (Order, bool) {
 	if n, ok := ParseName(name); ok {
 		return n.Order, true
 	}
+	order, _, ok := ParsePackName(name)
+	return order, ok
+}
+
+// ParsePackName returns the order and the stream in a pack's name.
+func ParsePackName(name string) (Order, string, bool) {
 	parts := strings.Split(strings.TrimSuffix(strings.TrimPrefix(name, PackDir), ".pack"), "-")
 	if len(parts) != 3 {
-		return 0, false
+		return 0, "", false
 	}
 	order, _ := strconv.ParseInt(parts[0], 10, 56)
 	number, _ := strconv.Atoi(parts[2])
-	return Order(order), PackName(Order(order), parts[1], number) == name
+	return Order(order), parts[1], PackName(Order(order), parts[1], number) == name
 }
 
 // ArchiveID names a cluster's archive. The creation time separates clusters that were given the same id.

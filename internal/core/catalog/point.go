@@ -30,6 +30,9 @@ type Point struct {
 	Coordinators map[int32]types.Millis
 	// Used are the manifests from which the point takes something.
 	Used []Name
+	// RewoundTo is set if RewindGroups has lowered an offset. groupsFrom are the manifests that it used.
+	RewoundTo  types.Millis
+	groupsFrom []Name
 }
 
 // Partition is a position, whose AsOf is set, with its chain.
@@ -131,7 +134,7 @@ func Tolerance(interval types.Millis) types.Millis { return max(3*interval, 5000
 // Needs returns the order of the oldest manifest that the point depends on.
 func (p *Point) Needs() Order {
 	needs := Order(1<<63 - 1)
-	for _, n := range p.Used {
+	for _, n := range slices.Concat(p.Used, p.groupsFrom) {
 		needs = min(needs, n.Needs)
 	}
 	return needs

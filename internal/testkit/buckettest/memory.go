@@ -134,22 +134,34 @@ func (m *Memory) Get(ctx context.Context, name, versionID string, position, size
 	return nil, bucket.ErrNotFound
 }
 
-// List implements bucket.Bucket.
-func (m *Memory) List(_ context.Context, prefix string) (list []bucket.Object, err error) {
-	defer m.begin("List")()
+// Scan implements bucket.Bucket, with short pages.
+func (m *Memory) Scan(_ context.Context, prefix, after string, take func([]bucket.Object, bool) bool) error {
+	const pageSize = 50
+	for list := m.list(prefix, after); ; list = list[pageSize:] {
+		m.begin("Scan")()
+		last := len(list) <= pageSize
+		if !take(list[:min(pageSize, len(list))], last) || last {
+			return nil
+		}
+	}
+}
+
+func (m *Memory) list(prefix, after string) (list []bucket.Object) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(m.objects)) {
 		for _, v := range m.objects[name] {
-			if strings.HasPrefix(name, prefix) && !v.hidden {
+			if strings.HasPrefix(name, prefix) && name > after && !v.hidden {
 				list = append(list, bucket.Object{Name: name, VersionID: v.id, Size: int64(len(v.data)), DeleteMarker: v.marker})
 			}
 		}
 	}
-	return list, nil
+	return list
 }
 
 // Dirs implements bucket.Bucket.
 func (m *Memory) Dirs(ctx context.Context) (dirs []string, err error) {
-	objects, err := m.List(ctx, "")
+	objects, err := bucket.List(ctx, m, "")
 	for _, o := range objects {
 		if dir, _, ok := strings.Cut(o.Name, "/"); ok {
 			dirs = append(dirs, dir)

@@ -50,6 +50,7 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 		warn("see the nodes' logs", "Some nodes did not report: %s", strings.ReplaceAll(missing.Error(), "\n", "; "))
 	}
 	var newest archive.Status
+	var incomplete string
 	reached := now
 	for _, n := range nodes {
 		at := n.Body
@@ -67,9 +68,15 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 		case now-cmp.Or(at.Reached, at.Started) > tolerance:
 			warn("check the bandwidth to the bucket, and that all partitions are online", "Broker %d is behind", n.Node)
 		}
+		if len(at.Shortfalls) > 0 {
+			incomplete = fmt.Sprintf("As broker %d reads it, %s", n.Node, at.Shortfalls[0])
+		}
 		if at.Skipped > 0 {
 			problems = append(problems, fmt.Sprintf("On broker %d, %s left the log before the upload", n.Node, verdict.Count(at.Skipped, "offset")))
 		}
+	}
+	if incomplete != "" {
+		warn("run `tidemark archive verify`, and check that all nodes write to the same storage", "%s", incomplete)
 	}
 	note.Detail = "the archive has no complete state yet"
 	if reached > 0 && newest.From > 0 {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"slices"
 
@@ -32,13 +31,13 @@ func (s *Service) needsArchive(err error) (outOfReach, bool) {
 }
 
 // pointAt reads an archive's state at a time, and rejects a time inside a gap.
-func pointAt(ctx context.Context, ix *archive.Index, at types.Millis) (*archive.Point, error) {
+func (s *Service) pointAt(ctx context.Context, ix *archive.Index, at types.Millis) (*archive.Point, error) {
 	times := ix.Listing.Times()
 	if len(times) == 0 {
 		return nil, fmt.Errorf("%w: the archive is empty", status.ErrState)
 	}
 	if at < times[0] {
-		return nil, fmt.Errorf("%w: the archive reaches from %s to %s", mirrorconfig.ErrSpec, status.TimeText(times[0]), status.TimeText(times[len(times)-1]))
+		return nil, fmt.Errorf("%w: the archive reaches from %s to %s", mirrorconfig.ErrSpec, status.TimeText(ix.Listing.Beginning()), status.TimeText(times[len(times)-1]))
 	}
 	point, err := ix.PointAt(ctx, at)
 	switch {
@@ -48,6 +47,16 @@ func pointAt(ctx context.Context, ix *archive.Index, at types.Millis) (*archive.
 		return nil, fmt.Errorf("%w: the archive's state at %s cannot be read, because %w", status.ErrState, status.TimeText(at), point.Damage[0])
 	case at-point.Time > point.Tolerance():
 		return nil, fmt.Errorf("%w: the archive has nothing of %s; the last time before it is %s", mirrorconfig.ErrSpec, status.TimeText(at), status.TimeText(point.Time))
+	}
+	for i, t := range point.Topics { // they keep the defaults that they had, where this cluster has others
+		configs := map[string]string{}
+		for key, value := range point.Cluster.Defaults {
+			if value != s.d.Config.TopicText(nil, key) {
+				configs[key] = value
+			}
+		}
+		maps.Copy(configs, t.Configs)
+		point.Topics[i].Configs = configs
 	}
 	return point, nil
 }
@@ -62,12 +71,16 @@ func (s *Service) archivedAt(ctx context.Context, mirror, text string, cause out
 	ix, err := archive.List(ctx, s.d.Archive.Bucket, s.d.Archive.ID)
 	var point *archive.Point
 	if err == nil {
-		point, err = pointAt(ctx, ix, at)
+		point, err = s.pointAt(ctx, ix, at)
 	}
 	if err != nil {
 		return nil, 0, nil, errors.Join(cause.error, err)
 	}
-	topics := slices.DeleteFunc(slices.Clone(point.Topics), func(t catalog.Topic) bool { return t.Mirror != mirror })
+	failedOver := slices.ContainsFunc(point.Topics, func(t catalog.Topic) bool { return t.Mirror == mirror && t.Writable })
+	topics := slices.DeleteFunc(slices.Clone(point.Topics), func(t catalog.Topic) bool {
+		createdHere := t.Mirror == "" && failedOver
+		return t.Mirror != mirror && !createdHere
+	})
 	if cause.inGap { // the archive does not know the source either, but after a failover it does not need to
 		topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return !t.Writable })
 	}
@@ -221,8 +234,8 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 	if len(nodes) == 0 {
 		return nil, fmt.Errorf("no broker is registered: %w", status.ErrState)
 	}
-	assigned := map[types.BrokerID][]catalog.PartitionID{}
-	var behind []string
+	downloaders, assigned := assignDownloads(&point.Point, topics, nodes), map[types.BrokerID][]catalog.PartitionID{}
+	var behind, fewer []string
 	for _, t := range topics {
 		if len(point.Missing(t)) > 0 {
 			incomplete = append(incomplete, t.Name)
@@ -231,12 +244,15 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 		offers := map[meta.PartitionID][]offer{}
 		for n := range t.Partitions {
 			id := catalog.PartitionID{Topic: t.ID, Number: n}
-			node := nodes[(uint64(crc32.ChecksumIEEE(t.ID[:]))+uint64(n))%uint64(len(nodes))] // the same again, so that a download resumes
+			node := downloaders[id]
 			part := point.Partitions[id]
 			offers[meta.PartitionID(id)], assigned[node] = []offer{archivedOffer(part, node)}, append(assigned[node], id)
 			if p.At-part.AsOf > point.Tolerance() {
 				behind = append(behind, fmt.Sprintf("%s-%d (%s)", t.Name, n, status.TimeText(part.AsOf)))
 			}
+		}
+		if t.Replicas > len(nodes) {
+			fewer = append(fewer, t.Name)
 		}
 		past := pastTopic(t)
 		past.MinISR = max(min(past.MinISR, len(nodes)), 1)
@@ -251,6 +267,7 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 	p.addGroups(archivedOffsets(point, topics))
 	p.warnOf(incomplete, "These topics are left out, because the archive lacks one of their partitions at that time: %s.")
 	p.warnOf(behind, "The archive has only an earlier state of these partitions: %s.")
+	p.warnOf(fewer, "These topics get fewer replicas than they had, because too few nodes are running: %s.")
 	p.warnOfArchive(point, topics)
 	p.warn()
 	return incomplete, nil
@@ -283,6 +300,9 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 		if mirrored && m.Gap != nil {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("Mirror %s can lack records that its source had at that time (%s), because %s.", m.Name, m.Gap.Cause, sourceGapText(*m.Gap)))
 		}
+	}
+	if point.RewoundTo > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("Groups are set back to before %s, the time of the oldest partition, so that applications repeat records instead of skipping them.", status.TimeText(point.RewoundTo)))
 	}
 	for _, d := range point.Damage {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("An earlier state of one node is used, because %v.", d))

@@ -90,9 +90,15 @@ func (r *rebuild) findPoint(ctx context.Context) error {
 	if times := ix.Listing.Times(); r.At == "" && len(times) > 0 {
 		at = times[len(times)-1]
 	}
-	r.point, err = pointAt(ctx, ix, at)
+	r.point, err = r.pointAt(ctx, ix, at)
 	if err == nil && len(r.point.Topics) == 0 {
 		return fmt.Errorf("the cluster had no topics at %s: %w; choose an earlier time with --at", status.TimeText(r.point.Time), status.ErrState)
+	}
+	if err == nil && len(r.point.Shortfalls()) > 0 {
+		r.point.Complete, err = ix.NewestComplete(ctx, at)
+		if err == nil && r.point.Complete == 0 {
+			r.point.Complete, err = ix.OldestComplete(ctx)
+		}
 	}
 	return err
 }
@@ -236,6 +242,9 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 		Archive: r.point.Archive, At: p.At, DryRun: r.DryRun, Done: progress.Done, Bytes: progress.Bytes, Groups: len(p.Groups),
 		Topics: []status.RebuiltTopic{}, LeftOut: append([]string{}, leftOut...), Warnings: p.Warnings, Message: []string{},
 	}
+	if !r.RestoreRetention {
+		out.Warnings = append(r.warnings(), out.Warnings...)
+	}
 	switch {
 	case len(p.topics) == 0 && len(r.earlier) > 0:
 	case progress.Done:
@@ -258,8 +267,38 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 		out.Message = append(out.Message, "Turned retention back on for "+topics+". Records that have expired are now deleted.")
 	case r.RestoreRetention:
 		out.Message = append(out.Message, "This turns retention back on for "+topics+", which deletes the records that have expired.")
+		out.Message = append(out.Message, r.limits()...)
 	case len(p.topics) > 0:
-		out.Message = append(out.Message, fmt.Sprintf("Retention is off, so that old records do not expire. Once the applications have caught up, run `tidemark archive rebuild --restore-retention --at %s`.", status.TimeText(p.At)))
+		out.Message = append(out.Message, fmt.Sprintf("Retention is off, so that old records do not expire. Once the applications have caught up, run `tidemark archive rebuild --restore-retention --at %s --archive %s`.",
+			status.TimeText(p.At), r.point.Archive))
 	}
 	return out
+}
+
+// warnings are those of the rebuild as a whole.
+func (r *rebuild) warnings() (list []string) {
+	if shortfalls := r.point.Shortfalls(); len(shortfalls) > 0 && r.point.Complete > 0 {
+		list = append(list, fmt.Sprintf("This state is incomplete, because %s. The nearest complete one is --at %s.",
+			shortfalls[0], status.TimeText(r.point.Complete)))
+	}
+	if len(r.point.Cluster.ACLs) > 0 && !r.d.Config.Security.Authorizes() {
+		list = append(list, "The lost cluster had ACLs, but this one does not enforce them, so every client can read the records. Set authorizer=acl.")
+	}
+	return list
+}
+
+// limits lists the retention that the rebuilt topics get back.
+func (r *rebuild) limits() (lines []string) {
+	topics := map[string][]string{}
+	for _, t := range slices.Concat(r.earlier, r.unfinished, r.fresh) {
+		if c := r.d.Config.Topic(t.Configs); c.Delete {
+			limit := fmt.Sprintf("retention.ms=%d and retention.bytes=%d", c.RetentionMs, c.RetentionBytes)
+			topics[limit] = append(topics[limit], t.Name)
+		}
+	}
+	for limit, names := range topics {
+		lines = append(lines, limit+": "+verdict.Names(names))
+	}
+	slices.Sort(lines)
+	return lines
 }
