@@ -258,3 +258,32 @@ func TestHistorySurvivesRebalancingAndALostNode(t *testing.T) {
 		return true
 	})
 }
+
+func TestUndoOfADeletionHasTheLastRecords(t *testing.T) {
+	t.Parallel()
+	values, src := harness.Values("order", 20), harness.StartBroker(t)
+	src.CreateTopic(t, "orders", 1, nil)
+	standby := startStandby(t, append(quickHistory(), harness.WithSetting("mirror.history.interval.ms", "10000"))...)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op, producer := operate(t, standby), src.Client(t)
+	for i, v := range values {
+		if err := producer.ProduceSync(harness.Context(t), &kgo.Record{Topic: "orders", Value: []byte(v)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		if i == 9 { // the history records nothing more until the deletion
+			awaitEnd(t, standby, "orders", 0, 10)
+			moment(t, op)
+		}
+	}
+	awaitEnd(t, standby, "orders", 0, 20)
+	if _, err := src.Admin(t).DeleteTopic(harness.Context(t), "orders"); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, "the copy is kept", func() bool {
+		var st reports.Status
+		op.json(&st, "mirror", "status", "m")
+		return st.Partitions[0].Kept
+	})
+	op.run(strings.Fields(awaitChange(t, op, "TOPIC_DELETED").Command)[1:]...)
+	wantRestored(t, standby, "old.orders", values)
+}

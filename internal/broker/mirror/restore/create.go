@@ -163,7 +163,7 @@ func (s *Service) forkOn(ctx context.Context, p *plan, byNode map[types.BrokerID
 	outcomes := make([][]outcome, len(nodes))
 	interrupted := clock.Each(ctx, len(nodes), len(nodes), func(i int) {
 		for some := range slices.Chunk(byNode[nodes[i]], forksPerRequest) {
-			r := forkRequest{At: p.At}
+			r := forkRequest{At: p.recordsAt}
 			if p.downloads != nil {
 				r.Download = p.downloads[nodes[i]].Key()
 			}

@@ -62,6 +62,8 @@ func (s *Service) planHere(_ context.Context, mirror string, r planRequest) (off
 type plan struct {
 	status.Restore
 	topics []plannedTopic // in the order of Topics
+	// recordsAt is the time of the logs. It is later than At only for deleted topics.
+	recordsAt types.Millis
 	// downloads has each node's part of a restore from the archive. It is nil for one from the history.
 	downloads map[types.BrokerID]archive.Request
 }
@@ -87,7 +89,7 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 }
 
 func newPlan(mirror string, at types.Millis, r status.RestoreRequest) *plan {
-	return &plan{Restore: status.Restore{Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{}, Warnings: []string{}, Message: []string{}}}
+	return &plan{recordsAt: at, Restore: status.Restore{Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{}, Warnings: []string{}, Message: []string{}}}
 }
 
 func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.RestoreRequest, selected selection) (*plan, error) {
@@ -107,18 +109,11 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 	if err != nil {
 		return nil, err
 	}
-	nodes, missing := opPlan.askAll(ctx, s, mirror, planRequest{at, topics})
+	offers, missing := s.offersAt(ctx, mirror, at, topics)
 	if missing != nil {
 		p.Warnings = append(p.Warnings, leftOut(missing))
 	}
-	offers := map[meta.PartitionID][]offer{}
-	for _, n := range nodes {
-		for _, o := range n.Body {
-			id := meta.PartitionID{Topic: o.Topic, Number: o.Partition}
-			o.node = n.Node
-			offers[id] = append(offers[id], o)
-		}
-	}
+	offers = s.includeLastRecords(ctx, p, all, topics, offers)
 	for _, t := range topics {
 		switch err := s.addTopic(p, t, state.Originals[t.Name], offers); {
 		case errors.Is(err, errIncomplete) && len(r.Topics) == 0:
@@ -135,6 +130,20 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 	}
 	p.warn()
 	return p, nil
+}
+
+// offersAt returns what the nodes can restore of topics. The error names those that did not respond.
+func (s *Service) offersAt(ctx context.Context, mirror string, at types.Millis, topics []history.Topic) (map[meta.PartitionID][]offer, error) {
+	nodes, missing := opPlan.askAll(ctx, s, mirror, planRequest{at, topics})
+	offers := map[meta.PartitionID][]offer{}
+	for _, n := range nodes {
+		for _, o := range n.Body {
+			id := meta.PartitionID{Topic: o.Topic, Number: o.Partition}
+			o.node = n.Node
+			offers[id] = append(offers[id], o)
+		}
+	}
+	return offers, missing
 }
 
 func (p *plan) selectTopics(all survey, then []history.Topic, names []string) (topics []history.Topic, err error) {
