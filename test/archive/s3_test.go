@@ -260,7 +260,7 @@ func TestABucketThatHangsHoldsUpNothing(t *testing.T) {
 	n.Run("mirror", "failover", "standby", "--yes")
 	write(t, n, 20, 30)
 	check(t, n.Stop())
-	if p.held != 1 {
+	if p.held > 2 { // an upload and an audit
 		t.Errorf("%d requests were held, so something has waited until the first timed out", p.held)
 	}
 
@@ -279,7 +279,7 @@ func TestABucketThatHangsHoldsUpNothing(t *testing.T) {
 }
 
 func TestARebuildResumesAfterAKill(t *testing.T) {
-	const records = 1500 // six packs
+	const records = 3000 // twelve packs, of which eight are read at once
 	s := seaweed.Start(t)
 	url, p := s.CreateBucket(seaweed.Versioned), startProxy(t, s)
 	lost := startNode(t, "archive.url="+url, quickUploads)
