@@ -23,6 +23,8 @@ const (
 	measuredSeconds = 5
 	// writeSample is how long the applications' writes are observed.
 	writeSample = 3 * time.Second
+	// handoverMs is the usual time to prepare running clients.
+	handoverMs = 15_000
 	// slowSeconds is the time from which renumbering is recommended, if that is several times as fast.
 	slowSeconds = 15 * 60
 )
@@ -174,6 +176,9 @@ func (p *planner) seconds(parts []timed) (seconds float64, finishes bool) {
 func (p *planner) setDuration(link writeback.Link, parts []timed) {
 	seconds, finishes := p.seconds(parts)
 	p.duration = duration{ms: types.Millis((seconds + link.Setup()) * 1000), endless: !finishes}
+	if p.ret.MoveClients {
+		p.duration.ms += handoverMs
+	}
 	if finishes && seconds < slowSeconds {
 		return
 	}
