@@ -49,7 +49,7 @@ func (m *restoring) compareWithArchive(prefix string) {
 	n.Run("archive", "rebuild", "--archive", m.node.archiveID, "--topic", m.topic, "--at", time.UnixMilli(int64(m.archived)).Format(time.RFC3339Nano))
 	rebuilt := m.newSite("the rebuilt node", n.Addr)
 	defer rebuilt.client.Close()
-	want := m.checkRestored(rebuilt, "")
+	want, _ := m.checkRestored(rebuilt, "")
 	m.verify(rebuilt, "compared with the history", func() error {
 		for number := range int32(len(want.Partitions)) {
 			ours, errOurs := rebuilt.client.Read(m.ctx, m.topic, number, 0)

@@ -21,7 +21,7 @@ import (
 )
 
 // fixedSeeds together cover every feature. Choose them again after a change to the generator.
-var fixedSeeds = []uint64{87, 547, 352, 191, 591, 157, 463, 260, 6, 368, 1118, 1219, 2469, 966031399}
+var fixedSeeds = []uint64{87, 547, 352, 191, 591, 157, 463, 260, 6, 368, 1118, 1219, 2469, 966031399, 26, 420}
 
 const (
 	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting,

@@ -35,6 +35,7 @@ var features = []string{
 	"restore: ACLs", "restore: time inside an outage", "restore: aborted", restoreFromArchive,
 
 	shareFailover, shareRestore, shareReturn,
+	renumberedReturn, renumberedResumed, renumberedRestore, renumberedExact,
 
 	"operator: only printed commands", "operator: printed replay",
 

@@ -167,7 +167,7 @@ func (a *application) awaitAdvice(operation string) (command string) {
 	return command
 }
 
-// runPrinted runs a command as it was printed. more has only what a person would be asked for: a confirmation or credentials.
+// runPrinted runs a command as it was printed. more has only what a person would be asked for: a confirmation or consent.
 func (a *application) runPrinted(command string, more ...string) (out output) {
 	words, err := exec.Command("sh", "-c", `printf '%s\0' `+command).Output() // the shell removes the quotes
 	a.must(err)
@@ -197,7 +197,9 @@ func (a *application) returnToKafka() {
 	a.source.closeProducers()
 	a.connect(original)
 	preview := a.awaitAdvice("return")
-	start := a.runPrinted(preview, "--admin-config", a.properties(admin)).printed("mirror return")
+	consent := a.renumberFlags("return", a.topics...)
+	a.coverIf(len(consent) > 0, renumberedExact)
+	start := a.runPrinted(strings.Replace(preview, "admin.properties", a.properties(admin), 1), consent...).printed("mirror return")
 	if start == "" {
 		a.t.Fatal("the preview prints no command that starts the return")
 	}

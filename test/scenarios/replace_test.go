@@ -76,10 +76,19 @@ func (r *run) starts(s *site, topic string) (starts []int64) {
 
 func (m *restoring) replace() {
 	damaged, args := m.source.ledger[m.topic], []string{"--topic", m.topic, "--to-source", "--replace", m.topic}
+	args = append(args, m.renumberFlags("replace", m.topic)...)
 	m.source.closeProducers()
 	var result struct{ Unfinished []string }
 	present := m.starts(m.source, m.topic)
+	waived := m.waivesRehearsal()
+	if waived {
+		args = append(args, "--accept="+unrehearsed+":"+m.topic)
+	}
 	first := m.tryRestore(&result, args...)
+	if first.code != 0 && waived {
+		m.abort(damaged)
+		return
+	}
 	if first.code != 0 {
 		err := m.tryRestore(&result, append(args, m.acceptBlock(args, first)...)...).err()
 		if err != nil && m.policy != "" {
@@ -92,10 +101,9 @@ func (m *restoring) replace() {
 			m.lacking[n] = min(m.lacking[n], present[n])
 		}
 	}
-	restored := m.checkRestored(m.source, "")
+	restored, successor := m.checkRestored(m.source, "")
 	m.source.ledger[m.topic] = restored
 	if damaged != nil {
-		successor := restored.Clone()
 		successor.Grow(maxPartitions)
 		m.checkSaved(m.topic, damaged, successor)
 	}

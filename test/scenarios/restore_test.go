@@ -183,7 +183,7 @@ func (m *restoring) copyHere() {
 
 func (m *restoring) copyToKafka() {
 	prefix := m.name("old.")
-	args := []string{"--topic", m.topic, "--prefix", prefix, "--to-source"}
+	args := append(m.renumberFlags("copy", m.topic), "--topic", m.topic, "--prefix", prefix, "--to-source")
 	if m.policy != "" && m.tryRestore(nil, append(args, "--dry-run")...).code != 0 {
 		m.cover("announced: a policy blocks a copy")
 		return
@@ -200,15 +200,22 @@ func (m *restoring) copyToKafka() {
 	m.cover("restore: new topic at Kafka")
 }
 
-// checkRestored compares a restored topic with the chosen moment.
-func (m *restoring) checkRestored(s *site, prefix string) *judge.Topic {
+// checkRestored compares a restored topic with the chosen moment. It returns the topic, also at its old offsets.
+func (m *restoring) checkRestored(s *site, prefix string) (restored, unrenumbered *judge.Topic) {
 	past := m.before
 	if s != m.source && m.diverges() {
 		past = judge.Ledger{m.topic: past}.AtStandby(m.divergence, m.moment)[m.topic]
 	}
 	want := past.Restored(prefix, m.moment)
 	m.awaitLeaders(s, prefix+m.topic, len(want.Partitions))
+	var status returnStatus
+	if s == m.source {
+		m.must(m.mirror(&status, "restore", "--to-source", "--status").err())
+	}
 	for n, start := range m.starts(s, prefix+m.topic)[:len(want.Partitions)] {
+		if s == m.source {
+			start += status.Partitions[n].RenumberedFrom
+		}
 		if m.trims() {
 			want.Partitions[n].LacksBefore(min(start, m.lacking[n]))
 		}
@@ -220,7 +227,9 @@ func (m *restoring) checkRestored(s *site, prefix string) *judge.Topic {
 			m.t.Fatalf("WRONG at Kafka after a restore: %s-%d starts at %d, but Kafka had deleted the records below %d", prefix+m.topic, n, start, m.erased[n])
 		}
 	}
+	unrenumbered = want.Clone()
+	m.coverIf(m.renumber(status, prefix+m.topic, want, nil, false), renumberedRestore)
 	m.check(s, judge.Ledger{prefix + m.topic: want}, "after a restore")
 	m.coverShareGroup(judge.Ledger{m.topic: want}, prefix, shareRestore)
-	return want
+	return want, unrenumbered
 }

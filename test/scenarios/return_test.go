@@ -75,6 +75,9 @@ type returnStatus struct {
 		Topic     string
 		Partition int32
 		OffsetMap []judge.Shift
+
+		Renumber              bool
+		Begin, RenumberedFrom int64
 	}
 }
 
@@ -138,6 +141,7 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 }
 
 func (r *returning) prepare() {
+	r.args = r.renumberFlags("return", r.tidemark.ledger.Names()...)
 	if r.keepBrokerSettings {
 		r.args = append(r.args, "--keep-broker-settings")
 	}
@@ -404,30 +408,39 @@ func (r *returning) cutOver() {
 	maps.DeleteFunc(r.history, func(fact string, _ bool) bool { return !strings.HasPrefix(fact, hasMarkers) })
 	r.checkAll("after the return")
 	r.coverShareGroup(r.source.ledger, "", shareReturn)
-	r.checkVault()
 	r.poll("Kafka's ACLs after the return", func() error { return r.compareAccess(r.source) })
 }
 
-// expectedAtKafka derives Kafka's ledger from Tidemark's and the result of the return.
+// expectedAtKafka derives Kafka's ledger from Tidemark's and the result of the return. It also checks
+// that what a rebuild has deleted at Kafka still exists.
 func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 	l, now := r.tidemark.ledger, time.Now()
 	l.AbortOpen()
 	for _, p := range status.Partitions {
-		if old := r.source.ledger[p.Topic]; r.appended[p.Topic] && old != nil {
+		if old := r.source.ledger[p.Topic]; r.appended[p.Topic] && old != nil && !p.Renumber {
 			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, r.forfeits[p.Topic], now)
 		}
 	}
 	for name, t := range l {
 		t.Returned(r.suspended)
+		if old := r.replaced[name]; old != nil {
+			t.KeepOffsets(old)
+			r.checkSaved(name, old, t)
+		}
+		var appendedTo *judge.Topic
+		if r.appended[name] {
+			appendedTo = r.source.ledger[name]
+		}
+		if r.renumber(status, name, t, appendedTo, r.forfeits[name]) {
+			r.cover(renumberedReturn)
+			r.coverIf(r.interruption == "crash" || r.interruption == "abort", renumberedResumed)
+		}
 		if old := r.source.ledger[name]; old != nil {
 			t.InheritOffsets(old)
 			if mentions(r.messages, name, "Kafka keeps records below this cluster's log start") {
 				t.InheritDeletions(old)
 				r.refetchable[name] = true
 			}
-		}
-		if old := r.replaced[name]; old != nil {
-			t.KeepOffsets(old)
 		}
 		t.MayRaiseOffsets()
 	}
@@ -440,13 +453,6 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 // mentions reports whether one of a preview's sentences names a topic and contains a phrase.
 func mentions(sentences []string, topic, phrase string) bool {
 	return slices.ContainsFunc(sentences, func(s string) bool { return strings.Contains(s, topic) && strings.Contains(s, phrase) })
-}
-
-// checkVault checks that what a rebuild has deleted at Kafka still exists.
-func (r *returning) checkVault() {
-	for name, old := range r.replaced {
-		r.checkSaved(name, old, r.source.ledger[name])
-	}
 }
 
 // checkSaved checks that the records of a topic that was deleted at Kafka are in its successor or in the vault.

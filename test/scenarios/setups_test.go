@@ -56,6 +56,12 @@ func (g *generator) choosePolicy() {
 	g.policy = oneOf(g, createPolicy, createPolicy, alterPolicy, namePolicy, createPolicy+"-"+alterPolicy)
 }
 
+// waivesRehearsal makes two in three operators under a creation policy replace topics unrehearsed. The plan cannot
+// adapt to the policy then, so Kafka rejects the new topic after the deletion.
+func (s *scenario) waivesRehearsal() bool {
+	return strings.Contains(s.policy, createPolicy) && s.seed%3 != 2
+}
+
 func (g *generator) chooseDivergence() {
 	for !g.diverges() {
 		g.excluded = oneOf(g, nil, []string{"cleanup.policy"}, []string{"cleanup.policy"}, []string{"compression.type", "retention.bytes"})

@@ -97,7 +97,12 @@ func (p *Partition) excuseMissedCleaning(got Log) {
 // checkPresent checks that each record was committed, at that offset and with that content.
 func (p *Partition) checkPresent(got Log) error {
 	for _, r := range got.Records {
-		i, found := slices.BinarySearchFunc(p.entries, r.Offset, func(e entry, offset int64) int { return int(e.Offset - offset) })
+		i, found := slices.BinarySearchFunc(p.entries, r.Offset, func(e entry, offset int64) int {
+			if e.isBelow(offset) {
+				return -1
+			}
+			return int(e.Offset - offset)
+		})
 		if !found {
 			return fmt.Errorf("%v was never written", r)
 		}
@@ -121,7 +126,7 @@ func (p *Partition) checkPresent(got Log) error {
 func (p *Partition) lastWrites(below int64) map[string]entry {
 	last := map[string]entry{}
 	for _, e := range p.entries {
-		if e.Key != nil && e.outcome == Committed && e.Offset < below {
+		if e.Key != nil && e.outcome == Committed && e.isBelow(below) {
 			last[string(e.Key)] = e
 		}
 	}
@@ -151,7 +156,7 @@ func (p *Partition) required(start int64) (records []Record) {
 	last := p.lastWrites(min(p.compacted, stable))
 	for _, e := range p.entries {
 		compactable := e.Offset < p.compacted && (e.Key == nil || e.Value == nil || last[string(e.Key)].Offset > e.Offset)
-		if e.outcome == Committed && e.Offset < stable && !compactable && !(e.expired && e.Offset < max(start, p.filled)) {
+		if e.outcome == Committed && e.Offset < stable && !e.omitted && !compactable && !(e.expired && e.Offset < max(start, p.filled)) {
 			records = append(records, e.Record)
 		}
 	}

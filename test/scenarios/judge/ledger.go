@@ -60,6 +60,8 @@ type entry struct {
 	tombstoneExpired bool
 	// overtaken is set if the source may have compacted the record before it was mirrored.
 	overtaken bool
+	// omitted is set if a renumbering has left the record out. Its Offset is then that of the next one.
+	omitted bool
 }
 
 // Partition is the expected content of one partition.

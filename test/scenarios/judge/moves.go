@@ -111,7 +111,7 @@ func (l Ledger) FailOver(ends Ends, consistent bool) (Ledger, error) {
 
 // truncate drops the records from an offset on, and reopens the transactions whose marker is among them.
 func (p *Partition) truncate(end int64) {
-	p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return e.Offset >= end })
+	p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return !e.isBelow(end) })
 	for i := range p.entries {
 		if e := &p.entries[i]; e.txn != 0 && e.marker >= end {
 			e.outcome = Open
@@ -213,7 +213,7 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 	merged := slices.Clone(kafka.entries)
 	for _, e := range p.entries {
 		skipped := slices.ContainsFunc(shifts, func(s Shift) bool { return s.Above <= e.Offset && e.Offset < s.From })
-		if e.Offset < shared || skipped && e.expired {
+		if e.isBelow(shared) || skipped && e.expired {
 			continue
 		}
 		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.tombstoneExpired
