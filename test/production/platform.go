@@ -69,6 +69,7 @@ func MSK() *Platform {
 func ConfluentCloud() *Platform {
 	return &Platform{
 		AdminOnCluster:      []kadm.ACLOperation{kadm.OpCreate, kadm.OpDescribe, kadm.OpIdempotentWrite, kadm.OpAlter},
+		MaxVersions:         map[kmsg.Key]int16{kmsg.WriteTxnMarkers: NotOffered}, // Apache Kafka would accept Alter for it
 		HidesInternalTopics: true,
 		Editable:            editableEverywhere("min.insync.replicas", "segment.bytes", "segment.ms"),
 		AtLeast:             map[string]int64{"segment.bytes": 52_428_800},

@@ -155,11 +155,13 @@ func (s *Site) startStandby() {
 	s.Run("mirror", "create", Mirror, "--source", s.Kafka.DistantBootstrap(), "--source-config", s.ClientFile(MirrorUser))
 }
 
-// Standby returns the standby's bootstrap addresses.
+// Standby returns the addresses of the standby's running nodes.
 func (s *Site) Standby() string {
 	var addresses []string
 	for _, n := range s.Nodes {
-		addresses = append(addresses, n.Addr)
+		if n.Running() {
+			addresses = append(addresses, n.Addr)
+		}
 	}
 	return strings.Join(addresses, ",")
 }
