@@ -106,6 +106,9 @@ func TestVerifyNamesTheCompleteTimes(t *testing.T) {
 	if v.Restorable || v.OldestComplete != times[5] || v.NewestComplete != times[30] || !s.verify(v.NewestComplete).Restorable {
 		t.Errorf("%+v; the complete times are %d to %d", v, times[5], times[30])
 	}
+	if kept := must(s.index().Prune(s.Context(), s.now, true)).KeptFrom; kept != times[30] {
+		t.Errorf("a prune keeps the times from %d, and the last complete one is %d", kept, times[30])
+	}
 	if len(s.nodes[1].Status().Shortfalls) == 0 {
 		t.Error("the node reports a complete archive")
 	}

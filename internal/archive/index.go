@@ -131,6 +131,7 @@ func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
 			return nil, err
 		}
 		p.RewindGroups(&earlier.Point)
+		p.Damage = append(p.Damage, slices.DeleteFunc(earlier.Damage, func(d Damage) bool { return slices.Contains(p.Damage, d) })...)
 	}
 	return p, nil
 }

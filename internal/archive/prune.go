@@ -33,6 +33,13 @@ const deletesAtOnce = 16
 // complete state at or before cutoff, so also the newest one of an archive that is no longer written.
 func (ix *Index) Prune(ctx context.Context, cutoff types.Millis, dryRun bool) (Pruned, error) {
 	result := Pruned{Archive: ix.ID}
+	whole, err := ix.NewestComplete(ctx, Newest)
+	if err != nil {
+		return result, err
+	}
+	if whole > 0 { // all later states can have shortfalls, as when a cluster is lost while it copies its topics again
+		cutoff = min(cutoff, whole)
+	}
 	oldest, err := ix.completePoint(ctx, cutoff, &result)
 	if oldest == nil {
 		return result, err

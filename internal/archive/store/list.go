@@ -39,7 +39,9 @@ func (b *s3Bucket) pages(ctx context.Context, q query, take func(page) bool) err
 		err := b.do(ctx, readPatience, func(ctx context.Context, client *s3.Client, _ func()) (err error) {
 			if !b.unversioned.Load() {
 				p, err = b.versionsPage(ctx, client, q)
-				if statusOf(err) != http.StatusNotImplemented && !errors.Is(err, errNoMarker) {
+				b.versioned.CompareAndSwap(false, err == nil)
+				unsupported := statusOf(err) == http.StatusNotImplemented && !b.versioned.Load()
+				if !unsupported && !errors.Is(err, errNoMarker) {
 					return err
 				}
 				b.unversioned.Store(true)

@@ -31,8 +31,9 @@ const idleConnections = 256
 
 type s3Bucket struct {
 	at bucket.Location
-	// reached is set once a request has succeeded, and unversioned once the store has failed to list versions.
-	reached, unversioned atomic.Bool
+	// reached is set once a request has succeeded, versioned once a listing of versions has, and unversioned once
+	// the store has shown that it cannot make one.
+	reached, versioned, unversioned atomic.Bool
 
 	mu     sync.Mutex
 	client *s3.Client

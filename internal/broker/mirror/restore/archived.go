@@ -302,7 +302,8 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 		}
 	}
 	if point.RewoundTo > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("Groups are set back to before %s, the time of the oldest partition, so that applications repeat records instead of skipping them.", status.TimeText(point.RewoundTo)))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("Groups are set back to before %s, the time of the oldest partition, so that applications repeat records instead of skipping them. "+
+			"A group without an archived offset of that time starts at the log start.", status.TimeText(point.RewoundTo)))
 	}
 	for _, d := range point.Damage {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("An earlier state of one node is used, because %v.", d))
