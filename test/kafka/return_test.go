@@ -42,13 +42,15 @@ func TestReturn(t *testing.T) {
 		}{
 			{"prefix", returnCase.prefix}, {"tail", returnCase.tail}, {"abort", returnCase.abort}, {"coordinated", returnCase.coordinated},
 			{"replaced", returnCase.replaced}, {"live", returnCase.live}, {"fence", returnCase.fence}, {"kills", returnCase.kills},
+			{"renumbered", returnCase.renumbered}, {"unequal", returnCase.unequalReplicas},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				nodes := 1
-				if c.name == "live" {
+				if c.name == "live" || c.name == "unequal" {
 					nodes = 3
 				}
-				r := returnCase{newRoundTrip(t, kafka.AdminBootstrap(), nodes), c.name, kafka.Bootstrap()}
+				cleaner := fmt.Sprint("log.cleaner.enable=", c.name != "unequal")
+				r := returnCase{newRoundTrip(t, kafka.AdminBootstrap(), nodes, cleaner), c.name, kafka.Bootstrap()}
 				r.grant(kadm.NewACLs().Allow("User:mirror").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe))
 				r.grant(kadm.NewACLs().Allow("User:mirror").Topics(c.name+".").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead, kadm.OpDescribeConfigs))
 				r.grant(kadm.NewACLs().Allow("User:writer").Topics(c.name + ".").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll))
