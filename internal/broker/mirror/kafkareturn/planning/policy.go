@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/core/meta"
@@ -106,4 +107,28 @@ func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, lea
 		t.Settings = slices.Delete(t.Settings, i, i+1)
 		p.notes.About("Kafka's policy would not allow their retention.ms again, so it stays in force during the copy of", t.Name)
 	}
+}
+
+// dropForbiddenSegmentSettings lets a rebuild do without the segment settings that Kafka's topic has, but that its
+// policy would not allow again. Kafka Streams sets one on each repartition topic.
+func (p *planner) dropForbiddenSegmentSettings(ctx context.Context, t *meta.ReturnTopic) {
+	if t.Mode != meta.ModeRebuild {
+		return
+	}
+	validate := func(values map[string]*string) error {
+		fresh := kafkaadmin.NewTopic(*t, writeback.After)
+		fresh.Configs = values
+		_, err := p.validateCreation(ctx, fresh)
+		return err
+	}
+	var kept []meta.ReturnSetting
+	for _, s := range t.Settings {
+		optional := strings.HasPrefix(s.Key, "segment.") && s.After != "" && !writeback.Changes(s)
+		if optional && kafkaadmin.IsForbidden(validate(map[string]*string{s.Key: &s.After})) && validate(nil) == nil {
+			p.notes.About(lacksSetting(s.Key, s.After), t.Name)
+			continue
+		}
+		kept = append(kept, s)
+	}
+	t.Settings = kept
 }

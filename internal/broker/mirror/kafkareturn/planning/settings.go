@@ -170,6 +170,7 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 	if len(t.Settings) > 0 && p.require(t.Name, acl.AlterConfigs) {
 		leastMs := leastRetention(t, d.configs)
 		p.keepIrreversible(ctx, t, leastMs)
+		p.dropForbiddenSegmentSettings(ctx, t)
 		err = p.validateSettings(ctx, t, leastMs)
 	}
 	if localstate.FeatureLevel(p.env) >= meta.LevelLongRunning {
