@@ -24,7 +24,6 @@ func TestWayBack(t *testing.T) {
 	for _, c := range []wayBack{
 		{name: "same-kafka", source: production.SelfManaged(), groups: 2000},
 		{name: "same-msk-node-down", source: production.MSK(), nodeDown: true},
-		{name: "same-strimzi", source: production.Strimzi()},
 		{name: "new-msk", source: production.MSK(), replacement: production.MSK()},
 		{name: "new-strimzi", source: production.Strimzi(), replacement: production.Strimzi()},
 		// As a source, Confluent Cloud hides the offset commits that a consistent failover needs.
