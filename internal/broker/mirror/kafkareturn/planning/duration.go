@@ -23,6 +23,9 @@ const (
 	measuredSeconds = 5
 	// writeSample is how long the applications' writes are observed.
 	writeSample = 3 * time.Second
+	// passes is how often an operation goes through the topics and groups as its planning does: to plan again,
+	// to prepare, to cut over and to check the result.
+	passes = 4
 	// handoverMs is the usual time to prepare running clients.
 	handoverMs = 15_000
 	// slowSeconds is the time from which renumbering is recommended, if that is several times as fast.
@@ -45,6 +48,7 @@ type timed struct {
 
 // measureLink also measures the speed if the partitions' backlogs, given in bytes, are large.
 func (p *planner) measureLink(ctx context.Context, sizes []int64) (writeback.Link, error) {
+	p.took = p.env.Node.Now() - p.began
 	p.ret.Pipelined = p.ret.Markers && localstate.FeatureLevel(p.env) >= meta.LevelLongRunning
 	link, err := pace.LinkOf(ctx, p.kafka, p.view, p.ret)
 	var bytes int64
@@ -176,6 +180,7 @@ func (p *planner) seconds(parts []timed) (seconds float64, finishes bool) {
 func (p *planner) setDuration(link writeback.Link, parts []timed) {
 	seconds, finishes := p.seconds(parts)
 	p.duration = duration{ms: types.Millis((seconds + link.Setup()) * 1000), endless: !finishes}
+	p.duration.ms += passes * p.took
 	if p.ret.MoveClients {
 		p.duration.ms += handoverMs
 	}

@@ -53,7 +53,9 @@ type planner struct {
 	moving    tasks.GroupSet
 	carried   carried
 	duration  duration
-	vaultNeed map[types.BrokerID]int64
+	// began is when the planning began, and took how long it had taken before the measurements.
+	began, took types.Millis
+	vaultNeed   map[types.BrokerID]int64
 	// offsetsUnsearched is set if the user may not look for hanging transactions in Kafka's offsets topic.
 	offsetsUnsearched bool
 	// twoPhase is set if jobs like Flink's have run here, and transacts if the copy may write transactions.

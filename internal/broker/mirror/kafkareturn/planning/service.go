@@ -33,7 +33,7 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 }
 
 func (svc *Service) plannerFor(rec *meta.MirrorRecord) *planner {
-	return &planner{env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers), image: svc.env.Node.Image(),
+	return &planner{began: svc.env.Node.Now(), env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers), image: svc.env.Node.Image(),
 		rec: rec, vaultNeed: map[types.BrokerID]int64{}}
 }
 
