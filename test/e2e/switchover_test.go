@@ -221,7 +221,7 @@ func TestAbandonReadsTheCutBack(t *testing.T) {
 		t.Errorf("the log is not what it was: %d bytes, %d before", len(after), len(before))
 	}
 	rec := a.record(0)
-	if len(rec.Timelines) != 2 || rec.Timelines[1].FirstOffset != 5 || len(rec.Promotions) != 0 || len(rec.OwnTimelines) != 1 {
+	if len(rec.Timelines) != 2 || rec.Timelines[1].FirstOffset != 5 || len(rec.Promotions) != 0 || len(rec.OwnTimelines) != 2 {
 		t.Errorf("timelines %v, own %v, promotions %v", rec.Timelines, rec.OwnTimelines, rec.Promotions)
 	}
 	if _, err := m.Abandon(ctx, "m", nil); !errors.Is(err, mirrorstatus.ErrState) {
