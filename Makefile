@@ -54,7 +54,7 @@ $(RELEASE_BINS): .cache/tidemark-%:
 	@git cat-file -e '$*^{commit}' || { echo "commit $* is not in this clone: run git fetch --unshallow"; exit 1; }
 	rm -rf $@.src && mkdir -p $@.src
 	git archive $* | tar -x -C $@.src
-	$(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
+	GOGC=400 $(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
 	rm -rf $@.src
 
 PREFIX ?= /usr/local
@@ -105,10 +105,12 @@ race: ## all Go-only tests under the race detector, with the simulator's searche
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
 
+# Most of that target's time is compilation, which is faster without inlining and debug information.
+RACE := -race "-gcflags=all=-l -dwarf=false"
 RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
 race-ci: ## the broker packages and some end-to-end tests under the race detector, within fifteen minutes of their build
-	CGO_ENABLED=1 $(GO) build -race ./...
-	CGO_ENABLED=1 timeout 900 sh -c '$(GO) test -race -short ./internal/broker/... && $(GO) test -race -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
+	CGO_ENABLED=1 GOGC=400 $(GO) build $(RACE) ./test/e2e/harness
+	CGO_ENABLED=1 timeout 900 sh -c '$(GO) test -vet=off $(RACE) -short ./internal/broker/... && $(GO) test -vet=off $(RACE) -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
 
 fuzz: ## every fuzz target for T (default 60s) each
 	@set -e; for p in $(FUZZ_PACKAGES); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
