@@ -34,7 +34,7 @@ func TestATopicThatKafkaCannotCreateBlocks(t *testing.T) {
 		"a large growth":      {meta.ModeContinue, 20_000, 1, nil, "in steps"},
 		"a small growth":      {meta.ModeContinue, 20_000, 19_000, nil, ""},
 	} {
-		p := &planner{view: kafkastate.View{&source.Metadata{}, map[string]*source.Topic{}}}
+		p := &planner{view: kafkastate.View{Metadata: &source.Metadata{}, Topics: map[string]*source.Topic{}}}
 		if c.atKafka > 0 {
 			p.view.Topics["t"] = &source.Topic{Partitions: make([]source.Partition, c.atKafka)}
 		}
