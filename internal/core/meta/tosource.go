@@ -19,6 +19,9 @@ type ToSource struct {
 	Replace bool `json:"replace,omitempty"`
 	// Staging is the prefix of the staged topics.
 	Staging string `json:"staging,omitempty"`
+	// Archive and AcceptHoles are the request's options for staging from an archive.
+	Archive     string `json:"archive,omitempty" level:"8"`
+	AcceptHoles bool   `json:"acceptHoles,omitempty" level:"8"`
 	// Fence denies other writers while it is not nil.
 	Fence *SourceFence `json:"fence,omitempty"`
 	// Changed is set once topics may have been deleted or created.
