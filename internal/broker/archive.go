@@ -75,6 +75,10 @@ func (b *Broker) startArchive(s *archive.Service) {
 	if s == nil {
 		return
 	}
+	b.chores.work.Go(func() { s.Downloads.Run(b.chores.ctx) })
+	if b.cfg.Archive.ReadOnly {
+		return
+	}
 	err := b.metrics.Register(telemetry.NewArchiveCollector(func() telemetry.ArchiveStat {
 		at := s.Uploader.Status()
 		stat := telemetry.ArchiveStat{
@@ -89,5 +93,4 @@ func (b *Broker) startArchive(s *archive.Service) {
 		b.logger.Error("metrics are missing", "err", err)
 	}
 	b.chores.work.Go(func() { s.Uploader.Run(b.chores.ctx) })
-	b.chores.work.Go(func() { s.Downloads.Run(b.chores.ctx) })
 }

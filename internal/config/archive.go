@@ -14,6 +14,7 @@ type Archive struct {
 	URL                   string
 	IntervalMs, RefreshMs types.Millis
 	Exclude               string
+	ReadOnly              bool
 }
 
 // Excluded returns the expression for the whole names of the topics that are not archived.
@@ -30,6 +31,8 @@ func keysArchive() []key {
 		{name: "archive.interval.ms", def: "60000", rule: ints(50, 3_600_000), bind: func(b *Broker) any { return &b.Archive.IntervalMs }, doc: "Interval between uploads, and so the precision of a restore from the archive."},
 		{name: "archive.refresh.ms", def: "691200000", rule: longs(1000), bind: func(b *Broker) any { return &b.Archive.RefreshMs }, doc: "A log that still has records which were archived this long ago is uploaded again, so that the old objects can expire."},
 		{name: "archive.exclude", rule: text(), bind: func(b *Broker) any { return &b.Archive.Exclude }, doc: "RE2 expression for the whole names of topics that are not archived."},
+		{name: "archive.read.only", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.Archive.ReadOnly },
+			doc: "The node restores and rebuilds from archive.url, and uploads nothing. Use it to rehearse a rebuild."},
 	}
 }
 

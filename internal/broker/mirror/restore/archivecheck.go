@@ -19,7 +19,8 @@ var opArchiveStatus = operation[struct{}, archiveStatus]{"archive-status", peer.
 
 // archiveStatus has no URL if the node has no archive.
 type archiveStatus struct {
-	URL string `json:"url,omitempty"`
+	URL      string `json:"url,omitempty"`
+	ReadOnly bool   `json:"readOnly,omitempty"`
 	archive.Status
 }
 
@@ -27,7 +28,7 @@ func (s *Service) archiveStatusHere(context.Context, string, struct{}) (archiveS
 	if s.d.Archive == nil {
 		return archiveStatus{}, nil
 	}
-	return archiveStatus{s.d.Archive.URL, s.d.Archive.Uploader.Status()}, nil
+	return archiveStatus{URL: s.d.Archive.URL, ReadOnly: s.d.Config.Archive.ReadOnly, Status: s.d.Archive.Uploader.Status()}, nil
 }
 
 // ArchiveNotes returns the archive's item of `mirror check` and of the console, if this node has an archive.
@@ -61,6 +62,8 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 		switch {
 		case at.URL != url:
 			warn("set the same archive.url on every node", "Broker %d has another archive.url, or none", n.Node)
+		case at.ReadOnly:
+			warn("unless this is a rehearsal, remove archive.read.only and restart", "Broker %d uploads nothing", n.Node)
 		case at.Error != "":
 			warn("check archive.url, the node's credentials and the bucket's policy", "Broker %d: %s", n.Node, at.Error)
 		case at.Pending > 0:
