@@ -18,6 +18,8 @@ type Producer struct {
 	// LastAt is the time stamp of its last record, LastSequence that record's sequence; -1 if unknown.
 	LastAt       types.Millis
 	LastSequence int32
+	// Transactional is set if it has begun or ended a transaction in the partition. LastAt includes markers.
+	Transactional bool
 }
 
 // Producers asks the leader broker who writes to the partitions: idempotent and
@@ -54,7 +56,8 @@ func (c *Client) Producers(ctx context.Context, broker types.BrokerID, list []ty
 			}
 			producers := make([]Producer, 0, len(p.ActiveProducers))
 			for _, a := range p.ActiveProducers {
-				producers = append(producers, Producer{ID: types.ProducerID(a.ProducerID), Epoch: int16(a.ProducerEpoch), LastAt: types.Millis(a.LastTimestamp), LastSequence: a.LastSequence})
+				producers = append(producers, Producer{ID: types.ProducerID(a.ProducerID), Epoch: int16(a.ProducerEpoch), LastAt: types.Millis(a.LastTimestamp), LastSequence: a.LastSequence,
+					Transactional: a.CoordinatorEpoch >= 0 || a.CurrentTxnStartOffset >= 0})
 			}
 			out[types.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = producers
 		}

@@ -39,6 +39,24 @@ type ToSource struct {
 	// settings. Finish lists those to which this operation gives them.
 	Unfinished []UnfinishedTopic `json:"unfinished,omitempty" level:"7"`
 	Finish     []UnfinishedTopic `json:"finish,omitempty" level:"7"`
+
+	// ListsEntries is set if the restore records its vault entries in PastTopic.Entries.
+	ListsEntries bool `json:"listsEntries,omitempty" level:"8"`
+	// Replaced lists the topics of the newest restore that has replaced any. Later restores carry it forward.
+	Replaced []ReplacedTopic `json:"replaced,omitempty" level:"8"`
+}
+
+// ReplacedTopic says what a restore has kept of a topic, and where the other records are.
+type ReplacedTopic struct {
+	Name    string        `json:"name"`
+	At      types.Millis  `json:"at"`
+	KafkaID types.TopicID `json:"kafkaId"`
+	// The others are as in PastTopic and ReturnTopic.
+	OfID     types.TopicID  `json:"ofId"`
+	Ends     []types.Offset `json:"ends"`
+	Entries  []string       `json:"entries,omitempty"`
+	Renumber bool           `json:"renumber,omitempty"`
+	Replay   TailReplay     `json:"replay"`
 }
 
 // The values of Return.Undo.
@@ -79,6 +97,8 @@ type PastTopic struct {
 	// Saved is the source's topic that may be deleted. Mirrored is the saved one that the local topic copies.
 	Saved    SavedTopic `json:"saved,omitzero"`
 	Mirrored SavedTopic `json:"mirrored,omitzero"`
+	// Entries are the ids of the vault entries with the records that are not restored, sorted.
+	Entries []string `json:"entries,omitempty" level:"8"`
 	// Old is the source's topic before the restore, or nil if it had none.
 	Old *OldTopic `json:"old,omitempty" level:"7"`
 	// Final becomes the topic's UnfinishedTopic.Settings.

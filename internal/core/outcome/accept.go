@@ -21,6 +21,8 @@ const (
 	UnreadRecords Harm = "unread-records"
 	// GroupPosition is lost with a deleted topic.
 	GroupPosition Harm = "group-position"
+	// SplitApplication means that only some topics of an exactly-once application go back in time.
+	SplitApplication Harm = "split-application"
 	// NewReaders may read a copy although they are denied the original.
 	NewReaders Harm = "new-readers"
 	// Lockout means that carried ACLs take permissions from the return's or the mirror's user.
@@ -31,7 +33,8 @@ const (
 	Mismatch Harm = "mismatch"
 )
 
-var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, NewReaders, Lockout, Unrehearsed, Mismatch}
+var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, SplitApplication,
+	NewReaders, Lockout, Unrehearsed, Mismatch}
 
 // On returns the name under which the harm is accepted for one topic.
 func (h Harm) On(topic string) string { return string(h) + ":" + topic }

@@ -57,6 +57,8 @@ type Facts struct {
 	// Kafka is known to deny access to resources without ACLs.
 	Needs            []Need
 	MayAllowEveryone bool
+	// Splits are the effects on exactly-once applications.
+	Splits []Change
 	// Ms and Endless become those of the Cost.
 	Ms      types.Millis
 	Endless bool
@@ -82,7 +84,7 @@ type Log struct {
 
 // Diff computes the difference between two states.
 func Diff(before, after State, facts Facts) Difference {
-	d := Difference{Changes: []Change{}}
+	d := Difference{Changes: append([]Change{}, facts.Splits...)}
 	for _, name := range sortedKeys(after.Topics) {
 		old, next := before.Topics[name], after.Topics[name]
 		changes := slices.Concat(recordChanges(name, old, next, facts), shapeChanges(old, next), settingChanges(old, next))
