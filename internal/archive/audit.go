@@ -49,9 +49,9 @@ func (u *Uploader) audit(ctx context.Context) error {
 	}
 	lost := lostRuns{}
 	var example Damage
-	err = ix.checkExtents(ctx, p, func(id catalog.PartitionID, d Damage, _ types.Millis) error {
-		if runs := p.Partitions[id].Chain.Runs; len(runs) > 0 {
-			lost[id], example = runs[len(runs)-1], d
+	_, err = ix.checkExtents(ctx, p, func(h Hole) error {
+		if runs := p.Partitions[h.Partition].Chain.Runs; len(runs) > 0 {
+			lost[h.Partition], example = runs[len(runs)-1], h.Damage
 		}
 		return nil
 	})
@@ -66,7 +66,8 @@ func (u *Uploader) audit(ctx context.Context) error {
 }
 
 // checkExtents calls lost for the offsets of a point that no manifest covers, or whose pack is missing or too short.
-func (ix *Index) checkExtents(ctx context.Context, p *Point, lost func(catalog.PartitionID, Damage, types.Millis) error) error {
+// It returns the size of the rest.
+func (ix *Index) checkExtents(ctx context.Context, p *Point, lost func(Hole) error) (map[catalog.PartitionID]int64, error) {
 	from := map[catalog.PartitionID]types.Offset{}
 	for id, part := range p.Partitions {
 		from[id] = part.Start
@@ -86,14 +87,17 @@ func (ix *Index) checkExtents(ctx context.Context, p *Point, lost func(catalog.P
 		return true
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
+	found := map[catalog.PartitionID]int64{}
 	for s := range r.spans(ctx) {
 		for _, piece := range s.pieces {
-			if r.err == nil && sizes[s.pack] < piece.Position+piece.Size {
-				r.err = lost(piece.Partition, Damage{s.pack, problemShort}, s.written)
+			if sizes[s.pack] >= piece.Position+piece.Size {
+				found[piece.Partition] += piece.Size
+			} else if r.err == nil {
+				r.err = lost(s.hole(piece, problemShort))
 			}
 		}
 	}
-	return r.finish()
+	return found, r.finish()
 }

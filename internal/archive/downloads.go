@@ -32,6 +32,8 @@ type Request struct {
 	// Manifests are the point's Used.
 	Manifests  []string              `json:"manifests"`
 	Partitions []catalog.PartitionID `json:"partitions"`
+	// AcceptHoles leaves out the records of lost objects, which otherwise end the download.
+	AcceptHoles bool `json:"acceptHoles,omitempty"`
 }
 
 // Request returns the request for some of the point's partitions.
@@ -44,7 +46,10 @@ func (p *Point) Request(partitions []catalog.PartitionID) Request {
 }
 
 // Key identifies the request's download.
-func (r Request) Key() string { return digest(r) }
+func (r Request) Key() string {
+	r.AcceptHoles = false // accepting them resumes the same download
+	return digest(r)
+}
 
 func digest(value any) string {
 	text, _ := json.Marshal(value) // plain structs
@@ -57,6 +62,8 @@ type Progress struct {
 	Done  bool  `json:"done"`
 	Bytes int64 `json:"bytes"`
 	Total int64 `json:"total"`
+	// Holes are set once it is done.
+	Holes []Hole `json:"holes,omitempty"`
 }
 
 // DownloadOptions are what Downloads needs of its node.
@@ -85,12 +92,14 @@ type Downloads struct {
 
 type download struct {
 	key          string
+	acceptHoles  bool
 	cancel       context.CancelFunc
 	bytes, total atomic.Int64
-	// logs and err are valid once done is closed.
-	done chan struct{}
-	logs map[catalog.PartitionID]*stagedLog
-	err  error
+	// logs, holes and err are valid once done is closed.
+	done  chan struct{}
+	logs  map[catalog.PartitionID]*stagedLog
+	holes []Hole
+	err   error
 }
 
 // NewDownloads starts nothing.
@@ -139,10 +148,10 @@ func (d *Downloads) Poll(ctx context.Context, r Request, wait time.Duration) (Pr
 	if err != nil {
 		return Progress{}, err
 	}
-	done := false
+	var p Progress
 	select {
 	case <-job.done:
-		done, err = true, job.err
+		p.Done, p.Holes, err = job.err == nil, job.holes, job.err
 	case <-time.After(wait):
 	case <-ctx.Done():
 		return Progress{}, ctx.Err()
@@ -152,7 +161,8 @@ func (d *Downloads) Poll(ctx context.Context, r Request, wait time.Duration) (Pr
 	if err != nil && d.current == job {
 		d.stop()
 	}
-	return Progress{Done: done && err == nil, Bytes: job.bytes.Load(), Total: job.total.Load()}, err
+	p.Bytes, p.Total = job.bytes.Load(), job.total.Load()
+	return p, err
 }
 
 func (d *Downloads) start(r Request) (*download, error) {
@@ -162,13 +172,13 @@ func (d *Downloads) start(r Request) (*download, error) {
 	switch {
 	case d.closed:
 		return nil, errors.New("the node is shutting down")
-	case d.current != nil && d.current.key == key:
-	case d.current != nil && d.o.Now()-d.used < downloadInUseMs:
+	case d.current != nil && d.current.key == key && d.current.acceptHoles == r.AcceptHoles:
+	case d.current != nil && d.current.key != key && d.o.Now()-d.used < downloadInUseMs:
 		return nil, fmt.Errorf("another restore is downloading from the archive; try again %d seconds after it has ended", downloadInUseMs/1000)
 	default:
 		d.stop()
 		ctx, cancel := context.WithCancel(context.Background())
-		job := &download{key: key, cancel: cancel, done: make(chan struct{})}
+		job := &download{key: key, acceptHoles: r.AcceptHoles, cancel: cancel, done: make(chan struct{})}
 		d.current = job
 		go func() { // stop waits for it
 			defer close(job.done)

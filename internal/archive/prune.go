@@ -110,7 +110,7 @@ func (ix *Index) completePoint(ctx context.Context, at types.Millis, result *Pru
 		if len(p.Damage) > 0 {
 			err = p.Damage[0]
 		} else {
-			err = ix.checkExtents(ctx, p, func(_ catalog.PartitionID, d Damage, _ types.Millis) error { return d })
+			_, err = ix.checkExtents(ctx, p, func(h Hole) error { return h.Damage })
 		}
 		damage, damaged := errors.AsType[Damage](err)
 		switch {

@@ -27,8 +27,8 @@ const (
 type sink struct {
 	// batches gets each partition's batches in order.
 	batches func(id catalog.PartitionID, batches []byte) error
-	// lost is told of records that cannot be read, and when they were archived.
-	lost func(id catalog.PartitionID, d Damage, since types.Millis) error
+	// lost is told of records that cannot be read, before any batch that follows them.
+	lost func(Hole) error
 }
 
 // wanted is the rest of a partition that has not been found in a manifest yet.
@@ -62,6 +62,10 @@ type span struct {
 func (s span) size() int64 {
 	last := s.pieces[len(s.pieces)-1]
 	return last.Position + last.Size - s.pieces[0].Position
+}
+
+func (s span) hole(p piece, problem string) Hole {
+	return Hole{Partition: p.Partition, From: p.from, To: p.to, Damage: Damage{Object: s.pack, Problem: problem}, Since: s.written}
 }
 
 // reading finds the extents of some partitions. It reads each manifest and each pack once.
@@ -129,7 +133,7 @@ func (ix *Index) newReading(p *Point, from map[catalog.PartitionID]types.Offset,
 func (r *reading) finish() error {
 	for id, w := range r.wanted {
 		if r.err == nil {
-			r.reportGap(id, w)
+			r.reportGap(id, w, w.end)
 		}
 	}
 	return r.err
@@ -209,7 +213,7 @@ func (r *reading) take(manifest catalog.Name, e catalog.Extent) (piece, bool) {
 		return piece{}, false
 	}
 	if e.From > w.next {
-		r.reportGap(e.Partition, w)
+		r.reportGap(e.Partition, w, e.From)
 	}
 	p := piece{e, max(w.next, e.From), to}
 	w.next, w.last = to, manifest.Order
@@ -220,20 +224,22 @@ func (r *reading) take(manifest catalog.Name, e catalog.Extent) (piece, bool) {
 }
 
 // reportGap names the manifest that must have had a partition's next offset.
-func (r *reading) reportGap(id catalog.PartitionID, w *wanted) {
+func (r *reading) reportGap(id catalog.PartitionID, w *wanted, to types.Offset) {
 	var run catalog.Run
 	for _, candidate := range w.runs {
 		if candidate.From <= w.next {
 			run = candidate
 		}
 	}
+	h := Hole{Partition: id, From: w.next, To: to, Since: run.At}
+	h.Damage = Damage{Object: r.path(catalog.ManifestDir + "*-" + run.Stream + "-*"), Problem: problemMissing}
 	for _, m := range r.damaged {
 		if m.name.Stream == run.Stream && m.name.Order >= max(run.Order, w.last) {
-			r.err = r.sink.lost(id, m.Damage, m.name.Time)
-			return
+			h.Damage, h.Since = m.Damage, m.name.Time
+			break
 		}
 	}
-	r.err = r.sink.lost(id, Damage{r.path(catalog.ManifestDir + "*-" + run.Stream + "-*"), problemMissing}, run.At)
+	r.err = r.sink.lost(h)
 }
 
 // fetch reads the version that was written. If that fails, it tries every version of the name.
@@ -292,9 +298,9 @@ func (r *reading) deliver(s span, data [][]byte, fetchErr error) error {
 		batches, err := clip(data[i], p.from, p.to)
 		switch {
 		case data[i] == nil:
-			err = r.sink.lost(p.Partition, damage, s.written)
+			err = r.sink.lost(s.hole(p, damage.Problem))
 		case err != nil:
-			err = r.sink.lost(p.Partition, Damage{s.pack, "has an invalid batch: " + err.Error()}, s.written)
+			err = r.sink.lost(s.hole(p, "has an invalid batch: "+err.Error()))
 		case len(batches) > 0:
 			err = r.sink.batches(p.Partition, batches)
 		}

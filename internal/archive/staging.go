@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"math"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -40,6 +41,10 @@ type stagedLog struct {
 	synced    chan error
 	unflushed int
 
+	// ahead are the holes that the log has not reached yet, and holes those that it has passed. marked says that holesFile exists.
+	ahead, holes []Hole
+	marked       bool
+
 	// These are set once it is complete.
 	epochs []epoch.Entry
 	parts  []log.PastSegment
@@ -55,6 +60,7 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 	if err != nil {
 		return err
 	}
+	ix.Listing = slices.Insert(ix.Listing, 0, catalog.Name{Order: needs}) // if that manifest is lost, it has not been pruned
 	p, err := ix.pointFrom(ctx, r.Manifests)
 	if err != nil {
 		return err
@@ -82,8 +88,13 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 			return err
 		}
 	}
+	return d.fill(ctx, job, ix, p, from)
+}
+
+// fill appends to each log from an offset on.
+func (d *Downloads) fill(ctx context.Context, job *download, ix *Index, p *Point, from map[catalog.PartitionID]types.Offset) error {
 	checked := map[string]int64{}
-	_, err = ix.read(ctx, p, from, sink{
+	_, err := ix.read(ctx, p, from, sink{
 		batches: func(id catalog.PartitionID, batches []byte) error {
 			s, done := job.logs[id], job.bytes.Add(int64(len(batches)))
 			if done > checked[s.logDir] {
@@ -94,11 +105,25 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 			}
 			return s.append(batches)
 		},
-		lost: func(id catalog.PartitionID, damage Damage, _ types.Millis) error {
-			return fmt.Errorf("cannot restore %s, because %w; the command archive verify, given the archive.url, lists all that is affected", job.logs[id].options.TopicPartition, damage)
+		lost: func(h Hole) error {
+			s := job.logs[h.Partition]
+			if job.acceptHoles {
+				return s.noteHole(h)
+			}
+			return fmt.Errorf("cannot restore offsets %d to %d of %s, because %w; --accept-holes restores the other records, "+
+				"and the command archive verify, given the archive.url, lists all that is affected", h.From, h.To-1, s.options.TopicPartition, h.Damage)
 		},
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	for _, s := range job.logs {
+		if err := s.passLastHoles(); err != nil {
+			return err
+		}
+		job.holes = append(job.holes, s.holes...)
+	}
+	return nil
 }
 
 // place gives each partition a directory whose name stands for its content, and deletes all other downloads.
@@ -133,6 +158,9 @@ func (s *stagedLog) reopen() error {
 	if _, err := fs.Stat(dir); err != nil {
 		return nil
 	}
+	if _, err := fs.Stat(filepath.Join(dir, holesFile)); err == nil {
+		return fs.RemoveAll(dir)
+	}
 	l, found, err := log.Open(s.options)
 	if err != nil {
 		return fs.RemoveAll(dir)
@@ -146,6 +174,17 @@ func (s *stagedLog) reopen() error {
 }
 
 func (s *stagedLog) append(batches []byte) error {
+	first, err := batch.ParseHeader(batches)
+	if err == nil {
+		err = s.passHoles(first.BaseOffset)
+	}
+	if err != nil {
+		return err
+	}
+	return s.write(batches)
+}
+
+func (s *stagedLog) write(batches []byte) error {
 	if s.log == nil {
 		first, err := batch.ParseHeader(batches)
 		if err != nil {

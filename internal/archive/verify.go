@@ -50,6 +50,8 @@ type Fault struct {
 	// A damaged manifest also makes its node's state older, until that node's next full manifest.
 	Partitions []string     `json:"partitions"`
 	Since      types.Millis `json:"since"`
+	// Offsets counts those that a restore lacks if it accepts the holes.
+	Offsets int64 `json:"offsets"`
 }
 
 // Newest stands for the time of an archive's last state.
@@ -97,9 +99,9 @@ func (ix *Index) Verify(ctx context.Context, at types.Millis, progress func(done
 			progress(v.Bytes, max(total, v.Bytes))
 			return nil
 		},
-		lost: func(id catalog.PartitionID, d Damage, since types.Millis) error {
-			f := fault(d, since)
-			f.Partitions = append(f.Partitions, names[id])
+		lost: func(h Hole) error {
+			f := fault(h.Damage, h.Since)
+			f.Partitions, f.Offsets = append(f.Partitions, names[h.Partition]), f.Offsets+int64(h.To-h.From)
 			return nil
 		},
 	})

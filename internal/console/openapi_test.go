@@ -115,6 +115,7 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("ArchiveCheck", ArchiveCheck{})
 	f("RebuildRequest", status.RebuildRequest{})
 	f("Rebuild", status.Rebuild{})
+	f("Hole", status.Hole{})
 	f("RebuiltTopic", status.RebuiltTopic{})
 	f("SourceRestoreRequest", status.SourceRestoreRequest{})
 	f("SourceRestorePlan", status.SourceRestorePlan{})

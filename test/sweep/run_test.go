@@ -239,7 +239,7 @@ func (r *run) moment() (at string) {
 func (r *run) awaitACL(key string) {
 	principal := strings.Fields(key)[2]
 	r.await("the history has the ACL", func() error {
-		_, acls, err := r.node.Mirrors().Restores().ACLsAt(r.ctx, mirror, r.moment())
+		_, acls, err := r.node.Mirrors().Restores().ACLsAt(r.ctx, mirror, r.moment(), "")
 		if r.read()[key] == "" || !strings.Contains(fmt.Sprint(acls), principal) {
 			return fmt.Errorf("%v: %v", acls, err)
 		}

@@ -52,6 +52,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 	}
 	if len(st.Partitions) == 0 && st.State == status.StateStopped {
 		f.Rebuilt, f.WithoutRetention = restore.Rebuilt(image)
+		f.IgnoresACLs = image.ACLs().Len() > 0 && !m.env.Config.Security.Authorizes()
 	}
 	return situation.Describe(f)
 }

@@ -40,7 +40,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
 	m.restores = restore.New(restore.Deps{
 		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,
-		Archive: env.ObjectArchive, Commit: env.CommitAll,
+		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable,
 	})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
 	registerRouteChecks(env, peers, m.routes)

@@ -70,7 +70,8 @@ func printVerification(w io.Writer, v archive.Verification) {
 	for _, f := range v.Faults {
 		fmt.Fprintln(w, "DAMAGED:", cmdenv.Escape(f.Error()))
 		if len(f.Partitions) > 0 {
-			printLines(w, "    ", fmt.Sprintf("It affects %s, from %s on.", verdict.Names(f.Partitions), status.TimeText(f.Since)))
+			printLines(w, "    ", fmt.Sprintf("It affects %s, from %s on. --accept-holes restores all but %s.",
+				verdict.Names(f.Partitions), status.TimeText(f.Since), verdict.Count(f.Offsets, "offset")))
 		}
 	}
 	if len(v.Missing) > 0 {

@@ -15,6 +15,8 @@ type mirrorRestoreCmd struct {
 	At            string   `help:"The time to restore: RFC 3339 with a zone, or a duration before now such as 90m." placeholder:"TIME"`
 	Topic         []string `help:"A topic to restore, or an RE2 pattern such as 'orders.*'; repeatable. Default: all." placeholder:"TOPIC"`
 	Prefix        string   `help:"The prefix of the restored topics and groups, such as old." placeholder:"PREFIX"`
+	Archive       string   `help:"Read this archive instead of the history, such as that of a standby which this one replaces." placeholder:"ID"`
+	AcceptHoles   bool     `help:"Leave out the records of objects that the archive has lost, and list their offsets."`
 	ToSource      bool     `help:"Restore at the source instead of here. Needs one of --prefix, --replace, --group, --acls and --finish."`
 	Discard       bool     `help:"Delete the topics that were restored here under --prefix."`
 	DryRun        bool     `help:"Show what would be done, and change nothing."`
@@ -28,7 +30,7 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return c.restoreSource(ctx, s)
 	case !reflect.ValueOf(c.toSourceFlags).IsZero():
 		return fmt.Errorf("%w: --replace, --group, --acls, --finish and their options change the source, and need --to-source", cmdenv.ErrUsage)
-	case c.Discard && (c.At != "" || len(c.Topic) > 0):
+	case c.Discard && (c.At != "" || len(c.Topic) > 0 || c.Archive != "" || c.AcceptHoles):
 		return fmt.Errorf("%w: --discard takes only --prefix; use `tidemark topic delete` for a single topic", cmdenv.ErrUsage)
 	case c.Prefix == "":
 		return fmt.Errorf("%w: --prefix is required, as in `--prefix old.`", cmdenv.ErrUsage)
@@ -42,7 +44,8 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if c.Discard {
 		return c.confirmed(s, c.DryRun, c.Yes, c.Prefix, func(dryRun bool) (console.Done, error) { return cl.DiscardRestore(ctx, c.Name, c.Prefix, dryRun) })
 	}
-	done, err := cl.Restore(ctx, c.Name, status.RestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, DryRun: c.DryRun})
+	done, err := cl.Restore(ctx, c.Name, status.RestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, DryRun: c.DryRun,
+		Archive: c.Archive, AcceptHoles: c.AcceptHoles})
 	if err != nil {
 		return err
 	}

@@ -40,6 +40,7 @@ type toSourceFlags struct {
 func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err error) {
 	r = status.SourceRestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, Replace: c.Replace, Groups: c.Group, ACLs: c.ACLs, KeepNewACLs: c.KeepNewACLs,
 		Renumber: c.Renumber, FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor, KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
+	r.Archive, r.AcceptHoles = c.Archive, c.AcceptHoles
 	switch {
 	case c.Discard:
 		return r, fmt.Errorf("%w: --discard applies only to copies on the standby", cmdenv.ErrUsage)
@@ -192,7 +193,7 @@ func (c *mirrorRestoreCmd) confirmation(plan, at string) command {
 	line := commandLine("mirror", "restore", c.Name, "--to-source").flag("--at", at).flag("--replace", c.Replace...).flag("--topic", c.Topic...).
 		flag("--prefix", c.Prefix).flag("--group", c.Group...).toggle("--acls", c.ACLs).toggle("--keep-new-acls", c.KeepNewACLs).toggle("--finish", c.Finish).
 		toggle("--fence-acl", c.FenceACL).toggle("--keep-broker-settings", c.KeepBrokerSettings).flag("--accept", c.Accept...).
-		flag("--renumber", c.Renumber...)
+		flag("--renumber", c.Renumber...).flag("--archive", c.Archive).toggle("--accept-holes", c.AcceptHoles)
 	if c.ReplicationFactor != 0 {
 		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))
 	}

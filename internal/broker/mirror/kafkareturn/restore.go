@@ -60,6 +60,10 @@ func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, erro
 		problem = "--topic does not apply to --acls"
 	case q.Finish && q.At != "":
 		problem = "--at does not apply to --finish"
+	case q.Finish && q.Archive != "":
+		problem = "--archive does not apply to --finish"
+	case q.AcceptHoles && q.Prefix == "" && len(q.Replace) == 0:
+		problem = "--accept-holes applies only with --prefix or --replace"
 	case q.KeepNewACLs && !q.ACLs:
 		problem = "--keep-new-acls applies only with --acls"
 	case q.FenceACL && len(q.Replace) == 0:

@@ -61,41 +61,15 @@ func (s *Service) pointAt(ctx context.Context, ix *archive.Index, at types.Milli
 	return point, nil
 }
 
-// archivedAt returns this cluster's archived state, and a mirror's topics in it, for a time that the history lacks.
-func (s *Service) archivedAt(ctx context.Context, mirror, text string, cause outOfReach) (*archive.Point, types.Millis, []catalog.Topic, error) {
-	now := s.d.Node.Now()
-	at, fault := ParseTime(text, now)
-	if fault != "" || at > now {
-		return nil, 0, nil, cause.error
-	}
-	ix, err := archive.List(ctx, s.d.Archive.Bucket, s.d.Archive.ID)
-	var point *archive.Point
-	if err == nil {
-		point, err = s.pointAt(ctx, ix, at)
-	}
-	if err != nil {
-		return nil, 0, nil, errors.Join(cause.error, err)
-	}
-	failedOver := slices.ContainsFunc(point.Topics, func(t catalog.Topic) bool { return t.Mirror == mirror && t.Writable })
-	topics := slices.DeleteFunc(slices.Clone(point.Topics), func(t catalog.Topic) bool {
-		createdHere := t.Mirror == "" && failedOver
-		return t.Mirror != mirror && !createdHere
-	})
-	if cause.inGap { // the archive does not know the source either, but after a failover it does not need to
-		topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return !t.Writable })
-	}
-	if len(topics) == 0 {
-		return nil, 0, nil, cause.error
-	}
-	return point, at, topics, nil
-}
-
 func isWritable(t catalog.Topic) bool { return t.Writable }
 
 // notOfSource says why archived topics are not a state of the mirror's present source, or returns "".
 func (s *Service) notOfSource(point *archive.Point, mirror string, topics []catalog.Topic) string {
-	if slices.ContainsFunc(topics, isWritable) {
+	if slices.ContainsFunc(topics, func(t catalog.Topic) bool { return t.Writable && t.Mirror != "" }) {
 		return "mirror " + mirror + " had been failed over then"
+	}
+	if i := slices.IndexFunc(topics, isWritable); i >= 0 {
+		return "topic " + topics[i].Name + " was not mirrored then"
 	}
 	present, exists := s.d.Node.Image().Mirror(mirror)
 	for _, m := range point.Cluster.Mirrors {
@@ -124,13 +98,20 @@ func withoutLocalGroups(point *archive.Point, topics []catalog.Topic) (_ *archiv
 }
 
 // subjectAt returns the source's group offsets or ACLs from the history, or else from the archive.
-func (s *Service) subjectAt(ctx context.Context, mirror, text string, subject history.Subject) (types.Millis, sourceState, error) {
-	_, at, state, err := s.stateAt(ctx, mirror, text, nil, subject)
-	cause, ok := s.needsArchive(err)
-	if !ok {
-		return at, state, err
+func (s *Service) subjectAt(ctx context.Context, mirror string, r status.RestoreRequest, subject history.Subject) (types.Millis, sourceState, error) {
+	if r.Archive != "" {
+		return s.archivedSubject(ctx, mirror, r, subject, outOfReach{})
 	}
-	point, at, topics, err := s.archivedAt(ctx, mirror, text, cause)
+	_, at, state, err := s.stateAt(ctx, mirror, r.At, nil, subject)
+	if cause, ok := s.needsArchive(err); ok {
+		return s.archivedSubject(ctx, mirror, r, subject, cause)
+	}
+	return at, state, err
+}
+
+func (s *Service) archivedSubject(ctx context.Context, mirror string, r status.RestoreRequest, subject history.Subject,
+	cause outOfReach) (_ types.Millis, state sourceState, _ error) {
+	point, at, topics, err := s.archivedAt(ctx, mirror, r, cause)
 	if err != nil {
 		return 0, state, err
 	}
@@ -202,7 +183,7 @@ func selectArchived(topics []catalog.Topic, selected selection, at types.Millis)
 }
 
 func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.RestoreRequest, selected selection, cause outOfReach) (*plan, error) {
-	point, at, topics, err := s.archivedAt(ctx, mirror, r.At, cause)
+	point, at, topics, err := s.archivedAt(ctx, mirror, r, cause)
 	if err == nil {
 		topics, err = selectArchived(topics, selected, at)
 	}
@@ -217,7 +198,11 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	var local []string
 	point, local = withoutLocalGroups(point, topics)
 	p.warnOf(local, "These groups are left out, because they had members on the standby and so did not have the source's offsets: %s.")
-	p.Warnings = append(p.Warnings, fmt.Sprintf("The history does not have that time, so the records are downloaded from the archive, as they were at %s.", status.TimeText(point.Time)))
+	subject := "The history does not have that time, so the records"
+	if r.Archive != "" {
+		subject = "The records"
+	}
+	p.Warnings = append(p.Warnings, fmt.Sprintf("%s are downloaded from the archive, as they were at %s.", subject, status.TimeText(point.Time)))
 	incomplete, err := s.addArchived(p, point, topics)
 	switch {
 	case err != nil:

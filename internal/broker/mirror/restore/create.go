@@ -69,11 +69,12 @@ func (s *Service) Restore(ctx context.Context, mirror string, r status.RestoreRe
 		return p.Restore, nil
 	}
 	for downloaded := false; !downloaded; {
-		progress, err := s.download(ctx, p)
+		progress, err := s.download(ctx, p, r.AcceptHoles)
 		if err != nil {
 			return status.Restore{}, fmt.Errorf("restore of mirror %s: %w", mirror, err)
 		}
 		downloaded = progress.Done
+		s.addHoles(p, progress.Holes)
 	}
 	run := s.d.IDs.Fresh()
 	record := meta.DrillRecord{Name: "restore-" + run, Run: run, Mirror: mirror, At: s.d.Node.Now(), Prefix: p.Prefix, RestoredTo: p.At}

@@ -51,11 +51,13 @@ func (s *Service) pastOf(mirror string, r forkRequest) (host.Past, error) {
 }
 
 // download has the nodes start or continue their downloads, and returns the progress of all.
-func (s *Service) download(ctx context.Context, p *plan) (archive.Progress, error) {
+func (s *Service) download(ctx context.Context, p *plan, acceptHoles bool) (archive.Progress, error) {
 	nodes := slices.Sorted(maps.Keys(p.downloads))
 	responses, faults := make([][]response[archive.Progress], len(nodes)), make([]error, len(nodes))
 	interrupted := clock.Each(ctx, len(nodes), max(len(nodes), 1), func(i int) {
-		responses[i], faults[i] = opDownload.ask(ctx, s, nodes[i:i+1], p.Mirror, p.downloads[nodes[i]])
+		request := p.downloads[nodes[i]]
+		request.AcceptHoles = acceptHoles
+		responses[i], faults[i] = opDownload.ask(ctx, s, nodes[i:i+1], p.Mirror, request)
 	})
 	if err := errors.Join(append(faults, interrupted)...); err != nil {
 		return archive.Progress{}, fmt.Errorf("cannot download from the archive: %w (%w)", err, status.ErrState)
@@ -63,6 +65,10 @@ func (s *Service) download(ctx context.Context, p *plan) (archive.Progress, erro
 	all := archive.Progress{Done: true}
 	for _, r := range slices.Concat(responses...) {
 		all.Done, all.Bytes, all.Total = all.Done && r.Body.Done, all.Bytes+r.Body.Bytes, all.Total+r.Body.Total
+		all.Holes = append(all.Holes, r.Body.Holes...)
+	}
+	if !all.Done {
+		all.Holes = nil // they are reported once, at the end
 	}
 	return all, nil
 }

@@ -81,6 +81,9 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 	if err != nil {
 		return nil, err
 	}
+	if r.Archive != "" {
+		return s.planFromArchive(ctx, mirror, r, selected, outOfReach{})
+	}
 	p, err := s.planFromHistory(ctx, mirror, r, selected)
 	if cause, ok := s.needsArchive(err); ok {
 		return s.planFromArchive(ctx, mirror, r, selected, cause)

@@ -27,6 +27,8 @@ type rebuild struct {
 	*Service
 	status.RebuildRequest
 	point *archive.Point
+	// index is nil if the point is that of an earlier request, which a dry run never takes.
+	index *archive.Index
 	// fresh are still to be created, unfinished have been created by an interrupted rebuild, and earlier are complete.
 	fresh, unfinished, earlier []catalog.Topic
 }
@@ -57,16 +59,20 @@ func (s *Service) Rebuild(ctx context.Context, request status.RebuildRequest) (s
 	}
 	if r.DryRun {
 		s.rebuilding = r.point
-		return r.report(all, leftOut, archive.Progress{}), nil
+		return r.preview(ctx, all, leftOut)
 	}
 	fresh, _, err := r.planOf(r.fresh)
 	if err != nil {
 		return status.Rebuild{}, err
 	}
-	progress, err := s.download(ctx, fresh)
+	progress, err := s.download(ctx, fresh, r.AcceptHoles)
 	s.rebuilding = r.point
 	if err == nil && progress.Done {
+		s.addHoles(all, progress.Holes)
 		s.rebuilding, err = nil, r.create(ctx, fresh, all)
+	}
+	if err != nil && len(all.Holes) > 0 { // a repeated command does not download the topics that exist
+		err = fmt.Errorf("%w. %s", err, strings.TrimSuffix(strings.Join(all.HoleWarnings, " "), "."))
 	}
 	if err != nil {
 		return status.Rebuild{}, err
@@ -83,10 +89,14 @@ func (r *rebuild) findPoint(ctx context.Context) error {
 		r.point = known
 		return nil
 	}
+	if r.Archive == "" {
+		r.Archive = rebuiltFrom(r.d.Node.Image())
+	}
 	ix, err := archive.Choose(ctx, r.d.Archive.Bucket, r.Archive, r.d.Archive.ID)
 	if err != nil {
 		return fmt.Errorf("%w: %w", status.ErrState, err)
 	}
+	r.index = ix
 	if times := ix.Listing.Times(); r.At == "" && len(times) > 0 {
 		at = times[len(times)-1]
 	}
@@ -108,11 +118,20 @@ func (r *rebuild) origin() string { return rebuiltMark + r.point.Archive + "/" }
 
 // rebuiltTo returns the time to which a topic was rebuilt from this archive, as text.
 func (r *rebuild) rebuiltTo(image *meta.Image, id types.TopicID) (string, bool) {
+	from, at := originOf(image, id)
+	return at, from == r.point.Archive
+}
+
+// originOf returns the archive and the time from which a topic was rebuilt, or empty strings.
+func originOf(image *meta.Image, id types.TopicID) (from, at string) {
 	rec, _ := image.Partition(id, 0)
 	if rec == nil || len(rec.Promotions) == 0 {
-		return "", false
+		return "", ""
 	}
-	return strings.CutPrefix(rec.Promotions[0].StartID, r.origin())
+	if origin, rebuilt := strings.CutPrefix(rec.Promotions[0].StartID, rebuiltMark); rebuilt {
+		from, at, _ = strings.Cut(origin, "/")
+	}
+	return from, at
 }
 
 func (r *rebuild) sortTopics() error {
@@ -210,7 +229,8 @@ func (r *rebuild) create(ctx context.Context, fresh, all *plan) error {
 	}
 	all.warnOf(r.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied: %s.")
 	if len(topics) > 0 {
-		r.d.Emit(status.Event{At: r.d.Node.Now(), Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset, Message: r.summary(all, "Rebuilt")})
+		r.d.Emit(status.Event{At: r.d.Node.Now(), Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset,
+			Message: strings.Join(append([]string{r.summary(all, "Rebuilt")}, all.HoleWarnings...), " ")})
 	}
 	return nil
 }
@@ -240,9 +260,9 @@ func (r *rebuild) summary(p *plan, verb string) string {
 func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) status.Rebuild {
 	out := status.Rebuild{
 		Archive: r.point.Archive, At: p.At, DryRun: r.DryRun, Done: progress.Done, Bytes: progress.Bytes, Groups: len(p.Groups),
-		Topics: []status.RebuiltTopic{}, LeftOut: append([]string{}, leftOut...), Warnings: p.Warnings, Message: []string{},
+		Topics: []status.RebuiltTopic{}, LeftOut: append([]string{}, leftOut...), Warnings: p.Warnings, Message: p.Message, Holes: p.Holes,
 	}
-	if !r.RestoreRetention {
+	if len(p.topics) > 0 || !r.RestoreRetention {
 		out.Warnings = append(r.warnings(), out.Warnings...)
 	}
 	switch {
@@ -267,7 +287,6 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 		out.Message = append(out.Message, "Turned retention back on for "+topics+". Records that have expired are now deleted.")
 	case r.RestoreRetention:
 		out.Message = append(out.Message, "This turns retention back on for "+topics+", which deletes the records that have expired.")
-		out.Message = append(out.Message, r.limits()...)
 	case len(p.topics) > 0:
 		out.Message = append(out.Message, fmt.Sprintf("Retention is off, so that old records do not expire. Once the applications have caught up, run `tidemark archive rebuild --restore-retention --at %s --archive %s`.",
 			status.TimeText(p.At), r.point.Archive))
@@ -285,20 +304,4 @@ func (r *rebuild) warnings() (list []string) {
 		list = append(list, "The lost cluster had ACLs, but this one does not enforce them, so every client can read the records. Set authorizer=acl.")
 	}
 	return list
-}
-
-// limits lists the retention that the rebuilt topics get back.
-func (r *rebuild) limits() (lines []string) {
-	topics := map[string][]string{}
-	for _, t := range slices.Concat(r.earlier, r.unfinished, r.fresh) {
-		if c := r.d.Config.Topic(t.Configs); c.Delete {
-			limit := fmt.Sprintf("retention.ms=%d and retention.bytes=%d", c.RetentionMs, c.RetentionBytes)
-			topics[limit] = append(topics[limit], t.Name)
-		}
-	}
-	for limit, names := range topics {
-		lines = append(lines, limit+": "+verdict.Names(names))
-	}
-	slices.Sort(lines)
-	return lines
 }

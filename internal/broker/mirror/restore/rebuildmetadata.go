@@ -1,13 +1,14 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 )
@@ -15,11 +16,8 @@ import (
 // restoreMetadata adds the mirrors, ACLs, quotas and group settings before the first topic appears.
 // It removes and replaces nothing.
 func (r *rebuild) restoreMetadata(ctx context.Context) error {
-	image := r.d.Node.Image()
-	for t := range image.Topics() {
-		if _, rebuilt := r.rebuiltTo(image, t.ID); rebuilt {
-			return nil // the operator may have changed them since
-		}
+	if r.hasBegun(r.d.Node.Image()) {
+		return nil // the operator may have changed them since
 	}
 	for _, step := range []func(*meta.Image) ([]meta.Plan, error){r.addMirrors, r.addACLs, r.addEntities} {
 		if err := r.d.Commit(ctx, step); err != nil {
@@ -27,6 +25,32 @@ func (r *rebuild) restoreMetadata(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// hasBegun reports whether a topic has been rebuilt from this archive.
+func (r *rebuild) hasBegun(image *meta.Image) bool {
+	for t := range image.Topics() {
+		if _, rebuilt := r.rebuiltTo(image, t.ID); rebuilt {
+			return true
+		}
+	}
+	return false
+}
+
+// rebuiltFrom returns the archive from which topics have been rebuilt, if there is exactly one.
+func rebuiltFrom(image *meta.Image) (only string) {
+	for t := range image.Topics() {
+		id, _ := originOf(image, t.ID)
+		if id != "" && only != "" && id != only {
+			return ""
+		}
+		only = cmp.Or(only, id)
+	}
+	return only
+}
+
+func entityOf(c catalog.EntityConfig) meta.Entity {
+	return meta.Entity{Group: c.Group, User: meta.Selector(c.User), Client: meta.Selector(c.Client)}
 }
 
 // addMirrors creates each mirror as it is after a failover, so that `mirror return` works.
@@ -64,7 +88,7 @@ func (r *rebuild) addACLs(image *meta.Image) (plans []meta.Plan, err error) {
 
 func (r *rebuild) addEntities(image *meta.Image) (plans []meta.Plan, err error) {
 	for _, c := range r.point.Cluster.Entities {
-		entity := meta.Entity{Group: c.Group, User: meta.Selector(c.User), Client: meta.Selector(c.Client)}
+		entity := entityOf(c)
 		if _, exists := image.EntityConfigEntry(entity); !exists && len(c.Configs) > 0 {
 			plans = append(plans, control.SetEntityConfigs(image, entity, meta.EntityConfigRecord{Configs: c.Configs, Mirror: c.Mirror}, r.d.Node.Me()))
 		}
@@ -95,7 +119,7 @@ func (r *rebuild) rememberRetention(image *meta.Image) (plans []meta.Plan, err e
 // Rebuilt counts the topics that came from an archive, and names those whose retention limits are still turned off.
 func Rebuilt(image *meta.Image) (topics int, withoutRetention []string) {
 	for t := range image.TopicsByName() {
-		if rec, _ := image.Partition(t.ID, 0); rec == nil || len(rec.Promotions) == 0 || !strings.HasPrefix(rec.Promotions[0].StartID, rebuiltMark) {
+		if id, _ := originOf(image, t.ID); id == "" {
 			continue
 		}
 		topics++
@@ -118,14 +142,8 @@ func (r *rebuild) finishTopics(image *meta.Image) (plans []meta.Plan, err error)
 			continue
 		}
 		configs := maps.Clone(t.Record.Configs)
-		for _, key := range []string{"retention.ms", "retention.bytes"} {
-			switch value, set := archived.Configs[key]; {
-			case !r.RestoreRetention || configs[key] != "-1":
-			case set:
-				configs[key] = value
-			default:
-				delete(configs, key)
-			}
+		if r.RestoreRetention {
+			configs = withRetention(configs, archived.Configs)
 		}
 		_, rebuilt := r.rebuiltTo(image, t.ID)
 		if rebuilt && (t.Record.Drill != nil || !maps.Equal(configs, t.Record.Configs)) {
@@ -133,4 +151,19 @@ func (r *rebuild) finishTopics(image *meta.Image) (plans []meta.Plan, err error)
 		}
 	}
 	return control.Split(plans, r.d.Node.Limits()), nil
+}
+
+// withRetention returns a topic's configs with the archived limits in place of those that are still off.
+func withRetention(present, archived map[string]string) map[string]string {
+	configs := maps.Clone(present)
+	for _, key := range []string{"retention.ms", "retention.bytes"} {
+		switch value, set := archived[key]; {
+		case configs[key] != "-1":
+		case set:
+			configs[key] = value
+		default:
+			delete(configs, key)
+		}
+	}
+	return configs
 }

@@ -52,6 +52,8 @@ type Deps struct {
 	IDs     ids.Source
 	Update  func(ctx context.Context, mirror string, change func(*meta.MirrorRecord) error) error
 	Emit    func(status.Event)
+	LedHere func(*meta.Image, func(*meta.Topic, *meta.Partition) bool) []host.LedPartition
+	Groups  host.GroupTable
 }
 
 // Service lists, restores and purges history.
@@ -85,6 +87,7 @@ func New(d Deps) *Service {
 	opSource.handle(s, s.sourceHere)
 	opFork.handle(s, s.forkHere)
 	opDownload.handle(s, s.downloadHere)
+	opExpiry.handle(s, s.expiryHere)
 	opRelease.handle(s, s.releaseHere)
 	opArchiveStatus.handle(s, s.archiveStatusHere)
 	return s

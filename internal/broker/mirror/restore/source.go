@@ -118,8 +118,8 @@ func (s *Service) stateAt(ctx context.Context, mirror, text string, topics []str
 }
 
 // OffsetsAt returns the time that text names, and each group's offsets at the source then.
-func (s *Service) OffsetsAt(ctx context.Context, mirror, text string) (types.Millis, map[string][]status.PastOffset, error) {
-	at, state, err := s.subjectAt(ctx, mirror, text, history.Groups)
+func (s *Service) OffsetsAt(ctx context.Context, mirror, text, archive string) (types.Millis, map[string][]status.PastOffset, error) {
+	at, state, err := s.subjectAt(ctx, mirror, status.RestoreRequest{At: text, Archive: archive}, history.Groups)
 	if err == nil && state.Stale {
 		err = fmt.Errorf("%s: %w", state.staleness("group offsets"), status.ErrState)
 	}
@@ -127,8 +127,8 @@ func (s *Service) OffsetsAt(ctx context.Context, mirror, text string) (types.Mil
 }
 
 // ACLsAt returns the time that text names, and the source's ACLs then.
-func (s *Service) ACLsAt(ctx context.Context, mirror, text string) (types.Millis, []acl.Binding, error) {
-	at, state, err := s.subjectAt(ctx, mirror, text, history.ACLs)
+func (s *Service) ACLsAt(ctx context.Context, mirror, text, archive string) (types.Millis, []acl.Binding, error) {
+	at, state, err := s.subjectAt(ctx, mirror, status.RestoreRequest{At: text, Archive: archive}, history.ACLs)
 	switch {
 	case err != nil:
 	case !state.ACLsKnown:

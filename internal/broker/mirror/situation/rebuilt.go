@@ -13,6 +13,9 @@ func (f Facts) rebuilt() status.Situation {
 		Risk:      "Anything that was not archived is missing.",
 		Next:      "Point the clients at this cluster, or return to a new Kafka.", Command: f.adminCommand("return", "--to", "HOST:PORT", "--dry-run"),
 	}
+	if f.IgnoresACLs {
+		s.Risk += " The ACLs are not enforced, so every client can read the records: set authorizer=acl."
+	}
 	if len(f.WithoutRetention) > 0 {
 		s.Risk += " These topics have no retention limit, and grow: " + verdict.Names(f.WithoutRetention) + "."
 		s.Next, s.Command = "Once the applications have caught up, turn retention back on. Add the rebuild's --at, if it had one.", "tidemark archive rebuild --restore-retention"

@@ -52,7 +52,9 @@ type Facts struct {
 	// Rebuilt counts the topics that came from an archive. WithoutRetention are those whose limits are still off.
 	Rebuilt          int
 	WithoutRetention []string
-	Now              types.Millis
+	// IgnoresACLs is set if a rebuilt cluster has ACLs and no authorizer.
+	IgnoresACLs bool
+	Now         types.Millis
 }
 
 // Describe returns the situation.

@@ -83,6 +83,10 @@ type RestoreRequest struct {
 	Topics []string `json:"topics,omitempty"`
 	Prefix string   `json:"prefix"`
 	DryRun bool     `json:"dryRun,omitempty"`
+	// Archive is the id of an archive to read instead of the history and this cluster's own archive.
+	Archive string `json:"archive,omitempty"`
+	// AcceptHoles leaves out the records of objects that the archive has lost.
+	AcceptHoles bool `json:"acceptHoles,omitempty"`
 }
 
 // Restore is the preview or the result of a restore on the standby.
@@ -98,6 +102,9 @@ type Restore struct {
 	// Warnings are the ways in which the copy may differ from the state at At.
 	Warnings []string `json:"warnings"`
 	Message  []string `json:"message"`
+	// Holes are the offsets that the archive has lost, and HoleWarnings those of the Warnings that describe them.
+	Holes        []Hole   `json:"holes,omitempty"`
+	HoleWarnings []string `json:"-"`
 	// Archived is set if the state comes from the archive. NotOfSource then says why it may not
 	// replace topics at the source, unless it is empty.
 	Archived    bool   `json:"-"`

@@ -1,6 +1,9 @@
 package status
 
-import "tidemark/internal/core/types"
+import (
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+)
 
 // RebuildRequest asks for a lost cluster's topics, groups, ACLs and quotas from its archive.
 type RebuildRequest struct {
@@ -14,6 +17,10 @@ type RebuildRequest struct {
 	// RestoreRetention gives the topics their retention limits. If some were rebuilt earlier, no others are added.
 	RestoreRetention bool `json:"restoreRetention,omitempty"`
 	DryRun           bool `json:"dryRun,omitempty"`
+	// CheckObjects makes a dry run look for holes and measure the sizes, which can take minutes.
+	CheckObjects bool `json:"checkObjects,omitempty"`
+	// AcceptHoles leaves out the records of objects that the archive has lost.
+	AcceptHoles bool `json:"acceptHoles,omitempty"`
 }
 
 // Rebuild is the preview, the progress or the result of a rebuild.
@@ -33,6 +40,20 @@ type Rebuild struct {
 	LeftOut  []string `json:"leftOut"`
 	Warnings []string `json:"warnings"`
 	Message  []string `json:"message"`
+	// Holes are the offsets that the archive has lost.
+	Holes []Hole `json:"holes,omitempty"`
+	// A dry run has the Difference to the present cluster, and the most that retention deletes, without replicas.
+	Difference    *outcome.Difference `json:"difference,omitempty"`
+	ExpiringBytes int64               `json:"expiringBytes,omitempty"`
+}
+
+// Hole is a range of offsets that cannot be restored. To is the first offset after it, and Object the first that it needs.
+type Hole struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	From      types.Offset `json:"from"`
+	To        types.Offset `json:"to"`
+	Object    string       `json:"object"`
 }
 
 // RebuiltTopic is one topic of a rebuild.

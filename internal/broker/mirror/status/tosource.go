@@ -11,6 +11,10 @@ import (
 type SourceRestoreRequest struct {
 	// At is an RFC 3339 time, or a duration before now such as 90m.
 	At string `json:"at"`
+	// Archive is the id of an archive to read instead of the history and this cluster's own archive.
+	Archive string `json:"archive,omitempty"`
+	// AcceptHoles leaves out the records of objects that the archive has lost.
+	AcceptHoles bool `json:"acceptHoles,omitempty"`
 	// Topics are restored or, with Groups, limit the offsets. Empty: all.
 	Topics []string `json:"topics,omitempty"`
 	// Prefix creates new topics and groups.

@@ -61,7 +61,7 @@ func (d *driver) hasStaged() bool {
 // stage takes the topics from the history, and adapts the plan to their batches.
 func (d *driver) stage(ctx context.Context) error {
 	to, topics := d.ret.ToSource, slices.Clone(d.ret.Topics)
-	request := status.RestoreRequest{At: status.TimeText(to.At), Prefix: to.Staging}
+	request := status.RestoreRequest{At: status.TimeText(to.At), Prefix: to.Staging, Archive: to.Archive, AcceptHoles: to.AcceptHoles}
 	for _, t := range topics {
 		request.Topics = append(request.Topics, t.Past.Of)
 	}
@@ -115,7 +115,7 @@ func (d *driver) stage(ctx context.Context) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines(), unproven)
+		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines(), staged.HoleWarnings, unproven)
 		if !backlog.Transactional {
 			r.Settings = nil
 		}

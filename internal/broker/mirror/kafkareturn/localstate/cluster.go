@@ -25,8 +25,8 @@ func IsPaused(c clients.Client, now types.Millis) bool {
 type History interface {
 	Restore(ctx context.Context, mirror string, r status.RestoreRequest) (status.Restore, error)
 	Discard(ctx context.Context, mirror, prefix string, dryRun bool) ([]string, error)
-	OffsetsAt(ctx context.Context, mirror, at string) (types.Millis, map[string][]status.PastOffset, error)
-	ACLsAt(ctx context.Context, mirror, at string) (types.Millis, []acl.Binding, error)
+	OffsetsAt(ctx context.Context, mirror, at, archive string) (types.Millis, map[string][]status.PastOffset, error)
+	ACLsAt(ctx context.Context, mirror, at, archive string) (types.Millis, []acl.Binding, error)
 }
 
 // ControllerOf returns the broker that is the controller, or NoBroker.

@@ -59,5 +59,8 @@ func Fingerprint(q status.SourceRestoreRequest) string {
 	if len(q.Renumber) > 0 {
 		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q", q.Renumber))
 	}
+	if q.Archive != "" || q.AcceptHoles {
+		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q %t", q.Archive, q.AcceptHoles))
+	}
 	return fmt.Sprintf("%x", sum[:8]) // --finish is the one form without any of the other four
 }

@@ -17,7 +17,7 @@ import (
 
 // planACLs compares the source's ACLs with those of the chosen time.
 func (p *restorePlanner) planACLs(ctx context.Context) error {
-	at, past, err := p.history.ACLsAt(ctx, p.rec.Name, p.query.At)
+	at, past, err := p.history.ACLsAt(ctx, p.rec.Name, p.query.At, p.query.Archive)
 	if err != nil {
 		return err
 	}

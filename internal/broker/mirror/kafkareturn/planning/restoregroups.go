@@ -70,7 +70,7 @@ func (p *restorePlanner) checkGroups(ctx context.Context, present kafkastate.Gro
 
 // planOffsets plans a restore of group offsets alone.
 func (p *restorePlanner) planOffsets(ctx context.Context) error {
-	at, past, err := p.history.OffsetsAt(ctx, p.rec.Name, p.query.At)
+	at, past, err := p.history.OffsetsAt(ctx, p.rec.Name, p.query.At, p.query.Archive)
 	if err != nil {
 		return err
 	}

@@ -112,6 +112,11 @@ func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRes
 		first = meta.RestoreStaging
 	}
 	to := &meta.ToSource{Request: Fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore)}
+	to.Archive, to.AcceptHoles = q.Archive, q.AcceptHoles
+	if (q.Archive != "" || q.AcceptHoles) && localstate.FeatureLevel(env) < meta.LevelLongRunning {
+		return nil, fmt.Errorf("with --to-source, --archive and --accept-holes need feature level %d: %w; run `tidemark cluster upgrade`",
+			meta.LevelLongRunning, status.ErrState)
+	}
 	p = &restorePlanner{planner: svc.plannerFor(rec), history: svc.history, query: q, to: to}
 	p.request = status.ReturnRequest{KeepBrokerSettings: q.KeepBrokerSettings, ReplicationFactor: q.ReplicationFactor}
 	p.ret = &meta.Return{ID: env.IDs.Fresh(), Phase: first, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID,
@@ -182,7 +187,7 @@ func DescribeRestore(mirror string, ret *meta.Return) status.SourceRestorePlan {
 func (p *restorePlanner) pastTopics(ctx context.Context, at string, topics []string) (status.Restore, string, error) {
 	sum := sha256.Sum256([]byte(p.ret.ID))
 	staging := core.ForkPrefix(fmt.Sprintf("restore-%x", sum[:4]))
-	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{At: at, Topics: topics, Prefix: staging, DryRun: true})
+	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{At: at, Topics: topics, Prefix: staging, DryRun: true, Archive: p.query.Archive})
 	slices.SortFunc(past.Topics, func(a, b status.RestoredTopic) int { return strings.Compare(a.Of, b.Of) })
 	return past, staging, err
 }
@@ -231,6 +236,10 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	if existing := p.view.Existing(p.topics); len(existing) > 0 && !p.to.Replace {
 		p.blockers.About("Choose another --prefix, or delete these topics at the source", existing...)
 		return nil
+	}
+	if p.to.AcceptHoles {
+		p.blockers.About("The source may have the records that the archive has lost. Use --prefix with --accept-holes, or first delete",
+			p.view.Existing(p.topics)...)
 	}
 	return p.planCopy(ctx, past)
 }
