@@ -61,9 +61,9 @@ func wantRecords(t *testing.T, n *process.Node, count int) {
 	}
 }
 
-func wantRebuilt(t *testing.T, url string, records int) {
+func wantRebuilt(t *testing.T, url string, records int, settings ...string) {
 	t.Helper()
-	n := startNode(t, "archive.url="+url)
+	n := startNode(t, append(settings, "archive.url="+url)...)
 	defer n.Kill()
 	n.Run("archive", "rebuild")
 	wantRecords(t, n, records)
@@ -127,7 +127,9 @@ func TestBuckets(t *testing.T) {
 			prune(seaweed.Node, true)
 			prune(seaweed.Pruner, locked)
 			awaitRecords(t, n, url, 20)
-			wantRebuilt(t, url, 20)
+			s.Become(seaweed.Reader)
+			defer s.Become(seaweed.Node)
+			wantRebuilt(t, url, 20, "archive.read.only=true")
 		})
 	}
 }

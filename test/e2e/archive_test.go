@@ -160,9 +160,7 @@ func TestRebuildAfterAFailover(t *testing.T) {
 	if _, private := fresh.Image().TopicByName("private"); private || !fresh.Image().HasEntityConfigs() || fresh.Image().ACLs().Len() != 1 || retentionOf(t, fresh, "orders") != "-1" {
 		t.Error("the excluded topic is back, the quota or the ACL is not, or retention is on")
 	}
-	if out := statusText(op); !strings.Contains(out, "--restore-retention") {
-		t.Errorf("the status does not name the next step:\n%s", out)
-	}
+	wantPhrases(t, statusText(op), "--restore-retention", "The ACLs are not enforced")
 	if said := op.fails("archive", "rebuild", "--restore-retention", "--yes"); !strings.Contains(said, "topic tx was rebuilt to another time") {
 		t.Errorf("the retention of another time:\n%s", said)
 	}

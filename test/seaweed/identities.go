@@ -12,11 +12,12 @@ import (
 // Identity is an access key.
 type Identity string
 
-// The identities. Node and Pruner have the policies in deploy/archive, for every bucket. Those that begin
+// The identities. Node, Reader and Pruner have the policies in deploy/archive, for every bucket. Those that begin
 // with No have the node's without one permission, and the store does not know Stranger.
 const (
 	Admin    Identity = "admin"
 	Node     Identity = "node"
+	Reader   Identity = "reader"
 	Pruner   Identity = "pruner"
 	NoList   Identity = "no-list"
 	NoPut    Identity = "no-put"
@@ -43,6 +44,7 @@ func (s *Store) config() []byte {
 	identities, policies := []object{identity(Admin, "actions", "Admin")}, []object{}
 	for name, policy := range map[Identity]string{
 		Node: node, Pruner: s.shippedPolicy("prune-policy.json"), NoList: without("List"), NoPut: without("Put"), NoGet: without("Get"),
+		Reader: s.shippedPolicy("read-policy.json"),
 	} {
 		identities, policies = append(identities, identity(name, "policyNames", string(name))), append(policies, object{"name": name, "content": policy})
 	}
