@@ -9,17 +9,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
-	"runtime"
+	"slices"
 	"testing"
-	"time"
 
 	"tidemark/internal/archive/store"
 	"tidemark/internal/batch"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/testkit/buckettest"
-	"tidemark/internal/vfs"
 )
 
 const (
@@ -39,8 +36,8 @@ func agedPartition(topic int) catalog.PartitionID {
 	return catalog.PartitionID{Topic: types.TopicID{byte(topic), 1}}
 }
 
-// storeAged writes 38 days of one node's manifests. Those that no chain needs are only names.
-func storeAged(server *buckettest.S3, node int) {
+// storeAged writes the last days of one node's manifests. Those that no chain needs are only names.
+func storeAged(server *buckettest.S3, node, days int) {
 	state := catalog.State{Cluster: &catalog.Cluster{ID: "aged"}}.Clone()
 	for i, t := range agedTopics {
 		id := agedPartition(i).Topic
@@ -48,7 +45,7 @@ func storeAged(server *buckettest.S3, node int) {
 	}
 	w := must(gzip.NewWriterLevel(nil, gzip.NoCompression))
 	var previous catalog.Name
-	for round := range agedRounds {
+	for round := agedRounds - days*24*60; round < agedRounds; round++ {
 		at := agedStart + types.Millis(round)*minute + types.Millis(node)
 		name := catalog.Name{Order: catalog.Order(at), Time: at, Needs: catalog.Order(max(agedStart, at-chainRounds*minute)),
 			Node: types.BrokerID(node + 1), Stream: fmt.Sprint("stream", node), Full: round%(fullEvery+1) == 0}
@@ -92,39 +89,44 @@ func storeAgedRecord(server *buckettest.S3, state catalog.State, topic int, name
 	return pack
 }
 
-func liveMiB() float64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return float64(m.HeapAlloc) / (1 << 20)
+func agedStore(days int) *buckettest.S3 {
+	server := distantStore()
+	for node := range agedNodes {
+		storeAged(server, node, days)
+	}
+	return server
 }
 
 // BenchmarkAgedArchive reads nine nodes' manifests of 38 days from a store with 100 ms per request, of which 1% fail or are cut off.
 func BenchmarkAgedArchive(b *testing.B) {
-	server := &buckettest.S3{Latency: 100 * time.Millisecond, FaultEvery: 100}
-	for node := range agedNodes {
-		storeAged(server, node)
-	}
+	server := agedStore(38)
 	ctx, bucket := b.Context(), must(store.Open(server.Start(b)))
-	for topic, t := range agedTopics {
+	for _, t := range agedTopics {
 		b.Run("download-"+t.name, func(b *testing.B) {
-			dir, before := b.TempDir(), server.Requests.Load()
-			d := NewDownloads(DownloadOptions{Bucket: bucket, FS: vfs.OS(), LogDirs: func() []string { return []string{dir} }, Dir: "downloads",
-				LogConfig: func(map[string]string) log.Config { return log.DefaultConfig() }, Now: func() types.Millis { return 1 }})
+			before := server.Requests.Load()
 			point := must(must(List(ctx, bucket, archiveID)).PointAt(ctx, Newest))
-			if !must(d.Poll(ctx, point.Request([]catalog.PartitionID{agedPartition(topic)}), time.Hour)).Done {
-				b.Fatal("the download has not ended")
-			}
+			downloadOn(b, bucket, point, slices.DeleteFunc(point.Topics, func(other catalog.Topic) bool { return other.Name != t.name }), 1)
 			b.ReportMetric(float64(server.Requests.Load()-before), "requests")
 		})
 	}
-	b.Run("node", func(b *testing.B) {
-		idle := liveMiB()
-		u := NewUploader(UploaderOptions{Bucket: bucket, Archive: archiveID, Node: 1, IntervalMs: minute, Now: func() types.Millis { return 1 }})
-		must(u.readOthers(ctx))
-		b.ReportMetric(liveMiB()-idle, "live-MiB")
-		before := server.Requests.Load()
-		must(u.readOthers(ctx))
-		b.ReportMetric(float64(server.Requests.Load()-before), "hourly-requests")
+	b.Run("verify", func(b *testing.B) {
+		if v := must(must(List(ctx, bucket, archiveID)).Verify(ctx, Newest, func(_, _ int64) {})); !v.Restorable {
+			b.Fatalf("%+v", v)
+		}
 	})
+	b.Run("hourly-at-38-days", func(b *testing.B) { countHourlyReads(b, server) })
+	b.Run("hourly-at-9-days", func(b *testing.B) { countHourlyReads(b, agedStore(9)) })
+}
+
+// countHourlyReads includes an hour's part of the audit, for the node whose partition is always written.
+func countHourlyReads(b *testing.B, server *buckettest.S3) {
+	u := NewUploader(UploaderOptions{Bucket: must(store.Open(server.Start(b))), Archive: archiveID, Node: 2, IntervalMs: minute,
+		Now: func() types.Millis { return 1 }})
+	u.stored.Store(&must(u.readOthers(b.Context())).nodes[1])
+	started := server.Requests.Load()
+	must(u.readOthers(b.Context()))
+	listed := server.Requests.Load()
+	must(0, u.audit(b.Context()))
+	b.ReportMetric(float64(listed-started), "requests")
+	b.ReportMetric(float64(server.Requests.Load()-listed)*fullEvery/auditEvery, "audit-requests")
 }

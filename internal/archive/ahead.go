@@ -7,7 +7,7 @@ import (
 )
 
 // requestsAhead bounds the small requests in flight. An archive has a manifest and a pack for each node and minute.
-const requestsAhead = 128
+const requestsAhead = 256
 
 // weight is the part of the capacity that a call takes until its result has been used.
 type weight[In any] func(In) float64

@@ -73,7 +73,8 @@ func TestLostObjectsAreUploadedAgain(t *testing.T) {
 	}
 }
 
-func TestChangelogIsNotRestoredAtManyTimesItsSize(t *testing.T) {
+// changelogGrowth returns the most that a restored changelog takes, relative to its log, while it is rewritten 30 times.
+func changelogGrowth(t testing.TB) (worst float64) {
 	s := newSite(t)
 	p := s.addPartition(true)
 	for range 30 {
@@ -81,12 +82,20 @@ func TestChangelogIsNotRestoredAtManyTimesItsSize(t *testing.T) {
 			s.write(p, fmt.Sprintf("%030000d", key))
 		}
 		s.round(1)
+		worst = max(worst, float64(s.nodes[1].state.Positions[p.id].Bytes)/float64(p.log.View().Size))
 		s.compact(p)
 	}
 	at := s.round(1)
 	size, shown := s.verify(at).Bytes, must(s.index().PointAt(s.Context(), at)).Partitions[p.id].Bytes
-	if size != shown || size > 3*p.log.View().Size {
-		t.Errorf("a log of %d bytes is restored with %d, and shown with %d", p.log.View().Size, size, shown)
+	if size != shown {
+		t.Errorf("the log is restored with %d bytes, and shown with %d", size, shown)
+	}
+	return max(worst, float64(size)/float64(p.log.View().Size))
+}
+
+func TestChangelogIsNotRestoredAtManyTimesItsSize(t *testing.T) {
+	if growth := changelogGrowth(t); growth > 3 {
+		t.Errorf("it is restored at %.1f times its size", growth)
 	}
 }
 
@@ -109,8 +118,8 @@ func TestVerifyNamesTheCompleteTimes(t *testing.T) {
 	if kept := must(s.index().Prune(s.Context(), s.now, true)).KeptFrom; kept != times[30] {
 		t.Errorf("a prune keeps the times from %d, and the last complete one is %d", kept, times[30])
 	}
-	if len(s.nodes[1].Status().Shortfalls) == 0 {
-		t.Error("the node reports a complete archive")
+	if got := s.nodes[1].Status(); len(got.Shortfalls) == 0 || got.Complete < times[5] || got.Complete > times[30] {
+		t.Errorf("the node reports %+v", got)
 	}
 }
 

@@ -34,6 +34,8 @@ type Request struct {
 	Partitions []catalog.PartitionID `json:"partitions"`
 	// AcceptHoles leaves out the records of lost objects, which otherwise end the download.
 	AcceptHoles bool `json:"acceptHoles,omitempty"`
+	// Ends, with AcceptHoles, are where the partitions will be forked, which can be in a hole.
+	Ends map[catalog.PartitionID]types.Offset `json:"ends,omitempty"`
 }
 
 // Request returns the request for some of the point's partitions.
@@ -47,7 +49,7 @@ func (p *Point) Request(partitions []catalog.PartitionID) Request {
 
 // Key identifies the request's download.
 func (r Request) Key() string {
-	r.AcceptHoles = false // accepting them resumes the same download
+	r.AcceptHoles, r.Ends = false, nil // accepting holes resumes the same download
 	return digest(r)
 }
 

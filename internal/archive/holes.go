@@ -112,9 +112,13 @@ func (s *stagedLog) passLastHoles() error {
 	if err := s.passHoles(s.End); err != nil {
 		return err
 	}
-	last := batch.BuilderOptions{BaseOffset: s.End - 1, LastOffset: new(s.End - 1), LeaderEpoch: s.Tail.Epoch}
-	if s.log != nil && s.log.View().LogEnd >= s.End {
-		return nil
+	last := batch.BuilderOptions{BaseOffset: s.End - 1, LastOffset: new(s.End - 1)}
+	if s.log != nil {
+		v := s.log.View()
+		if v.LogEnd >= s.End {
+			return nil
+		}
+		last.LeaderEpoch = v.LastEpoch
 	}
 	empty, err := batch.NewBuilder(last).Build()
 	if err != nil {

@@ -41,6 +41,7 @@ type Index struct {
 
 	bucket   bucket.Bucket
 	versions map[catalog.Name][]bucket.Object // oldest first
+	writers  map[string]types.BrokerID
 }
 
 func (ix *Index) path(name string) string     { return ix.ID + "/" + name }
@@ -117,6 +118,8 @@ type Point struct {
 	Complete types.Millis
 
 	nodes []catalog.NodeState
+	// writers has the node of each stream.
+	writers map[string]types.BrokerID
 }
 
 // PointAt reads the last state of each node at or before a time, with no group ahead of the oldest partition.
@@ -158,7 +161,7 @@ func (ix *Index) pointFrom(ctx context.Context, used []string) (*Point, error) {
 }
 
 func (ix *Index) pointOf(ctx context.Context, nodes map[types.BrokerID][]catalog.Name) (*Point, error) {
-	p := &Point{Archive: ix.ID}
+	p := &Point{Archive: ix.ID, writers: ix.writers}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		if err := ix.addNode(ctx, p, nodes[id]); err != nil {
 			return nil, err

@@ -105,7 +105,7 @@ func listFrom(ctx context.Context, b bucket.Bucket, id string, from catalog.Orde
 }
 
 func newIndex(b bucket.Bucket, id string) *Index {
-	return &Index{ID: id, bucket: b, versions: map[catalog.Name][]bucket.Object{}}
+	return &Index{ID: id, bucket: b, versions: map[catalog.Name][]bucket.Object{}, writers: map[string]types.BrokerID{}}
 }
 
 func (ix *Index) scanner(dir string) scanner { return scanner{ix.bucket, ix.ID, dir} }
@@ -122,6 +122,7 @@ func (ix *Index) listAgain(ctx context.Context, from catalog.Order, grown func()
 			}
 			if ix.versions[name] == nil {
 				ix.Listing = append(ix.Listing, name)
+				ix.writers[name.Stream] = name.Node
 			}
 			ix.versions[name] = append(ix.versions[name], o)
 		}

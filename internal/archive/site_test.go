@@ -26,7 +26,7 @@ const (
 
 // site is a cluster whose nodes share each partition's log, as identical replicas would.
 type site struct {
-	*testing.T
+	testing.TB
 	fs         vfs.FS
 	memory     *buckettest.Memory
 	bucket     bucket.Bucket
@@ -39,6 +39,7 @@ type site struct {
 	tick        types.Millis
 	coordinator types.BrokerID
 	committed   types.Offset
+	acceptHoles bool
 }
 
 type partition struct {
@@ -59,8 +60,8 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func newSite(t *testing.T) *site {
-	s := &site{T: t, fs: vfs.NewMem(), memory: &buckettest.Memory{}, now: 1_000 * hour, refresh: 1000 * hour, nodes: map[types.BrokerID]*Uploader{}, coordinator: 1}
+func newSite(t testing.TB) *site {
+	s := &site{TB: t, fs: vfs.NewMem(), memory: &buckettest.Memory{}, now: 1_000 * hour, refresh: 1000 * hour, nodes: map[types.BrokerID]*Uploader{}, coordinator: 1}
 	s.bucket = s.memory
 	s.restart(1)
 	return s
@@ -201,6 +202,7 @@ func (s *site) downloads(fs vfs.FS) *Downloads {
 // restore downloads a partition, and opens its fork as a broker would.
 func (s *site) restore(fs vfs.FS, point *Point, p *partition) (map[string]string, error) {
 	d, request, part := s.downloads(fs), point.Request([]catalog.PartitionID{p.id}), point.Partitions[p.id]
+	request.AcceptHoles = s.acceptHoles
 	if _, err := d.Poll(s.Context(), request, time.Minute); err != nil {
 		return nil, err
 	}

@@ -71,6 +71,10 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 	defer func() { err = errors.Join(err, closeAll(job.logs, err == nil)) }()
 	from, needed := map[catalog.PartitionID]types.Offset{}, map[string]int64{}
 	for id, s := range job.logs {
+		if end, ok := r.Ends[id]; ok && end < s.End {
+			s.End = end
+			p.Partitions[id] = s.Partition
+		}
 		if err := errors.Join(ctx.Err(), s.reopen()); err != nil {
 			return err
 		}

@@ -69,6 +69,8 @@ type Status struct {
 	Gaps []catalog.Gap `json:"gaps,omitempty"`
 	// Shortfalls are those of all nodes' merged state, if two readings in a row have had any.
 	Shortfalls []string `json:"shortfalls,omitempty"`
+	// Complete is the time of the last merged state in which the node saw none, or 0.
+	Complete types.Millis `json:"complete,omitempty"`
 	// Pending counts the partitions that have no complete copy yet, or need a new one.
 	Pending int `json:"pending"`
 	// Skipped counts the offsets that left a log before they were uploaded, since Started.
@@ -235,6 +237,7 @@ func (u *Uploader) judge(others *Point, seen Observation) {
 		switch {
 		case len(shortfalls) == 0:
 			u.incomplete = 0
+			u.report(func(s *Status) { s.Complete = merged.Time })
 		case u.incomplete <= 1: // the other nodes may be about to upload a new topic
 			u.incomplete, shortfalls = 1, nil
 		}

@@ -27,7 +27,7 @@ import (
 )
 
 // idleConnections keeps those of a reader's parallel requests open.
-const idleConnections = 256
+const idleConnections = 512
 
 type s3Bucket struct {
 	at bucket.Location

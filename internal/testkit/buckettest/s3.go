@@ -31,6 +31,8 @@ type S3 struct {
 	// Latency delays each response. Of every FaultEvery requests one fails or is cut off.
 	Latency    time.Duration
 	FaultEvery int64
+	// BytesPerSecond limits each response, unless it is 0.
+	BytesPerSecond float64
 	// Requests and Bytes count what has been served.
 	Requests, Bytes atomic.Int64
 
@@ -64,7 +66,7 @@ func (s *S3) Store(name string, data []byte) {
 
 func (s *S3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n := s.Requests.Add(1)
-	time.Sleep(s.Latency)
+	delay := s.Latency
 	code, body := s.respond(r)
 	faulty := s.FaultEvery > 0 && n%s.FaultEvery == 0
 	if faulty && (len(body) == 0 || n/s.FaultEvery%2 == 0) {
@@ -75,6 +77,10 @@ func (s *S3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if faulty {
 		body = body[:len(body)/2]
 	}
+	if s.BytesPerSecond > 0 {
+		delay += time.Duration(float64(len(body)) / s.BytesPerSecond * float64(time.Second))
+	}
+	time.Sleep(delay)
 	s.Bytes.Add(int64(len(body)))
 	_, _ = w.Write(body) // the client may have gone
 }

@@ -52,13 +52,13 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 	}
 	var newest archive.Status
 	var incomplete string
-	reached := now
+	reached, complete := now, types.Millis(0)
 	for _, n := range nodes {
 		at := n.Body
 		if cmp.Or(cmp.Compare(at.From, newest.From), cmp.Compare(len(at.Gaps), len(newest.Gaps))) > 0 { // it has listed the archive later
 			newest = at.Status
 		}
-		reached = min(reached, at.Reached)
+		reached, complete = min(reached, at.Reached), max(complete, at.Complete)
 		switch {
 		case at.URL != url:
 			warn("set the same archive.url on every node", "Broker %d has another archive.url, or none", n.Node)
@@ -77,6 +77,9 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 		if at.Skipped > 0 {
 			problems = append(problems, fmt.Sprintf("On broker %d, %s left the log before the upload", n.Node, verdict.Count(at.Skipped, "offset")))
 		}
+	}
+	if incomplete != "" && complete > 0 {
+		incomplete += ". It was last seen complete at " + status.TimeText(complete)
 	}
 	if incomplete != "" {
 		warn("run `tidemark archive verify`, and check that all nodes write to the same storage", "%s", incomplete)

@@ -219,7 +219,7 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 	if len(nodes) == 0 {
 		return nil, fmt.Errorf("no broker is registered: %w", status.ErrState)
 	}
-	downloaders, assigned := assignDownloads(&point.Point, topics, nodes), map[types.BrokerID][]catalog.PartitionID{}
+	downloaders, assigned := point.Assign(topics, nodes), map[types.BrokerID][]catalog.PartitionID{}
 	var behind, fewer []string
 	for _, t := range topics {
 		if len(point.Missing(t)) > 0 {

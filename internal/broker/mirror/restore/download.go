@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/clock"
+	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
 )
 
@@ -56,7 +57,9 @@ func (s *Service) download(ctx context.Context, p *plan, acceptHoles bool) (arch
 	responses, faults := make([][]response[archive.Progress], len(nodes)), make([]error, len(nodes))
 	interrupted := clock.Each(ctx, len(nodes), max(len(nodes), 1), func(i int) {
 		request := p.downloads[nodes[i]]
-		request.AcceptHoles = acceptHoles
+		if acceptHoles {
+			request.AcceptHoles, request.Ends = true, p.endsOn(nodes[i])
+		}
 		responses[i], faults[i] = opDownload.ask(ctx, s, nodes[i:i+1], p.Mirror, request)
 	})
 	if err := errors.Join(append(faults, interrupted)...); err != nil {
@@ -71,6 +74,18 @@ func (s *Service) download(ctx context.Context, p *plan, acceptHoles bool) (arch
 		all.Holes = nil // they are reported once, at the end
 	}
 	return all, nil
+}
+
+func (p *plan) endsOn(node types.BrokerID) map[catalog.PartitionID]types.Offset {
+	ends := map[catalog.PartitionID]types.Offset{}
+	for _, t := range p.topics {
+		for n, part := range t.partitions {
+			if slices.Contains(part.holders, node) {
+				ends[catalog.PartitionID{Topic: t.ID, Number: int32(n)}] = part.End
+			}
+		}
+	}
+	return ends
 }
 
 // release deletes the downloads once the topics have their own links to the files.
