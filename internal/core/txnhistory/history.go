@@ -81,13 +81,7 @@ func (h *History) ReadUntil() types.Millis {
 
 // Trim discards the history that a mirror with these log ends no longer needs.
 func (h *History) Trim(ends map[types.TopicPartition]types.Offset) {
-	at := h.Samples.Newest()
-	if h.Covered() {
-		at = h.ReadUntil()
-	}
-	for tp, end := range ends {
-		at = min(at, h.Samples.of(tp).AbsentAt(end))
-	}
+	at := h.CompleteAt(ends)
 	h.CaughtUp = at
 	for n, l := range h.Logs {
 		w := h.Samples.of(OffsetsPartition(n))

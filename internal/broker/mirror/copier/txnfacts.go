@@ -83,40 +83,78 @@ func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID strin
 			return nil, err
 		}
 	}
-	view, cleaned, producers := state.view, state.cleaned, state.producers
-	f := &core.TxnFacts{
-		TopicPartition: l.Name, Start: view.LogStart, End: view.LogEnd, CompleteAt: seen.AbsentAt(view.LogEnd),
-		Cleaned: cleaned, From: view.LogEnd, FromKnown: seen.KnownBy(view.LogEnd - 1),
+	f, transactional := state.facts(l.Name, &seen)
+	if since < 0 || !transactional {
+		return f, nil
 	}
-	ended := false
-	for _, p := range producers {
+	from := max(seen.Until(since), f.End-scanMost)
+	deepest, err := offsetAtDepth(l.Partition.Log(), depth)
+	if err != nil {
+		return nil, err
+	}
+	f.From = max(min(from, f.End-scanLeast), f.Start, min(deepest, f.End))
+	return f, state.addMarkers(ctx, l.Partition.Log(), f, &seen)
+}
+
+// TxnFactsFrom returns the facts of any log from an offset on, with all times unknown. It reads at most maxBytes.
+func TxnFactsFrom(ctx context.Context, l host.LedPartition, from types.Offset, maxBytes int64) (*core.TxnFacts, error) {
+	open, unseen := l.Partition.Log(), &core.Sightings{}
+	if open == nil {
+		return nil, log.ErrClosed
+	}
+	if f, transactional := stateOf(open).facts(l.Name, unseen); !transactional {
+		return f, nil
+	}
+	var state logState
+	err := l.Partition.Do(ctx, func(host.Owned) error { // so that the producers are those of the log end
+		state = stateOf(open)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	f, _ := state.facts(l.Name, unseen)
+	if from < f.End {
+		deepest, err := open.OffsetAtSize(maxBytes)
+		if err != nil {
+			return nil, err
+		}
+		f.From = min(max(from, deepest, f.Start), f.End)
+	}
+	return f, state.addMarkers(ctx, open, f, unseen)
+}
+
+// facts returns those that need no reading, and whether the log knows a transactional producer.
+func (state logState) facts(tp types.TopicPartition, seen *core.Sightings) (f *core.TxnFacts, transactional bool) {
+	view := state.view
+	f = &core.TxnFacts{
+		TopicPartition: tp, Start: view.LogStart, End: view.LogEnd, CompleteAt: seen.AbsentAt(view.LogEnd),
+		Cleaned: state.cleaned, From: view.LogEnd, FromKnown: seen.KnownBy(view.LogEnd - 1),
+	}
+	for _, p := range state.producers {
 		if p.TxnFirstOffset >= 0 {
 			f.Open = append(f.Open, core.TxnOpen{
 				Producer: p.ID, Epoch: p.Epoch, First: p.TxnFirstOffset,
 				FirstKnown: seen.KnownBy(p.TxnFirstOffset), FirstAbsent: seen.AbsentAt(p.TxnFirstOffset),
 			})
 		}
-		ended = ended || p.CoordinatorEpoch >= 0
+		transactional = transactional || p.CoordinatorEpoch >= 0 || p.TxnFirstOffset >= 0
 	}
-	if since < 0 || !ended && len(f.Open) == 0 {
-		return f, nil
+	return f, transactional
+}
+
+// addMarkers reads the log from f.From on.
+func (state logState) addMarkers(ctx context.Context, l *log.Log, f *core.TxnFacts, seen *core.Sightings) error {
+	s := txnScan{facts: f, seen: seen, begun: map[types.ProducerID]txnBegun{}, first: map[types.ProducerID]int16{}}
+	if err := s.read(ctx, l); err != nil {
+		return err
 	}
-	from := max(seen.Until(since), view.LogEnd-scanMost)
-	deepest, err := offsetAtDepth(l.Partition.Log(), depth)
-	if err != nil {
-		return nil, err
-	}
-	f.From = max(min(from, view.LogEnd-scanLeast), view.LogStart, min(deepest, view.LogEnd))
-	s := txnScan{facts: f, seen: &seen, begun: map[types.ProducerID]txnBegun{}, first: map[types.ProducerID]int16{}}
-	if err := s.read(ctx, l.Partition.Log()); err != nil {
-		return nil, err
-	}
-	s.sumUp(producers)
+	s.sumUp(state.producers)
 	for i := range f.Open {
 		f.Open[i].Last = s.begun[f.Open[i].Producer].last
 	}
-	f.Refine(&seen)
-	return f, nil
+	f.Refine(seen)
+	return nil
 }
 
 // offsetAtDepth returns the lowest offset within a depth. Timestamps are the producers', so a 64th of the

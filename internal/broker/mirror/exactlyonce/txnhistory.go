@@ -102,6 +102,9 @@ func (h *History) current() *offsetlog.Reader {
 	return reader
 }
 
+// Reader returns the reader of the mirror's present generation, or nil.
+func (h *History) Reader() *offsetlog.Reader { return h.current() }
+
 func (h *History) state() offsetlog.State {
 	if reader := h.current(); reader != nil {
 		return reader.State()

@@ -31,7 +31,7 @@ func checkpointHeader(generation string) []byte {
 func (r *Reader) checkpoint(saved types.Millis) types.Millis {
 	r.mu.Lock()
 	newest := r.history.Samples.Newest()
-	if newest == saved {
+	if newest == saved || r.o.FS == nil {
 		r.mu.Unlock()
 		return saved
 	}

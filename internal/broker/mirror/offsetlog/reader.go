@@ -44,7 +44,7 @@ type Options struct {
 	Mirror Mirror
 	// Client is used by the reader alone, so that samples never queue behind other requests.
 	Client *source.Client
-	// FS and File locate the checkpoint, which is only used if it has the same Generation.
+	// FS and File locate the checkpoint, which is only used if it has the same Generation. Without FS there is none.
 	FS         vfs.FS
 	File       string
 	Generation string
@@ -87,7 +87,9 @@ type Reader struct {
 // Open returns a reader with the history of its checkpoint, if there is a valid one.
 func Open(o Options) *Reader {
 	r := &Reader{o: o, sampled: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
-	r.history, r.checkpointErr = readCheckpoint(o.FS, o.File, o.Generation)
+	if o.FS != nil {
+		r.history, r.checkpointErr = readCheckpoint(o.FS, o.File, o.Generation)
+	}
 	r.transactional = len(r.history.Samples.Columns) > len(r.history.Logs)
 	return r
 }
@@ -207,6 +209,24 @@ func (r *Reader) Point(parts []mirror.TxnFacts) (txnhistory.Point, State, *mirro
 	defer r.mu.Unlock()
 	p, refusal := r.history.Point(parts)
 	return p, r.state(), refusal
+}
+
+// CompleteAt returns txnhistory.History.CompleteAt, and the time of the newest sample.
+func (r *Reader) CompleteAt(ends map[types.TopicPartition]types.Offset) (complete, sampled types.Millis) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.history.CompleteAt(ends), r.history.Samples.Newest()
+}
+
+// EndsAt returns txnhistory.Samples.EndAt for each partition.
+func (r *Reader) EndsAt(partitions []types.TopicPartition, at types.Millis) []types.Offset {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ends := make([]types.Offset, len(partitions))
+	for i, tp := range partitions {
+		ends[i] = r.history.Samples.EndAt(tp, at)
+	}
+	return ends
 }
 
 // LogStart is txnhistory.History.LogStart. Shards call it, so it returns false rather than wait.

@@ -1,0 +1,26 @@
+package txnhistory
+
+import "tidemark/internal/core/types"
+
+// CompleteAt returns the latest time at which the source had nothing beyond these log ends and no unread offset commit.
+// It is -1 if none is known.
+func (h *History) CompleteAt(ends map[types.TopicPartition]types.Offset) types.Millis {
+	at := h.Samples.Newest()
+	if h.Covered() {
+		at = h.ReadUntil()
+	}
+	for tp, end := range ends {
+		at = min(at, h.Samples.of(tp).AbsentAt(end))
+	}
+	return at
+}
+
+// EndAt returns the last high watermark of a partition that was known at a time, or else the first one sampled.
+func (s *Samples) EndAt(tp types.TopicPartition, at types.Millis) (end types.Offset) {
+	for i, w := range s.of(tp) {
+		if i == 0 || w.received <= at {
+			end = w.end
+		}
+	}
+	return end
+}
