@@ -124,7 +124,7 @@ var mirrorLayers = [][]string{
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
-	{"opentxns"},
+	{"opentxns", "pointfinder"},
 	{"kafkareturn/namelist", "kafkareturn/findings", "kafkareturn/halts"},
 	{"kafkareturn/planrecord", "kafkareturn/localstate"},
 	{"kafkareturn/kafkastate"},
