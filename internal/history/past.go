@@ -98,6 +98,8 @@ type Extent struct {
 	OutOfSync     bool              `json:"outOfSync,omitempty"`
 	// Compacted is set if the log has been compacted, then or since.
 	Compacted bool `json:"compacted,omitempty"`
+	// Cleaned is how far compaction had reached.
+	Cleaned types.Offset `json:"cleaned,omitempty"`
 	// Bytes estimates the size of the records from Start to End.
 	Bytes int64 `json:"bytes,omitempty"`
 }
@@ -196,6 +198,7 @@ func (p *Past) Extent(id meta.PartitionID) (Extent, error) {
 	if n := len(r.epochs); n > 0 {
 		e.LastEpoch = r.epochs[n-1].Epoch
 	}
+	e.Cleaned = r.Cleaned
 	versions := r.versions()
 	e.Transactional = slices.ContainsFunc(versions, func(v log.Version) bool { return v.Transactional })
 	e.Compacted = r.Cleaned > 0 || slices.ContainsFunc(versions, func(v log.Version) bool { return v.Cleaned > 0 })

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 )
 
@@ -43,6 +44,7 @@ type polls struct {
 	listed    map[string][]string
 	acls      map[string][]acl.Binding
 	originals map[types.TopicID]Original
+	points    map[string]restorepoint.Point
 }
 
 // take empties the inbox and returns what it had.
@@ -51,6 +53,7 @@ func (in *inbox) take() polls {
 	defer in.mu.Unlock()
 	taken := in.polls
 	in.polls = polls{groups: map[groupID]seenGroup{}, listed: map[string][]string{}, acls: map[string][]acl.Binding{}, originals: map[types.TopicID]Original{}}
+	in.points = map[string]restorepoint.Point{}
 	return taken
 }
 
@@ -86,6 +89,9 @@ func (s *Store) SeeACLs(mirror string, bindings []acl.Binding) {
 func (s *Store) recordPolls(now types.Millis) {
 	taken := s.inbox.take()
 	s.recordOriginals(taken.originals)
+	for mirror, p := range taken.points {
+		s.recordPoint(mirror, p)
+	}
 	for id, g := range taken.groups {
 		if s.isOn(id.mirror) {
 			s.polled[poll{id.mirror, Groups}] = now

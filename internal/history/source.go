@@ -127,7 +127,7 @@ func decodeACLs(value string) (bindings []acl.Binding) {
 	return bindings
 }
 
-// expireSource forgets the groups and ACLs of mirrors whose history is off.
+// expireSource forgets the groups, points and ACLs of mirrors whose history is off.
 func (s *Store) expireSource() {
 	s.dropGroups(func(id groupID) bool { return !s.isOn(id.mirror) })
 	for key := range withPrefix(s.journal.state, staleKeys) {
@@ -136,6 +136,11 @@ func (s *Store) expireSource() {
 		}
 	}
 	maps.DeleteFunc(s.polled, func(p poll, _ types.Millis) bool { return !s.isOn(p.mirror) })
+	for mirror := range withPrefix(s.journal.state, pointKeys) {
+		if !s.isOn(mirror) {
+			s.dropPoint(mirror)
+		}
+	}
 	for mirror := range withPrefix(s.journal.state, aclKeys) {
 		if !s.isOn(mirror) {
 			s.journal.set(aclKeys+mirror, "")

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/vfs"
 )
@@ -41,6 +42,10 @@ const (
 	watchedKeys     = "w/" // mirror
 	openGapKeys     = "u/" // mirror
 	closedGapKeys   = "v/" // mirror or nothing, time
+
+	// The following are written from feature level 8 on.
+	pointKeys      = "c/" // mirror
+	pointTopicKeys = "d/" // mirror, topic id
 
 	sep = "\x00"
 )
@@ -98,6 +103,7 @@ type Store struct {
 	unsaved  map[string]bool   // keys of notices
 	newest   map[string]string // the key of each subject's last notice
 	polled   map[poll]types.Millis
+	points   map[string]restorepoint.Point
 	// announce has the notices that Run has not passed on yet.
 	announce     []Notice
 	mustSync     bool
@@ -115,6 +121,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{o: o, replicas: map[meta.PartitionID]*Replica{}, topics: map[types.TopicID]*seenTopic{}, groups: map[groupID]*seenGroup{}, notices: map[string]*Notice{}, unsaved: map[string]bool{}}
 	s.newest, s.polled = map[string]string{}, map[poll]types.Millis{}
 	s.gapCache, s.inbox.contacts = map[string][]Gap{}, map[string]contact{}
+	s.points = map[string]restorepoint.Point{}
 	s.inbox.take()
 	var err error
 	s.journal, err = openJournal(o.FS, filepath.Join(o.LogDirs[0], DirName, "journal"))
