@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -239,11 +240,12 @@ func (d *Downloads) Finished(key string) (Downloaded, error) {
 // Fork is like history.Past.Fork.
 func (d Downloaded) Fork(_ context.Context, id meta.PartitionID, start, end types.Offset) (logDir string, create func(log.Fork) (log.Marked, error), err error) {
 	s := d.logs[catalog.PartitionID(id)]
-	if s == nil || s.Start != start || s.End != end {
+	if s == nil || s.Start != start || s.End < end {
 		return "", nil, fmt.Errorf("offsets %d to %d have not been downloaded", start, end)
 	}
 	return s.logDir, func(f log.Fork) (log.Marked, error) {
-		fork := log.PastFork{Start: start, End: end, Epochs: s.epochs, Parts: s.parts}
+		parts := slices.DeleteFunc(slices.Clone(s.parts), func(p log.PastSegment) bool { return p.Base >= end })
+		fork := log.PastFork{Start: start, End: end, Epochs: s.epochs, Parts: parts}
 		if err := fork.Link(d.fs, f.Dir); err != nil {
 			return log.Marked{}, err
 		}

@@ -14,6 +14,7 @@ import (
 
 	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 )
 
@@ -116,27 +117,12 @@ type Point struct {
 	Damage []Damage
 	// Complete is the time of a nearby state without shortfalls, if this one has any and its user has looked for one.
 	Complete types.Millis
+	// Choices has the consistent point of each catalog.Topic.Origin.
+	Choices map[string]restorepoint.Choice
 
 	nodes []catalog.NodeState
 	// writers has the node of each stream.
 	writers map[string]types.BrokerID
-}
-
-// PointAt reads the last state of each node at or before a time, with no group ahead of the oldest partition.
-func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
-	p, err := ix.pointOf(ctx, ix.Listing.UpTo(at))
-	if err != nil {
-		return nil, err
-	}
-	if oldest, groupsAhead := p.RecordsAsOf(); groupsAhead {
-		earlier, err := ix.pointOf(ctx, ix.Listing.UpTo(oldest))
-		if err != nil {
-			return nil, err
-		}
-		p.RewindGroups(&earlier.Point)
-		p.Damage = append(p.Damage, slices.DeleteFunc(earlier.Damage, func(d Damage) bool { return slices.Contains(p.Damage, d) })...)
-	}
-	return p, nil
 }
 
 // pointFrom repeats the point that used these manifests, whatever has been written since.

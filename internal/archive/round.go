@@ -100,6 +100,8 @@ func (r *round) run(seen Observation) ([]catalog.Pack, error) {
 func (r *round) recordMetadata(seen Observation) {
 	s := &r.state
 	s.Cluster, s.Topics = seen.Cluster, seen.Topics
+	s.GroupsChanged = seen.GroupsChanged
+	s.SetPoints(seen.Points)
 	maps.DeleteFunc(s.Positions, func(id catalog.PartitionID, _ *catalog.Position) bool { return s.Topics[id.Topic] == nil })
 	maps.DeleteFunc(s.Chains, func(id catalog.PartitionID, _ *catalog.Chain) bool { return s.Topics[id.Topic] == nil })
 	maps.DeleteFunc(s.Groups, func(_ string, g *catalog.Group) bool {
@@ -294,6 +296,9 @@ func (r *round) uploadBases(due []*sighted) {
 }
 
 func (r *round) uploadBase(p *sighted, c cursor) {
+	if len(r.state.Points) > 0 {
+		c.position.Cleaned = p.Log.Cleaned()
+	}
 	c, err := r.copy(p, c, true)
 	r.note(p, err)
 	if c.followed {

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -27,6 +28,9 @@ type Observation struct {
 	Groups map[int32]map[string][]catalog.Offset
 	// HasMembers is set for the consumer groups that are not empty.
 	HasMembers map[string]bool
+	// GroupsChanged and Points are as in catalog.State. Points is nil below feature level 8.
+	GroupsChanged types.Millis
+	Points        map[string]restorepoint.Point
 	// Led has the partitions of a topic next to each other.
 	Led []Led
 }
@@ -151,7 +155,9 @@ func (u *Uploader) Run(ctx context.Context) {
 	defer audits.Wait()
 	audits.Go(func() { u.runAudits(ctx, interval) })
 	for {
-		next, before := time.After(interval), u.Status().Error
+		// All nodes begin together, so that their consistent points are close to the ends of all partitions.
+		untilNext := u.o.IntervalMs - (u.o.Now()+u.o.IntervalMs/10)%u.o.IntervalMs + u.o.IntervalMs/10
+		next, before := time.After(time.Duration(untilNext)*time.Millisecond), u.Status().Error
 		err := u.Round(ctx)
 		switch {
 		case ctx.Err() != nil:

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
 	"errors"
 	"path/filepath"
@@ -10,10 +11,14 @@ import (
 	"tidemark/internal/archive/store"
 	"tidemark/internal/broker/archived"
 	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/mirror/pointfinder"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/types"
 	"tidemark/internal/history"
 	"tidemark/internal/log"
+	"tidemark/internal/source"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/vfs"
 )
@@ -35,6 +40,10 @@ func (b *Broker) newArchive(groups *coordinator.Coordinator) (*archive.Service, 
 	}
 	s := &archive.Service{ID: catalog.ArchiveID(cluster.Record.ID, cluster.Record.CreatedAt), URL: c.URL, Bucket: bucket}
 	observer := archived.Observer{Config: b.cfg, Excluded: excluded, Image: b.Image, Lapsed: b.session.Lapsed, Log: b.ledLog, Offsets: groups.AllOffsets, History: b.history}
+	observer.Now = b.opts.Now
+	observer.Point = func(ctx context.Context, origin string, since types.Millis) restorepoint.Point {
+		return b.services.Load().mirrors.Restores().Points().Await(ctx, origin, since)
+	}
 	var stream [6]byte
 	b.fresh(stream[:])
 	s.Uploader = archive.NewUploader(archive.UploaderOptions{
@@ -71,7 +80,7 @@ func (b *Broker) workingLogDirs() (paths []string) {
 }
 
 // startArchive uploads until the background tasks stop.
-func (b *Broker) startArchive(s *archive.Service) {
+func (b *Broker) startArchive(s *archive.Service, points *pointfinder.Finder) {
 	if s == nil {
 		return
 	}
@@ -92,5 +101,15 @@ func (b *Broker) startArchive(s *archive.Service) {
 	if err != nil {
 		b.logger.Error("metrics are missing", "err", err)
 	}
+	connect := func() *source.Client {
+		client := source.Open(b.peerClient.Config(), source.Options{Logger: b.logger, ClusterID: b.ClusterID()})
+		for e := range b.Image().Brokers() {
+			if peer, ok := (peers{b}).Peer(e.ID); ok {
+				client.SetBroker(peer)
+			}
+		}
+		return client
+	}
+	b.chores.work.Go(func() { points.ObserveOwn(b.chores.ctx, connect) })
 	b.chores.work.Go(func() { s.Uploader.Run(b.chores.ctx) })
 }

@@ -64,7 +64,7 @@ func (b *Broker) startServices(ctx context.Context) error {
 	}
 	b.startMonitors()
 	b.startHistory(s.mirrors)
-	b.startArchive(archive)
+	b.startArchive(archive, s.mirrors.Restores().Points())
 	b.registerMetrics()
 	b.gate.release(handler)
 	return ctx.Err()

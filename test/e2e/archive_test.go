@@ -115,6 +115,10 @@ func TestRebuildAfterAFailover(t *testing.T) {
 	if done, err := standby.Admin(t).CreateACLs(harness.Context(t), rule); err != nil || done[0].Err != nil {
 		t.Fatal(err, done)
 	}
+	harness.Eventually(t, "the archive has a consistent point", func() bool {
+		out, _ := archiveCommand("verify", "file://"+dir, "--at", archived(t, dir))
+		return !strings.Contains(out, "consistent") && !strings.Contains(out, "exactly-once")
+	})
 	op, mirrored := operate(t, standby), archived(t, dir)
 	src.Stop(t)
 	op.run("mirror", "failover", "m", "--yes")
@@ -133,8 +137,8 @@ func TestRebuildAfterAFailover(t *testing.T) {
 
 	fresh := harness.StartBroker(t, archivingTo(dir)...)
 	op = operate(t, fresh)
-	if _, said := op.run("archive", "rebuild", "--at", mirrored, "--topic", "tx"); !strings.Contains(said, "Transactions may not be whole") {
-		t.Errorf("no warning in:\n%s", said)
+	if _, said := op.run("archive", "rebuild", "--at", mirrored, "--topic", "tx"); strings.Contains(said, "may repeat records") {
+		t.Errorf("the state has no consistent point:\n%s", said)
 	}
 	fresh.Produce(t, "tx", 0, "after")
 	if got := committedValues(t, fresh, 2); !slices.Equal(got, []string{"0 after", "0 committed"}) {

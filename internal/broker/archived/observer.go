@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"reflect"
 	"regexp"
 
 	"tidemark/internal/archive"
@@ -12,6 +13,7 @@ import (
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
@@ -31,6 +33,13 @@ type Observer struct {
 	Offsets func(context.Context) (offsets map[int32]map[string][]group.OffsetEntry, hasMembers map[string]bool)
 	// History may be nil.
 	History *history.Store
+	// Point waits briefly for a consistent point that has all records up to a time.
+	Point func(ctx context.Context, origin string, since types.Millis) restorepoint.Point
+	Now   func() types.Millis
+
+	// groups are the offsets of the last observation, which were first read at groupsChanged.
+	groups        map[int32]map[string][]catalog.Offset
+	groupsChanged types.Millis
 }
 
 // inheritedKeys decide which records a topic accepts and keeps.
@@ -38,7 +47,7 @@ var inheritedKeys = []string{"cleanup.policy", "retention.ms", "retention.bytes"
 	"min.compaction.lag.ms", "max.compaction.lag.ms", "max.message.bytes", "message.timestamp.type"}
 
 // Observe implements archive.UploaderOptions.Observe.
-func (o Observer) Observe(ctx context.Context) (archive.Observation, error) {
+func (o *Observer) Observe(ctx context.Context) (archive.Observation, error) {
 	if o.Lapsed() {
 		return archive.Observation{}, errors.New("the node has lost contact with the metadata store")
 	}
@@ -73,7 +82,23 @@ func (o Observer) Observe(ctx context.Context) (archive.Observation, error) {
 		}
 	}
 	seen.Groups = groupsOf(image, seen.Topics, offsets)
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning {
+		o.addPoints(ctx, &seen)
+	}
 	return seen, ctx.Err()
+}
+
+// addPoints lets the mirrors copy the output that belongs to the observed offsets, so that a rebuild need not set them back.
+func (o *Observer) addPoints(ctx context.Context, seen *archive.Observation) {
+	if !reflect.DeepEqual(o.groups, seen.Groups) || o.Now() < o.groupsChanged {
+		o.groups, o.groupsChanged = seen.Groups, o.Now()
+	}
+	seen.GroupsChanged, seen.Points = o.groupsChanged, map[string]restorepoint.Point{}
+	for _, t := range seen.Topics {
+		if _, found := seen.Points[t.Origin()]; !found && !t.Deleted {
+			seen.Points[t.Origin()] = o.Point(ctx, t.Origin(), o.groupsChanged)
+		}
+	}
 }
 
 func topicOf(t *meta.Topic, first *meta.PartitionRecord, sources *history.Past) *catalog.Topic {

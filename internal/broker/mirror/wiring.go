@@ -11,7 +11,9 @@ import (
 	"tidemark/internal/broker/mirror/groupsync"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/kafkareturn"
+	"tidemark/internal/broker/mirror/offsetlog"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/pointfinder"
 	"tidemark/internal/broker/mirror/preview"
 	"tidemark/internal/broker/mirror/rateshare"
 	"tidemark/internal/broker/mirror/restore"
@@ -38,9 +40,13 @@ func assemble(env *host.Env) *Mirrors {
 		Create: m.Create, Reverse: m.failbacks.Reverse, Ended: m.LookAgain, Routes: m.routes, WriteAbortMarker: env.WriteAbortMarker, OpenTransactions: m.openTxns,
 	})
 	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
+	points := pointfinder.New(pointfinder.Deps{
+		Node: env.Node, Peers: peers, History: env.Past, Config: env.Config, Logger: env.Logger,
+		LedHere: env.LedHere, Copiers: m.copiersOf, Source: m.offsetLogOf,
+	})
 	m.restores = restore.New(restore.Deps{
 		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,
-		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable,
+		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
 	})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
 	registerRouteChecks(env, peers, m.routes)
@@ -91,4 +97,11 @@ func (m *Mirrors) promoterOf(name string) *failover.Promoter {
 		return r.promoter
 	}
 	return nil
+}
+
+func (m *Mirrors) offsetLogOf(name string) (reader *offsetlog.Reader, hasGroup func(string) bool) {
+	if r := m.run(name); r != nil {
+		return r.history.Reader(), r.link.Filter().Group
+	}
+	return nil, nil
 }

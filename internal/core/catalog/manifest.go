@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 )
 
@@ -94,6 +95,11 @@ type State struct {
 	// Coordinators has the partitions of __consumer_offsets whose groups are in Groups.
 	Coordinators map[int32]*Coordinator `json:"coordinators,omitempty"`
 	Groups       map[string]*Group      `json:"groups,omitempty"`
+	// GroupsChanged is when the node first read the present offsets, or 0. It and the following need feature level 8.
+	GroupsChanged types.Millis `json:"groupsChanged,omitempty"`
+	// Points and PointTopics are the node's newest consistent point of each Topic.Origin.
+	Points      map[string]*restorepoint.Times        `json:"points,omitempty"`
+	PointTopics map[types.TopicID]*restorepoint.Topic `json:"pointTopics,omitempty"`
 }
 
 // Cluster is the metadata apart from the topics. It has no credentials.
@@ -183,6 +189,8 @@ type Position struct {
 	// Bytes estimates the size of the range in the packs.
 	Bytes         int64 `json:"bytes,omitempty"`
 	Transactional bool  `json:"transactional,omitempty"`
+	// Cleaned is how far compaction had reached when the chain began, from feature level 8 on.
+	Cleaned types.Offset `json:"cleaned,omitempty"`
 	// Unchecked means that the log had copied compaction gaps and was not compared with its source yet.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// Source is what the leader of a mirrored partition had last seen of the source.

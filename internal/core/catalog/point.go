@@ -33,6 +33,8 @@ type Point struct {
 	// RewoundTo is set if RewindGroups has lowered an offset. groupsFrom are the manifests that it used.
 	RewoundTo  types.Millis
 	groupsFrom []Name
+	// groupsChanged has, for each coordinator, a time by which all its offsets had been committed.
+	groupsChanged map[int32]types.Millis
 }
 
 // Partition is a position, whose AsOf is set, with its chain.
@@ -60,6 +62,7 @@ func Merge(nodes []NodeState, oldest Order) Point {
 		p.Topics = append(p.Topics, *t)
 	}
 	slices.SortFunc(p.Topics, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
+	p.groupsChanged = map[int32]types.Millis{}
 	leaders, coordinators := map[PartitionID]int{}, map[int32]int{}
 	for i, n := range nodes {
 		for id, at := range n.State.Positions {
@@ -73,6 +76,7 @@ func Merge(nodes []NodeState, oldest Order) Point {
 		for number, c := range n.State.Coordinators {
 			if at := cmp.Or(c.AsOf, n.Name.Time); at > p.Coordinators[number] {
 				p.Coordinators[number], coordinators[number] = at, i
+				p.groupsChanged[number] = cmp.Or(c.AsOf, n.State.GroupsChanged, at)
 			}
 		}
 	}

@@ -19,6 +19,9 @@ func (s State) Apply(changes State) State {
 	s.Chains = apply(s.Chains, changes.Chains)
 	s.Coordinators = apply(s.Coordinators, changes.Coordinators)
 	s.Groups = apply(s.Groups, changes.Groups)
+	s.GroupsChanged = changes.GroupsChanged
+	s.Points = apply(s.Points, changes.Points)
+	s.PointTopics = apply(s.PointTopics, changes.PointTopics)
 	return s
 }
 
@@ -27,6 +30,7 @@ func (s State) Changes(next State) State {
 	changes := State{
 		Topics: diff(s.Topics, next.Topics), Positions: diff(s.Positions, next.Positions), Chains: diff(s.Chains, next.Chains),
 		Coordinators: diff(s.Coordinators, next.Coordinators), Groups: diff(s.Groups, next.Groups),
+		GroupsChanged: next.GroupsChanged, Points: diff(s.Points, next.Points), PointTopics: diff(s.PointTopics, next.PointTopics),
 	}
 	if !same(s.Cluster, next.Cluster) {
 		changes.Cluster = next.Cluster

@@ -249,7 +249,12 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 	for node, partitions := range assigned {
 		p.downloads[node] = point.Request(partitions)
 	}
-	p.addGroups(archivedOffsets(point, topics))
+	offsets, stored := archivedOffsets(point, topics), point.StoredTopics()
+	for _, origin := range slices.Sorted(maps.Keys(stored)) {
+		p.endAt(point.Choices[origin], stored[origin])
+		p.setTransactionalOffsets(point.Choices[origin], offsets)
+	}
+	p.addGroups(offsets)
 	p.warnOf(incomplete, "These topics are left out, because the archive lacks one of their partitions at that time: %s.")
 	p.warnOf(behind, "The archive has only an earlier state of these partitions: %s.")
 	p.warnOf(fewer, "These topics get fewer replicas than they had, because too few nodes are running: %s.")
@@ -287,8 +292,7 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 		}
 	}
 	if point.RewoundTo > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("Groups are set back to before %s, the time of the oldest partition, so that applications repeat records instead of skipping them. "+
-			"A group without an archived offset of that time starts at the log start.", status.TimeText(point.RewoundTo)))
+		p.warnOfRewind(point.RewoundTo)
 	}
 	for _, d := range point.Damage {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("An earlier state of one node is used, because %v.", d))

@@ -27,6 +27,8 @@ type offer struct {
 
 type plannedPartition struct {
 	history.Extent
+	// afterPoint counts the stored offsets that are left out because they follow the consistent point.
+	afterPoint types.Offset
 	// holders create identical replicas. The first had the chosen state.
 	holders []types.BrokerID
 	// source is nil if no leader had seen the source.

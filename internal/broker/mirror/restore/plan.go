@@ -128,7 +128,11 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 	if len(p.topics) == 0 {
 		return nil, fmt.Errorf("no topic can be restored to %s: %w. %s", status.TimeText(at), status.ErrState, p.Warnings[len(p.Warnings)-1])
 	}
-	if p.addGroups(state.Offsets); state.Stale {
+	offsets := groupOffsets{}
+	maps.Copy(offsets, state.Offsets)
+	s.makeConsistent(ctx, p, all, offsets)
+	p.addGroups(offsets)
+	if state.Stale {
 		p.Warnings = append(p.Warnings, "Groups may be behind or missing: "+state.staleness("group offsets")+".")
 	}
 	p.warn()
@@ -246,11 +250,11 @@ func (p *plan) addGroups(offsets map[string][]status.PastOffset) {
 
 // warn says how the copy may differ from the source at the chosen time.
 func (p *plan) warn() {
-	var transactional, short, unchecked, deleted, behind []string
+	var short, unchecked, deleted, behind []string
 	for _, t := range p.topics {
 		for n, part := range t.partitions {
 			name := fmt.Sprintf("%s-%d", t.Name, n)
-			if part.End < part.High {
+			if part.End+part.afterPoint < part.High {
 				short = append(short, fmt.Sprintf("%s (%d instead of %d)", name, part.End, part.High))
 			}
 			if at := part.source; at != nil && at.End > part.High {
@@ -262,14 +266,10 @@ func (p *plan) warn() {
 				unchecked = append(unchecked, name)
 			}
 		}
-		if slices.ContainsFunc(t.partitions, func(part plannedPartition) bool { return part.Transactional }) {
-			transactional = append(transactional, t.Name)
-		}
 		if t.Deleted {
 			deleted = append(deleted, t.Name)
 		}
 	}
-	p.warnOf(transactional, "Transactions may not be whole across partitions: one that was open in a partition is aborted there, and may be committed in another. Transactional topics: %s.")
 	p.warnOf(short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
 	p.warnOf(behind, "The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
 	p.warnOf(unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")

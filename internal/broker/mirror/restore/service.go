@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/peer"
+	"tidemark/internal/broker/mirror/pointfinder"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
@@ -44,6 +45,7 @@ type Deps struct {
 	Peers    *peer.Router
 	Forks    Forks
 	History  *history.Store
+	Points   *pointfinder.Finder
 	ForkPast func(context.Context, host.Past, host.ForkRequest) error
 	// Archive is nil unless archive.url is set.
 	Archive *archive.Service
@@ -85,6 +87,7 @@ func New(d Deps) *Service {
 	opPurge.handle(s, s.purgeHere)
 	opPlan.handle(s, s.planHere)
 	opSource.handle(s, s.sourceHere)
+	opPoints.handle(s, s.pointsHere)
 	opFork.handle(s, s.forkHere)
 	opDownload.handle(s, s.downloadHere)
 	opExpiry.handle(s, s.expiryHere)

@@ -1,0 +1,81 @@
+package archive
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/types"
+)
+
+// PointAt reads the last state of each node at or before a time, and chooses the consistent points within it.
+// No group is ahead of those.
+func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
+	p, err := ix.pointOf(ctx, ix.Listing.UpTo(at))
+	if err != nil {
+		return nil, err
+	}
+	p.Choices = map[string]restorepoint.Choice{}
+	stored := p.StoredTopics()
+	for _, origin := range slices.Sorted(maps.Keys(stored)) {
+		if err := ix.makeConsistent(ctx, p, origin, stored[origin]); err != nil {
+			return nil, err
+		}
+	}
+	return p, nil
+}
+
+func (ix *Index) makeConsistent(ctx context.Context, p *Point, origin string, topics []restorepoint.Stored) error {
+	asOf, points, mirrored := p.RecordsAsOf(), catalog.PointsOf(p.nodes, origin), origin != restorepoint.Own
+	choice := restorepoint.Choose(points, topics, asOf, mirrored)
+	allLater := !slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.CopiedAt <= asOf })
+	if len(points) > 0 && choice.Topics == nil && (allLater || choice.Flaw != 0) { // an upload may have been behind
+		earlier, err := ix.earlier(ctx, p, asOf)
+		if err != nil {
+			return err
+		}
+		p.Uses(&earlier.Point)
+		choice = restorepoint.Choose(append(points, catalog.PointsOf(earlier.nodes, origin)...), topics, asOf, mirrored)
+	}
+	p.Choices[origin] = choice
+	groupsAt := min(choice.GroupsAt, asOf)
+	if len(p.Topics) == 1 || groupsAt < ix.Listing.Beginning() { // there is no output, or no state to go back to
+		groupsAt = asOf
+	}
+	if !p.HasGroupsAfter(groupsAt) {
+		return nil
+	}
+	earlier, err := ix.earlier(ctx, p, groupsAt)
+	if err == nil {
+		p.RewindGroups(&earlier.Point, groupsAt, topics)
+	}
+	return err
+}
+
+// earlier reads a state that p depends on, and adds its damage to p.
+func (ix *Index) earlier(ctx context.Context, p *Point, at types.Millis) (*Point, error) {
+	earlier, err := ix.pointOf(ctx, ix.Listing.UpTo(at))
+	if err != nil {
+		return nil, err
+	}
+	p.Damage = append(p.Damage, slices.DeleteFunc(earlier.Damage, func(d Damage) bool { return slices.Contains(p.Damage, d) })...)
+	return earlier, nil
+}
+
+// Caveats adds to those of the merged state why exactly-once applications would not continue exactly.
+func (p *Point) Caveats() []string {
+	var worst restorepoint.Flaw
+	for _, c := range p.Choices {
+		worst = max(worst, c.Flaw)
+	}
+	switch list := p.Point.Caveats(); worst {
+	case restorepoint.NoPoint:
+		return append(list, "no consistent point was stored, so transactions may not be whole")
+	case restorepoint.OffsetsUnknown:
+		return append(list, "__consumer_offsets could not be read, so exactly-once applications may repeat records")
+	default:
+		return list
+	}
+}

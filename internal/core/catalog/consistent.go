@@ -1,0 +1,119 @@
+package catalog
+
+import (
+	"slices"
+
+	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/types"
+)
+
+// Origin names the consistent points that apply to a topic: its mirror's, or the cluster's own.
+func (t *Topic) Origin() string {
+	if t.Writable {
+		return restorepoint.Own
+	}
+	return t.Mirror
+}
+
+// SetPoints replaces the state's consistent points, which are given by origin. Topics must be up to date.
+func (s *State) SetPoints(points map[string]restorepoint.Point) {
+	s.Points, s.PointTopics = map[string]*restorepoint.Times{}, map[types.TopicID]*restorepoint.Topic{}
+	for origin, p := range points {
+		s.Points[origin] = &p.Times
+	}
+	for id, t := range s.Topics {
+		if part := points[t.Origin()].Topics[id]; part != nil {
+			s.PointTopics[id] = part
+		}
+	}
+}
+
+// StoredTopics returns the topics that have all their partitions, by origin. It leaves out the copies of deleted topics.
+func (p *Point) StoredTopics() map[string][]restorepoint.Stored {
+	all := map[string][]restorepoint.Stored{}
+	for _, t := range p.Topics {
+		if t.Deleted || len(p.Missing(t)) > 0 {
+			continue
+		}
+		stored := restorepoint.Stored{ID: t.ID, Name: t.Name}
+		for n := range t.Partitions {
+			part := p.Partitions[PartitionID{t.ID, n}]
+			stored.Transactional = stored.Transactional || part.Transactional
+			stored.Partitions = append(stored.Partitions, restorepoint.Range{Start: part.Start, End: part.End, Cleaned: part.Cleaned})
+		}
+		all[t.Origin()] = append(all[t.Origin()], stored)
+	}
+	return all
+}
+
+// PointsOf returns the nodes' consistent points of one origin.
+func PointsOf(nodes []NodeState, origin string) (points []restorepoint.Point) {
+	for _, n := range nodes {
+		times := n.State.Points[origin]
+		if times == nil {
+			continue
+		}
+		p := restorepoint.Point{Times: *times, Topics: map[types.TopicID]*restorepoint.Topic{}}
+		for id, part := range n.State.PointTopics {
+			if t := n.State.Topics[id]; t != nil && t.Origin() == origin {
+				p.Topics[id] = part
+			}
+		}
+		points = append(points, p)
+	}
+	return points
+}
+
+// RecordsAsOf returns the time of the oldest partition.
+func (p *Point) RecordsAsOf() types.Millis {
+	at := p.Time
+	for _, part := range p.Partitions {
+		at = min(at, part.AsOf)
+	}
+	return at
+}
+
+// HasGroupsAfter reports whether an offset may have been committed after a time.
+func (p *Point) HasGroupsAfter(at types.Millis) bool {
+	for _, g := range p.Groups {
+		if p.groupsChanged[g.Coordinator] > at {
+			return true
+		}
+	}
+	return false
+}
+
+// RewindGroups takes the offsets in some topics back to those of an earlier state, which is that of a time. A newer
+// offset could be past input whose output is not restored, which the application would skip. An offset that did not
+// exist then becomes the log start.
+func (p *Point) RewindGroups(earlier *Point, at types.Millis, topics []restorepoint.Stored) {
+	included := map[types.TopicID]bool{}
+	for _, t := range topics {
+		included[t.ID] = true
+	}
+	for name, g := range p.Groups {
+		if p.groupsChanged[g.Coordinator] <= at {
+			continue
+		}
+		then := map[PartitionID]Offset{}
+		if old := earlier.Groups[name]; old != nil {
+			for _, o := range old.Offsets {
+				then[o.Partition] = o
+			}
+		}
+		rewound := *g
+		rewound.Offsets = slices.Clone(g.Offsets)
+		for i, o := range g.Offsets {
+			old := then[o.Partition]
+			old.Partition, old.Offset = o.Partition, max(old.Offset, p.Partitions[o.Partition].Start)
+			if included[o.Partition.Topic] && old.Offset < o.Offset {
+				rewound.Offsets[i], p.RewoundTo = old, at
+			}
+		}
+		p.Groups[name] = &rewound
+	}
+	p.Uses(earlier)
+}
+
+// Uses notes that the point depends on an earlier state.
+func (p *Point) Uses(earlier *Point) { p.groupsFrom = append(p.groupsFrom, earlier.Used...) }
