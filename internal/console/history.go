@@ -20,8 +20,7 @@ func (s *Server) historyRoutes() []route {
 }
 
 func (s *Server) mirrorRestorable(w http.ResponseWriter, r *http.Request) error {
-	s.node.Mirrors().Restores().Points().Settle(r.Context(), r.PathValue("name")) // for a restore to the reported end
-	h, err := s.node.Mirrors().Restores().History(r.Context(), r.PathValue("name"))
+	h, err := s.node.Mirrors().Restores().SettledHistory(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}

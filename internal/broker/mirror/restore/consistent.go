@@ -32,6 +32,15 @@ type groupOffsets = map[string][]status.PastOffset
 // Points returns the finder of this node's consistent points.
 func (s *Service) Points() *pointfinder.Finder { return s.d.Points }
 
+// SettledHistory is History after a search for a consistent point, so that a restore to its end has the newest transactions.
+func (s *Service) SettledHistory(ctx context.Context, mirror string) (status.History, error) {
+	if _, err := s.mirror(mirror); err != nil {
+		return status.History{}, err
+	}
+	s.d.Points.Settle(ctx, mirror)
+	return s.History(ctx, mirror)
+}
+
 func (s *Service) pointsHere(_ context.Context, mirror string, r pointsRequest) (points []restorepoint.Point, _ error) {
 	for _, at := range r.Times {
 		switch past, err := s.d.History.At(mirror, at); {
