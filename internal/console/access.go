@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"tidemark/internal/console/web"
@@ -34,17 +33,15 @@ var errCrossOrigin = errors.New("cross-origin requests may not change anything")
 
 // Access says who may use the API and what secures its connections. The zero value: whoever reaches it, without TLS.
 type Access struct {
-	// Token is asked for in all requests but the probes; empty: none.
-	Token string
-	// ReadToken, beside Token, lets its holder look: what GET tells, but for records and secrets. Empty: there is none.
-	ReadToken string
+	// Tokens are required in all requests but the probes. If it is nil, none is.
+	Tokens *Tokens
 	// Hosts are the names, besides localhost and IP addresses, of an API without a token.
 	Hosts []string
 	// Audit is told of refused requests; nil for none.
 	Audit *telemetry.Audit
 	// CertFile and KeyFile are PEM files; empty: no TLS. Renewed ones are taken up without a restart.
 	CertFile, KeyFile string
-	// Profiling serves runtime profiles to the holder of Token.
+	// Profiling serves runtime profiles to the holders of admin tokens.
 	Profiling bool
 }
 
@@ -80,12 +77,13 @@ func (s *Server) guard(mux *http.ServeMux) http.Handler {
 		s.turnAway(w, r, "site", errCrossOrigin)
 	}))
 	return sites.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+		who, known := s.access.Tokens.callerOf(r)
+		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, who))
 		_, pattern := mux.Handler(r)
 		switch {
-		case s.access.Token == "", open[r.URL.Path], slices.Contains(web.Patterns, pattern), bearer && isSecret(given, s.access.Token):
+		case open[r.URL.Path], slices.Contains(web.Patterns, pattern), known && !who.readOnly:
 			mux.ServeHTTP(w, r)
-		case !bearer || s.access.ReadToken == "" || !isSecret(given, s.access.ReadToken):
+		case !known:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="tidemark"`)
 			s.turnAway(w, r, "token", errUnauthorized)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead || closed[pattern]:

@@ -56,7 +56,7 @@ func newClient(t *testing.T, base string, creds Credentials) *Client {
 
 // Every path but the two of load balancers asks for the token, also those that there aren't, and tells how to show it.
 func TestEveryPathAsksForTheToken(t *testing.T) {
-	addr := serveWith(t, Access{Token: token})
+	addr := serveWith(t, Access{Tokens: tokensOf(t, token, "")})
 	paths := []route{{method: "GET", path: "/metrics"}, {method: "GET", path: "/none"}}
 	for _, rt := range append((&Server{}).routes(), paths...) {
 		for _, given := range []string{"", "Bearer ", "Bearer " + token + "x", "Bearer " + token[1:], "Basic " + token, token} {
@@ -88,7 +88,7 @@ func TestEveryPathAsksForTheToken(t *testing.T) {
 // TestTheTokenForReading changes nothing, and is given neither records nor secrets; what it covers is the rest of GET.
 func TestTheTokenForReading(t *testing.T) {
 	const read = "9876543210fedcba9876"
-	addr := serveWith(t, Access{Token: token, ReadToken: read})
+	addr := serveWith(t, Access{Tokens: tokensOf(t, token, read)})
 	ask := func(method, path, given string) int {
 		t.Helper()
 		req, err := http.NewRequest(method, "http://"+addr+strings.NewReplacer("{name}", "m", "{id}", "1", "{drill}", "d").Replace(path), nil)
@@ -129,7 +129,7 @@ func TestTheTokenForReading(t *testing.T) {
 // TestRefusedRequestsAreCounted by what was wrong with them.
 func TestRefusedRequestsAreCounted(t *testing.T) {
 	m := telemetry.New()
-	addr := serveWith(t, Access{Token: token, ReadToken: "9876543210fedcba9876", Audit: telemetry.NewAudit(m, telemetry.Discard())})
+	addr := serveWith(t, Access{Tokens: tokensOf(t, token, "9876543210fedcba9876"), Audit: telemetry.NewAudit(m, telemetry.Discard())})
 	for _, given := range []string{"wrong", "9876543210fedcba9876"} {
 		req, err := http.NewRequest("DELETE", "http://"+addr+"/api/v1/mirrors/m", nil)
 		if err != nil {
@@ -161,7 +161,7 @@ func TestRefusedRequestsAreCounted(t *testing.T) {
 
 func TestAPIOverTLS(t *testing.T) {
 	authority := storetest.NewAuthority(t)
-	addr := serveWith(t, Access{Token: token, CertFile: authority.Certificate("127.0.0.1")})
+	addr := serveWith(t, Access{Tokens: tokensOf(t, token, ""), CertFile: authority.Certificate("127.0.0.1")})
 	creds := Credentials{TokenFile: tokenFile(t, token), CAFile: authority.File}
 	if _, err := newClient(t, "https://"+addr, creds).Mirrors(t.Context()); err != nil {
 		t.Errorf("who trusts the authority and has the token: %v", err)

@@ -47,8 +47,9 @@ func tokenOf(r *http.Request) string {
 }
 
 func (s *Server) session(w http.ResponseWriter, r *http.Request) error {
+	who, _ := r.Context().Value(callerKey{}).(caller)
 	out := Session{ClusterID: s.node.ClusterID(), NodeID: s.node.NodeID(), Nodes: []types.BrokerID{}, Mirrors: []string{},
-		ReadOnly: s.access.Token != "" && !isSecret(tokenOf(r), s.access.Token)}
+		ReadOnly: who.readOnly}
 	image := s.node.Image()
 	for n := range image.Nodes() {
 		out.Nodes = append(out.Nodes, n.ID)

@@ -75,6 +75,7 @@ type Mirrors interface {
 	Changes
 	MirrorTools
 	Events() []status.Event
+	RecordRequest(kind, mirror, caller, message string)
 }
 
 // Vault is what cuts removed.
@@ -104,6 +105,7 @@ type Server struct {
 
 	trends    browse.Trends
 	replaying sync.Mutex
+	lastEvent lastEvent
 }
 
 // Listen opens the API's address (HOST:PORT), before there is a node to serve.

@@ -153,8 +153,9 @@ func (v fakeVault) Purge(id string) error { _, err := v.Show(id); return err }
 
 // fakeMirrors knows the mirror "m" and remembers what was asked.
 type fakeMirrors struct {
-	asked []string
-	err   error
+	requests []string
+	asked    []string
+	err      error
 }
 
 func (f *fakeMirrors) Planner() *preview.Planner { return nil }

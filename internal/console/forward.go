@@ -35,7 +35,7 @@ func (s *Server) dispatch(rt route, w http.ResponseWriter, r *http.Request) erro
 	}
 	on := r.URL.Query().Get("on")
 	if on == "" || on == me || open[r.URL.Path] {
-		return rt.handle(w, r)
+		return s.handleAudited(rt, w, r)
 	}
 	id, err := strconv.ParseInt(on, 10, 32)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 // own host name at the node and so passes the browser's same-origin check. With a token there is
 // nothing to defend: the page does not have it.
 func (s *Server) guardHosts(next http.Handler) http.Handler {
-	if s.access.Token != "" {
+	if s.access.Tokens != nil {
 		return next
 	}
 	loopback := IsLoopback(s.ln)

@@ -18,7 +18,7 @@ func (l boundTo) Addr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(l.ip)} }
 func TestHostGuard(t *testing.T) {
 	f := func(want int, bound, token, target string, headers ...string) {
 		t.Helper()
-		s := &Server{ln: boundTo{ip: bound}, access: Access{Token: token, Hosts: []string{"", "n1.example"}}}
+		s := &Server{ln: boundTo{ip: bound}, access: Access{Tokens: tokensOf(t, token, ""), Hosts: []string{"", "n1.example"}}}
 		r, w := httptest.NewRequest(http.MethodGet, "http://"+target, nil), httptest.NewRecorder()
 		for _, h := range headers {
 			name, value, _ := strings.Cut(h, ": ")
@@ -39,7 +39,7 @@ func TestHostGuard(t *testing.T) {
 			}
 		}
 		f(200, bound, "", "other.invalid/readyz", "User-Agent: Mozilla/5.0")
-		f(200, bound, "token", "other.invalid/metrics", "User-Agent: Mozilla/5.0")
+		f(200, bound, token, "other.invalid/metrics", "User-Agent: Mozilla/5.0")
 	}
 	f(403, "127.0.0.1", "", "other.invalid/metrics", "User-Agent: curl/8")
 	f(200, "::", "", "other.invalid/metrics", "User-Agent: Prometheus/3")

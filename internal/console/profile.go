@@ -8,7 +8,7 @@ import (
 
 // profile serves a Go runtime profile. It leaves out pprof's cmdline, which can hold passwords.
 func (s *Server) profile(w http.ResponseWriter, r *http.Request) error {
-	if !s.access.Profiling || s.access.Token == "" {
+	if !s.access.Profiling || s.access.Tokens == nil {
 		return fmt.Errorf("%w: profiles need http.pprof.enable=true and http.token.file", errNotFound)
 	}
 	switch name := r.PathValue("profile"); name {

@@ -7,7 +7,7 @@ import (
 
 func TestProfilesNeedTheSettingAndTheAdminToken(t *testing.T) {
 	const read = "9876543210fedcba9876"
-	enabled := Access{Profiling: true, Token: token, ReadToken: read}
+	enabled := Access{Profiling: true, Tokens: tokensOf(t, token, read)}
 	for _, c := range []struct {
 		access         Access
 		given, profile string
@@ -17,7 +17,7 @@ func TestProfilesNeedTheSettingAndTheAdminToken(t *testing.T) {
 		{enabled, token, "cmdline", http.StatusNotFound},
 		{enabled, read, "heap", http.StatusForbidden},
 		{enabled, "", "heap", http.StatusUnauthorized},
-		{Access{Token: token}, token, "heap", http.StatusNotFound},
+		{Access{Tokens: tokensOf(t, token, "")}, token, "heap", http.StatusNotFound},
 		{Access{Profiling: true}, "", "heap", http.StatusNotFound},
 	} {
 		client := http.Client{Transport: bearer{c.given, &http.Transport{DisableKeepAlives: true}}}

@@ -1,11 +1,13 @@
 package net
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
+	"strings"
 )
 
 // Bounds of a token, in bytes: shorter ones can be guessed, longer ones don't fit a header.
@@ -14,30 +16,58 @@ const (
 	tokenBytesMax = 4096
 )
 
-// ReadToken reads the secret that the HTTP admin API asks for: one line of 16 to 4,096 printable ASCII characters, in a file that only
-// its owner (and group) may read.
+// NamedToken is a secret of the HTTP admin API, with the name that the audit log gives its holder.
+type NamedToken struct{ Name, Secret string }
+
+var tokenName = regexp.MustCompile(`^[\w.@-]{1,64}$`)
+
+// ReadToken returns the first token of a file, which is the one that a client sends.
 func ReadToken(file string) (string, error) {
+	tokens, err := ReadTokens(file, "first")
+	if err != nil {
+		return "", err
+	}
+	return tokens[0].Secret, nil
+}
+
+// ReadTokens reads a file that only its owner and group may read. Its first line is a token, which gets firstName.
+// Each further line has a name and a token, is empty, or begins with "#".
+func ReadTokens(file, firstName string) ([]NamedToken, error) {
 	fi, err := os.Stat(file)
 	if err != nil {
-		return "", fmt.Errorf("token file: %w", err)
+		return nil, fmt.Errorf("token file: %w", err)
 	}
 	if fi.Mode().Perm()&0o007 != 0 {
-		return "", fmt.Errorf("token file %s is accessible to every user of this machine (mode %o): chmod 600 it, and generate a new token", file, fi.Mode().Perm())
+		return nil, fmt.Errorf("token file %s is accessible to every user of this machine (mode %o): chmod 600 it, and generate a new token", file, fi.Mode().Perm())
 	}
 	raw, err := os.ReadFile(file)
 	if err != nil {
-		return "", fmt.Errorf("token file: %w", err)
+		return nil, fmt.Errorf("token file: %w", err)
 	}
-	token := bytes.TrimSpace(raw)
-	if len(token) < tokenBytesMin || len(token) > tokenBytesMax {
-		return "", fmt.Errorf("token file %s: %d characters; a token has %d to %d: `openssl rand -hex 32` makes one", file, len(token), tokenBytesMin, tokenBytesMax)
-	}
-	for _, c := range token {
-		if c <= ' ' || c > '~' {
-			return "", fmt.Errorf("token file %s: a token is one line of printable ASCII without spaces: `openssl rand -hex 32` makes one", file)
+	lines := strings.FieldsFunc(strings.TrimSpace(string(raw)), func(c rune) bool { return c == '\n' || c == '\r' })
+	tokens := []NamedToken{{Name: firstName}}
+	for i, line := range lines {
+		switch words := strings.Fields(line); {
+		case i == 0:
+			tokens[0].Secret = strings.TrimSpace(line)
+		case len(words) == 0 || strings.HasPrefix(words[0], "#"):
+		case len(words) != 2 || !tokenName.MatchString(words[0]):
+			return nil, fmt.Errorf("token file %s: token %d needs one line NAME TOKEN, with a name of letters, digits and ._@-", file, len(tokens)+1)
+		case slices.ContainsFunc(tokens, func(t NamedToken) bool { return t.Secret == words[1] }):
+			return nil, fmt.Errorf("token file %s: token %d repeats an earlier one", file, len(tokens)+1)
+		default:
+			tokens = append(tokens, NamedToken{Name: words[0], Secret: words[1]})
 		}
 	}
-	return string(token), nil
+	for _, t := range tokens {
+		if len(t.Secret) < tokenBytesMin || len(t.Secret) > tokenBytesMax {
+			return nil, fmt.Errorf("token file %s: %d characters; a token has %d to %d: `openssl rand -hex 32` makes one", file, len(t.Secret), tokenBytesMin, tokenBytesMax)
+		}
+		if strings.ContainsFunc(t.Secret, func(c rune) bool { return c <= ' ' || c > '~' }) {
+			return nil, fmt.Errorf("token file %s: a token is one line of printable ASCII without spaces: `openssl rand -hex 32` makes one", file)
+		}
+	}
+	return tokens, nil
 }
 
 // ClientTLS trusts the authorities in a PEM file; empty: the system's.

@@ -63,7 +63,11 @@ func TestJoinWithAToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	one := harness.StartBroker(t)
-	api := serveAPIWith(t, one, console.Access{Token: "0123456789abcdef", CertFile: cert})
+	tokens, err := console.LoadTokens(file, "", harness.Logger(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	api := serveAPIWith(t, one, console.Access{Tokens: tokens, CertFile: cert})
 	join := []harness.Option{harness.WithSetting("node.id", "2"), harness.WithSetting("metadata.join", api.Addr()),
 		harness.WithSetting("http.ssl.keystore.location", cert), harness.WithSetting("http.ssl.truststore.location", authority.File)}
 	if _, err := harness.TryBroker(t, join...); err == nil || !strings.Contains(err.Error(), "http.token.file") {

@@ -99,3 +99,13 @@ func (m *Mirrors) RecordNodeEvent(kind, message string, warning bool) {
 	}
 	m.env.Logger.Log(m.env.Ctx, level, message, "kind", kind)
 }
+
+// RecordRequest adds the event of a request to the admin API, which has logged it.
+func (m *Mirrors) RecordRequest(kind, mirror, caller, message string) {
+	if _, exists := m.env.Node.Image().Mirror(mirror); !exists {
+		mirror = ""
+	}
+	m.env.Journal.Add(slog.New(slog.DiscardHandler), status.Event{
+		At: m.env.Node.Now(), Kind: kind, Mirror: mirror, Caller: caller, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: message,
+	})
+}

@@ -67,7 +67,7 @@ func (b *bootstrap) open(ctx context.Context) (node *broker.Broker, ln net.Liste
 			return nil, nil, err
 		}
 		b.opts.HTTPAddr = advertisedHTTP(b.cfg, ln)
-		if b.access.Token == "" && !console.IsLoopback(ln) {
+		if b.access.Tokens == nil && !console.IsLoopback(ln) {
 			b.opts.Logger.Warn("the HTTP API has no token: anyone who can reach it can fail over and read the source's credentials; set http.token.file", "addr", ln.Addr().String())
 		}
 	}

@@ -19,7 +19,6 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/console"
 	"tidemark/internal/garbage"
-	tidenet "tidemark/internal/net"
 	"tidemark/internal/telemetry"
 )
 
@@ -128,16 +127,9 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	}
 	access := console.Access{CertFile: cfg.HTTPSSLKeystoreLocation, KeyFile: cfg.HTTPSSLKeyLocation, Profiling: cfg.HTTPProfiling}
 	if cfg.HTTPTokenFile != "" {
-		if access.Token, err = tidenet.ReadToken(cfg.HTTPTokenFile); err != nil {
-			return nil, fmt.Errorf("http.token.file: %w", err)
-		}
-	}
-	if cfg.HTTPReadTokenFile != "" {
-		if access.ReadToken, err = tidenet.ReadToken(cfg.HTTPReadTokenFile); err != nil {
-			return nil, fmt.Errorf("http.read.token.file: %w", err)
-		}
-		if access.ReadToken == access.Token {
-			return nil, errors.New("http.read.token.file and http.token.file hold the same token, which would give readers full access; generate another with `openssl rand -hex 32`")
+		access.Tokens, err = console.LoadTokens(cfg.HTTPTokenFile, cfg.HTTPReadTokenFile, logger)
+		if err != nil {
+			return nil, err
 		}
 	}
 	limitHeap(logger)

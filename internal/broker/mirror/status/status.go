@@ -210,6 +210,8 @@ type Event struct {
 	To        types.Offset   `json:"to"`   // exclusive
 	Records   int64          `json:"records"`
 	VaultID   string         `json:"vaultId,omitempty"`
+	// Caller names the token of a request to the admin API.
+	Caller string `json:"caller,omitempty"`
 	// OrderedBy says of a cut whether the source, the leader in this cluster or the
 	// metadata ordered it; empty: not a cut, or one from before this was noted.
 	OrderedBy log.Order `json:"orderedBy,omitempty"`
