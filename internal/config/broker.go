@@ -213,6 +213,7 @@ type Mirror struct {
 	RetentionMs         types.Millis // SourceRetention: the source's
 	RetentionBytes      int64        // SourceRetention: the source's
 	RPOMs               types.Millis
+	CheckAccept         []string
 	ConfigExclude       []string
 	ACLSyncMs           types.Millis // -1: ACLs aren't copied
 	CredentialAllowlist []string

@@ -21,6 +21,8 @@ func keysMirror() []key {
 		{name: "mirror.history.interval.ms", def: "2000", rule: longs(50), bind: func(b *Broker) any { return &b.Mirror.HistoryIntervalMs }, doc: "Interval at which the node records changes in the history, and so the precision of a restore."},
 		{name: "mirror.history.max.bytes", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.HistoryMaxBytes }, doc: "Maximum size of the history in each log directory; -1 for no fixed limit. The history also gives way when free space runs low."},
 		{name: "mirror.rpo.ms", def: "30000", rule: longs(0), bind: func(b *Broker) any { return &b.Mirror.RPOMs }, doc: "Recovery point objective: mirror check fails when a record has been missing for longer."},
+		{name: "mirror.check.accept", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.CheckAccept },
+			doc: "Ids of the findings of mirror check that you accept. They stay listed, count as passed and raise no alert."},
 		{name: "mirror.acl.sync.ms", def: "10000", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.ACLSyncMs }, doc: "Interval between ACL syncs; -1 disables them. A mirror removes only the ACLs that it copied."},
 		{name: "mirror.acl.include", def: "*", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.ACLInclude }, doc: "ACLs to copy, as rules of the form resource;name;operation;permission;principal. * or an omitted field matches anything. Name and principal are RE2 expressions."},
 		{name: "mirror.acl.exclude", def: "CLUSTER;*;CLUSTER_ACTION", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.ACLExclude }, doc: "ACLs not to copy; same form as mirror.acl.include, which it overrides. The default keeps the source's brokers from acting as brokers here."},

@@ -252,6 +252,9 @@ func (c *conn) receive() (received, error) {
 	}
 	r.req, err = wire.ParseRequest(r.frame.bytes)
 	if err != nil && !(errors.Is(err, wire.ErrUnknownVersion) && r.req.Key == wire.KeyApiVersions) {
+		if errors.Is(err, wire.ErrUnknownVersion) {
+			s.opts.Audit.VersionRejected(c.name, c.ip, r.req.ClientID, err)
+		}
 		c.releaseMemory(r)
 		return received{}, err
 	}

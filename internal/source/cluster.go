@@ -31,26 +31,33 @@ func (c *Client) Quotas(ctx context.Context) (quotas []Quota, err error) {
 
 // BrokerSettings returns the configs that are set on a source broker. Secrets have empty values.
 func (c *Client) BrokerSettings(ctx context.Context, broker types.BrokerID) (map[string]string, error) {
+	settings, _, err := c.DescribeBroker(ctx, broker)
+	return settings, err
+}
+
+// DescribeBroker is BrokerSettings, and also returns all values in force, with the defaults of the broker's version.
+func (c *Client) DescribeBroker(ctx context.Context, broker types.BrokerID) (settings, inForce map[string]string, err error) {
 	cn, err := c.brokerConn(ctx, broker, purposeRequests)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(broker))}}
 	kr, err := cn.ask(ctx, req)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	settings := map[string]string{}
+	settings, inForce = map[string]string{}, map[string]string{}
 	for _, r := range kr.(*kmsg.DescribeConfigsResponse).Resources {
 		if r.ErrorCode != 0 {
-			return nil, answerError(cn.address, "DescribeConfigs", Code(r.ErrorCode), text(r.ErrorMessage))
+			return nil, nil, answerError(cn.address, "DescribeConfigs", Code(r.ErrorCode), text(r.ErrorMessage))
 		}
 		for _, e := range r.Configs {
+			inForce[e.Name] = text(e.Value)
 			if !e.IsDefault && e.Source != kmsg.ConfigSourceDefaultConfig {
 				settings[e.Name] = text(e.Value)
 			}
 		}
 	}
-	return settings, nil
+	return settings, inForce, nil
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -55,6 +56,8 @@ type Error struct {
 	Code Code
 	// Cause is the error below, nil if Sentence says it all.
 	Cause error
+	// dropped marks a TLS handshake that merely ended, as at a load balancer whose brokers are down.
+	dropped bool
 }
 
 // Error gives the operator's sentence: broker, step, what is wrong, cause.
@@ -91,6 +94,20 @@ func IsRetriable(err error) bool {
 		return isRetriable(se.Code)
 	}
 	return errors.Is(err, ErrUnreachable) || errors.Is(err, ErrTimeout) || errors.Is(err, ErrProtocol) || errors.Is(err, ErrThrottled)
+}
+
+// IsRejection reports whether a broker responded, and one side did not accept the other's credentials or
+// certificate. Such a source is running.
+func IsRejection(err error) bool {
+	switch e := err.(type) {
+	case nil:
+		return false
+	case *Error:
+		return errors.Is(e.Kind, ErrAuth) && !errors.Is(e.Cause, ErrUnreachable) || errors.Is(e.Kind, ErrTLS) && !e.dropped
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), IsRejection)
+	}
+	return IsRejection(errors.Unwrap(err))
 }
 
 // Code is a Kafka error code, 0 for none.

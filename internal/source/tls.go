@@ -46,7 +46,7 @@ func tlsError(ctx context.Context, address, host string, err error) error {
 		return alertError(address, err)
 	case errors.Is(err, io.EOF):
 		e.Sentence = "the broker closed the connection; check that the port uses TLS"
-		e.Cause = nil
+		e.Cause, e.dropped = nil, true
 	case ctx.Err() != nil:
 		e.Kind, e.Sentence = ErrTimeout, "no response in time; check that the port uses TLS"
 	default:
@@ -54,6 +54,7 @@ func tlsError(ctx context.Context, address, host string, err error) error {
 		if errors.As(err, &ne) && !strings.Contains(err.Error(), "tls:") {
 			return ioError(address, "TLS handshake", err)
 		}
+		e.dropped = true
 		e.Sentence = "failed (check that the port uses TLS, and whether it requires a client certificate)"
 	}
 	return e

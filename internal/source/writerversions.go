@@ -111,3 +111,18 @@ func (w Writer) MissingAPIs(ctx context.Context) (map[Capability][]string, error
 	}
 	return missing, w.anyBroker(ctx, note)
 }
+
+// MissingCapabilities returns those of the capabilities for which one broker lacks an API. It only reads the
+// versions that the broker has announced.
+func (c *Client) MissingCapabilities(ctx context.Context, wanted ...Capability) (missing []string, err error) {
+	err = c.anyBroker(ctx, func(cn *conn) error {
+		isMissing := func(key kmsg.Key) bool { _, err := writerVersion(cn, key); return err != nil }
+		for _, capability := range wanted {
+			if slices.ContainsFunc(capabilityAPIs[capability], isMissing) {
+				missing = append(missing, string(capability))
+			}
+		}
+		return nil
+	})
+	return missing, err
+}

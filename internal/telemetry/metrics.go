@@ -149,6 +149,9 @@ func newLog(r prometheus.Registerer) *Log {
 		CutRecords:       counterVec(r, "tidemark_log_cut_records_total", "Records truncated, by cause and initiator: SOURCE, LEADER (in this cluster) or METADATA.", "cause", "ordered_by"),
 	}
 	r.MustRegister(l.FlushMs)
+	for _, cause := range []string{"DIVERGENCE", "RESTART"} { // an alert needs their first increase
+		l.CutRecords.WithLabelValues(cause, "SOURCE")
+	}
 	return l
 }
 

@@ -15,12 +15,15 @@ type ReadinessStat struct {
 	OnlyAtSource int64
 	// ReturnStartedAt is 0 unless a return is in progress.
 	ReturnStartedAt types.Millis
+	// DrilledAt and VerifiedAt are 0 if this node has no record of one.
+	DrilledAt, VerifiedAt types.Millis
 }
 
 type readinessCollector struct {
 	assess                               func() []ReadinessStat
 	verdict, ready, check                *prometheus.Desc
 	situation, onlyAtSource, returnStart *prometheus.Desc
+	lastRun                              *prometheus.Desc
 }
 
 // NewReadinessCollector exports what assess returns at each scrape.
@@ -34,6 +37,8 @@ func NewReadinessCollector(assess func() []ReadinessStat) prometheus.Collector {
 		situation:    prometheus.NewDesc("tidemark_mirror_situation", "1 for the mirror's present situation, such as healthy, source-down or halted.", []string{"mirror", "state"}, nil),
 		onlyAtSource: prometheus.NewDesc("tidemark_mirror_only_at_source_records", "After a failover, an upper bound on the records that only the old source has.", []string{"mirror"}, nil),
 		returnStart:  prometheus.NewDesc("tidemark_mirror_return_start_timestamp_seconds", "When the return to Kafka that is in progress began; 0 if there is none.", []string{"mirror"}, nil),
+		lastRun: prometheus.NewDesc("tidemark_mirror_last_run_timestamp_seconds",
+			"When this node last completed a drill or a verify; 0 if its event log has none.", []string{"mirror", "operation"}, nil),
 	}
 }
 
@@ -45,6 +50,7 @@ func (c *readinessCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.situation
 	ch <- c.onlyAtSource
 	ch <- c.returnStart
+	ch <- c.lastRun
 }
 
 // Collect implements prometheus.Collector.
@@ -63,5 +69,7 @@ func (c *readinessCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(c.situation, prometheus.GaugeValue, 1, s.Mirror, s.Situation)
 		ch <- prometheus.MustNewConstMetric(c.onlyAtSource, prometheus.GaugeValue, float64(s.OnlyAtSource), s.Mirror)
 		ch <- prometheus.MustNewConstMetric(c.returnStart, prometheus.GaugeValue, float64(s.ReturnStartedAt)/1000, s.Mirror)
+		ch <- prometheus.MustNewConstMetric(c.lastRun, prometheus.GaugeValue, float64(s.DrilledAt)/1000, s.Mirror, "drill")
+		ch <- prometheus.MustNewConstMetric(c.lastRun, prometheus.GaugeValue, float64(s.VerifiedAt)/1000, s.Mirror, "verify")
 	}
 }

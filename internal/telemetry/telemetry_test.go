@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
@@ -34,6 +35,9 @@ func full(t *testing.T) *Metrics {
 		m.Register(NewMirrorCollector(func() iter.Seq[MirrorStat] { return slices.Values([]MirrorStat{mirrored}) }, -1)),
 		m.Register(NewReadinessCollector(func() []ReadinessStat {
 			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0}}}
+		})),
+		m.Register(HealthCollector(func() HealthStat {
+			return HealthStat{Expiries: map[string]time.Time{"quorum": {}}, Disks: []DiskStat{{Path: "d"}}, Quorum: QuorumStat{Voters: 3}}
 		})),
 		m.Register(NewArchiveCollector(func() ArchiveStat { return ArchiveStat{} })),
 		m.Register(NewHistoryCollector(func() []HistoryStat {

@@ -80,6 +80,7 @@ func ParseRequest(frame []byte) (*Request, error) {
 		return r, fmt.Errorf("%w %d", ErrUnknownAPI, int16(r.Key))
 	}
 	if !api.HasVersion(r.Version) {
+		r.ClientID, _, _ = nullableString(frame[8:]) // only for the log
 		return r, fmt.Errorf("%w: %s %d", ErrUnknownVersion, api.Name, r.Version)
 	}
 	rest := frame[8:]

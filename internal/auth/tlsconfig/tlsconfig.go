@@ -29,10 +29,11 @@ type Config struct {
 	limits
 	anyHost bool
 
-	mu     sync.Mutex // guards the following
-	log    *slog.Logger
-	stamp  string
-	loaded material
+	mu      sync.Mutex // guards the following
+	log     *slog.Logger
+	stamp   string
+	loaded  material
+	servers map[string]serverExpiry // by host
 }
 
 // NewClient reads a client's settings. The error joins a properties.KeyError for each problem.
@@ -121,8 +122,13 @@ func (c *Config) Client(host string) *tls.Config {
 		for _, cert := range s.PeerCertificates[1:] { // never empty on a client
 			options.Intermediates.AddCert(cert)
 		}
-		if _, err := s.PeerCertificates[0].Verify(options); err != nil || c.anyHost {
+		chains, err := s.PeerCertificates[0].Verify(options)
+		if err != nil {
 			return err
+		}
+		c.noteServer(host, chains)
+		if c.anyHost {
+			return nil
 		}
 		return verifyHost(*s.PeerCertificates[0], host)
 	})

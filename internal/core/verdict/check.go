@@ -14,15 +14,19 @@ type Check struct {
 
 var areas = []Area{Data, Topics, Settings, Groups, ExactlyOnce, Producers, Permissions, Users, Listeners, ACLs, Replication, Disk, Features}
 
+// optionalAreas appear only if there is a note about them.
+var optionalAreas = []Area{Certificates, Quorum, WayBack, Routing, History, Archive}
+
 // Severity orders the levels: 0 for pass, 1 for warn, 2 for fail.
 func (l Level) Severity() int { return slices.Index([]Level{Pass, Warn, Fail}, l) }
 
 // newCheck groups notes, which are sorted worst first. An area passes only by a note that says so.
-func newCheck(mirror string, v Verdict, notes []Note) Check {
+func newCheck(mirror string, v Verdict, notes []Note, accepted []string) Check {
 	c := Check{Mirror: mirror, Verdict: v}
-	for _, area := range areas {
+	for _, area := range slices.Concat(areas, optionalAreas) {
 		of := slices.DeleteFunc(slices.Clone(notes), func(n Note) bool { return n.Area != area })
 		switch {
+		case len(of) == 0 && slices.Contains(optionalAreas, area):
 		case len(of) == 0:
 			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded", Fix: "tidemark mirror describe " + mirror}}
 		case of[0].Level == Pass:
@@ -35,6 +39,7 @@ func newCheck(mirror string, v Verdict, notes []Note) Check {
 		}
 		c.Items = append(c.Items, of...)
 	}
+	accept(c.Items, accepted)
 	c.Ready = len(c.Failures()) == 0
 	return c
 }

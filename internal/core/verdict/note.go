@@ -34,6 +34,11 @@ const (
 	History Area = "history"
 	// Archive is checked only where it is configured.
 	Archive Area = "archive"
+	// Certificates is checked only where TLS is in use.
+	Certificates Area = "certificates"
+	Quorum       Area = "quorum"
+	// WayBack is checked once the source has responded.
+	WayBack Area = "way-back"
 )
 
 // Kind says what a note means for completeness. Notes without one concern readiness only.
@@ -65,6 +70,9 @@ type Note struct {
 	Detail string `json:"detail"`
 	// Fix is the command or step that resolves it, if there is one.
 	Fix string `json:"fix,omitempty"`
+	// ID names a finding that the operator can accept. An Accepted one has the level Pass.
+	ID       string `json:"id,omitempty"`
+	Accepted bool   `json:"accepted,omitempty"`
 	// Summary is set if the note only sums up what the statuses of its partitions explain.
 	Summary bool `json:"-"`
 }

@@ -41,6 +41,8 @@ type Evidence struct {
 	Kept  int
 	Syncs []Sync
 	Notes []Note
+	// Accepted are the ids of the findings that the operator has accepted.
+	Accepted []string
 }
 
 // Sync is the last result of copying topics, settings or groups, on one node.
@@ -82,7 +84,7 @@ func Assess(e Evidence) Check {
 		}
 		v.Notes = append(v.Notes, n)
 	}
-	return newCheck(e.Mirror, v, notes)
+	return newCheck(e.Mirror, v, notes, e.Accepted)
 }
 
 // sync assesses one area by its worst node, and returns when its oldest successful round began.

@@ -1,9 +1,12 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
+
+	"go.etcd.io/etcd/server/v3/storage"
 
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/member"
@@ -92,4 +95,28 @@ func (s *Server) Quorum(ctx context.Context) (Quorum, error) {
 	}
 	slices.SortFunc(q.Members, func(a, b QuorumMember) int { return strings.Compare(a.Name, b.Name) })
 	return q, nil
+}
+
+// Local is what this node's own member knows without a request. It is zero on a node that is not a member.
+type Local struct {
+	// Voters holds the voters' names by their hexadecimal ids.
+	Voters          map[string]string
+	HasLeader       bool
+	Bytes, MaxBytes int64
+}
+
+// Local returns the state of this node's own member.
+func (s *Server) Local() Local {
+	e := s.launched.Load()
+	if e == nil {
+		return Local{}
+	}
+	l := Local{Voters: map[string]string{}, HasLeader: e.Server.Leader() != 0,
+		Bytes: e.Server.Backend().Size(), MaxBytes: cmp.Or(e.Server.Cfg.QuotaBackendBytes, storage.DefaultQuotaBytes)}
+	for _, m := range e.Server.Cluster().Members() {
+		if !m.IsLearner {
+			l.Voters[memberID(uint64(m.ID))] = m.Name
+		}
+	}
+	return l
 }

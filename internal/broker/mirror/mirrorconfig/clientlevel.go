@@ -41,5 +41,6 @@ var settingLevels = map[string]int16{
 	"mirror.transaction.keep.ids":              meta.LevelCheckedPlans,
 	"mirror.transaction.abort.ids":             meta.LevelCheckedPlans,
 	"mirror.total.throttle.bytes.per.second":   meta.LevelLongRunning,
+	"mirror.check.accept":                      meta.LevelLongRunning,
 	"mirror.kept.retention.ms":                 meta.LevelLongRunning,
 }

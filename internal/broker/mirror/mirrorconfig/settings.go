@@ -30,6 +30,7 @@ var settingFields = map[string]func(to, from *config.Mirror){
 	"mirror.history.ms":                 func(to, from *config.Mirror) { to.HistoryMs = from.HistoryMs },
 	"mirror.history.topics":             func(to, from *config.Mirror) { to.HistoryTopics = from.HistoryTopics },
 	"mirror.rpo.ms":                     func(to, from *config.Mirror) { to.RPOMs = from.RPOMs },
+	"mirror.check.accept":               func(to, from *config.Mirror) { to.CheckAccept = from.CheckAccept },
 	"mirror.acl.sync.ms":                func(to, from *config.Mirror) { to.ACLSyncMs = from.ACLSyncMs },
 	"mirror.acl.include":                func(to, from *config.Mirror) { to.ACLInclude = from.ACLInclude },
 	"mirror.acl.exclude":                func(to, from *config.Mirror) { to.ACLExclude = from.ACLExclude },
