@@ -125,7 +125,7 @@ var mirrorLayers = [][]string{
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns", "pointfinder"},
-	{"kafkareturn/namelist", "kafkareturn/findings", "kafkareturn/halts"},
+	{"kafkareturn/namelist", "kafkareturn/findings", "kafkareturn/halts", "kafkareturn/applications"},
 	{"kafkareturn/planrecord", "kafkareturn/localstate"},
 	{"kafkareturn/kafkastate"},
 	{"kafkareturn/tasks"},

@@ -68,7 +68,9 @@ func findPresent(ctx context.Context, r *Request, d destination, wanted func(*ba
 				if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil && rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
 					p.renumbered[rec.Offset] = at.Renumbered.Begin + types.Offset(len(p.renumbered))
 				}
-				p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
+				if !r.Deliver {
+					p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
+				}
 				oldest = min(oldest, rec.Timestamp)
 				return nil
 			})

@@ -62,6 +62,10 @@ type Request struct {
 	Rewritten []types.ProducerID
 	// Only, if set, limits the replay to these offsets of the entry.
 	Only *batch.Range
+	// CommittedFrom leaves out the records below this offset, unless their transaction commits there or later.
+	CommittedFrom types.Offset
+	// Exclude, if set, leaves out the records that it matches.
+	Exclude *Exclusions
 	// Deliver also writes the records that the topic has at their own offsets, for consumers that are past them.
 	Deliver bool
 	// DryRun: only count.
@@ -89,6 +93,9 @@ type Result struct {
 	Rewritten int64 `json:"rewritten,omitempty"`
 	// Unselected counts the records outside Request.Only, without markers and aborted records.
 	Unselected int64 `json:"unselected,omitempty"`
+	// Excluded and Older count the records that Request.Exclude and Request.CommittedFrom left out.
+	Excluded int64 `json:"excluded,omitempty"`
+	Older    int64 `json:"older,omitempty"`
 	// FirstOffset and LastOffset are where the replayed records went, -1 if none did.
 	FirstOffset types.Offset `json:"firstOffset"`
 	LastOffset  types.Offset `json:"lastOffset"`
@@ -131,35 +138,47 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return out, fmt.Errorf("find the records that the topic already has: %w", err)
 	}
+	err = eachSelected(ctx, &r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
+		id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}
+		written := record(&r, id, rec)
+		switch {
+		case present.wasReplayed(id, written):
+			out.Present++
+		case !r.Deliver && present.isInPlace(present.offsetOf(&r, rec.Offset)):
+			out.Present, out.InPlace = out.Present+1, out.InPlace+1
+		case r.DryRun:
+			out.Replayed++
+		default:
+			return w.write(ctx, written)
+		}
+		return nil
+	})
+	err = errors.Join(err, w.flush(ctx))
+	return out, err
+}
+
+// eachSelected visits the records that the request replays, and counts the others in out.
+func eachSelected(ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result, visit func(*batch.Header, *batch.Record) error) error {
 	n := int64(0)
-	err = walk(ctx, &r, func(h *batch.Header, raw []byte) error {
+	return walk(ctx, r, func(h *batch.Header, raw []byte) error {
 		fate := fates[h.BaseOffset]
 		return eachRecord(raw, func(rec *batch.Record) error {
 			if n++; r.Progress != nil && n%1000 == 0 {
 				r.Progress(n)
 			}
-			if rec.Offset < r.Entry.From || rec.Offset >= r.Entry.To { // a segment's batches below the log start went with it
-				return nil
-			}
-			if out.passesOver(&r, h, fate, rec.Offset) {
-				return nil
-			}
-			id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}
-			written := record(&r, id, rec)
 			switch {
-			case present.wasReplayed(id, written):
-				out.Present++
-			case !r.Deliver && present.isInPlace(present.offsetOf(&r, rec.Offset)):
-				out.Present, out.InPlace = out.Present+1, out.InPlace+1
-			case r.DryRun:
-				out.Replayed++
+			case rec.Offset < r.Entry.From || rec.Offset >= r.Entry.To: // a segment's batches below the log start went with it
+			case out.passesOver(r, h, fate, rec.Offset):
+			case fate == committedEarlier, fate == plain && rec.Offset < r.CommittedFrom:
+				out.Older++
+			case r.Exclude.excludes(r, h, rec):
+				out.Excluded++
 			default:
-				return w.write(ctx, written)
+				return visit(h, rec)
 			}
 			return nil
 		})
 	})
-	return out, errors.Join(err, w.flush(ctx))
 }
 
 func (r *Request) isRewritten(h *batch.Header) bool {
@@ -170,7 +189,7 @@ func (r *Request) isRewritten(h *batch.Header) bool {
 // It should not if any record was only found in place, because a rebuild deletes it there, or was
 // left out as undecided, because its transaction may have committed, or was not selected.
 func (out *Result) IsLasting() bool {
-	return !out.DryRun && out.InPlace == 0 && out.Open == 0 && out.Unselected == 0
+	return !out.DryRun && out.InPlace == 0 && out.Open == 0 && out.Unselected+out.Excluded+out.Older == 0
 }
 
 // passesOver counts a record of the entry that the request does not replay.
@@ -269,6 +288,7 @@ const (
 	committed
 	aborted
 	undecided
+	committedEarlier // below Request.CommittedFrom
 )
 
 // transactions walks the entry once and decides the fate of each transactional batch, by its base offset.
@@ -287,7 +307,9 @@ func transactions(ctx context.Context, r *Request) (map[types.Offset]fate, error
 				return nil // a control record that is no marker ends nothing
 			}
 			end := aborted
-			if m.Kind == batch.Commit {
+			if m.Kind == batch.Commit && h.BaseOffset < r.CommittedFrom {
+				end = committedEarlier
+			} else if m.Kind == batch.Commit {
 				end = committed
 			}
 			for _, base := range open[h.ProducerID] {

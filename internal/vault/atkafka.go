@@ -36,7 +36,7 @@ type Renumbered struct {
 // IsProtected reports whether the entry comes from a return or a saved tail, and may be the
 // only copy of its records.
 func (e *Entry) IsProtected() bool {
-	return len(e.Replays) == 0 && (e.IsImported() || e.AtKafka != nil)
+	return !e.IsReplayed() && (e.IsImported() || e.AtKafka != nil)
 }
 
 // KafkaOffset returns the offset that one of the entry's records should have at Kafka.

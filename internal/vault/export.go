@@ -125,7 +125,7 @@ func (v *Vault) exportRecords(e *Entry, w io.Writer) error {
 	return v.eachBatch(e, func(h *batch.Header, raw []byte) error {
 		it := batch.Records(raw, scratch)
 		for it.Next() {
-			if err := lines.Encode(exported(h, raw, &it.Record)); err != nil {
+			if err := lines.Encode(Exported(h, raw, &it.Record)); err != nil {
 				return err
 			}
 		}
@@ -133,7 +133,8 @@ func (v *Vault) exportRecords(e *Entry, w io.Writer) error {
 	})
 }
 
-func exported(h *batch.Header, raw []byte, r *batch.Record) *ExportedRecord {
+// Exported describes a record. It needs raw only for a control batch.
+func Exported(h *batch.Header, raw []byte, r *batch.Record) *ExportedRecord {
 	x := &ExportedRecord{Offset: r.Offset, Epoch: h.PartitionLeaderEpoch, Timestamp: r.Timestamp, Transactional: h.IsTransactional()}
 	x.Key, x.KeyBase64 = textOrBytes(r.Key)
 	x.Value, x.ValueBase64 = textOrBytes(r.Value)

@@ -23,6 +23,13 @@ type Replay struct {
 	At        types.Millis  `json:"at"`
 	// Delivered is set if records that groups had skipped were appended again.
 	Delivered bool `json:"delivered,omitempty"`
+	// Partial is set if the replay of a restore left out records that may exist nowhere else. It is written from feature level 8 on.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// IsReplayed reports whether a replay has covered the whole entry.
+func (e *Entry) IsReplayed() bool {
+	return slices.ContainsFunc(e.Replays, func(r Replay) bool { return !r.Partial })
 }
 
 // NoteReplay writes down a replay that is complete. A later one into the same

@@ -42,7 +42,8 @@ func TestRestore(t *testing.T) {
 			nodes int
 			run   func(*restoreCase)
 		}{
-			{"mistakes", 1, (*restoreCase).mistakes}, {"clients", 1, (*restoreCase).clients}, {"stray", 1, (*restoreCase).stray}, {"crashes", 3, (*restoreCase).mistakes},
+			{"mistakes", 1, (*restoreCase).mistakes}, {"clients", 1, (*restoreCase).clients}, {"stray", 1, (*restoreCase).stray},
+			{"badwrites", 1, (*restoreCase).badWrites}, {"crashes", 3, (*restoreCase).mistakes},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				if c.nodes > 1 && os.Getenv("TIDEMARK_RESTORE_KILLS") == "" {

@@ -31,11 +31,12 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 				f.Return, f.ReturnedAt = &r, ret.OpenedAt
 			}
 		}
-		if ret := e.Record.SourceRestore; ret.Active() {
+		if ret := e.Record.SourceRestore; ret != nil {
 			if r, err := m.returns.ToSource().Status(ctx, st.Mirror); err == nil {
 				f.SourceRestore = &r
 			}
-		} else if ret != nil && ret.Phase == meta.ReturnDone {
+		}
+		if ret := e.Record.SourceRestore; ret != nil && ret.Phase == meta.ReturnDone {
 			if f.RestoredAt = ret.StartedAt; len(ret.Topics) == 0 {
 				f.RestoredAt += restoreEcho
 			}

@@ -176,6 +176,12 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 	printLines(s, "- ", p.Message...)
 	printLines(s, "BLOCKED: ", p.Blockers...)
 	printGrants(s, p.Grants)
+	if len(p.Proposed) > 0 {
+		whole := *c
+		whole.Replace, whole.Topic, whole.Group = p.Proposed, nil, nil
+		preview := whole.confirmation("", at).toggle("--dry-run", true)
+		fmt.Fprintln(s.Err, "To restore the applications whole:", cmdenv.Escape(c.Runnable(preview.String())))
+	}
 	switch {
 	case p.Plan != "" && c.Finish:
 		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)

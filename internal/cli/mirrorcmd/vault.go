@@ -123,7 +123,11 @@ func vaultTable(entries []nodeEntry) cmdenv.Table {
 	for _, e := range entries {
 		var to []string
 		for _, r := range e.Replays {
-			to = append(to, fmt.Sprintf("%s-%d", r.Topic, r.Partition))
+			name := fmt.Sprintf("%s-%d", r.Topic, r.Partition)
+			if r.Partial {
+				name += "(partly)"
+			}
+			to = append(to, name)
 		}
 		protected := "-"
 		if e.IsProtected() {
@@ -155,13 +159,22 @@ func (c *vaultShowCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 type vaultExportCmd struct {
-	entryArg
-	Format  string `help:"json (one record per line) or segments (raw batches)." enum:"json,segments" default:"json"`
-	ToTopic string `help:"Replay the records to this topic instead, creating it if needed." placeholder:"NAME"`
+	cmdenv.Target
+	ID      string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
+	Restore string   `help:"Instead of one entry, print the records that vault replay --restore would write for this mirror." placeholder:"MIRROR"`
+	Only    []string `help:"With --restore: only this topic; repeatable." placeholder:"TOPIC"`
+	Format  string   `help:"json (one record per line) or segments (raw batches)." enum:"json,segments" default:"json"`
+	ToTopic string   `help:"Replay the records to this topic instead, creating it if needed." placeholder:"NAME"`
 }
 
 func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
-	e, err := c.entry(ctx, s)
+	switch {
+	case c.Restore != "":
+		return c.exportRestore(ctx, s)
+	case c.ID == "" || len(c.Only) > 0:
+		return fmt.Errorf("%w: name an entry, or a mirror with --restore; --only applies only to the latter", cmdenv.ErrUsage)
+	}
+	e, err := entryArg{Target: c.Target, ID: c.ID}.entry(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -220,7 +233,7 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		word = list[0].ID
 	}
 	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault.", len(list), cmdenv.BytesText(bytes))
-	if slices.ContainsFunc(list, func(e nodeEntry) bool { return len(e.Replays) == 0 }) {
+	if slices.ContainsFunc(list, func(e nodeEntry) bool { return !e.IsReplayed() }) {
 		warning += " Records that have not been replayed may exist nowhere else."
 	}
 	if err := cmdenv.Confirm(s, c.Yes, warning, word); err != nil {
@@ -260,7 +273,7 @@ func (c *vaultPurgeCmd) chosen(all []nodeEntry) ([]nodeEntry, error) {
 	before := types.Millis(time.Now().Add(-c.OlderThan).UnixMilli())
 	list := slices.DeleteFunc(all, func(e nodeEntry) bool {
 		return (len(c.ID) > 0 && !slices.Contains(c.ID, e.ID)) || (c.Topic != "" && e.Topic != c.Topic) || (c.OlderThan > 0 && e.At >= before) ||
-			(c.Replayed && len(e.Replays) == 0)
+			(c.Replayed && !e.IsReplayed())
 	})
 	return list, errors.Join(missing...)
 }

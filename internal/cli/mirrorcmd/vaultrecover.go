@@ -142,7 +142,11 @@ func (c *vaultReplayCmd) checkCluster(ctx context.Context, st status.ReturnStatu
 		return fmt.Errorf("cannot connect to %s; for TLS or SASL, add --command-config: %w", c.Bootstrap, err)
 	}
 	if md.Cluster != st.ClusterID {
-		return fmt.Errorf("%s is not the cluster that the topics returned to; pass --bootstrap %s", c.Bootstrap, strings.Join(st.Bootstrap, ","))
+		went := "returned to"
+		if c.Restore != "" {
+			went = "were restored at"
+		}
+		return fmt.Errorf("%s is not the cluster that the topics %s; pass --bootstrap %s", c.Bootstrap, went, strings.Join(st.Bootstrap, ","))
 	}
 	return nil
 }

@@ -21,7 +21,8 @@ type vaultReplayCmd struct {
 	cmdenv.Target
 	ID               string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
 	Return           string   `help:"Instead of one entry, replay the tails that this mirror's last return deleted at Kafka, without the output of exactly-once applications." placeholder:"MIRROR"`
-	Only             []string `help:"With --return: only the tails of this topic, even if the return advises a review; repeatable." placeholder:"TOPIC"`
+	Restore          string   `help:"Instead of one entry, replay the records that this mirror's last restore with --replace removed, without the output of exactly-once applications." placeholder:"MIRROR"`
+	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
@@ -33,7 +34,12 @@ type vaultReplayCmd struct {
 	DryRun           bool     `help:"Show what would be written, without writing it."`
 	Yes              bool     `short:"y" help:"Do not ask for confirmation."`
 
-	rewritten []types.ProducerID // left out of a return's tail
+	excludeFlags `group:"With --restore:"`
+
+	// These are as in replay.Request.
+	rewritten     []types.ProducerID
+	committedFrom types.Offset
+	exclude       *replay.Exclusions
 }
 
 func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -41,12 +47,16 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	switch {
+	case c.Restore != "":
+		return c.replayRestore(ctx, s)
+	case c.excludesAny():
+		return fmt.Errorf("%w: the --exclude options apply only with --restore", cmdenv.ErrUsage)
 	case c.Return != "" && (c.FromOffset != nil || c.ToOffset != nil):
 		return fmt.Errorf("%w: --from-offset and --to-offset apply to one entry, and not with --return", cmdenv.ErrUsage)
 	case c.Return != "":
 		return c.recover(ctx, s)
 	case c.ID == "" || len(c.Only) > 0 || c.Skipped:
-		return fmt.Errorf("%w: name an entry, or a mirror with --return; --only and --skipped apply only to the latter", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: name an entry, or a mirror with --return or --restore; --only and --skipped do not apply to an entry", cmdenv.ErrUsage)
 	}
 	e, err := entryArg{c.Target, c.ID}.entry(ctx, s)
 	if err != nil {
@@ -89,7 +99,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		return out, err
 	}
 	same := func(r vault.Replay) bool {
-		return r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID
+		return r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID && !r.Partial
 	}
 	if i := slices.IndexFunc(e.Replays, same); i >= 0 && exists && !c.Again && !c.Skipped {
 		return c.reportEarlier(s, e.ID, e.Replays[i]), nil
@@ -111,7 +121,8 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	out, err = replay.Run(ctx, replay.Request{
 		Entry: e.Entry, Open: e.open, Connect: opts, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
-		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, Deliver: c.Skipped, DryRun: c.DryRun,
+		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, DryRun: c.DryRun,
+		CommittedFrom: c.committedFrom, Exclude: c.exclude, Deliver: c.Skipped || c.Restore != "", // a restore leaves none in place
 	})
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
@@ -130,10 +141,12 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if out.Unselected > 0 {
 		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", verdict.Count(out.Unselected, "record"))
 	}
-	if !out.IsLasting() {
+	partial := !out.IsLasting()
+	if c.DryRun || partial && c.Restore == "" {
 		return nil
 	}
-	done := vault.Replay{Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped}
+	done := vault.Replay{Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped,
+		Partial: partial}
 	if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
 		return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
@@ -36,7 +37,7 @@ func restoreAdvice(ret *meta.Return) []string {
 	case ret.IsUndoing() && ret.Active():
 		return []string{"The restore is being aborted, and the earlier topics are being put back. Keep clients away from them. If that halts, fix the cause and repeat --abort, or add --force to leave them incomplete."}
 	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0:
-		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s. Start the clients.", status.TimeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
+		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s.", status.TimeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && len(to.Offsets) > 0:
 		return []string{fmt.Sprintf("Restored to %s: %s of %s. Start the consumers.", status.TimeText(to.At), verdict.Count(len(to.Offsets), "offset"), verdict.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && to.At == 0:
@@ -140,4 +141,21 @@ func deletedAdvice(ret *meta.Return) []string {
 		return nil
 	}
 	return []string{"Any records of " + verdict.Names(topics) + " that the return has deleted at Kafka are only in the vault. The next return says which of them to replay."}
+}
+
+// stepsAfterRestore says what remains to do once a restore has ended.
+func stepsAfterRestore(ret *meta.Return, st *status.ReturnStatus) []string {
+	switch {
+	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0 && !ret.ToSource.Replace:
+		return []string{"Start the clients."}
+	case ret.Phase == meta.ReturnDone && ret.ToSource.Replace && len(st.Unrecovered)+len(st.Withheld) > 0:
+		return append(situation.RestoreSteps(st), "Start the clients after the replay.")
+	case ret.Phase == meta.ReturnDone && ret.ToSource.Replace:
+		return append(situation.RestoreSteps(st), "Start the clients.")
+	case len(st.Unrecovered) > 0:
+		return situation.RestoreSteps(st)
+	case len(st.Incomplete) > 0:
+		return []string{"`tidemark vault list` shows the records that the restore has saved."}
+	}
+	return nil
 }

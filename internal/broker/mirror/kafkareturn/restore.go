@@ -32,6 +32,7 @@ func (svc *Service) ToSource() *Restorer { return svc.restorer }
 
 func newRestorer(svc *Service) *Restorer {
 	r := &Restorer{svc: svc}
+	svc.peers.Handle(opRemoved, r.serveRemoved)
 	svc.peers.Handle(opRestoreStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
 		st, err := r.statusHere(p.Mirror)
 		if err != nil {
@@ -114,6 +115,9 @@ func (r *Restorer) Preview(ctx context.Context, name string, q status.SourceRest
 	if isRepeat {
 		return begunRestore(rec), nil
 	}
+	if len(q.Replace) > 0 {
+		plan.Message = append(plan.Message, r.warnOfUnreplayed(ctx, name)...)
+	}
 	r.svc.lastPreviews.note(name, status.LastPreview{At: r.svc.env.Node.Now(), Restore: true}, plan.Blockers)
 	return plan, nil
 }
@@ -158,7 +162,10 @@ func (r *Restorer) Status(ctx context.Context, name string) (status.ReturnStatus
 	if err != nil {
 		return st, err
 	}
-	return r.svc.withProgress(ctx, opRestoreStatus, st), nil
+	if st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted {
+		err = r.addSteps(ctx, &st)
+	}
+	return r.svc.withProgress(ctx, opRestoreStatus, st), err
 }
 
 func (r *Restorer) statusHere(name string) (status.ReturnStatus, error) {

@@ -84,14 +84,18 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	return nil
 }
 
-// unsearchedBrokers names the brokers that are down, if they can be the majority of replicas that has saved a tail.
-func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
-	var down []string
+func downBrokers(image *meta.Image) (down []string) {
 	for n := range image.Nodes() {
 		if _, running := image.Broker(n.ID); !running {
 			down = append(down, fmt.Sprintf("broker %d is down", n.ID))
 		}
 	}
+	return down
+}
+
+// unsearchedBrokers names the brokers that are down, if they can be the majority of replicas that has saved a tail.
+func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
+	down := downBrokers(image)
 	for _, t := range ret.Topics {
 		local, known := image.TopicByName(t.Name)
 		if !known { // it is about to be mirrored again

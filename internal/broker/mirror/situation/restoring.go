@@ -21,6 +21,10 @@ func inProgress(r *status.ReturnStatus) bool {
 // withRestores amends a situation with the restores in progress, or else with a recent destructive change.
 func (f Facts) withRestores(s *status.Situation) {
 	r, calm := f.SourceRestore, s.Level == verdict.Pass && s.Primary == nil
+	if left, _ := Removed(r); left != "" && s.Primary == nil {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: left + " Replay or purge them.",
+			Fix: f.command("restore", "--to-source", "--status")})
+	}
 	switch change := f.newestChange(); {
 	case inProgress(r) && s.State == status.SituationSourceDown:
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: "a restore at the source is unfinished, in the phase " + string(r.Phase),

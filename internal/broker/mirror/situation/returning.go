@@ -156,10 +156,10 @@ func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	return "", "", ""
 }
 
-// replayCommand returns the command that writes a return's saved tails to Kafka.
-func replayCommand(r *status.ReturnStatus, flags string) string {
+// replayCommand returns the command that writes the saved tails of a return or a restore to Kafka.
+func replayCommand(r *status.ReturnStatus, operation, flags string) string {
 	bootstrap := source.ShellWord(strings.Join(r.Bootstrap, ","))
-	return fmt.Sprintf("tidemark vault replay --return %s%s --bootstrap %s", r.Mirror, flags, bootstrap) +
+	return fmt.Sprintf("tidemark vault replay %s %s%s --bootstrap %s", operation, r.Mirror, flags, bootstrap) +
 		when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
 }
 
@@ -183,7 +183,7 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	left = fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), topicsOf(r.Unrecovered))
 	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
 		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
-	return left, replayCommand(r, "")
+	return left, replayCommand(r, "--return", "")
 }
 
 func topicsOf(tails []status.SavedTail) string {
@@ -230,5 +230,5 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 		return "", ""
 	}
 	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
-		"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r, " --skipped")
+		"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r, "--return", " --skipped")
 }

@@ -214,6 +214,9 @@ type ReturnStatus struct {
 	// replay might double records for another reason. Neither is in Unrecovered.
 	Rewritten []SavedTail `json:"rewritten,omitempty"`
 	Withheld  []SavedTail `json:"withheld,omitempty"`
+	// Replayed lists the entries of a restore that have been replayed. A restore uses the lists above for the records that it
+	// has removed. From is then the offset from which they count as newer, including transactions that end there or later.
+	Replayed []SavedTail `json:"replayed,omitempty"`
 	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
 	Skipped []SavedTail `json:"skipped,omitempty"`
 	// Unadvised is set if the plan does not say for every tail in Unrecovered whether applications write it again.

@@ -63,6 +63,8 @@ type SourceRestorePlan struct {
 	// Difference is what the restore changes at the source. It is absent if a blocker keeps it from being computed.
 	Difference *outcome.Difference `json:"difference,omitempty"`
 	Blockers   []string            `json:"blockers,omitempty"`
+	// Proposed lists the topics to replace together, if the request would split exactly-once applications.
+	Proposed []string `json:"proposed,omitempty"`
 	// Grants are the kafka-acls.sh commands for the missing permissions.
 	Grants []string `json:"grants,omitempty"`
 	// Message states the consequences.

@@ -88,7 +88,7 @@ func (d *driver) stage(ctx context.Context) error {
 			return halts.Outdatedf("the history no longer has topic %s as the plan describes it", t.Past.Of)
 		}
 		planrecord.Place(t, past)
-		t.Past.Old, t.Past.Final = planned.Past.Old, planned.Past.Final
+		t.Past.Old, t.Past.Final, t.Past.Archived = planned.Past.Old, planned.Past.Final, planned.Past.Archived
 		t.ID = local.ID
 		for n, p := range t.Partitions {
 			tp, start, end := types.TopicPartition{Topic: t.Name, Partition: int32(n)}, planned.Partitions[n].Trim, planned.Past.Ends[n]
@@ -327,6 +327,7 @@ func (d *driver) openRestored(ctx context.Context) error {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.ToSource.Fence, r.Notes = nil, append(r.Notes, notes...)
 		r.ToSource.Unfinished = writeback.UnfinishedAfter(r)
+		noteReplaced(r)
 	})
 }
 

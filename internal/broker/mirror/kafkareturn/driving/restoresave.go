@@ -20,7 +20,6 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/source"
 )
 
 // saveReplaced puts every record that recreating the topics would lose in the vault.
@@ -60,7 +59,7 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	image, notes := d.env.Node.Image(), d.vaultNotes(saved)
+	image, notes := d.env.Node.Image(), findings.List{}
 	notes.About(findings.NoteLaterGroups, later...)
 	return d.update(ctx, func(r *meta.Return) {
 		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
@@ -68,6 +67,7 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 		r.ID, r.Prepared, r.Notes = d.env.IDs.Fresh(), false, append(r.Notes, notes.Lines()...)
 		writeback.Advance(r, writeback.PhaseDone)
 		recordOld(r, spans, groups)
+		d.noteEntries(r, saved)
 		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
 		for _, t := range r.Topics {
 			t.Past.Saved = spans[t.Name]
@@ -151,44 +151,21 @@ func savers(image *meta.Image, p tasks.Part, like int32) (parts []tasks.Part, er
 	return parts, nil
 }
 
-func (d *driver) vaultNotes(saved tasks.Report) (notes findings.List) {
-	target := source.ShellWord(d.ret.Bootstrap[0])
-	if d.kafka.Config().IsSecured() {
-		target += " --command-config " + mirrorconfig.AdminFile
-	}
-	advice := fmt.Sprintf("Once the restore has ended, and before the producers start, replay those that you want back with `tidemark vault replay ID --bootstrap %s`. They are in these entries",
-		target)
-	byTopic := map[string][]string{}
-	for _, r := range saved.Results {
-		byTopic[r.Topic] = append(byTopic[r.Topic], r.Entries...)
-	}
-	for _, r := range saved.Results {
-		if entries := byTopic[r.Topic]; len(entries) > 0 && notes.Count() < findings.LinesShown {
-			notes.About("Some records of "+r.Topic+" are only in the vault. "+advice, slices.Compact(slices.Sorted(slices.Values(entries)))...)
-			delete(byTopic, r.Topic)
-		}
-	}
-	return notes
-}
-
-// notesMax bounds the notes about single topics, each of which restarts the driver.
-const notesMax = 3 * findings.LinesShown
-
-const noteMoreNewer = "Some records of more topics are only in the vault. `tidemark vault list` shows their entries."
-
 // mirrorRestored replaces the standby's old copies with the restored topics.
 func (d *driver) mirrorRestored(ctx context.Context) error {
-	for _, t := range d.ret.Topics {
-		image := d.env.Node.Image()
-		if local, _ := image.TopicByName(t.Name); localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) && !localstate.IsSameTopic(image, local.ID, t.KafkaID) {
-			if notes, err := d.dropOldCopy(ctx, t, local); err != nil {
-				return err
-			} else if len(notes) > 0 && !slices.Contains(d.ret.Notes, noteMoreNewer) {
-				if len(d.ret.Notes) >= notesMax {
-					notes = []string{noteMoreNewer}
-				}
-				return d.update(ctx, func(r *meta.Return) { r.Notes = append(r.Notes, notes...) })
-			}
+	saved, copies, err := d.saveOldCopies(ctx)
+	if err != nil {
+		return err
+	}
+	if d.noteEntries(d.ret.Clone(), saved) { // after the deletion, a repeat would not find the entries
+		return d.update(ctx, func(r *meta.Return) {
+			d.noteEntries(r, saved)
+			noteReplaced(r)
+		})
+	}
+	for _, local := range copies {
+		if err := d.dropOldCopy(ctx, *d.ret.Topic(local.Record.Name), local); err != nil {
+			return err
 		}
 	}
 	if err := d.discardStaged(ctx); err != nil {
@@ -221,11 +198,31 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 	})
 }
 
-// dropOldCopy deletes a local topic, after saving the records that are neither restored nor saved
-// already. It has those if the source had deleted them, or accepted them just before the deletion.
-func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *meta.Topic) (notes []string, err error) {
-	image, mirrored := d.env.Node.Image(), t.Past.Mirrored
+// saveOldCopies saves the records of the standby's old copies that are neither restored nor saved
+// already. They have those if the source had deleted them, or accepted them just before the deletion.
+func (d *driver) saveOldCopies(ctx context.Context) (saved tasks.Report, copies []*meta.Topic, err error) {
+	image := d.env.Node.Image()
 	var parts []tasks.Part
+	for _, t := range d.ret.Topics {
+		local, _ := image.TopicByName(t.Name)
+		if !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) || localstate.IsSameTopic(image, local.ID, t.KafkaID) {
+			continue
+		}
+		more, err := d.newerHere(image, t, local)
+		if err != nil {
+			return saved, nil, err
+		}
+		parts, copies = append(parts, more...), append(copies, local)
+	}
+	if len(parts) > 0 {
+		saved, err = d.inspect(ctx, tasks.SaveCopy, parts)
+	}
+	return saved, copies, err
+}
+
+// newerHere lists what each replica must save of an old copy.
+func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.Topic) (parts []tasks.Part, err error) {
+	mirrored := t.Past.Mirrored
 	for n := range local.Record.Partitions {
 		what := &tasks.Newer{}
 		if local.ID == t.Past.OfID && int(n) < len(t.Past.Ends) && !t.Past.Archived {
@@ -242,11 +239,12 @@ func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *met
 			return nil, err
 		}
 	}
-	saved, err := d.inspect(ctx, tasks.SaveCopy, parts)
-	if err != nil {
-		return nil, err
-	}
-	err = d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+	return parts, nil
+}
+
+// dropOldCopy deletes a local topic that has been saved.
+func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *meta.Topic) error {
+	return d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		e, ok := image.Mirror(d.rec.Name)
 		if !ok || !d.isCurrent(e.Record.SourceRestore) || localstate.CheckFollows(image, d.rec.Name, []meta.ReturnTopic{t}, true) != nil {
 			return nil, fmt.Errorf("the mirror changed before topic %s was replaced here", t.Name)
@@ -256,6 +254,4 @@ func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *met
 		plan.If = append(slices.Clip(plan.If), meta.ModRevisionIs(image.Keys().Mirror(e.ID), e.ModRevision), meta.ModRevisionIs(image.Keys().Partition(local.ID, 0), revision))
 		return []meta.Plan{plan}, err
 	})
-	found := d.vaultNotes(saved)
-	return found.Lines(), err
 }

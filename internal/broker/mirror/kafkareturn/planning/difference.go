@@ -49,6 +49,8 @@ var harmRemedies = map[outcome.Harm]string{
 	outcome.GroupPosition:  "Grant the user Read on the groups and stop their consumers, or reset them afterwards",
 	outcome.NewReaders:     "Deny them the new name first",
 	outcome.Lockout:        "Grant those permissions at Kafka first, or leave the ACLs out with mirror.acl.exclude",
+
+	outcome.SplitApplication: "Replace all of the application's topics in one restore",
 }
 
 // describeHarm states the changes of one kind of harm, and the option that accepts them.

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
@@ -121,8 +122,7 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 	return facts
 }
 
-// findCommits reads which producers commit offsets at Kafka. It also tries the mirror's user,
-// who needs the same permission for a consistent failover.
+// findCommits reads which producers commit offsets at Kafka.
 func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts, groups tasks.GroupSet) writeback.Commits {
 	if len(groups.AtKafka) == 0 {
 		return writeback.Commits{}
@@ -132,13 +132,7 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 		tails.Add(writeback.TailWriters{FirstCommitAt: t.Writers.FirstCommitAt})
 	}
 	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
-	commits, err := tasks.ReadCommits(ctx, p.kafka, groups.AtKafka, since)
-	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
-		if reader, failed := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID); failed == nil {
-			defer reader.Close()
-			commits, err = tasks.ReadCommits(ctx, reader, groups.AtKafka, since)
-		}
-	}
+	commits, err := p.readCommits(ctx, groups.AtKafka, since)
 	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
 		p.notes.Add(fmt.Sprintf("Cannot read Kafka's %s, so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
 		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
@@ -150,4 +144,16 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 	}
 	commits.Incomplete = commits.Incomplete || err != nil
 	return commits
+}
+
+// readCommits also tries the mirror's user, who needs the same permission for a consistent failover.
+func (p *planner) readCommits(ctx context.Context, groups []string, since types.Millis) (writeback.Commits, error) {
+	commits, err := tasks.ReadCommits(ctx, p.kafka, groups, since)
+	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+		if reader, failed := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID); failed == nil {
+			defer reader.Close()
+			return tasks.ReadCommits(ctx, reader, groups, since)
+		}
+	}
+	return commits, err
 }

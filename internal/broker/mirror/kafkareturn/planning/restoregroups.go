@@ -40,6 +40,7 @@ func pastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup)
 // planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
 func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups) (err error) {
 	p.to.Offsets = pastOffsets(p.ret, p.query.Prefix, groups)
+	p.keepUnmirroredGroups(present)
 	var later []string
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)
 	p.notes.About(findings.NoteLaterGroups, later...)
@@ -49,6 +50,26 @@ func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status
 		}
 	}
 	return p.checkGroups(ctx, present)
+}
+
+// keepUnmirroredGroups plans the groups outside the mirror's filter, of which the history knows nothing. They keep their
+// offsets as far as the restored topic has the records that they have read, like such groups in a return.
+func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
+	recorded := p.to.Offsets
+	for _, o := range present.On(p.topics) {
+		t, at := p.ret.Topic(o.Topic), p.view.Topics[o.Topic]
+		_, hasHistory := slices.BinarySearchFunc(recorded, o, planrecord.CompareOffsets)
+		if hasHistory || p.filter.Group(o.Group) || at == nil || int(o.Partition) >= len(t.Partitions) {
+			continue
+		}
+		o.Offset = outcome.KeptOffset(o.Offset, p.sharedWith(*t, int(o.Partition), at.ID), t.Partitions[o.Partition].Trim)
+		if o.Offset != o.Before && !namelist.Has(present.Share, o.Group) {
+			o.Metadata = "" // it describes the later position
+		}
+		p.to.Offsets = append(p.to.Offsets, o)
+		p.notes.About("These groups are outside the mirror's --groups, so they keep their offsets, or move back to the first record that changes", o.Group)
+	}
+	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
 }
 
 // checkGroups notes the groups' present offsets, and checks that new ones can be committed.
@@ -110,13 +131,17 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 		return err
 	}
 	present := before.Groups
-	p.compared = p.difference(before, p.to.Offsets, outcome.Facts{})
 	for _, group := range p.query.Groups {
 		if len(p.query.Topics) == 0 && len(present.Offsets[group].Offsets) > len(past[group]) {
 			p.notes.About("These groups keep their present offsets on the partitions for which the history has none", group)
 		}
 	}
-	return p.checkGroups(ctx, present)
+	if err := p.checkGroups(ctx, present); err != nil {
+		return err
+	}
+	splits, err := p.planRewinds(ctx, present)
+	p.compared = p.difference(before, p.to.Offsets, outcome.Facts{Splits: splits})
+	return err
 }
 
 // fitOffsets checks that the offsets still mean the same records at the source. One that is out

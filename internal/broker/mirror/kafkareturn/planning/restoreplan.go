@@ -36,6 +36,8 @@ type restorePlanner struct {
 	query    status.SourceRestoreRequest
 	to       *meta.ToSource
 	compared *outcome.Difference
+	proposed []string // the topics to replace instead
+	filter   *mirrorconfig.Filter
 	commands []string // for Kafka's administrator
 	preview  status.SourceRestorePlan
 }
@@ -74,6 +76,10 @@ func (svc *Service) restorePlan(ctx context.Context, rec *meta.MirrorRecord, q s
 	}
 	p.preview = DescribeRestore(rec.Name, p.ret)
 	p.preview.Difference, p.preview.Grants = p.compared, append(p.needed.commands(p.kafka.Config()), p.commands...)
+	for _, command := range p.proving.commands(p.kafka.Config()) {
+		p.preview.Grants = append(p.preview.Grants, command+"  # optional: lets the preview recognize exactly-once applications")
+	}
+	p.preview.Proposed = p.proposed
 	countNewer(&p.preview)
 	p.preview.Blockers, p.preview.Message = p.blockers.Lines(), append(p.notes.Lines(), p.ret.Notes...)
 	return p, nil
@@ -117,7 +123,15 @@ func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRes
 		return nil, fmt.Errorf("with --to-source, --archive and --accept-holes need feature level %d: %w; run `tidemark cluster upgrade`",
 			meta.LevelLongRunning, status.ErrState)
 	}
-	p = &restorePlanner{planner: svc.plannerFor(rec), history: svc.history, query: q, to: to}
+	to.ListsEntries = to.Replace && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
+	if last := rec.SourceRestore; last != nil && last.ClusterID == rec.SourceClusterID {
+		to.Replaced = last.ToSource.Replaced
+	}
+	filter, err := mirrorconfig.NewFilter(rec)
+	if err != nil {
+		return nil, err
+	}
+	p = &restorePlanner{filter: filter, planner: svc.plannerFor(rec), history: svc.history, query: q, to: to}
 	p.request = status.ReturnRequest{KeepBrokerSettings: q.KeepBrokerSettings, ReplicationFactor: q.ReplicationFactor}
 	p.ret = &meta.Return{ID: env.IDs.Fresh(), Phase: first, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID,
 		Bootstrap: rec.Bootstrap, ClientConfig: q.AdminConfig, Accepted: q.Accept, Undo: meta.UndoPossible, ToSource: to}
@@ -275,6 +289,10 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	p.explainMirroring()
 	p.adviseRenumbered(p.to.Offsets, nil, nil)
 	facts := p.relateLogs(past, before)
+	facts.Splits, err = p.planApplications(ctx, before.Groups)
+	if err != nil {
+		return err
+	}
 	if err := p.planRestoreDuration(ctx, facts); err != nil {
 		return err
 	}
@@ -312,8 +330,8 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 		}
 		for n, plan := range t.Partitions {
 			log, present := outcome.Log{Deleted: planrecord.SourceStart(past.Topics[i], n), Bytes: past.Topics[i].Partitions[n].Bytes}, same && n < len(at.Ends)
-			if present {
-				log.Shared = plan.Goal
+			if n < len(at.Ends) {
+				log.Shared = p.sharedWith(t, n, at.ID)
 			}
 			if compacted && !t.Renumber { // only staging shows how many offsets are empty
 				log.Fillers = int64(plan.Goal - plan.Trim)
@@ -421,11 +439,10 @@ func (p *restorePlanner) planFence(ctx context.Context) (err error) {
 
 // explainMirroring says whether the standby will protect the restored topics.
 func (p *restorePlanner) explainMirroring() {
-	filter, err := mirrorconfig.NewFilter(p.rec)
 	for _, name := range p.topics {
 		_, here := p.image.TopicByName(name)
 		switch {
-		case err != nil || !filter.Topic(name):
+		case !p.filter.Topic(name):
 			p.notes.About("These topics are outside the mirror's filter, so the standby will not copy them", name)
 		case here && !localstate.IsReadOnlyCopy(p.image, p.rec.Name, name):
 			p.notes.About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)", p.rec.Name, p.query.Prefix), name)

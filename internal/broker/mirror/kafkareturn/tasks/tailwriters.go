@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/batch"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/broker/mirror/logcopy"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -34,4 +35,35 @@ func tailWriters(kafka logcopy.Log, from types.Offset) (w writeback.TailWriters,
 	maps.Copy(committed, open)
 	w.Producers = slices.Sorted(maps.Keys(committed))
 	return w, err
+}
+
+// findWriters covers both logs, either of which may be missing. It fetches only what the local one does not have.
+func (v *visit) findWriters(here, atKafka types.Offset) error {
+	var all writeback.TailWriters
+	image := v.env.Node.Image()
+	if rec, _ := image.Partition(v.ID, v.Partition); rec != nil {
+		local, err := v.openLocal()
+		if err == nil {
+			all, err = tailWriters(local, max(here, local.Start))
+		}
+		if err != nil {
+			return err
+		}
+		isCopy := v.bounds != nil && localstate.IsSameTopic(image, v.ID, v.view.Topics[v.Topic].ID)
+		if !isCopy {
+			v.result.OnlyHere = int64(max(0, local.End-max(here, local.Start)))
+		}
+		if isCopy && local.Start <= max(atKafka, v.bounds.Start) {
+			atKafka = max(atKafka, local.End)
+		}
+	}
+	if b := v.bounds; b != nil {
+		rest, err := tailWriters(v.kafkaLog(b.Start, b.High), max(atKafka, b.Start))
+		if err != nil {
+			return err
+		}
+		all.Add(rest)
+	}
+	v.result.Writers = &all
+	return nil
 }

@@ -40,6 +40,8 @@ const (
 	Expiry = "expiry"
 	// Growth measures the work to copy what follows Newer.From.
 	Growth = "growth"
+	// Writers finds out who wrote the local log from the first of Positions on, and Kafka's from the second.
+	Writers = "writers"
 )
 
 // Tasks of a driver. Each first ends the broker's previous one.
@@ -144,6 +146,10 @@ type Result struct {
 	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
 	DenseEnd  types.Offset   `json:",omitempty"`
 	Positions []types.Offset `json:",omitempty"`
+
+	// OnlyHere counts the offsets that Writers covers in the copy of a topic that Kafka has deleted.
+	OnlyHere int64                  `json:",omitempty"`
+	Writers  *writeback.TailWriters `json:",omitempty"`
 }
 
 // Failure sums up the partitions' errors. It is permanent once no partition can get further.

@@ -192,6 +192,8 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 			return v.measureGrowth()
 		case j.Kind == MeasureOlder && v.Newer != nil:
 			return v.measureOlder()
+		case j.Kind == Writers && len(v.Positions) == 2:
+			return v.findWriters(v.Positions[0], v.Positions[1])
 		case j.Kind == Measure:
 			return v.measure()
 		case j.Kind == SaveNewer && v.Newer != nil:

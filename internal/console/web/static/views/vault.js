@@ -10,7 +10,7 @@ import { badge, card, link, loaded, page, partial } from '../ui/widgets.js';
 const isProtected = (e) => Boolean(e.atKafka) || ['SOURCE_TAIL', 'SOURCE_ONLY', 'RETURNED'].includes(e.cause);
 
 /** @param {VaultEntry} e @returns {[string, string]} */
-const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.length ? ['pass', 'Replayed'] : isProtected(e) ? ['warn', 'May be the only copy'] : ['plain', 'Saved']);
+const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.some((r) => !r.partial) ? ['pass', 'Replayed'] : isProtected(e) ? ['warn', 'May be the only copy'] : ['plain', 'Saved']);
 
 /** @param {(VaultEntry & { node: number })[]} entries @param {string} empty */
 export const entryTable = (entries, empty) => table('entries', entries, empty, [

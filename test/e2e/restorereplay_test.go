@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"tidemark/internal/broker/mirror/mirrorconfig"
+	reports "tidemark/internal/broker/mirror/status"
+	"tidemark/test/e2e/harness"
+)
+
+func TestOneReplayCoversARestore(t *testing.T) {
+	t.Parallel()
+	old := harness.Values("old", 10)
+	src, standby := harness.StartBroker(t), startStandby(t, quickHistory()...)
+	for _, topic := range []string{"orders", "recreated"} {
+		src.CreateTopic(t, topic, 1, nil)
+		src.Produce(t, topic, 0, old...)
+	}
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Groups: "mirrored"})
+	admin, op := src.Admin(t), operate(t, standby)
+	awaitEnd(t, standby, "orders", 0, 10)
+	awaitEnd(t, standby, "recreated", 0, 10)
+	restore := []string{"mirror", "restore", "m", "--to-source", "--yes", "--at", moment(t, op), "--replace", "orders"}
+
+	src.Produce(t, "orders", 0, "good-1", "bad", "good-2")
+	commit(t, admin, "behind", "orders", 7)
+	commit(t, admin, "ahead", "orders", 13)
+	src.Produce(t, "recreated", 0, "only-at-the-standby")
+	awaitEnd(t, standby, "recreated", 0, 11)
+	if _, err := admin.DeleteTopic(t.Context(), "recreated"); err != nil {
+		t.Fatal(err)
+	}
+	src.CreateTopic(t, "recreated", 1, nil)
+	src.Produce(t, "recreated", 0, "in-the-successor")
+	var first, second reports.SourceRestorePlan
+	if op.json(&first, append(restore, "--replace", "recreated", "--dry-run")...); first.Topics[1].Newer != 2 {
+		t.Errorf("the preview must count one record at the standby and one at the source: %+v", first.Topics[1])
+	}
+	op.run(append(restore, "--replace", "recreated")...)
+	for group, want := range map[string]int64{"behind": 7, "ahead": 10} {
+		if got := committed(t, admin, group, "orders", 0); got != want {
+			t.Errorf("group %s, which is not mirrored, is at %d, want %d", group, got, want)
+		}
+	}
+	op.run("mirror", "restore", "m", "--to-source", "--finish", "--yes")
+	isPending := func() bool {
+		out, said := op.run("mirror", "status", "m", "-o", "json")
+		return strings.Contains(out+said, "only in the vault")
+	}
+	if !isPending() {
+		t.Error("the status does not mention the removed records")
+	}
+
+	replay := []string{"vault", "replay", "--restore", "m", "--yes"}
+	if said := op.fails(replay...); !strings.Contains(said, "pass --bootstrap "+src.Addr) {
+		t.Errorf("a replay to the standby is not rejected:\n%s", said)
+	}
+	op.args = append(op.args[:2], "--bootstrap", src.Addr)
+	for want, args := range map[string][]string{
+		"match no record":   {"--exclude-offsets", "orders:0:11", "--exclude-offsets", "order:0:12"},
+		"is not a period":   {"--exclude-time", "yesterday"},
+		"nothing to replay": {"--only", "other"},
+		"chooses the":       {"--topic", "other"},
+	} {
+		if said := op.fails(append(replay, args...)...); !strings.Contains(said, want) {
+			t.Errorf("%v: want %q in:\n%s", args, want, said)
+		}
+	}
+	op.run(append(replay, "--dry-run")...)
+	op.run(append(replay, "--exclude-offsets", "orders:0:11-12")...)
+	op.run(replay...) // it must not bring the excluded records back
+	op.run("vault", "purge", "--replayed", "--yes")
+	op.run(append(replay, "--again", "--exclude-offsets", "orders:0:11")...)
+	wantRestored(t, src, "orders", append(slices.Clone(old), "good-1", "good-2"))
+	wantRestored(t, src, "recreated", append(slices.Clone(old), "only-at-the-standby", "in-the-successor"))
+	if isPending() {
+		t.Error("the status still asks for a replay")
+	}
+
+	if op.json(&second, append(restore, "--dry-run")...); second.Topics[0].Newer != 2 {
+		t.Errorf("a second restore would move %d offsets to the vault, want the 2 replayed ones", second.Topics[0].Newer)
+	}
+}
