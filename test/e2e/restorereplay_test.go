@@ -45,6 +45,10 @@ func TestOneReplayCoversARestore(t *testing.T) {
 		}
 	}
 	op.run("mirror", "restore", "m", "--to-source", "--finish", "--yes")
+	harness.Eventually(t, "the standby has the final retention", func() bool {
+		topic, ok := standby.Image().TopicByName("orders")
+		return ok && topic.Record.Configs["retention.ms"] != "-1"
+	})
 	isPending := func() bool {
 		out, said := op.run("mirror", "status", "m", "-o", "json")
 		return strings.Contains(out+said, "only in the vault")

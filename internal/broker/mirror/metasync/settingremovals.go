@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/broker/mirror/topicconfig"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/source"
 )
@@ -67,6 +68,7 @@ func (r *settingsRound) compare(topic string, at source.TopicConfigs) bool {
 			r.listing.Remaining++
 		case listed && inherited == value, isStored(resolved().Configs, key, value):
 		case slices.ContainsFunc(resolved().Differences, func(d topicconfig.Difference) bool { return d.Key == key }): // decided here
+		case isFinishedSetting(r.syncer.link.Record().SourceRestore, topic, key, value):
 		case !known || wasOwn || wasConfigured && at.Default[key]:
 			if r.removals[topic] == nil {
 				r.removals[topic] = map[string]string{}
@@ -76,6 +78,14 @@ func (r *settingsRound) compare(topic string, at source.TopicConfigs) bool {
 		}
 	}
 	return len(r.removals[topic]) > 0
+}
+
+// isFinishedSetting reports whether a value is a temporary one that a restore's --finish removes. ret may be nil.
+func isFinishedSetting(ret *meta.Return, topic, key, value string) bool {
+	isTemporary := func(s meta.ReturnSetting) bool { return s.Key == key && s.Before == value }
+	return ret != nil && slices.ContainsFunc(ret.ToSource.Finish, func(t meta.UnfinishedTopic) bool {
+		return t.Name == topic && slices.ContainsFunc(t.Settings, isTemporary)
+	})
 }
 
 func isStored(configs map[string]string, key, value string) bool {
