@@ -214,7 +214,9 @@ func (c *mirrorReturnCmd) printRemaining(s cmdenv.Streams, st *status.ReturnStat
 		printLines(s, "", skipped)
 		printCommand(s.Err, c.runnable(command))
 	}
-	if left, command := situation.Recovery(st); !isShown(left) {
+	left, command := situation.Recovery(st)
+	isOutdated := command == "" && shown.Primary != nil // a later failover may have left another tail
+	if !isShown(left) && !isOutdated {
 		printLines(s, "", left)
 		printCommand(s.Err, c.runnable(command))
 	}

@@ -52,6 +52,9 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 		return status.ReturnStatus{}, fmt.Errorf("return of mirror %s: %w", name, status.ErrNone)
 	}
 	st := svc.drivers.StatusOf(name, ret, advice(name, ret))
+	if ret.Phase == meta.ReturnDone && localstate.AnyWritable(svc.env.Node.Image(), ret) {
+		st.Message = []string{fmt.Sprintf("The last return ended at %s, and this cluster has been promoted again since.", status.UTC(ret.OpenedAt))}
+	}
 	st.Secured = mirrorconfig.IsSecured(rec)
 	return st, nil
 }
