@@ -76,6 +76,9 @@ func (c *mirrorTransactionsReplayCmd) Run(ctx context.Context, s cmdenv.Streams)
 	if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name); err != nil {
 		return err
 	}
+	if c.DryRun {
+		printLines(s, "", "Exactly-once applications repeat their aborted transactions by themselves, so a replay would double their output.")
+	}
 	connect, err := c.ClientOptions()
 	if err != nil {
 		return err

@@ -76,7 +76,11 @@ func summary(list status.OpenTransactions, op Operation) (lines []string) {
 	say("A Flink job among these would lose output; let the mirror read the source's __transaction_state (see `tidemark mirror check "+list.Mirror+"`): %s.", because(adoption.UnknownID))
 	say("These would lose output, because keeping them needs `tidemark cluster upgrade`, or their partitions have too many: %s.", because(adoption.NotStored))
 	if len(lines) > 0 {
-		lines = append(lines, fmt.Sprintf("`tidemark mirror transactions %s` lists them all. After the promotion, `tidemark mirror transactions replay %[1]s --producer ID` can write aborted records again.", list.Mirror))
+		lines = append(lines, fmt.Sprintf("`tidemark mirror transactions %s` lists them all.", list.Mirror))
+	}
+	if slices.ContainsFunc(list.Transactions, because(adoption.UnknownID)) || slices.ContainsFunc(list.Transactions, because(adoption.NotStored)) {
+		lines = append(lines, fmt.Sprintf("If a producer does not repeat its transaction after the promotion, "+
+			"`tidemark mirror transactions replay %s --producer ID` can write the aborted records again.", list.Mirror))
 	}
 	if len(list.Incomplete) > 0 {
 		lines = append(lines, fmt.Sprintf("The list of open transactions is incomplete: %s.", verdict.Brief(strings.Join(list.Incomplete, "; "))))
