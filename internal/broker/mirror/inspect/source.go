@@ -170,7 +170,7 @@ func unserved(settings map[string]string, node *config.Broker) []string {
 		if key == "delegation.token.secret.key" || key == "delegation.token.master.key" {
 			found["delegation tokens"] = true
 		}
-		if strings.HasSuffix(key, "sasl.enabled.mechanisms") {
+		if strings.HasSuffix(key, "sasl.enabled.mechanisms") && !isOfControllerListener(settings, key) {
 			for _, mechanism := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
 				if !slices.ContainsFunc(node.Listeners, func(l config.Listener) bool { return slices.Contains(node.Mechanisms(l.Name), mechanism) }) {
 					found["SASL/"+verdict.Brief(mechanism)] = true
@@ -179,4 +179,11 @@ func unserved(settings map[string]string, node *config.Broker) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+// isOfControllerListener reports whether a setting applies only to a listener that no application uses.
+func isOfControllerListener(settings map[string]string, key string) bool {
+	return slices.ContainsFunc(strings.Split(settings["controller.listener.names"], ","), func(name string) bool {
+		return strings.HasPrefix(key, "listener.name."+strings.ToLower(strings.TrimSpace(name))+".")
+	})
 }
