@@ -122,7 +122,7 @@ func (s *Service) addWrites(image *meta.Image, sc scope, since types.Millis, her
 			if w := &here.Writes[index[key]]; isHere {
 				w.Here = max(w.Here, producer.LastTimestamp, 1)
 			} else {
-				w.Before = max(w.Before, producer.LastTimestamp)
+				w.Before = max(w.Before, lastAtSource(producer, promotion))
 			}
 		}
 	}
@@ -138,4 +138,12 @@ func wroteHere(p txn.Producer, last types.Offset, promotion *meta.PromotionRecor
 		return false
 	}
 	return last >= promotion.LogEnd || last < 0 && p.LastTimestamp > promotion.At+promotionMs
+}
+
+// lastAtSource bounds a producer's time by the last contact with the source, because a promotion's abort marker updates it.
+func lastAtSource(p txn.Producer, promotion *meta.PromotionRecord) types.Millis {
+	if promotion == nil || promotion.SourceSeenAt <= 0 {
+		return p.LastTimestamp
+	}
+	return min(p.LastTimestamp, promotion.SourceSeenAt)
 }

@@ -58,3 +58,12 @@ func TestAPromotionsAbortIsNoArrival(t *testing.T) {
 		}
 	}
 }
+
+func TestAPromotionsMarkerIsNoWriteAtTheSource(t *testing.T) {
+	promotion := &meta.PromotionRecord{At: 900, SourceSeenAt: 500}
+	for last, want := range map[types.Millis]types.Millis{400: 400, 901: 500} {
+		if got := lastAtSource(txn.Producer{LastTimestamp: last}, promotion); got != want {
+			t.Errorf("a producer's time %d is shown as %d, want %d", last, got, want)
+		}
+	}
+}
