@@ -41,7 +41,7 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 	say(rejecting, verdict.Fail, "too few in-sync replicas to accept writes with acks=all", "tidemark cluster status")
 	say(few, verdict.Warn, fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible), "tidemark cluster rebalance")
 	say(single, verdict.Warn, "only one replica", "add nodes with tidemark serve --join, then run tidemark cluster rebalance")
-	say(lagging, verdict.Warn, "some replicas are out of sync", "tidemark cluster status")
+	say(lagging, verdict.Warn, "some replicas are out of sync"+stoppedNodes(image), "tidemark cluster status")
 	if least > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})
 	}
@@ -71,4 +71,18 @@ func uncheckedFollowers(node host.Node, mirror string) []verdict.Note {
 		note.Fix = "tidemark cluster upgrade"
 	}
 	return []verdict.Note{note}
+}
+
+// stoppedNodes returns a clause that names the nodes that are down, or "".
+func stoppedNodes(image *meta.Image) string {
+	var down []string
+	for n := range image.Nodes() {
+		if _, running := image.Broker(n.ID); !running {
+			down = append(down, fmt.Sprintf("node %d is down", n.ID))
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return "; " + verdict.Names(down)
 }

@@ -91,6 +91,9 @@ func (f Facts) noteCauses(sourceAway, partitionsExplain bool) (list []status.Cau
 		case n.Kind == verdict.Lagging, n.Summary && explained:
 		case sourceAway && (n.Kind == verdict.Unproven || n.Kind == verdict.Hidden), stopped && n.Area == verdict.Permissions:
 		default:
+			if n.Fix == f.command("status") { // that is what shows the causes
+				n.Fix += " -o wide"
+			}
 			if at := slices.IndexFunc(list, func(c status.Cause) bool { return c.Detail == n.Detail }); at >= 0 {
 				list[at].Subject += ", " + string(n.Area)
 			} else {
