@@ -100,7 +100,7 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
 	} else if l != nil {
-		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing.", counted(l.Records, "record", "is", "are")),
+		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing, counting any transaction markers.", counted(l.Records, "record", "is", "are")),
 			when(l.Unknown > 0, "The loss is not known for %s.", verdict.Count(l.Unknown, "partition")),
 			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", verdict.Count(l.Unchecked, "partition")),
 			when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)))
