@@ -93,6 +93,10 @@ func (s *Service) Restore(ctx context.Context, mirror string, r status.RestoreRe
 		return status.Restore{}, fmt.Errorf("the topics were restored, but not their groups: %w; run `%s` and repeat the restore", err, discard)
 	}
 	p.warnOf(s.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied, and serve no client until they are complete: %s.")
+	if e, ok := s.d.Node.Image().Mirror(mirror); ok && e.Record.IsHandingOver(s.d.Node.Now()) {
+		p.Warnings = append(p.Warnings, "After the return, this cluster may send applications on to Kafka until "+
+			status.UTC(e.Record.Return.HeldUntil)+". Until then, read the copy in the console.")
+	}
 	p.Message = append(p.Message, p.summary("were"), "Retention and compaction are off for the copy. To delete it, run:", discard)
 	s.d.Emit(status.Event{At: record.At, Mirror: mirror, Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset, Message: p.summary("were")})
 	return p.Restore, nil
