@@ -19,11 +19,17 @@ export const entryTable = (entries, empty) => table('entries', entries, empty, [
   ['Broker', (e) => e.node], ['Cause', (e) => e.cause], ['State', (e) => stateOf(e)[1], (e) => badge(...stateOf(e))],
 ]);
 
+/** A replay is recorded on one node only, but covers every copy of its entry. @param {(VaultEntry & { node: number })[]} entries */
+function withSharedReplays(entries) {
+  const copies = Map.groupBy(entries, (e) => e.id);
+  return entries.map((e) => ({ ...e, replays: (copies.get(e.id) ?? []).flatMap((copy) => copy.replays ?? []) }));
+}
+
 /** @param {import('../route.js').ViewProps} props */
 export function Vault({ session }) {
   /** @type {import('../poll.js').Polled<import('../api.js').Gathered<VaultEntry>>} */
   const polled = usePoll(() => gather(session, 'vault', 'entries'), 5000);
   return page('Vault', 'Records saved before a log was truncated. Each replica saves its own copy.', loaded(polled, ({ items, missing }) => [
-    partial(missing), card('', entryTable(items.toSorted((a, b) => b.at - a.at), 'The vault is empty.')),
+    partial(missing), card('', entryTable(withSharedReplays(items).toSorted((a, b) => b.at - a.at), 'The vault is empty.')),
   ]));
 }
