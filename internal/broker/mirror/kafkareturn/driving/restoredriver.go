@@ -116,6 +116,9 @@ func (d *driver) stage(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines(), staged.HoleWarnings, unproven)
+		if moved.Count() > 0 { // the preview's offsets would be behind the output
+			planrecord.FollowStaged(r, staged.Groups)
+		}
 		if !backlog.Transactional {
 			r.Settings = nil
 		}

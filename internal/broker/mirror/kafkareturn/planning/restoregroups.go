@@ -23,23 +23,9 @@ import (
 	"tidemark/internal/core/verdict"
 )
 
-// pastOffsets returns the offsets of a restore's groups, kept within the restored logs.
-func pastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup) (offsets []meta.RestoredOffset) {
-	for _, g := range groups {
-		for _, o := range g.Offsets {
-			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
-				offsets = append(offsets, meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
-					Offset: max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition])), Metadata: o.Metadata})
-			}
-		}
-	}
-	slices.SortFunc(offsets, planrecord.CompareOffsets)
-	return offsets
-}
-
 // planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
 func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups) (err error) {
-	p.to.Offsets = pastOffsets(p.ret, p.query.Prefix, groups)
+	p.to.Offsets = planrecord.PastOffsets(p.ret, p.query.Prefix, groups)
 	p.keepUnmirroredGroups(present)
 	var later []string
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)

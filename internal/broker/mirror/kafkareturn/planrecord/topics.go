@@ -3,6 +3,7 @@ package planrecord
 import (
 	"reflect"
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
@@ -67,3 +68,27 @@ func Recreates(mode string) bool { return mode == meta.ModeCreate || mode == met
 func Equal(a, b *meta.Return) bool { return reflect.DeepEqual(a, b) }
 
 const DefaultTimeout = types.Millis(60_000)
+
+// PastOffsets returns the offsets of a restore's groups, kept within the restored logs.
+func PastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup) (offsets []meta.RestoredOffset) {
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
+				offsets = append(offsets, meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
+					Offset: max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition])), Metadata: o.Metadata})
+			}
+		}
+	}
+	slices.SortFunc(offsets, CompareOffsets)
+	return offsets
+}
+
+// FollowStaged gives a restore's planned offsets the values of the state that was staged.
+func FollowStaged(ret *meta.Return, groups []status.RestoredGroup) {
+	prefix, planned := strings.TrimSuffix(ret.Topics[0].Name, ret.Topics[0].Past.Of), ret.ToSource.Offsets
+	for _, o := range PastOffsets(ret, prefix, groups) {
+		if i, found := slices.BinarySearchFunc(planned, o, CompareOffsets); found {
+			planned[i].Offset, planned[i].Metadata = o.Offset, o.Metadata
+		}
+	}
+}
