@@ -44,7 +44,7 @@ func (r *restoreCase) copyExactlyOnce(group, input, output string) (stop func())
 	return stop
 }
 
-var paymentValue = regexp.MustCompile(`(good|bad|traffic)-\d+\.`)
+var paymentValue = regexp.MustCompile(`(good|bad)-\d+\.`)
 
 // awaitPayments waits until the two partitions of a topic have exactly these committed values.
 func (r *restoreCase) awaitPayments(topic string, want [2][]string) {
@@ -94,8 +94,12 @@ func (r *restoreCase) badWrites() {
 	}
 	r.awaitPayments(output, written)
 	r.awaitOffset(r.here, group, input, 10)
-	r.awaitSync("groups")
-	r.chooseMoment(input, output)
+	r.chooseMoment(input, output) // the history has a consistent point from now on
+	for n := range 200 {
+		pay("good", 1000+n)
+	}
+	r.at = time.Now().Format(time.RFC3339Nano) // the application is at work
+	pay("good", 2000)
 	for n := range 36 {
 		pay([]string{"good", "bad", "good"}[n%3], 20+n)
 	}
