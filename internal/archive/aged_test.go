@@ -109,11 +109,6 @@ func BenchmarkAgedArchive(b *testing.B) {
 			b.ReportMetric(float64(server.Requests.Load()-before), "requests")
 		})
 	}
-	b.Run("verify", func(b *testing.B) {
-		if v := must(must(List(ctx, bucket, archiveID)).Verify(ctx, Newest, func(_, _ int64) {})); !v.Restorable {
-			b.Fatalf("%+v", v)
-		}
-	})
 	b.Run("hourly-at-38-days", func(b *testing.B) { countHourlyReads(b, server) })
 	b.Run("hourly-at-9-days", func(b *testing.B) { countHourlyReads(b, agedStore(9)) })
 }

@@ -164,7 +164,7 @@ func TestRequestsDoNotGrowWithTheArchivesAge(t *testing.T) {
 		t.Fatalf("the ranges have %d of %d manifests, or are out of order", len(ix.Listing), len(all))
 	}
 	s.wantRestored(Newest, quiet, content(quiet.log, false))
-	if reads := s.memory.Requests("Get") - before; reads > len(ix.Listing)/3 {
+	if reads := s.memory.Requests("Get") - before; reads > requestsAhead+4*fullEvery { // one read-ahead, and the states
 		t.Errorf("two records took %d reads", reads)
 	}
 }

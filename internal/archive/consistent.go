@@ -17,6 +17,9 @@ func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.Time > 0 && len(p.Damage) == 0 {
+		p.Time = max(p.Time, ix.Listing.LastDate(at)) // later only while a clock is behind
+	}
 	p.Choices = map[string]restorepoint.Choice{}
 	stored := p.StoredTopics()
 	for _, origin := range slices.Sorted(maps.Keys(stored)) {

@@ -13,8 +13,8 @@ type Listing []Name
 // UpTo returns each node's manifests up to a time, oldest first.
 func (l Listing) UpTo(at types.Millis) map[types.BrokerID][]Name {
 	nodes := map[types.BrokerID][]Name{}
-	for _, n := range l {
-		if n.Time <= at {
+	for i, date := range l.dates() {
+		if n := l[i]; date <= at {
 			nodes[n.Node] = append(nodes[n.Node], n)
 		}
 	}
@@ -35,9 +35,9 @@ func (l Listing) IsExpired(n Name) bool { return n.Needs < l.Oldest() }
 
 // Times returns the times of the manifests that have not expired, in order.
 func (l Listing) Times() (times []types.Millis) {
-	for _, n := range l {
-		if !l.IsExpired(n) {
-			times = append(times, n.Time)
+	for i, date := range l.dates() {
+		if !l.IsExpired(l[i]) {
+			times = append(times, date)
 		}
 	}
 	slices.Sort(times)
@@ -47,9 +47,10 @@ func (l Listing) Times() (times []types.Millis) {
 // Beginning returns the first time at which no running node's manifest has expired, or 0 if all have.
 func (l Listing) Beginning() (at types.Millis) {
 	expired := map[string]bool{}
-	for _, n := range l {
+	for i, date := range l.dates() {
+		n := l[i]
 		if !l.IsExpired(n) && (at == 0 || expired[n.Stream]) {
-			at = max(at, n.Time)
+			at = max(at, date)
 		}
 		expired[n.Stream] = l.IsExpired(n)
 	}
@@ -68,13 +69,14 @@ func (l Listing) Gaps(tolerance types.Millis) []Gap {
 	var found []Gap
 	const anyStream = ""
 	last := map[string]types.Millis{}
-	byTime := make([]int32, len(l))
+	dates, byTime := l.dates(), make([]int32, len(l))
 	for i := range byTime {
 		byTime[i] = int32(i)
 	}
-	slices.SortFunc(byTime, func(a, b int32) int { return cmp.Compare(l[a].Time, l[b].Time) })
+	slices.SortFunc(byTime, func(a, b int32) int { return cmp.Compare(dates[a], dates[b]) })
 	for _, i := range byTime {
 		n := l[i]
+		n.Time = dates[i]
 		if l.IsExpired(n) {
 			continue
 		}
@@ -100,9 +102,9 @@ func (l Listing) Gaps(tolerance types.Millis) []Gap {
 // KeepFrom returns the order below which no object is needed to restore the time of a point, or any later time.
 func (l Listing) KeepFrom(oldest *Point) Order {
 	keep := oldest.Needs()
-	for _, n := range l {
-		if n.Time > oldest.Time {
-			keep = min(keep, n.Needs)
+	for i, date := range l.dates() {
+		if date > oldest.Time || l[i].Time > oldest.Time {
+			keep = min(keep, l[i].Needs)
 		}
 	}
 	return keep
