@@ -24,7 +24,7 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 		return cmp.Or(cmp.Compare(topics[a.Partition.Topic].Name, topics[b.Partition.Topic].Name),
 			cmp.Compare(a.Partition.Number, b.Partition.Number))
 	})
-	var ranges, compacted, aborted, undecided []string
+	var ranges, compacted, transactional, aborted, undecided []string
 	var offsets int64
 	for _, h := range holes {
 		t := topics[h.Partition.Topic]
@@ -33,6 +33,9 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 		ranges, offsets = append(ranges, fmt.Sprintf("%s (%d to %d)", name, h.From, h.To-1)), offsets+int64(h.To-h.From)
 		if s.isCompacted(t.Topic) {
 			compacted = append(compacted, t.Name)
+		}
+		if t.partitions[h.Partition.Number].Transactional {
+			transactional = append(transactional, name)
 		}
 		if h.Aborted > 0 {
 			aborted = append(aborted, name)
@@ -44,6 +47,7 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 	first := len(p.Warnings)
 	p.warnOf(ranges, "The archive has lost "+verdict.Count(offsets, "offset")+", which consumers skip: %s.")
 	p.warnOf(compacted, "Keys that were changed or deleted in a hole have an older value, or none, in: %s.")
+	p.warnOf(transactional, "Transactions with records in a hole are not whole, and the rest of them can be committed, in: %s.")
 	p.warnOf(aborted, "Transactions that were open where a hole begins are aborted, because their outcome is unknown, in: %s.")
 	p.warnOf(undecided, "A hole is too short to abort all open transactions, so aborted records may be visible in: %s.")
 	p.HoleWarnings = slices.Clone(p.Warnings[first:])

@@ -32,7 +32,9 @@ func (s *Service) archivedAt(ctx context.Context, mirror string, r status.Restor
 	if err != nil {
 		return nil, 0, nil, errors.Join(cause.error, err)
 	}
-	s.renameMirror(point, mirror)
+	if present, exists := s.d.Node.Image().Mirror(mirror); exists && point.Archive != s.d.Archive.ID {
+		renameMirror(point, mirror, present.Record.SourceClusterID)
+	}
 	topics := topicsOfMirror(point, mirror, r)
 	if cause.inGap { // the archive does not know the source either, but after a failover it does not need to
 		topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return !t.Writable })
@@ -81,14 +83,13 @@ func (s *Service) pointIn(ctx context.Context, id string, at types.Millis) (*arc
 }
 
 // renameMirror lets a mirror stand for the only archived one of the same source, as on a standby that has been replaced.
-func (s *Service) renameMirror(point *archive.Point, mirror string) {
-	present, exists := s.d.Node.Image().Mirror(mirror)
+func renameMirror(point *archive.Point, mirror, sourceClusterID string) {
 	var same []*catalog.Mirror
 	for i, m := range point.Cluster.Mirrors {
-		if !exists || m.Name == mirror || point.Archive == s.d.Archive.ID {
+		if m.Name == mirror {
 			return
 		}
-		if m.SourceClusterID == present.Record.SourceClusterID {
+		if m.SourceClusterID == sourceClusterID {
 			same = append(same, &point.Cluster.Mirrors[i])
 		}
 	}
@@ -100,6 +101,7 @@ func (s *Service) renameMirror(point *archive.Point, mirror string) {
 			point.Topics[i].Mirror = mirror
 		}
 	}
+	point.Choices[mirror] = point.Choices[same[0].Name]
 	same[0].Name = mirror
 }
 
