@@ -81,7 +81,7 @@ func replaceWithRelease(t *testing.T, kafka *cluster.Cluster) (afterRestart func
 		r.requireSettings(early, "retention.ms=-1")
 		r.requireSettings(late, "max.message.bytes=78", "retention.ms=-1")
 		eventually(t, time.Minute, "the check finds the topic", func() error {
-			if _, out, said := r.nodes[0].tidemark("mirror", "check", "standby", "-o", "json"); !strings.Contains(out, "--finish --topic="+late) {
+			if _, out, said := r.nodes[0].tidemark("mirror", "check", "standby", "-o", "json"); !strings.Contains(out, "--finish --admin-config admin.properties --topic="+late) {
 				return errors.New(out + said)
 			}
 			return nil
