@@ -125,9 +125,11 @@ test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard (need
 test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium (needs Node and kcat); SCREENSHOTS=DIR saves every view
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
 
-upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward from it under load
-	for old in $(RELEASE_BINS); do echo "upgrading from $$old"; \
-	  TIDEMARK_OLD_BIN=$(CURDIR)/$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ ./test/e2e/ || exit 1; done
+ROLL ?= $(RELEASES)
+upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward under load from those in ROLL (default: all)
+	for old in $(RELEASES); do echo "upgrading from $$old"; \
+	  case " $(ROLL) " in *" $$old "*) rolling=./test/e2e/ ;; *) rolling= ;; esac; \
+	  TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ $$rolling || exit 1; done
 
 limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
 	$(TEST) -tags limits -v ./test/limits/ $(ARGS)
@@ -154,8 +156,10 @@ kafka: $(BIN) $(RELEASE_BINS) $(WEB_TOOLS) jars ## tests against a real Apache K
 
 # The slowest tests of what seldom changes. CI leaves them out to stay within its time.
 KAFKA_LONG := TestShareGroupOutages|TestSourceInMotion|TestFetchersShareAQuota|TestKafkaReadsOurFolders|TestVersionsStartPosition|TestVersionsReportsAreTrue
-kafka-ci: ## make kafka without its slowest tests, and with kafka-archive and short forms of share-groups, share-mirror and migration
-	TIDEMARK_ARCHIVE=1 TIDEMARK_SHARE_GROUPS=1 TIDEMARK_SHARE_MIRROR=1 TIDEMARK_MIGRATION_START=3000000 $(MAKE) jars-3.9 kafka SKIP='^($(KAFKA_LONG))$$$$'
+KAFKA_LONG := $(KAFKA_LONG)|TestReturnWaitsForWhatACrashLeft|TestReturnOverADistance|TestOurToolAndKafkas|TestNewProtocolTools|TestKafkasToolsOnACluster
+KAFKA_LONG := $(KAFKA_LONG)|TestNewProtocolOutlivesItsCoordinator|TestVersionsFetchQuota|TestDifferential|TestShareGroupsAgainstKafka|TestJavasTransactions
+kafka-ci: ## make kafka without its slowest tests, and with kafka-archive and short forms of share-mirror and migration
+	TIDEMARK_ARCHIVE=1 TIDEMARK_SHARE_MIRROR=1 TIDEMARK_MIGRATION_START=3000000 $(MAKE) jars-3.9 kafka SKIP='^($(KAFKA_LONG))$$$$'
 
 production: $(BIN) jars ## an old, distant and secured Kafka and its standby are killed together, and Streams must stay exact; FORM=full has 2 GiB and a million transactional ids
 	TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 30m -v ./test/production/

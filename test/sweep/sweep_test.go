@@ -29,7 +29,7 @@ const (
 	// lanes is the number of runs at a time. Each has its own listener at Kafka, behind a relay.
 	lanes = 16
 	// shortStride selects the trials of a short sweep. It has no factor in common with the trials per step.
-	shortStride = 37
+	shortStride = 73
 )
 
 type sweep struct {
