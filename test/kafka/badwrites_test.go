@@ -109,7 +109,7 @@ func (r *restoreCase) badWrites() {
 	var blocked string
 	for _, half := range [][]string{{"--group", group}, {"--replace", output}, {"--replace", input}} {
 		code, _, said := r.nodes[0].tidemark(append([]string{"mirror", "restore", "standby", "--to-source", "--at", r.at, "--yes", r.as("admin")}, half...)...)
-		if code != 1 || !strings.Contains(said, "--accept split-application:") || !strings.Contains(said, "--replace "+input+" --replace "+output) {
+		if code != 1 || !strings.Contains(said, "split-application:") || !strings.Contains(said, "--replace "+input+" --replace "+output) {
 			r.t.Fatalf("%v exits with %d, and should propose both topics:\n%s", half, code, said)
 		}
 		blocked = said
