@@ -3,6 +3,7 @@ package catalog
 import (
 	"slices"
 
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 )
@@ -106,6 +107,9 @@ func (p *Point) RewindGroups(earlier *Point, at types.Millis, topics []restorepo
 		for i, o := range g.Offsets {
 			old := then[o.Partition]
 			old.Partition, old.Offset = o.Partition, max(old.Offset, p.Partitions[o.Partition].Start)
+			if o.Metadata == group.ShareStart {
+				old.Metadata = o.Metadata
+			}
 			if included[o.Partition.Topic] && old.Offset < o.Offset {
 				rewound.Offsets[i], p.RewoundTo = old, at
 			}
