@@ -43,4 +43,6 @@ type Offset struct {
 	Partition int32        `json:"partition"`
 	Offset    types.Offset `json:"offset"`
 	Metadata  string       `json:"metadata,omitempty"`
+	// Deleted means that the source had just deleted the offset, perhaps with its topic, which a mirror notices later.
+	Deleted bool `json:"deleted,omitempty"`
 }

@@ -133,6 +133,8 @@ type Point struct {
 	Ends []types.Offset
 	// Offsets are the transactional offsets on those partitions, by group, topic and partition.
 	Offsets []Commit
+	// Deleted has the last values of the offsets that were recently deleted.
+	Deleted map[Key]Value
 }
 
 // Point finds the newest provably consistent point of the partitions, whose times must be
@@ -156,9 +158,9 @@ func (h *History) Point(parts []mirror.TxnFacts) (Point, *mirror.Refusal) {
 	if refusal != nil {
 		return Point{}, refusal
 	}
-	p := Point{Ends: cuts[:len(parts)]}
+	p := Point{Ends: cuts[:len(parts)], Deleted: map[Key]Value{}}
 	for n, cut := range cuts[len(parts):] {
-		for key, v := range h.Logs[n].offsetsAt(cut) {
+		for key, v := range h.Logs[n].offsetsAt(cut, p.Deleted) {
 			i, mirrored := index[key.TopicPartition]
 			if !mirrored {
 				continue

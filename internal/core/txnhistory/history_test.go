@@ -35,7 +35,7 @@ func TestOffsetsFollowKafkasRules(t *testing.T) {
 	for folded := range steps {
 		l.fold(func(at types.Offset) bool { return int(at) < folded })
 		for i := folded; i < len(steps); i++ {
-			if got := l.offsetsAt(types.Offset(i + 1))[testKey].Offset; got != steps[i].want {
+			if got := l.offsetsAt(types.Offset(i+1), map[Key]Value{})[testKey].Offset; got != steps[i].want {
 				t.Errorf("after batch %d with %d folded: offset %d, want %d", i, folded, got, steps[i].want)
 			}
 		}

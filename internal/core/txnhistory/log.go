@@ -194,8 +194,9 @@ func (l *Log) fold(old func(at types.Offset) bool) {
 	}
 }
 
-// offsetsAt returns the transactional offsets as they would be if the log ended at end.
-func (l *Log) offsetsAt(end types.Offset) map[Key]Value {
+// offsetsAt returns the transactional offsets as they would be if the log ended at end. It adds to deleted
+// what each tombstone has replaced.
+func (l *Log) offsetsAt(end types.Offset, deleted map[Key]Value) map[Key]Value {
 	out := make(map[Key]Value, len(l.LastTxn))
 	for key := range l.LastTxn {
 		v, ok := l.Snapshot[key]
@@ -211,6 +212,9 @@ func (l *Log) offsetsAt(end types.Offset) map[Key]Value {
 		for _, c := range e.Commits {
 			if v, managed := out[c.Key]; managed && c.Position >= v.Position {
 				out[c.Key] = c.Value
+				if c.Offset < 0 && v.Offset >= 0 {
+					deleted[c.Key] = v
+				}
 			}
 		}
 	}

@@ -72,8 +72,9 @@ type progress struct {
 	// startID is the mirror's generation, to which the point belongs.
 	startID string
 	due     time.Time
-	// searched is the slowest partition's time in the last successful search.
+	// searched is the slowest partition's time in the last successful search, and ends were the high watermarks.
 	searched types.Millis
+	ends     map[types.TopicPartition]types.Offset
 	// missed is the time that the last Await gave up on.
 	missed types.Millis
 }

@@ -3,6 +3,7 @@ package pointfinder
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"tidemark/internal/broker/mirror/offsetlog"
@@ -58,8 +59,10 @@ func (s search) update(ctx context.Context, at *progress) error {
 	if complete <= 0 || sampled-complete > restorepoint.MaxAge {
 		return errors.New("a partition is too far behind the source")
 	}
-	if complete == at.searched { // the source is away
-		p.FoundAt = s.d.Node.Now()
+	if complete == at.searched {
+		if maps.Equal(ends, at.ends) { // the source is away; otherwise only its samples have stopped
+			p.FoundAt = s.d.Node.Now()
+		}
 		return nil
 	}
 	for _, back := range lookBacks {
@@ -69,7 +72,7 @@ func (s search) update(ctx context.Context, at *progress) error {
 		}
 	}
 	if err == nil {
-		at.searched = complete
+		at.searched, at.ends = complete, ends
 	}
 	return err
 }
@@ -116,9 +119,12 @@ func (s search) topicsOf(facts []core.TxnFacts, found txnhistory.Point) map[type
 		t.Transactional = t.Transactional || len(f.Ends)+len(f.Open)+len(f.Older) > 0
 	}
 	for _, c := range found.Offsets {
-		isDeleted := c.Offset < 0 && c.Position > 0 // as with its topic, which the mirror notices later
-		if t := byName[c.Topic]; s.hasGroup(c.Group) && !isDeleted {
-			t.Offsets = append(t.Offsets, restorepoint.Offset{Group: c.Group, Partition: c.Partition, Offset: c.Offset, Metadata: c.Metadata})
+		o := restorepoint.Offset{Group: c.Group, Partition: c.Partition, Offset: c.Offset, Metadata: c.Metadata}
+		if last, deleted := found.Deleted[c.Key]; deleted && c.Offset < 0 {
+			o.Offset, o.Metadata, o.Deleted = last.Offset, last.Metadata, true
+		}
+		if s.hasGroup(c.Group) {
+			byName[c.Topic].Offsets = append(byName[c.Topic].Offsets, o)
 		}
 	}
 	topics := make(map[types.TopicID]*restorepoint.Topic, len(byName))

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/pointfinder"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
@@ -74,7 +76,7 @@ func (s *Service) makeConsistent(ctx context.Context, p *plan, all survey, offse
 		groupsAt = max(groupsAt, asOf-unnoticedLag)
 	}
 	isCut := p.endAt(choice, stored)
-	mayHaveOutput := len(p.topics) > 1 && len(offsets) > 0 && p.recordsAt == p.At
+	mayHaveOutput := (len(p.topics) > 1 || isCut) && len(offsets) > 0 && p.recordsAt == p.At
 	if mayHaveOutput && (isCut || p.wasBehind() || s.grewAfter(ctx, p, min(p.At+unnoticedLag, all.Now))) {
 		s.rewindGroups(ctx, p, groupsAt, offsets)
 	}
@@ -173,13 +175,18 @@ func (s *Service) rewindGroups(ctx context.Context, p *plan, at types.Millis, of
 		}
 	}
 	rewound := false
-	for group, list := range offsets {
-		then := byPartition(earlier.Offsets[group])
+	for name, list := range offsets {
+		then := byPartition(earlier.Offsets[name])
 		for i, o := range list {
 			tp := types.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 			start, restored := starts[tp]
-			if old := max(then[tp].Offset, start); restored && old < o.Offset {
-				list[i].Offset, list[i].Metadata, rewound = old, then[tp].Metadata, true
+			old := max(then[tp].Offset, start)
+			if !restored || old >= o.Offset {
+				continue
+			}
+			list[i].Offset, rewound = old, true
+			if o.Metadata != group.ShareStart {
+				list[i].Metadata = then[tp].Metadata
 			}
 		}
 	}
@@ -203,25 +210,25 @@ func byPartition(list []status.PastOffset) map[types.TopicPartition]status.PastO
 
 // setTransactionalOffsets replaces polled offsets with those of the consistent point.
 func (p *plan) setTransactionalOffsets(choice restorepoint.Choice, offsets groupOffsets) {
-	exact := groupOffsets{}
+	changed := map[string]map[types.TopicPartition]status.PastOffset{}
 	for _, t := range p.topics {
 		if choice.Topics[t.ID] == nil {
 			continue
 		}
 		for _, o := range choice.Topics[t.ID].Offsets {
-			exact[o.Group] = append(exact[o.Group], status.PastOffset{Topic: t.Name, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
-		}
-	}
-	for group, list := range exact {
-		replaced := byPartition(list)
-		for tp, o := range byPartition(offsets[group]) {
-			if _, isExact := replaced[tp]; !isExact {
-				list = append(list, o)
+			if changed[o.Group] == nil {
+				changed[o.Group] = byPartition(offsets[o.Group])
+			}
+			tp := types.TopicPartition{Topic: t.Name, Partition: o.Partition}
+			polled, lingers := changed[o.Group][tp]
+			if !o.Deleted || lingers && t.HasOffsetsOf(polled.TopicID) {
+				changed[o.Group][tp] = status.PastOffset{Topic: t.Name, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
 			}
 		}
-		slices.SortFunc(list, func(a, b status.PastOffset) int {
+	}
+	for name, all := range changed {
+		offsets[name] = slices.SortedFunc(maps.Values(all), func(a, b status.PastOffset) int {
 			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 		})
-		offsets[group] = list
 	}
 }

@@ -273,7 +273,8 @@ func (p *plan) warn() {
 	p.warnOf(short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
 	p.warnOf(behind, "The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
 	p.warnOf(unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
-	p.warnOf(deleted, "The source had already deleted these topics, which are restored as they were before that: %s.")
+	p.warnOf(deleted, "The source had already deleted these topics, which are restored as they were before that, "+
+		"and not at a consistent point: %s.")
 }
 
 func (p *plan) warnOf(names []string, format string) {
