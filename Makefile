@@ -94,8 +94,9 @@ ci: ## everything that CI runs
 test: ## unit, property, vector and end-to-end tests
 	$(GO) test -short -p 3 -parallel 6 -timeout 30m ./...
 
-test-slow: ## what make test shortens or skips: simulator searches and sweeps, and forming a cluster from seeds
+test-slow: ## what make test shortens or skips: simulator searches and sweeps, forming a cluster from seeds, and HAProxy without DNS
 	$(GO) test -timeout 30m ./internal/sim/... ./internal/cli/nodecmd
+	$(GO) test -run HostNames ./test/haproxy
 
 explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
 	$(BIN) sim --exhaustive --for $(T) -j 2

@@ -246,3 +246,16 @@ func TestShippedConfigurationIsValid(t *testing.T) {
 		t.Errorf("%v: %s", err, out)
 	}
 }
+
+func TestAMoveToADeadSideFails(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.stopSource()
+	await.NoError(t, timeout, "the script notices", func() error {
+		if out, err := s.Run("source"); err == nil || !strings.Contains(out, "none of its servers up") {
+			return fmt.Errorf("%q, %v", out, err)
+		}
+		return nil
+	})
+	s.Set("standby")
+}
