@@ -66,7 +66,7 @@ func installDeb(t *testing.T, dist string) {
 	install := func() { run(t, "sh", "-c", `dpkg -i "$0"/*.deb`, dist) }
 	install()
 	const unit = "/usr/lib/systemd/system/tidemark.service"
-	run(t, "systemd-analyze", "verify", unit)
+	run(t, "sh", "-c", "systemd-analyze verify /usr/lib/systemd/system/tidemark*")
 	run(t, "systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
 
 	const tokenFile = "/etc/tidemark/admin.token"
@@ -76,7 +76,7 @@ func installDeb(t *testing.T, dist string) {
 	if install(); read(t, tokenFile) != token {
 		t.Error("an upgrade replaced the token")
 	}
-	command := strings.Fields(regexp.MustCompile(`ExecStart=(.*)`).FindStringSubmatch(read(t, unit))[1])
+	command := strings.Fields(regexp.MustCompile(`ExecStart=(.*) \$NODE_FLAGS`).FindStringSubmatch(read(t, unit))[1])
 	data, err := os.Stat("/var/lib/tidemark")
 	must(t, err)
 	owner := data.Sys().(*syscall.Stat_t)

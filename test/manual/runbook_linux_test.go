@@ -63,10 +63,12 @@ func (h *host) run(s *step) {
 		h.serveAsKafka(words[1:])
 	case command == "systemctl stop tidemark":
 		h.node.End(syscall.SIGTERM)
-	case command == "systemctl start tidemark":
-		h.start()
+	case command == "systemctl start tidemark", command == "systemctl enable --now tidemark":
+		h.startUnit()
 	case command == "systemctl restart tidemark":
 		h.node.End(syscall.SIGTERM)
+		h.startUnit()
+	case command == "start-again":
 		h.start()
 	case command == "secured-source":
 		h.startSecuredSource()
@@ -87,6 +89,21 @@ func (h *host) run(s *step) {
 	default:
 		must(t, h.expect(command, s.text))
 	}
+}
+
+// startUnit starts the node with the command line and the environment file of the packaged unit.
+func (h *host) startUnit() {
+	setting := func(file, key string) string {
+		text, err := os.ReadFile(file)
+		must(h.site.t, err)
+		_, rest, _ := strings.Cut("\n"+string(text), "\n"+key+"=")
+		value, _, _ := strings.Cut(rest, "\n")
+		return value
+	}
+	const unit = "../../deploy/package/tidemark.service"
+	environment := h.localize(strings.TrimPrefix(setting(unit, "EnvironmentFile"), "-"))
+	command := os.Expand(h.localize(setting(unit, "ExecStart")), func(name string) string { return setting(environment, name) })
+	h.serve(strings.Fields(command)[1:])
 }
 
 // expect runs a shell command and checks its output and exit code: 0, or N after "# exits N".
