@@ -17,6 +17,14 @@ scripts:
 contents:
   - {src: "${BINARY}", dst: /usr/bin/tidemark, expand: true, file_info: {mode: 0755}}
   - {src: deploy/package/tidemark.service, dst: /usr/lib/systemd/system/tidemark.service}
+  - {src: deploy/package/tidemark-archive-prune.service, dst: /usr/lib/systemd/system/tidemark-archive-prune.service}
+  - {src: deploy/package/tidemark-archive-prune.timer, dst: /usr/lib/systemd/system/tidemark-archive-prune.timer}
+  - {src: deploy/package/tidemark-archive-verify.service, dst: /usr/lib/systemd/system/tidemark-archive-verify.service}
+  - {src: deploy/package/tidemark-archive-verify.timer, dst: /usr/lib/systemd/system/tidemark-archive-verify.timer}
+  - src: deploy/package/environment
+    dst: /etc/tidemark/environment
+    type: config|noreplace
+    file_info: {mode: 0600}
   - src: deploy/package/server.properties
     dst: /etc/tidemark/server.properties
     type: config|noreplace
@@ -33,3 +41,6 @@ contents:
   - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tidemark/alerts.yml}
   - {src: deploy/haproxy, dst: /usr/share/tidemark/haproxy, type: tree}
   - {src: deploy/grafana/dashboard.json, dst: /usr/share/tidemark/dashboard.json}
+  - {src: deploy/archive, dst: /usr/share/doc/tidemark/deploy/archive, type: tree}
+  - {src: deploy/dns, dst: /usr/share/doc/tidemark/deploy/dns, type: tree}
+  - {src: deploy/flink, dst: /usr/share/doc/tidemark/deploy/flink, type: tree}
