@@ -1,4 +1,7 @@
 # From the repository's root: docker build -f deploy/Dockerfile -t tidemark .
+# With --build-arg BASE=hooks, the image also has a shell, ssh and the route hook for HAProxy.
+ARG BASE=scratch
+
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -10,7 +13,13 @@ COPY internal internal
 ARG VERSION
 RUN make build ${VERSION:+VERSION=$VERSION} && tools/licenses > THIRD-PARTY-LICENSES && mkdir /empty
 
-FROM scratch
+FROM debian:stable-slim AS hooks
+# ssh does not run under an id without a user.
+RUN apt-get update && apt-get install -y --no-install-recommends openssh-client && rm -rf /var/lib/apt/lists \
+  && useradd --uid 65532 --no-log-init --home-dir /var/lib/tidemark tidemark
+COPY deploy/haproxy/ssh-hook /usr/share/tidemark/haproxy/
+
+FROM ${BASE}
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /src/bin/tidemark /usr/bin/tidemark
 COPY --from=build /src/THIRD-PARTY-LICENSES /usr/share/doc/tidemark/
