@@ -99,8 +99,11 @@ mirrors: {standby: {source: [%q], secret: m, topics: 'shop\..*', config: {mirror
 
 // restoreInMaintenance follows the procedure in docs/kubernetes.md.
 func (r *release) restoreInMaintenance(values string) {
-	t, backup, template := r.t, r.t.TempDir()+"/backup", r.set.Spec.Template
-	r.pods[0].Run("cluster", "backup", backup)
+	t, template := r.t, r.set.Spec.Template
+	code, backup, said := r.pods[0].Command("cluster", "backup", "-")
+	if code != 0 {
+		t.Fatal(said)
+	}
 	r.pods[0].Run("topic", "create", "after-the-backup")
 	if r.apply(values + "maintenance: true\n"); !reflect.DeepEqual(r.set.Spec.Template, template) {
 		t.Fatal("maintenance mode changes the pod template, which would start a rolling update")
@@ -119,7 +122,7 @@ func (r *release) restoreInMaintenance(values string) {
 			continue
 		}
 		restore := exec.Command(n.Bin, "cluster", "restore", "-", config, "--yes")
-		restore.Env, restore.Stdin = append(os.Environ(), n.Env...), strings.NewReader(read(t, backup))
+		restore.Env, restore.Stdin = append(os.Environ(), n.Env...), strings.NewReader(backup)
 		output(t, restore)
 	}
 	r.apply(values)

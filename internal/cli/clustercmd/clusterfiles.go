@@ -28,16 +28,20 @@ import (
 
 type clusterBackupCmd struct {
 	cmdenv.Target
-	File  string `arg:"" help:"Backup file to write." type:"path"`
+	File  string `arg:"" help:"Backup file to write, or - for standard output." type:"path"`
 	Force bool   `help:"Overwrite an existing file."`
 }
 
 func (c *clusterBackupCmd) Run(ctx context.Context, s cmdenv.Streams) error {
-	if _, err := os.Stat(c.File); err == nil && !c.Force {
+	if _, err := os.Stat(c.File); err == nil && !c.Force && c.File != "-" {
 		return fmt.Errorf("%s already exists; choose another name, or add --force", c.File)
 	}
 	cl, err := c.Client()
 	if err != nil {
+		return err
+	}
+	if c.File == "-" {
+		_, err = cl.Backup(ctx, cmdenv.Raw(s.Out))
 		return err
 	}
 	var taken *backup.Backup
