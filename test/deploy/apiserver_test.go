@@ -105,4 +105,12 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 		t.Error("the upgrade replaced the admin token")
 	}
 	helm("upgrade", "dr", chart, "-f", valuesFile(t, everything))
+	helm("upgrade", "dr", chart, "-f", root+"/deploy/helm/production.yaml", "-f", valuesFile(t, "serviceAccountName: role\n"+
+		"podAnnotations: {scrape: true}\nvolumes: [{name: hook, configMap: {name: hook}}]\nvolumeMounts: [{name: hook, mountPath: /hook}]\n"))
+	installed := parse(t, helm("get", "manifest", "dr"))
+	nodes, prune := installed["StatefulSet/dr"].text, installed["CronJob/dr-archive-prune"].text
+	if !strings.Contains(nodes, "dr-archive-write") || strings.Contains(nodes, "dr-archive-prune") ||
+		!strings.Contains(prune, `["archive","prune","s3://backups/kafka","--yes","--window=720h"]`) {
+		t.Errorf("the archive's keys or its job are wrong:\n%s\n%s", nodes, prune)
+	}
 }

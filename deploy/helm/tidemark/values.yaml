@@ -2,7 +2,7 @@
 image: ""
 imagePullSecrets: []
 
-# At least 3. Run `tidemark cluster decommission` before you lower it.
+# At least 3. To lower it, follow "Scale" in docs/kubernetes.md, which also removes the metadata voters.
 replicas: 3
 clusterDomain: cluster.local
 ports: {kafka: 9092, external: 9094, http: 9644, metadataClient: 2379, metadataPeer: 2380}
@@ -66,3 +66,24 @@ resources:
   requests: {cpu: "1", memory: 2Gi}
 nodeSelector: {}
 tolerations: []
+affinity: {}
+priorityClassName: ""
+# The node labels over which pods are spread, each with ScheduleAnyway or DoNotSchedule.
+spread: {kubernetes.io/hostname: ScheduleAnyway}
+podAnnotations: {}
+
+# These are passed to the pods, for example for the archive's role, keys or directory, or for a route hook.
+serviceAccountName: ""
+env: []
+envFrom: []
+volumes: []
+volumeMounts: []
+
+# A CronJob for each of these commands that has a schedule. They get none of the nodes' credentials or volumes.
+archiveJobs:
+  prune: {schedule: "", args: []}
+  verify: {schedule: "", args: []}
+  serviceAccountName: ""
+  envFrom: []
+  volumes: []
+  volumeMounts: []

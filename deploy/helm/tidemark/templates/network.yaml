@@ -21,6 +21,7 @@ spec:
   selector: {{ include "tidemark.labels" . }}
   ports:
     - {name: kafka, port: {{ .Values.ports.kafka }}}
+    - {name: http, port: {{ .Values.ports.http }}}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -25,7 +25,13 @@ spec:
       annotations:
         # It leaves out maintenance, because pods in that mode would stall a rolling update.
         checksum/config: {{ print (include "tidemark.properties" .) (.Values.external).addresses | sha256sum | quote }}
+        {{- range $key, $value := .Values.podAnnotations }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
     spec:
+      {{- range $key, $value := pick .Values.AsMap "affinity" "priorityClassName" "serviceAccountName" }}{{ if $value }}
+      {{ $key }}: {{ toJson $value }}
+      {{- end }}{{ end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ add $stopWait 60 }}
@@ -33,11 +39,13 @@ spec:
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
       topologySpreadConstraints:
+        {{- range $label, $otherwise := .Values.spread | default (dict "kubernetes.io/hostname" "ScheduleAnyway") }}
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          topologyKey: {{ quote $label }}
+          whenUnsatisfiable: {{ quote $otherwise }}
           labelSelector:
-            matchLabels: {{ include "tidemark.labels" . }}
+            matchLabels: {{ include "tidemark.labels" $ }}
+        {{- end }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -64,6 +72,12 @@ spec:
             {{- if (.Values.tls).secret }}
             - {name: TIDEMARK_CA_FILE, value: /etc/tidemark/tls/ca.crt}
             {{- end }}
+            {{- range .Values.env }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- with .Values.envFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           ports:
             - {name: kafka, containerPort: {{ .Values.ports.kafka }}}
             - {name: http, containerPort: {{ .Values.ports.http }}}
@@ -91,7 +105,13 @@ spec:
             {{- range $dir, $secret := $secrets }}{{ if $secret }}
             - {name: {{ include "tidemark.volume" $dir }}, mountPath: /etc/tidemark/{{ $dir }}}
             {{- end }}{{ end }}
+            {{- range .Values.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
+        {{- range .Values.volumes }}
+        - {{ toJson . }}
+        {{- end }}
         - {name: tmp, emptyDir: {}}
         - name: config
           configMap: {name: {{ .Release.Name }}}
