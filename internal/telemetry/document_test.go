@@ -53,6 +53,7 @@ func document(t *testing.T) string {
 	for _, name := range names {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, kind[name], labels[name], help[name])
 	}
+	b.WriteString("\n`archive verify --metrics-file` writes `tidemark_archive_verified_timestamp_seconds`, the time of its last success.\n")
 	return b.String()
 }
 

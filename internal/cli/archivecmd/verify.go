@@ -16,7 +16,8 @@ import (
 
 type verifyCmd struct {
 	location
-	At string `help:"An RFC 3339 time, or a duration before now such as 72h. Default: the newest state." placeholder:"TIME"`
+	At          string `help:"An RFC 3339 time, or a duration before now such as 72h. Default: the newest state." placeholder:"TIME"`
+	MetricsFile string `help:"After a success, write its time to this file, for the textfile collector of the node exporter." placeholder:"FILE"`
 }
 
 func (c *verifyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -47,6 +48,9 @@ func (c *verifyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	if !v.Restorable {
 		return fmt.Errorf("%w: the archive cannot restore everything to that time", cmdenv.ErrUnmet)
+	}
+	if c.MetricsFile != "" {
+		return writeVerifiedMetric(c.MetricsFile, v.Archive, time.Now())
 	}
 	return nil
 }
