@@ -18,12 +18,57 @@ groups:
           summary: "Prometheus has no Tidemark targets."
           runbook: docs/monitoring.md#alerts
       - alert: TidemarkNotReady
-        expr: max by (job, mirror, item) (tidemark_mirror_check) == 2 and on (job, mirror) tidemark_mirror_state{state!="STOPPED"}
+        # A mirror may have no partition yet. After a failover, only the items about this cluster count.
+        expr: max by (job, mirror, item) (tidemark_mirror_check) == 2 and on (job, mirror) (tidemark_mirror_state{state!="STOPPED"} or tidemark_mirror_situation{state=~"connecting|not-ready|source-down"}) or max by (job, mirror, item) (tidemark_mirror_check{item=~"certificates|quorum|disk"}) == 2
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "Readiness item {{ $labels.item }} fails. Run tidemark mirror check {{ $labels.mirror }}."
           runbook: docs/checklist.md
+      - alert: TidemarkCheckWarns
+        # Deleted topics, certificates and the quorum have their own alerts.
+        expr: max by (job, mirror, item) (tidemark_mirror_check{item!~"topics|certificates|quorum"}) == 1 and on (job, mirror) tidemark_mirror_state{state!="STOPPED"}
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: "Readiness item {{ $labels.item }} has a warning. Run tidemark mirror check {{ $labels.mirror }}, and fix or accept it."
+          runbook: docs/readiness.md#accept-a-finding
+      - alert: TidemarkCertificateExpires
+        # The second half is for a cluster without a mirror.
+        expr: max by (job) (tidemark_mirror_check{item="certificates"}) == 1 or (min by (job) (tidemark_certificate_expiry_timestamp_seconds) - time() < 30 * 86400 unless on (job) tidemark_mirror_check{item="certificates"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate or CA expires within 30 days. tidemark mirror check names it."
+          runbook: docs/security.md#rotate-credentials
+      - alert: TidemarkQuorumLost
+        expr: tidemark_node_registered == 0 or tidemark_quorum_has_leader == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot reach a majority of the metadata store."
+          runbook: docs/cluster.md#recover-from-quorum-loss
+      - alert: TidemarkQuorumVoterDown
+        expr: max by (job) (tidemark_quorum_voters_down) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} voters of the metadata quorum are down. Start or remove them."
+          runbook: docs/cluster.md#remove-a-node
+      - alert: TidemarkMetadataNearlyFull
+        expr: tidemark_quorum_database_bytes / tidemark_quorum_database_max_bytes > 0.7
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The metadata database of {{ $labels.instance }} is near its quota."
+          runbook: docs/cluster.md#metadata-store-size
+      - alert: TidemarkDiskFilling
+        expr: tidemark_disk_full_seconds < 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.directory }} on {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}."
+          runbook: docs/cluster.md#full-disks
       - alert: TidemarkRecoveryPoint
         expr: max by (job, mirror) (min by (job, mirror, topic, partition) (tidemark_mirror_loss_seconds >= 0) unless on (job, mirror, topic, partition) tidemark_mirror_state{state="STOPPED"}) > 30
         for: 1m
@@ -110,9 +155,8 @@ groups:
           summary: "The last verification of {{ $labels.mirror }} did not finish."
           runbook: docs/troubleshooting.md#verification
       - alert: TidemarkSourceLostRecords
-        # The counter appears with its first value, which increase() would miss. A return or a
-        # failback truncates with the cause TIMELINE, and retention with LOG_START.
-        expr: sum by (job) ((tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} - tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} offset 15m) > 0 or (tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} unless tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"} offset 15m)) > 0
+        # A return or a failback truncates with the cause TIMELINE, and retention with LOG_START.
+        expr: sum by (job) (increase(tidemark_log_cut_records_total{ordered_by="SOURCE",cause=~"DIVERGENCE|RESTART"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "The source lost records that were already mirrored. Run tidemark vault list."

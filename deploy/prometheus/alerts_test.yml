@@ -67,7 +67,8 @@ tests:
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkVerifyIncomplete",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
-      - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE",cause="DIVERGENCE"}', values: _x10 7x30}
+      - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE",cause="DIVERGENCE"}', values: 0x9 7x30}
+      - {series: 'tidemark_log_cut_records_total{job="tidemark-missed-scrape",instance="a",ordered_by="SOURCE",cause="DIVERGENCE"}', values: 7x2 stale 7x36}
       - {series: 'tidemark_log_cut_records_total{job="tidemark",instance="a",ordered_by="SOURCE",cause="TIMELINE"}', values: _x5 7x35}
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkSourceLostRecords"}'}
@@ -153,3 +154,64 @@ tests:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDestructiveChange"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkDestructiveChange",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
       - {eval_time: 75m, expr: 'ALERTS{alertname="TidemarkDestructiveChange"}'}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="old",state="STOPPED"}', values: 1x40}
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="old",item="disk"}', values: 0x9 2x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkNotReady"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkNotReady",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="m",state="connecting"}', values: 1x40}
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="m",item="data"}', values: 0x9 2x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkNotReady"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkNotReady",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_state{job="tidemark",instance="a",mirror="m",state="MIRRORING"}', values: 1x400}
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="m",item="producers"}', values: 0x9 1x390}
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="m",item="topics"}', values: 1x400}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkCheckWarns"}'}
+      - {eval_time: 375m, expr: 'count(ALERTS{alertname="TidemarkCheckWarns",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_check{job="tidemark",instance="a",mirror="m",item="certificates"}', values: 0x9 1x70}
+      - {series: 'tidemark_certificate_expiry_timestamp_seconds{job="tidemark",instance="a"}', values: 86400x80}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkCertificateExpires"}'}
+      - {eval_time: 75m, expr: 'count(ALERTS{alertname="TidemarkCertificateExpires",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_certificate_expiry_timestamp_seconds{job="tidemark",instance="a"}', values: 2592600x80}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkCertificateExpires"}'}
+      - {eval_time: 75m, expr: 'count(ALERTS{alertname="TidemarkCertificateExpires",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_node_registered{job="tidemark",instance="a"}', values: 1x9 0x30}
+      - {series: 'tidemark_quorum_has_leader{job="tidemark",instance="a"}', values: 1x9 0x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkQuorumLost"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkQuorumLost",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_quorum_voters_down{job="tidemark",instance="a"}', values: 0x9 2x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkQuorumVoterDown"}'}
+      - {eval_time: 28m, expr: 'count(ALERTS{alertname="TidemarkQuorumVoterDown",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_quorum_database_bytes{job="tidemark",instance="a"}', values: 10x9 80x30}
+      - {series: 'tidemark_quorum_database_max_bytes{job="tidemark",instance="a"}', values: 100x40}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkMetadataNearlyFull"}'}
+      - {eval_time: 28m, expr: 'count(ALERTS{alertname="TidemarkMetadataNearlyFull",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_disk_full_seconds{job="tidemark",instance="a"}', values: 900000x9 7200x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDiskFilling"}'}
+      - {eval_time: 28m, expr: 'count(ALERTS{alertname="TidemarkDiskFilling",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

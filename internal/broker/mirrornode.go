@@ -105,9 +105,11 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		return nil, err
 	}
 	b.events = events
+	nodeHealth := newHealth(b)
 	m := mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: groups, Transactions: txns, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), TransactionsDir: filepath.Join(b.dirs.First().Path, "transactions"),
+		NodeHealth:    nodeHealth,
 		RenumberedDir: filepath.Join(b.dirs.First().Path, renumberedDir),
 		Events:        events, EventHistory: history, Vault: b.vault, Archive: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
@@ -118,6 +120,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		return telemetry.VaultStat{Entries: u.Entries, Bytes: u.Bytes, MaxBytes: u.MaxBytes, DroppedRecords: u.DroppedRecords}
 	}
 	if err := errors.Join(b.metrics.Register(telemetry.NewMirrorCollector(m.Stats, int(b.cfg.MetricsPartitionsMax))),
+		b.metrics.Register(telemetry.HealthCollector(nodeHealth.Stat)),
 		b.metrics.Register(telemetry.NewReadinessCollector(mirror.Readiness(m))), b.metrics.Register(telemetry.NewVaultCollector(vaultStat))); err != nil {
 		m.Close()
 		return nil, err

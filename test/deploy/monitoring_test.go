@@ -78,5 +78,5 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_c
 			awaitSeries("("+variables.Replace(target.Expr)+") >= 0", true)
 		}
 	}
-	awaitSeries("ALERTS", false)
+	awaitSeries(`ALERTS{alertname!="TidemarkCheckWarns"}`, false) // warnings depend on the machine's free space
 }

@@ -37,7 +37,7 @@ func TestRejectedAuthoritiesAreNamed(t *testing.T) {
 		t.Errorf("the log must name just the two authorities:\n%s", log)
 	}
 	writeFile(t, trust, good.CertPEM())
-	if out := check(); !strings.Contains(out, "listeners") || strings.Contains(out, "trust store") {
+	if out := check(); !strings.Contains(out, "listeners") || strings.Contains(out, "the trust store has") {
 		t.Errorf("after the trust store was replaced: %s", out)
 	}
 }

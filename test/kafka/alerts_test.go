@@ -80,7 +80,7 @@ func (p prometheus) await(query string, ahead time.Duration, label string, want 
 func (p prometheus) require(situation string, alerts ...string) {
 	p.r.t.Helper()
 	p.await(fmt.Sprintf(`count by (state) (tidemark_mirror_situation and tidemark_mirror_situation offset 3s) == %d`, len(p.r.nodes)), 0, "state", situation)
-	p.await("ALERTS", 0, "alertname", alerts...)
+	p.await(`ALERTS{alertname!="TidemarkCheckWarns"}`, 0, "alertname", alerts...) // the ACL sync is off
 }
 
 // TestAlertsThroughARoundTrip follows the printed advice from a crash of Kafka to the recovery of its tail.

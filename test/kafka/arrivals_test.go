@@ -81,7 +81,8 @@ func (r returnCase) arrivals() {
 	if err := produce("stuck", stuck); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		r.t.Errorf("a write to the fenced Kafka: %v", err)
 	}
-	r.expect(0, "An ACL fence is in place", "mirror", "clients", "standby")
+	r.expect(0, "An ACL fence has been set", "mirror", "clients", "standby")
+	r.loseFence(topic)
 	r.mirror("unfence", "--yes", r.as("admin"))
 	r.write(r.secured, topic, 0, 1, "again", kgo.SASL(plain.Auth{User: "writer", Pass: "writer-pw"}.AsMechanism()))
 }

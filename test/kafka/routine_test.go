@@ -23,7 +23,8 @@ import (
 func TestRoutineEvents(t *testing.T) {
 	kafka := startRealSource(t, cluster.Options{Authorizer: true, Users: map[string]string{"mirror": "pw", "app": "pw"},
 		Props: map[string]string{"allow.everyone.if.no.acl.found": "true", "log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0"}})
-	for name, run := range map[string]func(*realSource){"grants": printedGrantsLockNobodyOut, "first copy": retentionOvertakesTheFirstCopy} {
+	for name, run := range map[string]func(*realSource){"grants": printedGrantsLockNobodyOut, "first copy": retentionOvertakesTheFirstCopy,
+		"check": checkFindsWhatOnlyKafkaAllows} {
 		t.Run(name, func(t *testing.T) {
 			s := *kafka
 			s.t = t

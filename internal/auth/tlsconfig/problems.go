@@ -13,9 +13,6 @@ import (
 // Problems names what in the stores makes this listener reject clients that Kafka accepts, or
 // makes clients reject the listener. clientAuth is a value of ssl.client.auth.
 func (c *Config) Problems(clientAuth string) (problems []string) {
-	if err := c.Expired(); err != nil {
-		problems = append(problems, err.Error())
-	}
 	m, now := c.current(), time.Now()
 	if slices.ContainsFunc(m.pairs, func(pair tls.Certificate) bool { return usesSHA1(pair.Leaf) }) {
 		problems = append(problems, "the certificate in the key store is signed with SHA-1, which Tidemark's nodes, mirrors and commands reject; reissue it with SHA-256")

@@ -40,6 +40,17 @@ type Credentials []credentialCheck
 type credentialCheck struct {
 	listener string
 	problems func() []string
+	stores   *tlsconfig.Config // nil for a SASL mechanism
+}
+
+// Stores returns a listener's key store and trust store, or nil if it does not use TLS.
+func (c Credentials) Stores(listener string) *tlsconfig.Config {
+	for _, check := range c {
+		if check.listener == listener && check.stores != nil {
+			return check.stores
+		}
+	}
+	return nil
 }
 
 // Problems returns one sentence per problem, as of now.
@@ -105,7 +116,11 @@ func (b *builder) addTLS(l *net.Listener) error {
 	for _, w := range stores.Warnings {
 		log.Warn(w)
 	}
-	b.checks = append(b.checks, credentialCheck{l.Name, func() []string { return stores.Problems(b.cfg.ClientAuth(l.Name)) }})
+	if err := stores.Expired(); err != nil {
+		log.Warn(err.Error())
+	}
+	b.checks = append(b.checks, credentialCheck{listener: l.Name, stores: stores,
+		problems: func() []string { return stores.Problems(b.cfg.ClientAuth(l.Name)) }})
 	var admit func(*x509.Certificate) error
 	if !b.cfg.HasSASL(l.Name) {
 		user := func(c *x509.Certificate) (string, error) {
@@ -147,12 +162,12 @@ func (b *builder) addMechanism(ctx context.Context, o *auth.Options, listener, m
 	case auth.OAuthBearer:
 		validator, err := oauth.NewValidator(ctx, props, login, log)
 		o.Exchanges[mechanism] = func() auth.Exchange { return validator }
-		b.checks = append(b.checks, credentialCheck{listener, validator.Problems})
+		b.checks = append(b.checks, credentialCheck{listener: listener, problems: validator.Problems})
 		return err
 	case auth.GSSAPI:
 		server, err := kerberos.NewServer(props, login, &b.replays, log)
 		o.Exchanges[mechanism] = server.NewExchange
-		b.checks = append(b.checks, credentialCheck{listener, server.Problems})
+		b.checks = append(b.checks, credentialCheck{listener: listener, problems: server.Problems})
 		return err
 	}
 	return nil

@@ -6,12 +6,15 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/source"
 )
 
 // Alteration says what of a mirror is to be different; nil and empty fields stay as they are.
@@ -52,6 +55,9 @@ func (m *Mirrors) Alter(ctx context.Context, name string, a Alteration) (Altered
 		*rec = next
 		return nil
 	}
+	if err := a.tryCredentials(ctx, m, name); err != nil {
+		return out.orEmpty(), err
+	}
 	if a.DryRun {
 		e, ok := m.env.Node.Image().Mirror(name)
 		if !ok {
@@ -66,6 +72,32 @@ func (m *Mirrors) Alter(ctx context.Context, name string, a Alteration) (Altered
 		m.env.Logger.Info("mirror altered", "mirror", name, "changes", strings.Join(out.Changes, "; "))
 	}
 	return out.orEmpty(), err
+}
+
+// credentialsTimeout allows for TLS and SASL with a distant broker.
+const credentialsTimeout = 10 * time.Second
+
+// tryCredentials fails if the source rejects new client properties. They can still be changed while it is down.
+func (a *Alteration) tryCredentials(ctx context.Context, m *Mirrors, name string) error {
+	e, ok := m.env.Node.Image().Mirror(name)
+	if !ok || a.ClientConfig == nil {
+		return nil
+	}
+	next, err := a.apply(m, e.Record)
+	if err != nil {
+		return err
+	}
+	client, done, err := m.env.ClientOf(&next)
+	if err != nil {
+		return err
+	}
+	defer done()
+	ctx, cancel := clock.WithTimeout(ctx, credentialsTimeout)
+	defer cancel()
+	if _, err := client.Metadata(ctx, []string{}); source.IsRejection(err) {
+		return fmt.Errorf("mirror %s: %w: the new client properties do not work, so nothing was changed: %w", name, mirrorconfig.ErrSpec, err)
+	}
+	return nil
 }
 
 func (a Altered) orEmpty() Altered {

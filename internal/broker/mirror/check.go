@@ -3,17 +3,21 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/eventlog"
+	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/readiness"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/telemetry"
 )
 
 // Check reports whether applications would work here if the source died now. It first
-// asks the source again, so that the result covers what the caller just did there.
+// has every node repeat its syncs and probes, so that the result covers what the caller just did.
 func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error) {
-	if r := m.run(name); r != nil && r.link.IsRunning() {
-		r.evidence.Resync(ctx)
+	if r := m.run(name); r != nil {
+		_, _ = m.peers.Everywhere(ctx, opProbe, peer.Request{Mirror: name}, probeTimeout) // the status reports a silent node
+		r.monitor.RefreshBackups(ctx)
 	}
 	began := clock.Now(ctx)
 	st, err := m.StatusEverywhere(ctx, name)
@@ -27,10 +31,6 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		return verdict.Check{}, err
 	}
 	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness}
-	if link := m.linkOf(name); link != nil {
-		check.Items = append(check.Items, routeChecker{m.routes, m.peers}.notes(ctx, link)...)
-	}
-	check.Items = append(check.Items, m.restores.Notes(ctx, name)...)
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }
@@ -39,17 +39,35 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 func Readiness(m *Mirrors) func() []telemetry.ReadinessStat {
 	return func() (stats []telemetry.ReadinessStat) {
 		for e := range m.env.Node.Image().Mirrors() {
-			st, err := m.StatusEverywhere(m.env.Ctx, e.ID)
+			stat, err := currentStat(m, e.ID)
 			if err != nil {
 				continue // deleted meanwhile
 			}
-			stat := telemetry.ReadinessStat{Mirror: e.ID, Verdict: string(st.Verdict.State), Items: map[string]int{},
-				Situation: st.Situation.State, OnlyAtSource: st.Situation.OnlyAtSource, ReturnStartedAt: st.Situation.ReturnStartedAt}
-			for _, n := range st.Readiness {
-				stat.Items[string(n.Area)] = max(stat.Items[string(n.Area)], n.Level.Severity())
-			}
+			stat.DrilledAt, stat.VerifiedAt = m.env.Journal.LastRun(e.ID, eventlog.Drill), m.env.Journal.LastRun(e.ID, eventlog.VerifyDone)
 			stats = append(stats, stat)
 		}
 		return stats
 	}
+}
+
+func currentStat(m *Mirrors, name string) (telemetry.ReadinessStat, error) {
+	if r := m.run(name); r != nil {
+		if stat := r.monitor.Result(); stat != nil {
+			return *stat, nil
+		}
+	}
+	st, err := m.StatusEverywhere(m.env.Ctx, name)
+	if err != nil {
+		return telemetry.ReadinessStat{}, err
+	}
+	return statOf(&st), nil
+}
+
+func statOf(st *status.Status) telemetry.ReadinessStat {
+	stat := telemetry.ReadinessStat{Mirror: st.Mirror, Verdict: string(st.Verdict.State), Items: map[string]int{},
+		Situation: st.Situation.State, OnlyAtSource: st.Situation.OnlyAtSource, ReturnStartedAt: st.Situation.ReturnStartedAt}
+	for _, n := range st.Readiness {
+		stat.Items[string(n.Area)] = max(stat.Items[string(n.Area)], n.Level.Severity())
+	}
+	return stat
 }

@@ -25,6 +25,7 @@ type run struct {
 	history   *exactlyonce.History
 	producers *adopter.Follower
 	evidence  *readiness.Collector
+	monitor   *readiness.Monitor
 	promoter  *failover.Promoter
 	watch     *failover.Watcher
 	limits    *limits
@@ -48,7 +49,8 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.limits = newLimits(link, m.peers, r.metadata)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)
 	r.producers = adopter.NewFollower(link, r.copiers.HasOpenTransactions)
-	r.evidence = readiness.NewCollector(link, r.metadata, r.groups.WaitingNotes)
+	r.monitor = newMonitor(r)
+	r.evidence = readiness.NewCollector(link, r.metadata, r.monitor, r.groups.WaitingNotes)
 	r.promoter = m.failovers.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()
 	return r
@@ -73,6 +75,9 @@ func (r *run) start() {
 	r.metadata.StartSecurity()
 	r.link.Spawn(func() { r.m.verifier.Loop(r.link) })
 	r.link.Spawn(r.watch.Loop)
+	if r.link.NodeHealth != nil {
+		r.link.Spawn(func() { r.monitor.Loop(r.link.Ctx) })
+	}
 	r.limits.apply()
 	if r.link.Record().Want == meta.WantStopped {
 		// A failover that a restart interrupted goes on: it was decided.

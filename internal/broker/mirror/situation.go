@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/restore"
@@ -11,6 +12,7 @@ import (
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/source"
 )
 
 // restoreEcho is how long the offsets or ACLs that a restore has changed may take to be mirrored.
@@ -21,6 +23,10 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 	f := situation.Facts{Status: st, Addresses: situation.Addresses(image), Now: m.env.Node.Now()}
 	for _, n := range nodes {
 		f.Nodes = append(f.Nodes, n.Activity)
+	}
+	if link := m.linkOf(st.Mirror); link != nil {
+		_, err := link.Health.Lasting(host.SyncMetadata)
+		f.SourceRejects = source.IsRejection(err)
 	}
 	if e, ok := image.Mirror(st.Mirror); ok {
 		f.Secured = mirrorconfig.IsSecured(e.Record)
@@ -61,6 +67,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 // activity is this node's part of the facts.
 func (r *run) activity() (a status.Activity) {
 	a.Source, a.SourceError = r.watch.Source()
+	a.FenceFault = r.watch.FenceFault()
 	a.Change, a.Preview = r.m.restores.NewestChange(r.link.Name), r.m.returns.LastPreview(r.link.Name)
 	if env := r.link.Env; env.Clients != nil && r.link.Record().Want == meta.WantStopped {
 		a.Producers, a.Consumers = situation.ActiveClients(env.Clients.Connected(), r.link.Filter().Topic, env.Node.Now())

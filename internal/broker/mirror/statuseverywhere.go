@@ -60,12 +60,16 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 		st.Loss = status.SumLoss(st.Partitions)
 	}
 	var evidence *readiness.Collector
-	if r := m.run(name); r != nil {
+	r := m.run(name)
+	if r != nil {
 		evidence = r.evidence
 	}
 	readiness.Assess(&st, len(topics) > 0, evidence, image, nodes, m.env.Node.Now())
 	if len(topics) == 0 {
 		st.Situation = m.situationOf(ctx, image, &st, nodes)
+		if r != nil && ctx.Err() == nil {
+			r.monitor.Publish(statOf(&st))
+		}
 	}
 	return st, nil
 }

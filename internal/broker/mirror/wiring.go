@@ -49,7 +49,7 @@ func assemble(env *host.Env) *Mirrors {
 		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
 	})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
-	registerRouteChecks(env, peers, m.routes)
+	registerProbes(m)
 	m.arrivals = arrivals.New(arrivals.Deps{
 		Node: env.Node, Peers: peers, Groups: env.GroupTable, Clients: env.Clients, LedHere: env.LedHere, Dial: env.DialWriter, TransactionalIDs: m.producers.TransactionalIDs,
 	})

@@ -40,7 +40,14 @@ func printItems(w io.Writer, t cmdenv.Target, items []verdict.Note) {
 		if at := slices.IndexFunc(items[:i], func(o verdict.Note) bool { return o.Detail == n.Detail }); at >= 0 && n.Level == verdict.Fail {
 			n.Detail, n.Fix = "the same as for "+string(items[at].Area), ""
 		}
-		printNote(w, t, strings.ToUpper(string(n.Level)), n)
+		label := strings.ToUpper(string(n.Level))
+		if n.Accepted {
+			label = "ACCEPTED"
+		}
+		printNote(w, t, label, n)
+		if n.ID != "" {
+			fmt.Fprintf(w, "%27s %s\n", "id:", cmdenv.Escape(n.ID))
+		}
 	}
 }
 

@@ -49,7 +49,11 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 	if now, ok := env.Node.Image().Mirror(rec.Name); !ok || now.Record.SourceFence == nil || now.Record.SourceFence.ID != f.ID {
 		return nil, fmt.Errorf("mirror %s: its fence was removed while the ACLs were created, so some may remain: %w; check them with kafka-acls", rec.Name, status.ErrState)
 	}
-	return []string{"The source rejects writes to " + verdict.Names(topics) + ", except those of super users."}, nil
+	exempt := "super users"
+	if rec.ClientConfig["sasl.mechanism"] == "AWS_MSK_IAM" {
+		exempt += " and of all IAM users, whom you must stop with an IAM policy"
+	}
+	return []string{"The source rejects writes to " + verdict.Names(topics) + ", except those of " + exempt + "."}, nil
 }
 
 func union(a, b []string) []string {

@@ -126,7 +126,7 @@ func advise(r status.Arrivals, there atSource) []string {
 	case there.tidemark:
 		return append(lines, "Stop them with a failback on that cluster, which saves them in its vault.")
 	case r.Fenced:
-		lines = append(lines, "An ACL fence is in place. If the last write keeps getting newer, its writer is a super user.")
+		lines = append(lines, fmt.Sprintf("An ACL fence has been set. `tidemark mirror status %s` shows whether it still holds.", r.Mirror))
 	default:
 		lines = append(lines, fmt.Sprintf("To stop them, run `tidemark mirror fence %s`.", r.Mirror))
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
@@ -414,5 +415,5 @@ func (d *drill) tell() {
 	}
 	lines = append(lines, fmt.Sprintf("`tidemark mirror drill delete %s` removes the fork.", d.req.Drill))
 	d.report.Message = append(lines, d.report.Message...)
-	d.svc.env.Emit(status.Event{At: d.report.At, Mirror: d.mirror, Kind: "DRILL", From: types.NoOffset, To: types.NoOffset, Message: head})
+	d.svc.env.Emit(status.Event{At: d.report.At, Mirror: d.mirror, Kind: eventlog.Drill, From: types.NoOffset, To: types.NoOffset, Message: head})
 }

@@ -30,6 +30,8 @@ type Journal struct {
 	// guards the following
 	events []status.Event // oldest first
 	seq    int64
+	// lastRuns outlives the trimming of events.
+	lastRuns map[mirrorKind]types.Millis
 }
 
 // journalMax bounds the events kept in memory.
@@ -44,6 +46,7 @@ func New(node types.BrokerID, sink EventSink, history [][]byte, m *telemetry.Eve
 			continue
 		}
 		j.events = append(j.events, e)
+		j.noteRun(e)
 		j.seq = max(j.seq, e.Seq)
 	}
 	if n := len(j.events); n > journalMax {
@@ -101,6 +104,7 @@ func (j *Journal) Add(l *slog.Logger, e status.Event) {
 	j.seq = max(j.seq+1, int64(e.At)*1000) // rises over restarts too
 	e.Seq, e.Node = j.seq, j.node
 	j.events = append(j.events, e)
+	j.noteRun(e)
 	if len(j.events) > journalMax+journalMax/4 { // seldom, so that a flood costs each event little
 		j.trimLocked()
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/broker/mirror/aclfence"
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/mirror/mirrorconfig"
@@ -20,7 +21,10 @@ import (
 
 // Watcher watches the old source after a failover: nobody may write there any more.
 type Watcher struct {
-	link *host.Link
+	link  *host.Link
+	fence aclfence.Watch
+	// written is set once a partition has grown between two checks, until the fence's watch knows. Only Loop uses it.
+	written bool
 
 	mu sync.Mutex
 	// guards the following
@@ -82,6 +86,7 @@ func (w *Watcher) Loop() {
 		w.count()
 		if len(list) == 0 || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
 			w.setSource("", nil)
+			w.fence.Reset()
 			continue
 		}
 		began := clock.Now(w.link.Ctx)
@@ -91,6 +96,10 @@ func (w *Watcher) Loop() {
 			continue
 		}
 		w.link.Health.OK(syncWatch)
+		if kafka, ok := w.link.Client.(aclfence.Lister); ok {
+			w.fence.Observe(w.link.Ctx, kafka, w.link.Record().SourceFence, types.Millis(began.UnixMilli()), w.written)
+		}
+		w.written = false
 		took, checked = clock.Since(w.link.Ctx, began), len(list)
 	}
 }
@@ -300,7 +309,7 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 			next = *s.alarm // one that was handed out is not changed
 		}
 		next.To, next.LastAt, next.Epoch = max(next.To, t.end), now, t.source.LeaderEpoch
-		s.alarm = &next
+		s.alarm, w.written = &next, w.written || known
 	}
 	w.mu.Lock()
 	w.seen[t.id] = &s
@@ -419,3 +428,6 @@ func (w *Watcher) Source() (kind, failure string) {
 	defer w.mu.Unlock()
 	return w.kind, w.failure
 }
+
+// FenceFault says why the ACL fence at the old source does not hold, if there is one.
+func (w *Watcher) FenceFault() string { return w.fence.Fault() }

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/archive"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
+	nodehealth "tidemark/internal/broker/health"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/config"
@@ -148,6 +149,8 @@ type Options struct {
 	Jitter  func(n int64) int64
 	// Storage is nil on a node without real disks.
 	Storage Storage
+	// NodeHealth is nil in the simulator, which then runs no readiness probes.
+	NodeHealth *nodehealth.Node
 	// CredentialProblems names what locks clients out of this node's listeners; it may be nil.
 	CredentialProblems func() []string
 	// Secured: the listener that other clusters' mirrors are told of wants TLS or a log-in.

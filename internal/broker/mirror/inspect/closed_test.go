@@ -16,11 +16,16 @@ import (
 // openKafka denies only the topics that have an ACL.
 type openKafka struct {
 	Client
-	acls []source.ACL
+	acls    []source.ACL
+	missing []string
 }
 
 func (k openKafka) Config() *source.Config                     { return &source.Config{} }
 func (k openKafka) ACLs(context.Context) ([]source.ACL, error) { return k.acls, nil }
+
+func (k openKafka) MissingCapabilities(context.Context, ...source.Capability) ([]string, error) {
+	return k.missing, nil
+}
 
 func (k openKafka) Metadata(_ context.Context, topics []string) (*source.Metadata, error) {
 	md := &source.Metadata{Topics: make([]source.Topic, len(topics))}
@@ -45,9 +50,13 @@ func TestClosedTopicsGetExactGrants(t *testing.T) {
 	for i := range source.NamesPerGrant + 1 {
 		closeTo(int8(acl.Literal), fmt.Sprint("t", i))
 	}
-	notes, err := Source(t.Context(), k, Scope{Includes: func(name string) bool { return name != "excluded" }}, config.Default())
-	if err != nil || len(notes) < 2 || notes[0].Kind != verdict.Hidden {
-		t.Fatalf("%+v, %v", notes, err)
+	found, err := Source(t.Context(), k, Scope{Includes: func(name string) bool { return name != "excluded" }}, config.Default())
+	if err != nil {
+		t.Fatal(err)
+	}
+	notes := found.Notes
+	if len(notes) < 2 || notes[0].Kind != verdict.Hidden {
+		t.Fatalf("%+v", notes)
 	}
 	command, comment, _ := strings.Cut(notes[0].Fix, "#")
 	if strings.Count(command, "--topic t") != source.NamesPerGrant || !strings.Contains(comment, "1 more") {

@@ -42,8 +42,9 @@ func Rights(node *config.Broker, image *meta.Image, mirrorUser string) []verdict
 	if len(without) == 0 {
 		return nil
 	}
-	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, Fix: superUsersFix,
-		Detail: "no ACL allows these users anything, and they are not super users here: " + verdict.Names(slices.Collect(maps.Keys(without)))}}
+	names := slices.Collect(maps.Keys(without))
+	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, Fix: superUsersFix, ID: verdict.IDAbout("no-rights", names...),
+		Detail: "no ACL allows these users anything, and they are not super users here: " + verdict.Names(names)}}
 }
 
 // superUsers reports a source that has super users when this node has none. That also covers
@@ -52,5 +53,6 @@ func superUsers(settings map[string]string, node *config.Broker) []verdict.Note 
 	if _, has := settings["super.users"]; !has || !node.Security.Authorizes() || node.Security.SuperUsersText != "" {
 		return nil
 	}
-	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, Detail: "the source has super users, and a node here has none", Fix: superUsersFix}}
+	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, ID: "super-users",
+		Detail: "the source has super users, and a node here has none", Fix: superUsersFix}}
 }

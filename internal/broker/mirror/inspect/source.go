@@ -3,13 +3,11 @@
 package inspect
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"tidemark/internal/config"
@@ -25,7 +23,21 @@ type Client interface {
 	Config() *source.Config
 	Metadata(ctx context.Context, topics []string) (*source.Metadata, error)
 	ACLs(ctx context.Context) ([]source.ACL, error)
-	BrokerSettings(ctx context.Context, broker types.BrokerID) (map[string]string, error)
+	DescribeBroker(ctx context.Context, broker types.BrokerID) (set, inForce map[string]string, err error)
+	MissingCapabilities(ctx context.Context, wanted ...source.Capability) ([]string, error)
+}
+
+// Findings is the result of an inspection.
+type Findings struct {
+	Notes   []verdict.Note
+	Brokers int
+	Access  Access
+}
+
+// brokerConfig is the configuration of one of the source's brokers, or why it is unknown.
+type brokerConfig struct {
+	set, inForce map[string]string
+	err          error
 }
 
 // Scope is what a mirror was asked to copy.
@@ -40,7 +52,7 @@ type Scope struct {
 const probeSuffix = "tidemark-permission-probe"
 
 // Source inspects the source. An error means that its visibility could not be determined.
-func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) ([]verdict.Note, error) {
+func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) (*Findings, error) {
 	names, prefixes := literals(scope.Topics)
 	names = slices.DeleteFunc(names, func(name string) bool { return !scope.Includes(name) })
 	asked := append([]string{}, names...)
@@ -52,7 +64,12 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) ([]
 		return nil, err
 	}
 	notes := topicNotes(c.Config(), md, names)
+	var broker brokerConfig
+	if len(md.Brokers) > 0 {
+		broker.set, broker.inForce, broker.err = c.DescribeBroker(ctx, md.Brokers[0].ID)
+	}
 	entries, err := c.ACLs(ctx)
+	access := accessOf(c.Config(), entries, err, broker)
 	switch {
 	case isDenied(err):
 		notes = append(notes, verdict.Note{Area: verdict.Groups, Level: verdict.Warn, Kind: verdict.Hidden,
@@ -73,7 +90,12 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) ([]
 	if !slices.ContainsFunc(notes, limitsView) {
 		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Pass, Detail: "the mirror's user sees every topic and group in scope"})
 	}
-	return append(notes, features(ctx, c, md, node)...), nil
+	back, err := wayBack(ctx, c, md, broker.inForce)
+	if err != nil {
+		return nil, err
+	}
+	notes = slices.Concat(notes, features(c, broker, node), back, guarantees(md))
+	return &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access}, nil
 }
 
 func isDenied(err error) bool {
@@ -124,44 +146,23 @@ func denials(cfg *source.Config, entries []source.ACL, scope Scope) []verdict.No
 }
 
 // features reports what the source offers its clients and this node does not.
-func features(ctx context.Context, c Client, md *source.Metadata, node *config.Broker) (notes []verdict.Note) {
-	warn := func(detail, fix string) {
-		notes = append(notes, verdict.Note{Area: verdict.Features, Level: verdict.Warn, Detail: detail, Fix: fix})
+func features(c Client, broker brokerConfig, node *config.Broker) (notes []verdict.Note) {
+	warn := func(id, detail, fix string) {
+		notes = append(notes, verdict.Note{Area: verdict.Features, Level: verdict.Warn, ID: id, Detail: detail, Fix: fix})
 	}
-	var err error
-	var rights []verdict.Note
-	for _, b := range md.Brokers[:min(len(md.Brokers), 1)] {
-		settings, settingsErr := c.BrokerSettings(ctx, b.ID)
-		for _, what := range unserved(settings, node) {
-			warn("the source enables "+what+", which clients cannot use here", "")
-		}
-		if settingsErr == nil {
-			notes = append(notes, offsetsRetention(settings, node)...)
-		}
-		err, rights = errors.Join(settingsErr, err), superUsers(settings, node)
+	for _, what := range unserved(broker.set, node) {
+		warn(verdict.IDAbout("unserved", what), "the source enables "+what+", which clients cannot use here", "")
 	}
-	switch {
+	notes = append(notes, brokerSettings(broker.inForce, node.Current())...)
+	switch err := broker.err; {
 	case isDenied(err):
-		warn("delegation tokens and authentication mechanisms were not checked: "+c.Config().Principal()+" may not read the cluster's configs", c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
+		warn("settings-unknown", "broker settings, delegation tokens and authentication mechanisms were not checked: "+c.Config().Principal()+" may not read the cluster's configs", c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
 	case err != nil:
-		warn("not fully checked: "+verdict.Brief(err.Error()), "")
+		warn("settings-unknown", "not fully checked: "+verdict.Brief(err.Error()), "")
 	case len(notes) == 0:
-		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no delegation tokens or other SASL mechanisms at the source"}}
+		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no delegation tokens, other SASL mechanisms or higher limits at the source"}}
 	}
-	return append(notes, rights...)
-}
-
-// offsetsRetention warns if an idle group would lose its offsets sooner after a failover than at the source.
-func offsetsRetention(settings map[string]string, node *config.Broker) []verdict.Note {
-	const key, kafkaDefault = "offsets.retention.minutes", "10080"
-	minutes, err := strconv.ParseInt(cmp.Or(settings[key], kafkaDefault), 10, 64)
-	if err != nil || minutes <= int64(node.Offsets.RetentionMinutes) {
-		return nil
-	}
-	return []verdict.Note{{Area: verdict.Features, Level: verdict.Warn,
-		Detail: fmt.Sprintf("%s is %d at the source and %d here, so idle groups lose their offsets sooner after a failover",
-			key, minutes, node.Offsets.RetentionMinutes),
-		Fix: fmt.Sprintf("set %s=%d on every node", key, minutes)}}
+	return append(notes, superUsers(broker.set, node)...)
 }
 
 func unserved(settings map[string]string, node *config.Broker) []string {

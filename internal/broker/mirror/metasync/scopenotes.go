@@ -3,6 +3,7 @@ package metasync
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"tidemark/internal/broker/mirror/host"
@@ -29,7 +30,7 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			wait = securityPatience
 			continue
 		}
-		notes, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics, Includes: syncer.link.Filter().Topic}, syncer.link.Config)
+		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics, Includes: syncer.link.Filter().Topic}, syncer.link.Config)
 		if err != nil {
 			fails++
 			wait = syncer.link.Backoff(fails) + securityPatience
@@ -37,12 +38,16 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			continue
 		}
 		wait, fails = inspectInterval, 0
+		syncer.inspection.Store(found)
 		probeErr = probeBootstrap(syncer.link.Ctx, syncer.probe, probeErr != nil, func(err error) {
-			syncer.link.Health.Note(SyncInspect, append(notes, syncer.bootstrapNotes(err)...))
+			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, syncer.bootstrapNotes(err)))
 			syncer.link.Health.OK(SyncInspect)
 		})
 	}
 }
+
+// Inspection returns the result of the last successful inspection, or nil.
+func (syncer *Syncer) Inspection() *inspect.Findings { return syncer.inspection.Load() }
 
 // scopeNotes reports how many of the source's topics are visible, and which are left out.
 func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []verdict.Note {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/mirror/host"
+	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/sourceloss"
@@ -57,7 +58,8 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 			own++
 		}
 	}
-	syncer.link.Health.Note(host.SyncScram, userNotes(len(users), missing, usersOnlyHere(image, users)))
+	onlyHere := usersOnlyHere(image, users, config.Principals(syncer.link.Config.Security.SuperUsersText))
+	syncer.link.Health.Note(host.SyncScram, userNotes(syncer.link.Client.Config(), len(users), missing, onlyHere))
 	detail := fmt.Sprintf("%d copied, %d set here", copied, own)
 	if len(missing) > 0 {
 		slices.Sort(missing)

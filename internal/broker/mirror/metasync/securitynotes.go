@@ -3,6 +3,7 @@ package metasync
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/meta"
@@ -35,7 +36,7 @@ func (d aclDifference) notes() []verdict.Note {
 	note := verdict.Note{Area: verdict.ACLs, Level: verdict.Pass, Detail: d.text()}
 	switch {
 	case d.unenforced:
-		note.Level, note.Fix = verdict.Fail, "restart each node with --set authorizer=acl"
+		note.Level, note.ID, note.Fix = verdict.Fail, "acls-not-enforced", "restart each node with --set authorizer=acl"
 		note.Detail = verdict.Count(d.copied, "ACL") + " copied from the source but not enforced here"
 	case d.unknown > 0:
 		note.Level, note.Fix = verdict.Warn, "compare the output of kafka-acls.sh --list on both clusters"
@@ -45,29 +46,39 @@ func (d aclDifference) notes() []verdict.Note {
 }
 
 // usersOnlyHere lists the users that were added or imported here and that the source does not have.
-func usersOnlyHere(image *meta.Image, atSource []source.ScramUser) (names []string) {
+// It leaves out the super users, among which is the nodes' own.
+func usersOnlyHere(image *meta.Image, atSource []source.ScramUser, superUsers []string) (names []string) {
 	seen := map[string]bool{}
 	for _, u := range atSource {
 		seen[u.User] = true
 	}
 	for e := range image.Scrams() {
-		if !seen[e.ID.User] && e.Record.Mirror == "" {
+		if !seen[e.ID.User] && e.Record.Mirror == "" && !slices.Contains(superUsers, "User:"+e.ID.User) {
 			seen[e.ID.User], names = true, append(names, e.ID.User)
 		}
 	}
 	return names
 }
 
-// userNotes reports the source's SCRAM users that could not authenticate here. It names the users that
-// only this cluster has without a warning, because they may be its own rather than deleted ones.
-func userNotes(credentials int, missing, onlyHere []string) []verdict.Note {
+// userNotes reports the source's SCRAM users that could not authenticate here, and those that
+// only this cluster has. cfg is the mirror's own.
+func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) []verdict.Note {
 	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "every SCRAM user of the source has a credential here"}
 	switch {
 	case len(missing) > 0:
 		note.Level, note.Detail = verdict.Fail, "no credential here for "+verdict.Names(missing)
 		note.Fix = "tidemark user add USER, with the password it has at the source, or tidemark user import"
+		note.ID = verdict.IDAbout("missing-users", missing...)
+	case credentials == 0 && usesScram(cfg):
+		note.Level, note.ID, note.Fix = verdict.Warn, "users-unknown", "add each application's user with `tidemark user add`, and then accept this finding"
+		note.Detail = "the source uses SCRAM but lists no users, so missing ones cannot be found"
 	case credentials == 0:
 		note.Detail = "the source has no SCRAM users"
+	}
+	if len(onlyHere) > 0 && credentials > 0 {
+		return []verdict.Note{note, {Area: verdict.Users, Level: verdict.Warn, ID: verdict.IDAbout("extra-users", onlyHere...),
+			Detail: "deleted at the source, or never there, but able to authenticate here: " + verdict.Names(onlyHere),
+			Fix:    "tidemark user remove USER"}}
 	}
 	if len(onlyHere) > 0 {
 		note.Detail += "; not SCRAM users at the source, but able to authenticate here: " + verdict.Names(onlyHere)
@@ -78,8 +89,12 @@ func userNotes(credentials int, missing, onlyHere []string) []verdict.Note {
 // noUserListing describes a source before Kafka 2.7. That is a warning only where SCRAM is known to be in use.
 func noUserListing(cfg *source.Config) verdict.Note {
 	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "the source does not support listing SCRAM users"}
-	if cfg.SASL != nil && strings.HasPrefix(cfg.SASL.Mechanism, "SCRAM") {
+	if usesScram(cfg) {
 		note.Level, note.Fix = verdict.Warn, "tidemark user add USER, for each application user, or tidemark user import"
 	}
 	return note
+}
+
+func usesScram(cfg *source.Config) bool {
+	return cfg.SASL != nil && strings.HasPrefix(cfg.SASL.Mechanism, "SCRAM")
 }

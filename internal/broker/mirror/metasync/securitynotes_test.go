@@ -5,18 +5,19 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 	"tidemark/internal/testkit/mirrortest"
 )
 
 func TestUsersThatTheSourceHasDeletedAreNamed(t *testing.T) {
 	n, key := mirrortest.NewNode(t, 0), make([]byte, 32)
-	for _, user := range []string{"current", "former"} {
+	for _, user := range []string{"current", "former", "broker"} {
 		rec := meta.ScramRecord{User: user, Mechanism: meta.ScramSHA256, Salt: key, StoredKey: key, ServerKey: key, Iterations: 4096}
 		n.Put(t, n.Image().Keys().Scram(rec.ID()), rec.Encode())
 	}
-	notes := userNotes(1, nil, usersOnlyHere(n.Image(), []source.ScramUser{{User: "current"}}))
-	if !strings.HasSuffix(notes[0].Detail, "here: former") {
+	notes := userNotes(&source.Config{}, 1, nil, usersOnlyHere(n.Image(), []source.ScramUser{{User: "current"}}, []string{"User:broker"}))
+	if len(notes) != 2 || notes[1].Level != verdict.Warn || !strings.HasSuffix(notes[1].Detail, "here: former") {
 		t.Error(notes)
 	}
 }

@@ -29,7 +29,8 @@ type Syncer struct {
 	// accepting counts the AcceptRemovals calls that are writing.
 	accepting atomic.Int32
 	// settings is the outcome of the last config sync; nil before the first.
-	settings atomic.Pointer[settingsMemory]
+	settings   atomic.Pointer[settingsMemory]
+	inspection atomic.Pointer[inspect.Findings]
 }
 
 // New returns a syncer that passes the source's metadata on to copiers.

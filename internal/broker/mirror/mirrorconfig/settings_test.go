@@ -26,7 +26,7 @@ func TestSettingsOf(t *testing.T) {
 		}
 	}
 	for key := range settingFields {
-		if _, err := SettingsOf(node, map[string]string{key: "\x00("}); err == nil && key != "mirror.config.exclude" {
+		if _, err := SettingsOf(node, map[string]string{key: "\x00("}); err == nil && key != "mirror.config.exclude" && key != "mirror.check.accept" {
 			t.Errorf("%s takes any value: is it a key at all?", key)
 		}
 	}

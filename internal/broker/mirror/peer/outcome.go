@@ -121,6 +121,14 @@ type NodeEvidence struct {
 	// Transactional are the groups that this node has seen commit offsets in transactions.
 	Transactional []status.TransactionalGroup `json:"transactional,omitempty"`
 	Activity      status.Activity             `json:"activity,omitzero"`
+	// Hook is nil from an older node.
+	Hook *HookSetting `json:"hook,omitempty"`
+}
+
+// HookSetting says whether a node has a route hook.
+type HookSetting struct {
+	Node  types.BrokerID `json:"node"`
+	IsSet bool           `json:"isSet"`
 }
 
 // OpenTxn is a transaction that has no marker in a log yet.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,12 +25,13 @@ type Collector struct {
 	link           *host.Link
 	metadata       *metasync.Syncer
 	waitingOffsets func() []verdict.Note
+	monitor        *Monitor
 }
 
 // NewCollector returns a collector that reads link's health and may trigger metadata's syncs.
 // waitingOffsets reports the group offsets that this node has read and not stored.
-func NewCollector(link *host.Link, metadata *metasync.Syncer, waitingOffsets func() []verdict.Note) *Collector {
-	return &Collector{link: link, metadata: metadata, waitingOffsets: waitingOffsets}
+func NewCollector(link *host.Link, metadata *metasync.Syncer, monitor *Monitor, waitingOffsets func() []verdict.Note) *Collector {
+	return &Collector{link: link, metadata: metadata, monitor: monitor, waitingOffsets: waitingOffsets}
 }
 
 // evidenceSlack is how long past twice its interval a sync or a fetch still counts as current.
@@ -55,6 +57,11 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 		}
 	}
 	e.Notes = append(e.Notes, c.waitingOffsets()...)
+	if o.NodeHealth != nil {
+		routes := o.Config.Route
+		e.Hook = &peer.HookSetting{Node: o.Node.NodeID(), IsSet: routes.Hook != ""}
+		e.Notes = slices.Concat(e.Notes, c.healthNotes(), c.monitor.nodeNotes(routes.Hook != "" || len(routes.Addresses) > 0))
+	}
 	e.Notes = append(e.Notes, uncheckedFollowers(o.Node, c.link.Name)...)
 	if o.Storage != nil {
 		e.Notes = append(e.Notes, inspect.Disks(o.Node.NodeID(), o.Storage.Disks(), backlog)...)
@@ -78,6 +85,8 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 	e.RPO, e.MaxAge = s.RPOMs, 2*s.FetchMaxWaitMs+evidenceSlack
 	e.Syncs = append(e.Syncs, c.syncEvidence(host.SyncMetadata, verdict.Topics, s.MetadataRefreshMs),
 		c.syncEvidence(host.SyncConfigs, verdict.Settings, max(s.ConfigSyncMs, s.MetadataRefreshMs)))
+	backups, _ := c.monitor.Backups.last()
+	e.Accepted, e.Notes = s.CheckAccept, append(e.Notes, backups...)
 	e.Notes = append(e.Notes, c.metadata.MissingTopics(image)...)
 	if c.link.Record().Want != meta.WantStopped {
 		e.Notes = append(e.Notes, c.metadata.LossNotes()...)
@@ -157,6 +166,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	}
 	e.Notes = append(e.Notes, replicationNotes(image, st.Partitions)...)
 	e.Notes = append(e.Notes, restoreNotes(image, st)...)
+	e.Notes = withRoutingSummary(e.Notes, nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
 }

@@ -3,13 +3,10 @@ package route
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -30,25 +27,44 @@ func note(level verdict.Level, fix, format string, args ...any) verdict.Note {
 // IsConfigured reports whether a mirror's check is to cover routing.
 func (s *Service) IsConfigured() bool { return s.Enabled() || len(s.Config.Addresses) > 0 }
 
-// CheckNode tests this node's hook and certificates. hookNeeded says that another node has a hook.
-func (s *Service) CheckNode(ctx context.Context, node *config.Broker, mirror string, hookNeeded bool) []verdict.Note {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	certificates := s.checkCertificates(ctx, node)
-	e, ok := s.Node.Image().Mirror(mirror)
-	switch {
-	case ok && s.Enabled():
-		return append(certificates, s.checkHook(ctx, e.Record))
-	case hookNeeded:
-		return append(certificates, note(verdict.Fail, "set mirror.route.hook on every node", "node %d has no route hook", node.NodeID))
+// Certificates knows the names for which a node's listeners are valid.
+type Certificates interface {
+	Covers(listener, host string) bool
+}
+
+// CheckNode tests this node's hook and certificates.
+func (s *Service) CheckNode(ctx context.Context, node *config.Broker, certificates Certificates, mirror string) []verdict.Note {
+	notes := s.checkCertificates(node, certificates)
+	if e, ok := s.Node.Image().Mirror(mirror); ok && s.Enabled() {
+		notes = append(notes, s.checkHook(ctx, e.Record))
 	}
-	return certificates
+	return notes
+}
+
+// MissingHook is the finding about a node without a hook, when another has one.
+func MissingHook(node types.BrokerID) verdict.Note {
+	return note(verdict.Fail, "set mirror.route.hook on every node", "node %d has no route hook", node)
+}
+
+// isMoving reports whether an operation is taking the addresses from one side to the other.
+func isMoving(rec *meta.MirrorRecord) bool {
+	switching := rec.Switch != nil && rec.Switch.State == meta.SwitchWorking
+	returning := rec.Return.Active() && (rec.Return.Committed() || rec.Route != nil && rec.Route.Target == meta.RouteCut)
+	return switching || returning || rec.Route != nil && rec.Route.State == meta.RoutePending
+}
+
+// StateOf returns a text that changes whenever an earlier check of the routing stops being valid.
+func StateOf(rec *meta.MirrorRecord) string {
+	return fmt.Sprint(rec.Want, rec.StartID, rec.Route, isMoving(rec))
 }
 
 func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord) verdict.Note {
+	if isMoving(rec) {
+		return note(verdict.Warn, "", "the route hook is not tested while the addresses are being moved")
+	}
 	id, cfg := s.Node.Me().ID, s.Config
 	cfg.TimeoutMs = min(cfg.TimeoutMs, types.Millis(probeTimeout.Milliseconds()))
-	output, err := runHook(context.WithoutCancel(ctx), cfg, "status", rec.Name, 0)
+	output, err := runHook(ctx, cfg, "status", rec.Name, 0)
 	if err != nil {
 		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name), "the route hook of node %d failed: %v", id, err)
 	}
@@ -63,7 +79,7 @@ func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord) verdict
 }
 
 // checkCertificates passes if one TLS listener that applications may use is valid for all the names.
-func (s *Service) checkCertificates(ctx context.Context, node *config.Broker) []verdict.Note {
+func (s *Service) checkCertificates(node *config.Broker, certificates Certificates) []verdict.Note {
 	if !s.Enabled() && s.Config.Listener != "" {
 		return nil // the addresses stay with the other cluster
 	}
@@ -72,7 +88,7 @@ func (s *Service) checkCertificates(ctx context.Context, node *config.Broker) []
 		if !strings.HasSuffix(node.Protocol(l.Name), "SSL") || s.Config.Listener != "" && l.Name != s.Config.Listener || len(s.Config.Addresses) == 0 {
 			continue
 		}
-		err := s.checkCertificate(ctx, l)
+		err := s.checkCertificate(certificates, l.Name)
 		if err == nil {
 			return []verdict.Note{note(verdict.Pass, "", "the certificates cover the names")}
 		}
@@ -84,30 +100,10 @@ func (s *Service) checkCertificates(ctx context.Context, node *config.Broker) []
 	return []verdict.Note{note(verdict.Fail, "add the names in mirror.route.addresses to its certificate", "node %d: %v", node.NodeID, errors.Join(faults...))}
 }
 
-// checkCertificate connects to a listener of this node, to see the certificate that it really serves.
-func (s *Service) checkCertificate(ctx context.Context, l config.Listener) error {
-	if b, ok := s.Node.Image().Broker(s.Node.Me().ID); ok && l.Port == 0 {
-		for _, e := range b.Record.Endpoints {
-			if e.Listener == l.Name {
-				l.Port = e.Port
-			}
-		}
-	}
-	var leaf *x509.Certificate
-	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
-		leaf = state.PeerCertificates[0]
-		return nil
-	}}}
-	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port))))
-	if err == nil {
-		conn.Close()
-	}
-	if leaf == nil { // with it, an error only means that the listener wants a client certificate
-		return fmt.Errorf("cannot read its certificate: %w", err)
-	}
+func (s *Service) checkCertificate(certificates Certificates, listener string) error {
 	var missing []string
 	for _, address := range s.Config.Addresses {
-		if host, _, _ := config.SplitAddress(address); leaf.VerifyHostname(host) != nil {
+		if host, _, _ := config.SplitAddress(address); !certificates.Covers(listener, host) {
 			missing = append(missing, host)
 		}
 	}
@@ -120,7 +116,10 @@ func (s *Service) checkCertificate(ctx context.Context, l config.Listener) error
 // CheckMirror tests what is the same on all nodes. sourceBrokers is 0 if their number is unknown.
 func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourceBrokers int) []verdict.Note {
 	image, addresses := s.Node.Image(), s.Config.Addresses
-	notes := checkAddresses(ctx, addresses)
+	var notes []verdict.Note
+	if rec.Want != meta.WantStopped { // they lead here then, and each probe would be audited as a failed handshake
+		notes = checkAddresses(ctx, addresses)
+	}
 	if writable := writableTopics(image); s.Config.Listener != "" && rec.FailedBack && rec.Want != meta.WantStopped && len(writable) > 0 {
 		notes = append(notes, note(verdict.Warn, "move or delete those topics", "no client is sent to the primary while these topics are writable here: %s", verdict.Names(writable)))
 	}

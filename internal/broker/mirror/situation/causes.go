@@ -28,6 +28,9 @@ func (f Facts) causes(sourceAway bool) []status.Cause {
 	if len(list) == 0 && (!sourceAway || st.State == status.StateStopping) {
 		add(verdict.Fail, "mirror", verdict.Brief(st.Reason))
 	}
+	if f.SourceFenced {
+		add(verdict.Fail, "fence", f.oldSource().FenceFault)
+	}
 	if st.Switchover != nil {
 		add(verdict.Warn, "switchover", st.Switchover.Message)
 	}
@@ -43,12 +46,12 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 	unproven := slices.ContainsFunc(f.Status.Readiness, func(n verdict.Note) bool {
 		return n.Area == verdict.Data && n.Level == verdict.Fail && n.Kind != verdict.Lagging
 	})
-	index := map[core.Reason]int{}
+	index, fenced := map[core.Reason]int{}, f.isFenceIntact()
 	for i := range f.Status.Partitions {
 		p := &f.Status.Partitions[i]
 		text := cmp.Or(p.NotWritable, p.Reason)
 		code, _ := core.ReasonOf(text)
-		if text == "" || sourceAway && code == core.SourceUnreachable || p.SplitBrain != nil && f.SourceFenced {
+		if text == "" || sourceAway && code == core.SourceUnreachable || p.SplitBrain != nil && fenced {
 			continue
 		}
 		at, seen := index[code]
@@ -88,6 +91,7 @@ func (f Facts) noteCauses(sourceAway, partitionsExplain bool) (list []status.Cau
 	for _, n := range f.Status.Readiness {
 		switch {
 		case n.Level == verdict.Pass, n.Level == verdict.Warn && n.Kind == "" && n.Area != verdict.Replication:
+		case n.Area == verdict.Routing && f.Status.Route != nil && f.Status.Route.State == meta.RouteFailed: // a cause of its own
 		case n.Kind == verdict.Lagging, n.Summary && explained:
 		case sourceAway && (n.Kind == verdict.Unproven || n.Kind == verdict.Hidden), stopped && n.Area == verdict.Permissions:
 		default:

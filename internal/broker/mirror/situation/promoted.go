@@ -50,9 +50,13 @@ func (f Facts) takeover() string {
 func (f Facts) oldSource() (view status.Activity) {
 	for _, n := range f.Nodes {
 		view.Source, view.SourceError = cmp.Or(view.Source, n.Source), cmp.Or(view.SourceError, n.SourceError)
+		view.FenceFault = cmp.Or(view.FenceFault, n.FenceFault)
 	}
 	return view
 }
+
+// isFenceIntact reports whether the source has a fence, and no node has seen it fail.
+func (f Facts) isFenceIntact() bool { return f.SourceFenced && f.oldSource().FenceFault == "" }
 
 func (f Facts) onlyAtSource() (records int64) {
 	for _, p := range f.Status.Partitions {
@@ -133,7 +137,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")
 		s.Next += when(f.Secured, " --admin-config names the client properties of a Kafka user who may write.")
 		s.Operations, s.Suggested = []string{opReturn, opRollback}, opReturn
-		if !f.SourceFenced {
+		if !f.isFenceIntact() {
 			s.Operations = append(s.Operations, opFence)
 		}
 	} else {
@@ -143,7 +147,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	}
 	following := f.count(func(p *status.PartitionStatus) bool { return p.OldSource != nil && p.OldSource.Mirror })
 	switch n := f.count(hasSplitBrain); {
-	case n > 0 && !f.SourceFenced:
+	case n > 0 && !f.isFenceIntact():
 		s.State, s.Level = status.SituationSplitBrain, verdict.Fail
 		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, verdict.Count(n, "partition"))
 		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)

@@ -45,7 +45,9 @@ type Facts struct {
 	Addresses []status.Address
 	// Secured is set if the source needs TLS or SASL.
 	Secured bool
-	// SourceFenced is set if ACLs stop the writers of a Kafka source.
+	// SourceRejects is set if the source responds, and credentials or certificates keep the mirror out.
+	SourceRejects bool
+	// SourceFenced is set if ACLs were created to stop the writers of a Kafka source. See isFenceIntact.
 	SourceFenced bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool

@@ -34,6 +34,11 @@ func (f Facts) standby() status.Situation {
 			s.Command = f.command("wait")
 		}
 		s.Causes = f.sourceCause()
+	case down && f.SourceRejects:
+		s.State, s.Happening = status.SituationNotReady, "The source is running, but the mirror cannot authenticate with it"
+		s.Next = "Correct the credentials or certificates. Do not fail over for this: applications may still write to the source."
+		s.Command, s.Operations = f.command("alter", "--source-config", "FILE"), []string{opDrill, opFailover}
+		s.Causes = append(f.sourceCause(), f.causes(true)...)
 	case down:
 		f.sourceDown(&s)
 	case st.Switchover != nil && st.Switchover.State == meta.SwitchWorking:

@@ -93,6 +93,8 @@ type Activity struct {
 	// Source is "kafka" or "tidemark" if the last check of the old source succeeded. SourceError is why it failed.
 	Source      string `json:"source,omitempty"`
 	SourceError string `json:"sourceError,omitempty"`
+	// FenceFault says why the ACL fence at the old source does not hold.
+	FenceFault string `json:"fenceFault,omitempty"`
 	// Producers and Consumers identify the active clients.
 	Producers []string `json:"producers,omitempty"`
 	Consumers []string `json:"consumers,omitempty"`

@@ -8,7 +8,7 @@ const levels = ['fail', 'warn', 'pass'];
 
 /** The items of `mirror check`, worst first. @param {Note[]} notes */
 export const checkList = (notes) => el('ul.checks', notes.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level)).map((n) =>
-  el('li', badge(n.level, n.level), el('strong', n.area), el('', prose(n.detail), n.fix && remedy(n.fix)))));
+  el('li', badge(n.level, n.accepted ? 'accepted' : n.level), el('strong', n.area), el('', prose(n.detail), n.fix && remedy(n.fix)))));
 
 /** @param {{ topic: string, partition: number }} p */
 export const partitionName = (p) => `${p.topic}-${p.partition}`;

@@ -37,8 +37,8 @@ function LastRuns({ session, mirror }) {
   })]);
 }
 
-/** The readiness items that the situation has not stated. @param {Status} status */
-const otherItems = ({ readiness, situation }) => readiness?.filter((n) => n.level !== 'fail' && !situation?.causes?.some((c) => c.detail === n.detail)) ?? [];
+/** The readiness items that the situation and the archive's card have not stated. @param {Status} status */
+const otherItems = ({ readiness, situation }) => readiness?.filter((n) => n.level !== 'fail' && n.area !== 'archive' && !situation?.causes?.some((c) => c.detail === n.detail)) ?? [];
 
 /** @param {ViewProps} props */
 export function Overview(props) {

@@ -1,0 +1,65 @@
+// Package health watches what a node needs in order to keep serving: its certificates, the metadata quorum and
+// free space. The readiness check and the metrics show the same readings, and no reading sends a request.
+package health
+
+import (
+	"slices"
+	"time"
+
+	"tidemark/internal/auth/tlsconfig"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/telemetry"
+)
+
+// Node reads one node's health. Its fields do not change once it is in use.
+type Node struct {
+	ID         types.BrokerID
+	Interfaces []Interface
+	Disks      []*Disk
+	Quorum     func() Quorum
+}
+
+// Notes returns the node's findings.
+func (n *Node) Notes(now time.Time) []verdict.Note {
+	notes := n.Quorum().notes(n.ID)
+	for _, i := range n.Interfaces {
+		notes = append(notes, i.Notes(n.ID, now)...)
+	}
+	for _, d := range n.Disks {
+		notes = append(notes, d.notes(n.ID)...)
+	}
+	return notes
+}
+
+// Covers reports whether a TLS listener's certificate is valid for a host.
+func (n *Node) Covers(listener, host string) bool {
+	return slices.ContainsFunc(n.Interfaces, func(i Interface) bool { return i.Name == listenerPrefix+listener && i.Stores.Covers(host) })
+}
+
+const listenerPrefix = "listener-"
+
+// Listener returns the interface of a Kafka listener. clientAuth is its ssl.client.auth.
+func Listener(name string, stores *tlsconfig.Config, clientAuth string) Interface {
+	return Interface{Name: listenerPrefix + name, Stores: stores, VerifiesClients: clientAuth == "required" || clientAuth == "requested",
+		Fix: "renew it in the listener's key store or trust store, which the node reloads, or remove a CA that is no longer used"}
+}
+
+// Stat returns the readings for the metrics.
+func (n *Node) Stat() telemetry.HealthStat {
+	q := n.Quorum()
+	s := telemetry.HealthStat{Expiries: map[string]time.Time{}, Quorum: telemetry.QuorumStat{
+		Registered: !q.Lapsed, HasLeader: q.HasLeader, Voters: q.Voters, VotersDown: len(q.Down), Bytes: q.Bytes, MaxBytes: q.MaxBytes,
+	}}
+	for _, i := range n.Interfaces {
+		if first := i.Stores.FirstToExpire(i.VerifiesClients); first != nil {
+			s.Expiries[i.Name] = first.NotAfter
+		}
+	}
+	for _, d := range n.Disks {
+		if free, err := d.Free(d.Path); err == nil { // a failed directory has its own metric
+			s.Disks = append(s.Disks, telemetry.DiskStat{Path: d.Path, Free: free, SecondsLeft: d.secondsLeft()})
+		}
+	}
+	return s
+}

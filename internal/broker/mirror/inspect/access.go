@@ -1,0 +1,176 @@
+package inspect
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+const (
+	allowEveryone = "allow.everyone.if.no.acl.found"
+	anonymous     = "User:ANONYMOUS"
+)
+
+// Access is how the source authorizes its clients. It is zero if the source's ACLs cannot be listed.
+type Access struct {
+	bindings bindings
+	// mayBeOpen is set unless the source is known to deny a resource that has no ACL. Kafka shows that
+	// the setting is set, but not its value. That the mirror can see such a resource is the other half of the evidence.
+	mayBeOpen  bool
+	mirrorUser string
+}
+
+func accessOf(cfg *source.Config, entries []source.ACL, listErr error, broker brokerConfig) Access {
+	a := Access{mirrorUser: cfg.Principal()}
+	if listErr != nil {
+		e, ok := errors.AsType[*source.Error](listErr)
+		a.mayBeOpen = ok && e.Code == errcode.SecurityDisabled
+		return a
+	}
+	value, isSet := broker.set[allowEveryone]
+	a.mayBeOpen = isSet && !strings.EqualFold(value, "false") || isDenied(broker.err)
+	for _, e := range entries {
+		a.bindings = append(a.bindings, acl.Binding{Resource: acl.ResourceType(e.Resource), Pattern: acl.PatternType(e.Pattern), Name: e.Name,
+			Principal: e.Principal, Host: e.Host, Operation: acl.Operation(e.Operation), Permission: acl.Permission(e.Permission)})
+	}
+	slices.SortFunc(a.bindings, acl.Compare)
+	return a
+}
+
+// bindings is a sorted acl.Index.
+type bindings []acl.Binding
+
+// Has implements acl.Index.
+func (s bindings) Has(b acl.Binding) bool {
+	_, found := slices.BinarySearchFunc(s, b, acl.Compare)
+	return found
+}
+
+// From implements acl.Index.
+func (s bindings) From(b acl.Binding) iter.Seq[acl.Binding] {
+	i, _ := slices.BinarySearchFunc(s, b, acl.Compare)
+	return slices.Values(s[i:])
+}
+
+// Standby is a node that enforces ACLs.
+type Standby struct {
+	Mirror string
+	Config *config.Broker
+	Image  *meta.Image
+	// Names holds the mirrored topics and groups, sorted.
+	Names map[acl.ResourceType][]string
+	// Copies reports whether the mirror copies an ACL, which then only has to arrive.
+	Copies func(acl.Binding) bool
+}
+
+// Compare reports the applications that the source authorizes and the standby would deny.
+func (a Access) Compare(here Standby) (notes []verdict.Note) {
+	rules := &acl.Rules{SuperUsers: map[string]bool{}, AllowIfNone: here.Config.Security.AllowIfNoACL}
+	for _, principal := range config.Principals(here.Config.Security.SuperUsersText) {
+		rules.SuperUsers[principal] = true
+	}
+	fail := func(id string, subjects []string, detail, fix string) {
+		if len(subjects) > 0 {
+			notes = append(notes, verdict.Note{Area: verdict.ACLs, Level: verdict.Fail, ID: id, Detail: detail + verdict.Names(subjects), Fix: fix})
+		}
+	}
+	fail("open-at-source", a.closedHere(here, rules), "these need no ACL at the source, and only super users could use them here: ",
+		"set "+allowEveryone+"=true on every node, or grant the applications ACLs")
+	denied := a.deniedHere(here, rules)
+	fail(verdict.IDAbout("denied-here", denied...), denied, "allowed at the source and denied here: ",
+		"remove the DENY entries that were added here, or let mirror.acl.include, mirror.acl.exclude and mirror.acl.sync.ms copy the grants")
+	var foreign []string
+	for _, b := range a.bindings {
+		if _, used := here.firstMatch(b); used && b.Permission == acl.Allow && !strings.HasPrefix(b.Principal, "User:") {
+			foreign = append(foreign, b.Principal)
+		}
+	}
+	fail(verdict.IDAbout("principal-types", foreign...), foreign, "the source's ACLs name principals that nobody can authenticate as here: ",
+		"grant their members ACLs as User:NAME here, and then accept this finding")
+	return notes
+}
+
+// closedHere lists the resources that are open to everyone at the source, and for which nobody has an ACL here.
+func (a Access) closedHere(here Standby, rules *acl.Rules) (closed []string) {
+	everyoneIsSuper := a.mirrorUser == anonymous && rules.SuperUsers[anonymous]
+	if !a.mayBeOpen || rules.AllowIfNone || everyoneIsSuper {
+		return nil
+	}
+	// Only the absence of ACLs makes the two rules decide differently.
+	open, strict, stranger := &acl.Rules{AllowIfNone: true}, &acl.Rules{}, acl.Who{Principal: "User:"}
+	hasNoACL := func(index acl.Index, kind acl.ResourceType, name string) bool {
+		return open.May(index, stranger, acl.Read, kind, name) && !strict.May(index, stranger, acl.Read, kind, name)
+	}
+	for kind, names := range here.Names {
+		for _, name := range names {
+			if hasNoACL(a.bindings, kind, name) && hasNoACL(here.Image.ACLs(), kind, name) {
+				closed = append(closed, resourceText(kind, name))
+			}
+		}
+	}
+	return closed
+}
+
+// deniedHere tries the source's grants on both sides, wherever the two have different ACLs.
+func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
+	local, atSource := here.Image.ACLs(), &acl.Rules{}
+	try := func(grant acl.Binding, name string) {
+		if grant.Permission != acl.Allow || grant.Principal == a.mirrorUser && a.mirrorUser != anonymous {
+			return
+		}
+		who := acl.Who{Principal: grant.Principal, Hosts: []string{grant.Host}}
+		for _, op := range []acl.Operation{acl.Read, acl.Write} {
+			granted := grant.Operation == op || grant.Operation == acl.All
+			if granted && atSource.May(a.bindings, who, op, grant.Resource, name) && !rules.May(local, who, op, grant.Resource, name) {
+				denied = append(denied, grant.Principal+" on "+resourceText(grant.Resource, name))
+			}
+		}
+	}
+	var ownDenials []acl.Binding
+	for e := range local.All() {
+		if b := e.Record.Binding(); b.Permission == acl.Deny && e.Record.Mirror != here.Mirror {
+			ownDenials = append(ownDenials, b)
+		}
+	}
+	for _, grant := range a.bindings {
+		name, used := here.firstMatch(grant)
+		if !used || here.Copies(grant) && !local.Has(grant) {
+			continue
+		}
+		try(grant, name)
+		for _, denial := range ownDenials {
+			if name, used := here.firstMatch(denial); used && denial.Resource == grant.Resource {
+				try(grant, name)
+			}
+		}
+	}
+	return denied
+}
+
+// firstMatch returns a mirrored resource to which an ACL applies. Every transactional id counts as one.
+func (s Standby) firstMatch(b acl.Binding) (name string, found bool) {
+	names := s.Names[b.Resource]
+	i, exact := slices.BinarySearch(names, b.Name)
+	switch {
+	case exact || b.Resource == acl.TransactionalID:
+		return b.Name, true
+	case b.Pattern == acl.Literal && b.Name == acl.Wildcard && len(names) > 0:
+		return names[0], true
+	case b.Pattern == acl.Prefixed && i < len(names):
+		return names[i], strings.HasPrefix(names[i], b.Name)
+	}
+	return "", false
+}
+
+func resourceText(kind acl.ResourceType, name string) string {
+	return fmt.Sprint(strings.ToLower(kind.String()), " ", name)
+}

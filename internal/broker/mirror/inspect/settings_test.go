@@ -1,0 +1,43 @@
+package inspect
+
+import (
+	"testing"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+func TestOnlySettingsThatGiveLessHereAreReported(t *testing.T) {
+	for value, want := range map[string]int{"": 0, "60": 0, "10080": 0, "86400": 1} {
+		if got := brokerSettings(map[string]string{"offsets.retention.minutes": value}, config.Default()); len(got) != want {
+			t.Errorf("%q: %+v", value, got)
+		}
+	}
+}
+
+func TestWayBackAndGuarantees(t *testing.T) {
+	for want, k := range map[verdict.Level]openKafka{verdict.Pass: {}, verdict.Warn: {missing: []string{"create topics"}}} {
+		if got, err := wayBack(t.Context(), k, &source.Metadata{}, nil); err != nil || got[0].Level != want {
+			t.Errorf("%+v, %v", got, err)
+		}
+	}
+	for id, want := range map[string]int{"redpanda.0faa4595": 1, "MkU3OEVBNTcwNTJENDM2Qk": 0} {
+		if got := guarantees(&source.Metadata{ClusterID: id}); len(got) != want {
+			t.Errorf("%s: %+v", id, got)
+		}
+	}
+}
+
+func TestRolesOfTheSourceFail(t *testing.T) {
+	here := Standby{Config: config.Default(), Image: meta.Empty("c"), Names: map[acl.ResourceType][]string{acl.Topic: {"orders"}},
+		Copies: func(acl.Binding) bool { return true }}
+	for topic, want := range map[string]int{"orders": 1, "not-mirrored": 0} {
+		a := Access{bindings: bindings{{Resource: acl.Topic, Pattern: acl.Literal, Name: topic, Principal: "Role:x", Permission: acl.Allow}}}
+		if got := a.Compare(here); len(got) != want {
+			t.Errorf("%s: %+v", topic, got)
+		}
+	}
+}

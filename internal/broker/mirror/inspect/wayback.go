@@ -1,0 +1,42 @@
+package inspect
+
+import (
+	"context"
+	"strings"
+
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/source"
+)
+
+// wayBack reports what a user who only reads can know about a return to the source.
+func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[string]string) ([]verdict.Note, error) {
+	n := verdict.Note{Area: verdict.WayBack, Level: verdict.Pass, Detail: "the source is Tidemark, which can fail back"}
+	if md.Tidemark {
+		return []verdict.Note{n}, nil
+	}
+	missing, err := c.MissingCapabilities(ctx, source.WritesRecords, source.WritesTransactions, source.DeletesRecords,
+		source.CreatesTopics, source.DeletesTopics, source.ChangesSettings, source.CommitsOffsets)
+	switch {
+	case len(missing) > 0:
+		n.Level, n.ID, n.Fix = verdict.Warn, "return-versions", "upgrade the source to Kafka 3.0 or later, or plan to return to a new cluster"
+		n.Detail = "the source lacks the API versions that a return or a restore needs to " + strings.Join(missing, ", ")
+	case inForce["delete.topic.enable"] == "false":
+		n.Level, n.ID, n.Fix = verdict.Warn, "return-deletions", "set delete.topic.enable=true at the source before such an operation"
+		n.Detail = "the source does not delete topics, so a return cannot rebuild one and a restore cannot replace one"
+	default:
+		n.Detail = "the source offers the requests that a return needs. Unproven, because the mirror only reads: " +
+			"an administrator's permissions, topic policies, and whether the copy would keep up"
+	}
+	return []verdict.Note{n}, err
+}
+
+// guarantees names what does not hold on a source that only speaks Kafka's protocol.
+func guarantees(md *source.Metadata) []verdict.Note {
+	if !strings.HasPrefix(md.ClusterID, "redpanda.") {
+		return nil
+	}
+	return []verdict.Note{{Area: verdict.ExactlyOnce, Level: verdict.Warn, ID: "redpanda",
+		Fix: "accept this finding if no application uses transactions",
+		Detail: "the source is Redpanda, which stores transactions differently: a consistent failover does not cover " +
+			"consumer offsets, and a topic with transactions may never count as complete"}}
+}

@@ -1,0 +1,39 @@
+package broker
+
+import (
+	"time"
+
+	"tidemark/internal/broker/health"
+)
+
+// newHealth connects package health to the node's listeners, directories and metadata store.
+func newHealth(b *Broker) *health.Node {
+	n := &health.Node{ID: b.cfg.NodeID, Interfaces: health.PEMInterfaces(b.cfg), Quorum: func() health.Quorum { return quorumOf(b) }}
+	for _, l := range b.cfg.Listeners {
+		if stores := b.credentials.Stores(l.Name); stores != nil {
+			n.Interfaces = append(n.Interfaces, health.Listener(l.Name, stores, b.cfg.ClientAuth(l.Name)))
+		}
+	}
+	for _, d := range b.dirs.Opened() {
+		disk := &health.Disk{Path: d.Path, Free: d.FS.FreeBytes}
+		b.chores.every(health.SampleEvery, func() { disk.Sample(time.Now()) })
+		n.Disks = append(n.Disks, disk)
+	}
+	return n
+}
+
+func quorumOf(b *Broker) health.Quorum {
+	q := health.Quorum{Lapsed: b.session.Lapsed()}
+	if b.quorum == nil {
+		return q
+	}
+	local, image := b.quorum.Local(), b.Image()
+	q.HasLeader, q.Voters, q.Bytes, q.MaxBytes = local.HasLeader, len(local.Voters), local.Bytes, local.MaxBytes
+	for member, name := range local.Voters {
+		node, named := NodeOfMember(name)
+		if _, registered := image.BrokerEpoch(node); named && !registered {
+			q.Down = append(q.Down, member)
+		}
+	}
+	return q
+}
