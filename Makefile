@@ -165,6 +165,9 @@ kafka-ci: ## make kafka without its slowest tests, and with kafka-archive and sh
 production: $(BIN) jars ## an old, distant and secured Kafka and its standby are killed together, and Streams must stay exact; FORM=full has 2 GiB and a million transactional ids
 	TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 30m -v ./test/production/
 
+readiness: ## break a secured standby in each known way, and test the check, the alerts (needs promtool) and the fixes
+	TIDEMARK_ALL_FAULTS=1 $(TEST) -parallel 4 -timeout 30m ./test/readiness/
+
 way-back: $(BIN) jars ## a crash with a tail and a return by the printed commands, with Streams running, on self-managed Kafka and emulated platforms; F selects cases (long)
 	TIDEMARK_WAY_BACK=1 TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 90m -v -run '^TestWayBack$$/$(F)' ./test/production/
 
@@ -251,6 +254,9 @@ bench-size: $(BIN) jars #: bytes read and live heap of each operation at 2 and 2
 
 bench-large: $(BIN) $(RELEASE_BIN) #: first copy, idle cost, check and failover of 5,000 and 50,000 quiet partitions, as ratios to the last release (long)
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 2h -bench LargeMirror
+
+bench-readiness: #: processor time of the background readiness evaluation at 50,000 partitions
+	$(TEST) -timeout 30m -run '^$$' -bench . -benchtime 10x ./test/readiness/
 
 bench-source: $(BIN) $(RELEASE_BIN) jars #: CPU that a standby adds to Apache Kafka with quiet partitions, as a ratio to the last release
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(BENCH) 60m -v -bench SourceLoad
