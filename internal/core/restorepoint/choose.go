@@ -130,6 +130,7 @@ func (t *Topic) fit(stored Stored) *Topic {
 		if isPurged && max(o.Offset, 0) < min(start, t.Ends[o.Partition]) {
 			return nil // the application has deleted records that it would need again
 		}
+		o.Absent = o.Absent || o.Offset < 0
 		if isPurged || o.Offset < 0 {
 			o.Offset = max(o.Offset, start)
 		}

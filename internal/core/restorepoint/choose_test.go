@@ -68,3 +68,10 @@ func TestAPointMustDescribeEveryTransactionalPartition(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAbortedFirstCommitCreatesNoOffset(t *testing.T) {
+	got := Choose([]Point{copied(types.NoOffset, 0)}, []Stored{{ID: input, Partitions: []Range{{Start: 3, End: 100}}}}, now, true)
+	if o := got.Topics[input].Offsets[0]; !o.Absent || o.Offset != 3 {
+		t.Errorf("%+v", o)
+	}
+}

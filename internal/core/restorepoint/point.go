@@ -43,6 +43,7 @@ type Offset struct {
 	Partition int32        `json:"partition"`
 	Offset    types.Offset `json:"offset"`
 	Metadata  string       `json:"metadata,omitempty"`
-	// Deleted means that the source had just deleted the offset, perhaps with its topic, which a mirror notices later.
-	Deleted bool `json:"deleted,omitempty"`
+	// Absent means that the source had no offset, so this one only replaces one that was polled. It is the last value
+	// of a deleted offset, or in a Choice the log start for a group whose first commit follows the point.
+	Absent bool `json:"absent,omitempty"`
 }

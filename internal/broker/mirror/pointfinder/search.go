@@ -121,7 +121,7 @@ func (s search) topicsOf(facts []core.TxnFacts, found txnhistory.Point) map[type
 	for _, c := range found.Offsets {
 		o := restorepoint.Offset{Group: c.Group, Partition: c.Partition, Offset: c.Offset, Metadata: c.Metadata}
 		if last, deleted := found.Deleted[c.Key]; deleted && c.Offset < 0 {
-			o.Offset, o.Metadata, o.Deleted = last.Offset, last.Metadata, true
+			o.Offset, o.Metadata, o.Absent = last.Offset, last.Metadata, true
 		}
 		if s.hasGroup(c.Group) {
 			byName[c.Topic].Offsets = append(byName[c.Topic].Offsets, o)

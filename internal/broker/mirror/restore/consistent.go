@@ -221,7 +221,7 @@ func (p *plan) setTransactionalOffsets(choice restorepoint.Choice, offsets group
 			}
 			tp := types.TopicPartition{Topic: t.Name, Partition: o.Partition}
 			polled, lingers := changed[o.Group][tp]
-			if !o.Deleted || lingers && t.HasOffsetsOf(polled.TopicID) {
+			if !o.Absent || lingers && t.HasOffsetsOf(polled.TopicID) {
 				changed[o.Group][tp] = status.PastOffset{Topic: t.Name, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
 			}
 		}
