@@ -21,6 +21,8 @@ const (
 	unreadRecords = "unread-records"
 	newReaders    = "new-readers"
 	unrehearsed   = "unrehearsed"
+
+	splitApplication = "split-application"
 )
 
 // difference is what a preview says will change at Kafka.
@@ -125,7 +127,10 @@ func (m *restoring) acceptBlock(args []string, failed output) []string {
 	m.check(m.source, m.source.ledger, fmt.Sprintf("after a restore that failed with %v", failed.err()))
 	var plan struct{ Difference difference }
 	preview := m.tryRestore(&plan, append(args, "--dry-run")...)
-	flags := m.acceptHarms(plan.Difference, func(harm, _ string) bool { return harm == olderRecords && m.trims() })
+	flags := m.acceptHarms(plan.Difference, func(harm, _ string) bool {
+		deleted := m.source.ledger[m.topic] != m.original // with the producers by which its application's output is found
+		return harm == olderRecords && m.trims() || harm == splitApplication && deleted
+	})
 	if m.policy != "" {
 		flags = append(flags, "--accept="+unrehearsed+":"+m.topic)
 		m.cover("announced: a policy blocks a replacement")
