@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/broker/mirror/status"
 )
 
 // copyExactlyOnce runs an application that copies each record to the same partition of another topic.
@@ -95,11 +97,17 @@ func (r *restoreCase) badWrites() {
 	r.awaitPayments(output, written)
 	r.awaitOffset(r.here, group, input, 10)
 	r.chooseMoment(input, output) // the history has a consistent point from now on
-	for n := range 200 {
-		pay("good", 1000+n)
-	}
-	r.at = time.Now().Format(time.RFC3339Nano) // the application is at work
-	pay("good", 2000)
+	eventually(r.t, time.Minute, "the history has a state in which the application is at work", func() error {
+		for range 100 {
+			pay("good", 1000+len(written[0])+len(written[1]))
+		}
+		past, err := r.api.Restore(r.ctx, "standby", status.RestoreRequest{At: "0s", Topics: []string{output}, Prefix: "old.", DryRun: true})
+		r.at = status.TimeText(past.At)
+		if err == nil && past.Topics[0].Partitions[0].End < 30 {
+			err = fmt.Errorf("it has %+v", past.Topics)
+		}
+		return err
+	})
 	for n := range 36 {
 		pay([]string{"good", "bad", "good"}[n%3], 20+n)
 	}
