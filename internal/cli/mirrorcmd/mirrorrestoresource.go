@@ -237,7 +237,7 @@ func (c *mirrorRestoreCmd) command(action string) string {
 }
 
 func sourceRestoreHeadline(st status.ReturnStatus) string {
-	if len(st.Partitions) > 0 {
+	if len(st.Partitions) > 0 && st.Phase != meta.ReturnMirroring { // a return's would invite the clients before the replay
 		return returnHeadline(st)
 	}
 	line := string(st.Phase)

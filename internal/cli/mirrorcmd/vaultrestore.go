@@ -194,6 +194,7 @@ func restoreReplayTable(dryRun bool, results []replay.Result) cmdenv.Table {
 	t.Limit = previewRows
 	at := slices.Index(t.Columns, "PRESENT")
 	t.Columns = slices.Insert(t.Columns, at, "EXCLUDED")
+	t.WideFrom = slices.Index(t.Columns, "CONTROL")
 	for i, r := range results {
 		t.Rows[i] = slices.Insert(t.Rows[i], at, fmt.Sprint(r.Excluded))
 	}
