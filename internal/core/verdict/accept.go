@@ -22,7 +22,9 @@ func accept(items []Note, ids []string) {
 		if n.ID == "" && n.Level == Warn {
 			n.ID = string(n.Area)
 		}
-		if n.ID != "" && n.Level != Pass && slices.Contains(ids, n.ID) {
+		anyChecksum := n.ID[:strings.LastIndex(n.ID, "-")+1] + "*"
+		listed := slices.Contains(ids, n.ID) || anyChecksum != "*" && slices.Contains(ids, anyChecksum)
+		if n.ID != "" && n.Level != Pass && listed {
 			n.Level, n.Accepted, n.Fix = Pass, true, ""
 		}
 	}
