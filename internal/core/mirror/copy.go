@@ -182,10 +182,12 @@ func (p *Partition) see(now types.Millis, own *Own, epoch types.LeaderEpoch, sta
 // Facts are what was last seen of the source, for a promotion.
 func (p *Partition) Facts() Facts { return p.facts }
 
-// tick writes changed facts of a partition that gets no answers because nothing
-// happens. The fetch that is on its way is asked again afterwards.
+// tick writes the facts of a partition that gets no responses because nothing happens. That interrupts its fetch,
+// and only the response to the next one renews their time. So unchanged facts are not written again at once.
 func (p *Partition) tick(now types.Millis, out *Effects) {
-	if p.phase == fetching && p.seenDue(now) {
+	justWritten := p.facts == p.persisted && now-p.tickWroteAt < p.policy.SeenEvery
+	if p.phase == fetching && p.seenDue(now) && !justWritten {
+		p.tickWroteAt = now
 		p.propose(ForSeen, withFacts(p.rec, p.facts), out)
 	}
 }

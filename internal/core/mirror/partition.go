@@ -77,6 +77,7 @@ type Partition struct {
 
 	throttledUntil types.Millis
 	unsavedSince   types.Millis // no later than when facts began to differ from persisted
+	tickWroteAt    types.Millis // when a tick last wrote the facts
 
 	failedAt types.Millis // of the last SourceFailed
 	attempt  int

@@ -171,3 +171,24 @@ func TestTheEpochOfAFenceWaitsForThePromotion(t *testing.T) {
 		}
 	}
 }
+
+func TestTicksLetAnIdleCompactedPartitionFinishItsFetch(t *testing.T) {
+	policy := testPolicy()
+	policy.SeenEvery, policy.Compacted, policy.DeleteRetention = 60_000, true, 1000
+	w := &sharingWorld{world: newWorld(policy)}
+	w.show()
+	w.produceAfter(0, 1)
+	w.now += policy.SeenEvery + 1000
+	w.step(Tick{})
+	if w.machine.phase != proposing {
+		t.Fatal("the time of the last contact is not written")
+	}
+	for i := 0; i < 10 && w.machine.phase == proposing; i++ {
+		w.settle(1, false)
+	}
+	w.now += 100
+	w.step(Tick{})
+	if w.machine.phase != fetching {
+		t.Error("another write has interrupted the fetch that would renew that time")
+	}
+}
