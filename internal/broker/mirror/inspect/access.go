@@ -120,9 +120,10 @@ func (a Access) closedHere(here Standby, rules *acl.Rules) (closed []string) {
 	return closed
 }
 
-// deniedHere tries the source's grants on both sides, wherever the two have different ACLs.
+// deniedHere tries the source's grants on both sides: each on one of its resources, and on one of each DENY added here.
 func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
-	local, atSource := here.Image.ACLs(), &acl.Rules{}
+	local, ownDenials := here.comparableACLs()
+	atSource := &acl.Rules{}
 	try := func(grant acl.Binding, name string) {
 		if grant.Permission != acl.Allow || grant.Principal == a.mirrorUser && a.mirrorUser != anonymous {
 			return
@@ -133,12 +134,6 @@ func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
 			if granted && atSource.May(a.bindings, who, op, grant.Resource, name) && !rules.May(local, who, op, grant.Resource, name) {
 				denied = append(denied, grant.Principal+" on "+resourceText(grant.Resource, name))
 			}
-		}
-	}
-	var ownDenials []acl.Binding
-	for e := range local.All() {
-		if b := e.Record.Binding(); b.Permission == acl.Deny && e.Record.Mirror != here.Mirror {
-			ownDenials = append(ownDenials, b)
 		}
 	}
 	for _, grant := range a.bindings {
@@ -154,6 +149,20 @@ func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
 		}
 	}
 	return denied
+}
+
+// comparableACLs leaves out the DENY entries that the mirror keeps in step, because they may be newer than the inspection.
+func (s Standby) comparableACLs() (all, denials bindings) {
+	for e := range s.Image.ACLs().All() {
+		switch b := e.Record.Binding(); {
+		case b.Permission != acl.Deny:
+			all = append(all, b)
+		case e.Record.Mirror != s.Mirror || !s.Copies(b):
+			all, denials = append(all, b), append(denials, b)
+		}
+	}
+	slices.SortFunc(all, acl.Compare)
+	return all, denials
 }
 
 // firstMatch returns a mirrored resource to which an ACL applies. Every transactional id counts as one.
