@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/readiness"
 	"tidemark/internal/testkit/authtest"
@@ -14,15 +17,19 @@ import (
 	"tidemark/test/process"
 )
 
-// BenchmarkBackgroundEvaluation reports an upper bound. It measures a check, which does all that a background
-// round does and repeats the syncs too, and it counts the processor time of both the standby and its source.
+// BenchmarkBackgroundEvaluation measures the parts of a background round that grow with the partitions: the history's
+// probe and the evaluation. The processor time includes the idle work of the standby and its source meanwhile.
 func BenchmarkBackgroundEvaluation(b *testing.B) {
 	const topics, partitions = 500, 100
 	source := harness.StartBroker(b)
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(source.Addr))
+	authtest.Check(b, err)
+	defer admin.Close()
 	for i := range topics {
-		source.CreateTopic(b, fmt.Sprint("t", i), partitions, nil)
+		_, err := admin.CreateTopic(b.Context(), partitions, 1, nil, fmt.Sprint("t", i))
+		authtest.Check(b, err)
 	}
-	m := harness.StartBroker(b, harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS")).Mirrors()
+	m := harness.StartBroker(b).Mirrors()
 	authtest.Check(b, m.Create(b.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: []string{source.Addr}}))
 	authtest.Check(b, m.Start(b.Context(), "m"))
 	await.NoErrorEvery(b, 10*time.Second, 20*time.Minute, "the first copy", func() error {
@@ -34,7 +41,8 @@ func BenchmarkBackgroundEvaluation(b *testing.B) {
 	})
 	before := process.CPUSeconds(b, os.Getpid())
 	for b.Loop() {
-		_, err := m.Check(b.Context(), "m")
+		m.Restores().Notes(b.Context(), "m")
+		_, err := m.StatusEverywhere(b.Context(), "m")
 		authtest.Check(b, err)
 	}
 	round := (process.CPUSeconds(b, os.Getpid()) - before) / float64(b.N)
