@@ -16,7 +16,8 @@ RUN make build ${VERSION:+VERSION=$VERSION} && tools/licenses > THIRD-PARTY-LICE
 FROM debian:stable-slim AS hooks
 # ssh does not run under an id without a user.
 RUN apt-get update && apt-get install -y --no-install-recommends openssh-client && rm -rf /var/lib/apt/lists \
-  && useradd --uid 65532 --no-log-init --home-dir /var/lib/tidemark tidemark
+  && useradd --uid 65532 --no-log-init --home-dir /var/lib/tidemark tidemark \
+  && install -d -o 65532 /var/lib/tidemark-archive
 COPY deploy/haproxy/ssh-hook /usr/share/tidemark/haproxy/
 
 FROM ${BASE}

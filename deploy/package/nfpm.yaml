@@ -40,7 +40,7 @@ contents:
   - {src: docs, dst: /usr/share/doc/tidemark/docs, type: tree}
   - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tidemark/alerts.yml}
   - {src: deploy/haproxy, dst: /usr/share/tidemark/haproxy, type: tree}
+  - {src: deploy/production, dst: /usr/share/tidemark/production, type: tree}
   - {src: deploy/grafana/dashboard.json, dst: /usr/share/tidemark/dashboard.json}
-  - {src: deploy/archive, dst: /usr/share/doc/tidemark/deploy/archive, type: tree}
-  - {src: deploy/dns, dst: /usr/share/doc/tidemark/deploy/dns, type: tree}
-  - {src: deploy/flink, dst: /usr/share/doc/tidemark/deploy/flink, type: tree}
+  # The manual links to these files.
+  - {src: deploy, dst: /usr/share/doc/tidemark/deploy, type: tree}
