@@ -83,6 +83,7 @@ var edges = map[string][]string{
 	"internal/replay/...":          {"internal/vault", "internal/batch", "internal/core/..."},
 	"internal/testkit/mirrortest":  {"internal/broker/mirror/host", "internal/batch", "internal/config", "internal/core/...", "internal/log", "internal/metastore/...", "internal/source", "internal/vfs"},
 	"internal/testkit/authtest":    {"internal/testkit/await"},
+	"internal/testkit/tier":        {},
 	"internal/testkit/ports":       {},
 	"internal/testkit/await":       {},
 	"internal/assert":              {},

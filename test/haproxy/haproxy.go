@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/tier"
 )
 
 // Route is one broker address.
@@ -40,14 +41,10 @@ func Shipped(name string) string {
 	return filepath.Join(filepath.Dir(self), "..", "..", "deploy", "haproxy", name)
 }
 
-// Start runs HAProxy for a mirror until the test ends. It skips the test if HAProxy or socat is missing.
+// Start runs HAProxy for a mirror until the test ends.
 func Start(t testing.TB, mirror string, routes []Route) *Proxy {
 	t.Helper()
-	for _, tool := range []string{"haproxy", "socat"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("needs %s: %v", tool, err)
-		}
-	}
+	tier.Needs(t, "haproxy", "socat")
 	dir, err := os.MkdirTemp("", "haproxy") // t.TempDir can be too long for a socket
 	if err != nil {
 		t.Fatal(err)

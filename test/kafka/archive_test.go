@@ -22,9 +22,6 @@ import (
 
 // TestArchiveOutlivesBothClusters loses Kafka and the standby, rebuilds from a locked bucket and returns to a new Kafka.
 func TestArchiveOutlivesBothClusters(t *testing.T) {
-	if os.Getenv("TIDEMARK_ARCHIVE") == "" {
-		t.Skip("run `make kafka-archive`")
-	}
 	url, topics := seaweed.Start(t).CreateBucket(seaweed.Locked), []string{"compacted", "plain", "transactional"}
 	old := cluster.Start(t, cluster.Options{Props: map[string]string{"log.cleaner.backoff.ms": "200"}})
 	source := old.Bootstrap()

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"tidemark/internal/testkit/tier"
 )
 
 // difference is an answer that we mean to give otherwise than Kafka does.
@@ -47,6 +49,7 @@ var numbers = regexp.MustCompile(`-?\b[0-9]+\b|\bE[0-9]+\+?`)
 // TestDifferential tells one story of elections, cuts and restarts to three brokers of each kind, and asks both the same with frames
 // made by hand after every stage. The answers must be the same, field by field, but for the differences that we mean.
 func TestDifferential(t *testing.T) {
+	tier.Long(t)
 	both := make([]*contender, 2)
 	both[0] = newKafkaContender(t)
 	both[1] = newTidemarkContender(t)

@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/copier"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/streams"
@@ -42,12 +44,13 @@ func TestExactlyOnceAcrossFailover(t *testing.T) {
 	sourceKill{version: cluster.Latest, nodes: 1, limit: "throttle"}.run(t)
 }
 
-// TestExactlyOnceMatrix is `make exactly-once`. Every eight kills cover both versions and
+// TestExactlyOnceMatrix kills Kafka under exactly-once applications. Every eight kills cover both versions and
 // both cluster sizes, with and without a limit.
 func TestExactlyOnceMatrix(t *testing.T) {
-	kills, err := strconv.Atoi(os.Getenv("TIDEMARK_SOURCE_KILLS"))
+	tier.Long(t)
+	kills, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_SOURCE_KILLS"), "20"))
 	if err != nil {
-		t.Skip("set TIDEMARK_SOURCE_KILLS, or run make exactly-once")
+		t.Fatal(err)
 	}
 	for i := range kills {
 		k := sourceKill{version: []cluster.Version{cluster.V39, cluster.Latest}[i%2], nodes: 3 - i/2%2*2, restart: i >= 12,

@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,9 +40,6 @@ type migration struct {
 
 // TestMigration moves from Kafka 3.9 to the latest. TIDEMARK_MIGRATION_START is the log start of the topic "aged".
 func TestMigration(t *testing.T) {
-	if os.Getenv("TIDEMARK_MIGRATION_START") == "" {
-		t.Skip("run `make migration`")
-	}
 	m := startMigration(t)
 	old, target := m.old.AdminBootstrap(), m.target.AdminBootstrap()
 	m.seedOld()
@@ -99,7 +97,7 @@ func TestMigration(t *testing.T) {
 }
 
 func startMigration(t *testing.T) *migration {
-	logStart, err := strconv.ParseInt(os.Getenv("TIDEMARK_MIGRATION_START"), 10, 64)
+	logStart, err := strconv.ParseInt(cmp.Or(os.Getenv("TIDEMARK_MIGRATION_START"), "3000000"), 10, 64)
 	if err != nil || logStart < 1 {
 		t.Fatalf("TIDEMARK_MIGRATION_START must be a positive offset: %v", err)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -211,6 +212,7 @@ func moveLeader(ctx context.Context, t *testing.T, cl *kgo.Client, topic string,
 
 // TestSourceInMotion moves leaders, restarts brokers and kills the standby ten times while both are under load.
 func TestSourceInMotion(t *testing.T) {
+	tier.Long(t)
 	ctx := testContext(t, 8*time.Minute)
 	kafka := cluster.Start(t, cluster.Options{Brokers: 3})
 	cl := client(t, kafka.Bootstrap())

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/relay"
 )
@@ -260,6 +261,7 @@ func TestNewProtocolGoesOnAfterTheFailover(t *testing.T) {
 // TestNewProtocolOutlivesItsCoordinator: of three nodes the one that coordinates a group of Java's consumers is killed.
 // The group goes on at another, with the members that it had.
 func TestNewProtocolOutlivesItsCoordinator(t *testing.T) {
+	tier.Long(t)
 	const partitions, before, all = 6, 120, 240
 	ctx := testContext(t, 5*time.Minute)
 	nodes := growNodes(t)
@@ -294,6 +296,7 @@ func TestNewProtocolOutlivesItsCoordinator(t *testing.T) {
 
 // TestNewProtocolTools: Kafka's own tools show, reset and delete a group of the new protocol, and read its records.
 func TestNewProtocolTools(t *testing.T) {
+	tier.Long(t)
 	const class = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 	ctx := testContext(t, 4*time.Minute)
 	n := startNode(t, "serve", "--set", "offsets.topic.num.partitions=1", "--set", "group.consumer.session.timeout.ms=20000", "--set", "group.consumer.heartbeat.interval.ms=1000")

@@ -24,6 +24,7 @@ import (
 	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/streams"
 )
@@ -41,6 +42,7 @@ type production struct {
 // least-privilege user, a fetch quota and a running Streams application, kills it and fails
 // over. Kafka is then restarted, and plain clients compare both clusters with the report.
 func TestVersionsReportsAreTrue(t *testing.T) {
+	tier.Long(t)
 	cluster.EachVersion(t, func(t *testing.T, version cluster.Version) {
 		p := startProduction(t, version)
 		p.grantStepByStep()

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -46,8 +46,8 @@ func TestRestore(t *testing.T) {
 			{"badwrites", 1, (*restoreCase).badWrites}, {"crashes", 3, (*restoreCase).mistakes},
 		} {
 			t.Run(c.name, func(t *testing.T) {
-				if c.nodes > 1 && os.Getenv("TIDEMARK_RESTORE_KILLS") == "" {
-					t.Skip("make kafka-restore runs it")
+				if c.name == "mistakes" { // "crashes" takes the same steps
+					tier.Long(t)
 				}
 				r := &restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), c.nodes), c.name, kafka.Bootstrap()}, kills: c.nodes > 1}
 				r.progress = r.api.SourceRestoreStatus

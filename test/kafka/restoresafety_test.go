@@ -62,8 +62,7 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 func replaceWithRelease(t *testing.T, kafka *cluster.Cluster) (afterRestart func()) {
 	old := os.Getenv("TIDEMARK_FREEZING_BIN")
 	if old == "" {
-		t.Log("TIDEMARK_FREEZING_BIN does not name release 0.3.0, so its topics are not tested")
-		return func() {}
+		t.Fatal("TIDEMARK_FREEZING_BIN does not name release 0.3.0: run make kafka")
 	}
 	r := &harmCase{restoreCase: restoreCase{returnCase: returnCase{newRoundTripOf(t, old, kafka.AdminBootstrap(), 1), "released", kafka.Bootstrap()}}}
 	early, late := r.seed(r.kafka, ".early"), r.seed(r.kafka, ".late")

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -109,6 +110,7 @@ func (r *distantReturn) setConfig(bootstrap, key string, value *string) {
 }
 
 func TestReturnOverADistance(t *testing.T) {
+	tier.Long(t)
 	kafka := startDistantKafka(t, cluster.Options{RoundTrip: 20 * time.Millisecond, Props: map[string]string{}})
 	for _, user := range []string{"admin", "writer"} {
 		t.Run("changelog-"+user, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -26,9 +27,10 @@ const (
 
 // The plan, and one group's offsets, exceed what one metadata value and one commit can hold.
 func TestLargeReturn(t *testing.T) {
-	count, _ := strconv.Atoi(os.Getenv("TIDEMARK_RETURN_TOPICS"))
-	if count == 0 {
-		t.Skip("run `make large-return`")
+	tier.Long(t)
+	count, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_RETURN_TOPICS"), "2400"))
+	if err != nil {
+		t.Fatal(err)
 	}
 	kafka := cluster.Start(t, cluster.Options{JVM: []string{"-Xmx2g", "-XX:+UseSerialGC"}, Props: map[string]string{
 		"log.index.size.max.bytes": "4096", "broker.session.timeout.ms": "120000", "log.cleaner.backoff.ms": "3600000"}})

@@ -5,7 +5,6 @@ package kafka_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/streams"
 )
@@ -98,11 +98,9 @@ func (r *roundTrip) elect(topics []string) (wait func() int) {
 	return func() int { work.Wait(); return elections }
 }
 
-// TestReturnMatrix is `make kafka-return`: three round trips with a three-node Kafka.
+// TestReturnMatrix makes three round trips with a three-node Kafka.
 func TestReturnMatrix(t *testing.T) {
-	if os.Getenv("TIDEMARK_RETURN_MATRIX") == "" {
-		t.Skip("run make kafka-return")
-	}
+	tier.Long(t)
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		for _, nodes := range []int{1, 3} {
 			t.Run(fmt.Sprint("nodes", nodes), func(t *testing.T) { threeRoundTrips(t, v, nodes) })

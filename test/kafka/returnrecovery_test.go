@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/tier"
 	"tidemark/internal/vault"
 	"tidemark/test/kafka/cluster"
 )
@@ -140,6 +141,7 @@ func (r returnCase) permissions() {
 }
 
 func TestReturnWaitsForWhatACrashLeft(t *testing.T) {
+	tier.Long(t)
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		kafka := cluster.Start(t, cluster.Options{Version: v, Props: map[string]string{"group.initial.rebalance.delay.ms": "0",
 			"transaction.abort.timed.out.transaction.cleanup.interval.ms": "500"}})
@@ -174,7 +176,7 @@ func TestReturnWaitsForWhatACrashLeft(t *testing.T) {
 func TestReturnAcrossUpgrade(t *testing.T) {
 	old := os.Getenv("TIDEMARK_OLD_BIN")
 	if old == "" {
-		t.Skip("TIDEMARK_OLD_BIN names no release")
+		t.Fatal("TIDEMARK_OLD_BIN names no release: run make kafka")
 	}
 	kafka := cluster.Start(t, cluster.Options{})
 	for _, c := range []struct{ name, begin, end string }{{"direct", "--timeout=1m", "--timeout=1m"}, {"coordinated", "--keep-broker-settings", "--timeout=1m"}, {"aborted", "--timeout=1m", "--abort"}} {

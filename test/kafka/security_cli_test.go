@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -55,6 +56,7 @@ func kafkaSays(out string) []string {
 // TestOurToolAndKafkas: what kafka-acls and kafka-configs make, tidemark lists, and the
 // other way round, at a Tidemark node and at Kafka's own brokers; one takes away what the other made.
 func TestOurToolAndKafkas(t *testing.T) {
+	tier.Long(t)
 	ctx := testContext(t, 4*time.Minute)
 	n := newNode(t, "serve")
 	n.guard()

@@ -12,12 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
 // Small batches use up a fetch quota for minutes. The offsets topic, and another node's large
 // batches, must get through meanwhile.
 func TestFetchersShareAQuota(t *testing.T) {
+	tier.Long(t)
 	ctx := testContext(t, 3*time.Minute)
 	kafka := cluster.Start(t, cluster.Options{Props: map[string]string{"quota.window.num": "3"}})
 	cl := client(t, kafka.Bootstrap(), kgo.ProducerBatchMaxBytes(8<<10))

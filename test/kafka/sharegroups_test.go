@@ -5,7 +5,6 @@ package kafka_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/testkit/tier"
 	"tidemark/internal/wire"
 	"tidemark/test/kafka/cluster"
 )
@@ -44,11 +44,9 @@ func readFromEarliest(ctx context.Context, t testing.TB, cl *kgo.Client, group s
 	}
 }
 
-// TestShareGroupsAgainstKafka is `make share-groups`. It does the same on Kafka and on Tidemark, and compares what it sees.
+// TestShareGroupsAgainstKafka does the same on Kafka and on Tidemark, and compares what it sees.
 func TestShareGroupsAgainstKafka(t *testing.T) {
-	if os.Getenv("TIDEMARK_SHARE_GROUPS") == "" {
-		t.Skip("run make share-groups")
-	}
+	tier.Long(t)
 	brokers := []string{cluster.Start(t, cluster.Options{Props: kafkaShareProps}).Bootstrap(), startShareNode(t).kafka}
 	for name, script := range map[string]func(*shareScript){"requests": (*shareScript).requests, "tools": (*shareScript).tools} {
 		t.Run(name, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/internal/wire"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/relay"
@@ -33,9 +34,6 @@ type shareCase struct {
 }
 
 func shareKafka(t *testing.T, o cluster.Options) *cluster.Cluster {
-	if os.Getenv("TIDEMARK_SHARE_MIRROR") == "" {
-		t.Skip("run `make share-mirror`")
-	}
 	o.Props = map[string]string{"allow.everyone.if.no.acl.found": "true", "broker.session.timeout.ms": "60000", "share.coordinator.state.topic.num.partitions": "1",
 		"group.share.delivery.count.limit": "3"}
 	return cluster.Start(t, o)
@@ -245,6 +243,7 @@ func (r *shareCase) recreates() {
 
 // TestShareGroupOutages stops the broker that has one of a share group's topics, and then its share coordinator.
 func TestShareGroupOutages(t *testing.T) {
+	tier.Long(t)
 	const offline, state = "offline", "__share_group_state"
 	kafka := shareKafka(t, cluster.Options{Brokers: 3, Combined: true})
 	r := &shareCase{restoreCase: restoreCase{returnCase: returnCase{roundTrip: newRoundTrip(t, kafka.Bootstrap(), 1)}}, group: "workers"}

@@ -12,10 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
 func TestVersionsFetchQuota(t *testing.T) {
+	tier.Long(t)
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		s := startRealSource(t, cluster.Options{Version: v, Props: map[string]string{"quota.window.num": "2"}})
 		s.SetFetchQuota("client-id", "tidemark-standby", 200_000)
@@ -80,6 +82,7 @@ func TestVersionsLeastACLs(t *testing.T) {
 }
 
 func TestVersionsStartPosition(t *testing.T) {
+	tier.Long(t)
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		s := startRealSource(t, cluster.Options{Version: v})
 		s.create("t")

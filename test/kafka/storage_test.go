@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"tidemark/internal/compare"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
 // TestKafkaReadsOurFolders lets Kafka's own tool dump our segments and indexes, and Kafka's own broker serve a copy of our partition.
 func TestKafkaReadsOurFolders(t *testing.T) {
+	tier.Long(t)
 	ctx := testContext(t, 5*time.Minute)
 	kafka := cluster.Start(t, cluster.Options{})
 	cl := client(t, kafka.Bootstrap())

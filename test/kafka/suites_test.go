@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ import (
 	"strings"
 	"testing"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -49,10 +51,8 @@ const saramaTests = `
 
 // TestClientSuites runs the client libraries' own broker tests, at the versions in go.mod.
 func TestClientSuites(t *testing.T) {
-	on := os.Getenv("TIDEMARK_SUITES")
-	if on == "" {
-		t.Skip("run make suites")
-	}
+	tier.Long(t)
+	on := cmp.Or(os.Getenv("TIDEMARK_SUITES"), "Tidemark")
 	t.Run("franz-go", func(t *testing.T) {
 		tests := filepath.Join(t.TempDir(), "tests")
 		goTool(t, ".", "test", "-c", "-vet=off", "-o", tests, "github.com/twmb/franz-go/pkg/kgo")

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )
 
@@ -106,6 +107,7 @@ func createOn(ctx context.Context, t *testing.T, cl *kgo.Client, topic string, b
 
 // TestKafkasToolsOnACluster runs Kafka's own administration tools against three nodes that have grown from one.
 func TestKafkasToolsOnACluster(t *testing.T) {
+	tier.Long(t)
 	ctx := testContext(t, 4*time.Minute)
 	nodes := growNodes(t)
 	addr := nodes[2].kafka

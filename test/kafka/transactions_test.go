@@ -14,12 +14,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/testkit/tier"
 )
 
 const transactionsTool = "org.apache.kafka.tools.TransactionsCommand"
 
 // TestJavasTransactions has Java's transactional clients work against a node, and Kafka's tools look at what they left.
 func TestJavasTransactions(t *testing.T) {
+	tier.Long(t)
 	ctx := testContext(t, 4*time.Minute)
 	n := startNode(t, "serve", "--set", "transaction.state.log.num.partitions=1", "--set", "group.initial.rebalance.delay.ms=0")
 	cl := client(t, n.kafka)

@@ -14,11 +14,12 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/tier"
 )
 
 func TestFullDisk(t *testing.T) {
 	if out, err := exec.Command("unshare", "-Urm", "mount", "-t", "tmpfs", "none", t.TempDir()).CombinedOutput(); err != nil {
-		t.Skipf("cannot mount a private tmpfs: %v: %s", err, out)
+		tier.NotPermitted(t, "cannot mount a private tmpfs: %v: %s", err, out)
 	}
 	source, standby := startNode(t, "true"), startNode(t, `mount -t tmpfs -o size=120m none "$DIR"`, "unshare", "-Urm")
 	awaitOutput := func(want string, args ...string) {

@@ -3,7 +3,6 @@ package manual
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/tier"
 )
 
 const timeout = time.Minute
@@ -28,8 +28,8 @@ func TestRunbooks(t *testing.T) {
 		required = slices.DeleteFunc(required, func(name string) bool { return page == "docs/"+name })
 		t.Run(path.Base(page), func(t *testing.T) {
 			t.Parallel()
-			if _, err := exec.LookPath("kcat"); err != nil && strings.Contains(read(t, page), "$ kcat ") {
-				t.Skip("the page's commands need kcat")
+			if strings.Contains(read(t, page), "$ kcat ") {
+				tier.Needs(t, "kcat")
 			}
 			site := newSite(t)
 			for _, s := range steps {

@@ -5,22 +5,20 @@ package production_test
 import (
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/production"
 	"tidemark/test/streams"
 )
 
 // TestWayBack crashes Kafka with an unmirrored tail, fails over, and returns by the printed commands while Streams runs.
 func TestWayBack(t *testing.T) {
-	if os.Getenv("TIDEMARK_WAY_BACK") == "" {
-		t.Skip("it takes minutes for each case; run make way-back")
-	}
+	tier.Long(t)
 	for _, c := range []wayBack{
 		{name: "same-kafka", source: production.SelfManaged(), groups: 2000},
 		{name: "same-msk-node-down", source: production.MSK(), nodeDown: true},

@@ -1,7 +1,6 @@
 package readiness
 
 import (
-	"os"
 	"testing"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/e2e/harness"
 )
 
@@ -23,7 +23,7 @@ type fault struct {
 	cause, cure func(*site)
 	// indirect is set if an application that is given the standby's address at once may still work.
 	indirect bool
-	// quick faults also run without TIDEMARK_ALL_FAULTS.
+	// quick faults also run outside the long tests.
 	quick bool
 }
 
@@ -150,7 +150,7 @@ func (s *site) failOver() {
 }
 
 func TestEachFaultIsReportedAndItsFixCuresIt(t *testing.T) {
-	all := os.Getenv("TIDEMARK_ALL_FAULTS") != ""
+	all := tier.IsLong()
 	for _, f := range faults {
 		if !all && !f.quick {
 			continue

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/e2e/harness"
 )
 
@@ -89,7 +90,7 @@ func (s *site) itemMetric(area verdict.Area) int {
 // requireAlert evaluates the shipped rules on a scrape, and requires that an alert of the selector has started, or none.
 func (s *site) requireAlert(selector string, started bool) {
 	s.t.Helper()
-	if _, err := exec.LookPath("promtool"); err != nil {
+	if !tier.Has(s.t, "promtool") {
 		s.t.Log("promtool is not installed, so the alerts are not tested")
 		return
 	}

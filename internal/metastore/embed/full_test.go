@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
+	"tidemark/internal/testkit/tier"
 )
 
 // fillerEnv makes the test binary a process that fills the disk of the folder it names.
@@ -47,7 +48,7 @@ func fillUp(dir string) error {
 func TestADiskThatIsReallyFull(t *testing.T) {
 	disk := t.TempDir()
 	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=32m"); err != nil {
-		t.Skipf("a small disk can't be mounted: %v", err)
+		tier.NotPermitted(t, "a small disk can't be mounted: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := unix.Unmount(disk, 0); err != nil {

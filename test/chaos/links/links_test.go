@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"tidemark/internal/testkit/tier"
 )
 
 const (
@@ -76,7 +78,7 @@ func each(t *testing.T, f func(t *testing.T, n Network)) {
 		t.Run(name, func(t *testing.T) {
 			n, err := make(2)
 			if errors.Is(err, os.ErrPermission) || errors.Is(err, os.ErrNotExist) {
-				t.Skipf("not allowed here: %v", err)
+				tier.NotPermitted(t, "not allowed here: %v", err)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -244,7 +246,7 @@ func TestOnlyKafka(t *testing.T) {
 func TestDisks(t *testing.T) {
 	n, err := Namespaces(2)
 	if err != nil {
-		t.Skipf("no namespaces: %v", err)
+		tier.NotPermitted(t, "no namespaces: %v", err)
 	}
 	defer func() {
 		if err := n.Close(); err != nil {
@@ -254,7 +256,7 @@ func TestDisks(t *testing.T) {
 	d, dir := n.(Disks), t.TempDir()
 	seen, err := d.Mount(1, dir, 1<<20)
 	if err != nil {
-		t.Skipf("no mounts: %v", err)
+		tier.NotPermitted(t, "no mounts: %v", err)
 	}
 	write := func(place int, name string, kilobytes int) error {
 		cmd := exec.Command("dd", "if=/dev/zero", "of="+filepath.Join(dir, name), "bs=1024", fmt.Sprint("count=", kilobytes))
