@@ -1,0 +1,40 @@
+# Benchmarks. docs/internals/benchmarks.md has their methods, and the values of F.
+
+# These are filters of test/kafka/bench_*_test.go.
+bench.mirror = -bench '$(or $(F),Mirror|ManyPartitions)'
+bench.distance = -bench 'Distance$(F)'
+bench.release = -bench '$(F)AgainstRelease'
+bench.clients = -bench ProduceAgainstRelease
+bench.large = -bench LargeMirror
+bench.source = -v -bench SourceLoad
+bench.history = -bench 'History$(F)'
+bench.cpu = -bench 'BrokerCPU/$(F)'
+bench.share = -bench ShareGroups
+bench.return = -bench '^Benchmark($(or $(F),Return|Rehearsal|Padding))$$'
+bench.cluster = -v -run '^TestFigure$(F)'
+bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
+KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
+BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts size readiness archive console)
+
+.PHONY: bench $(BENCHMARKS:%=bench-%)
+bench: bench-$(or $(B),parts) ## the benchmark B, from the list at the end; docs/performance.md has the results
+
+OLD ?= $(RELEASE_BIN)
+$(KAFKA_BENCHMARKS:%=bench-%): bench-%: $(BIN) $(OLD) mirrormaker
+	TIDEMARK_OLD_BIN=$(abspath $(OLD)) TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker $(JARS) \
+	  $(TEST) ./test/kafka/ -tags kafka,bench -run '^$$' -benchtime 1x -timeout 3h $(bench.$*)
+
+bench-parts:
+	$(GO) test -run '^$$' -bench '$(or $(F),.)' -benchmem ./internal/... ./test/e2e
+
+bench-size: $(BIN) jars
+	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^TestSize$$' ./test/production/
+
+bench-readiness:
+	$(TEST) -timeout 30m -run '^$$' -bench . -benchtime 10x ./test/readiness/
+
+bench-archive: $(BIN)
+	$(TEST) -tags s3,bench -p 1 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/ ./internal/archive/
+
+bench-console: $(BIN) $(WEB_TOOLS)
+	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js
