@@ -1,0 +1,24 @@
+name: long
+on:
+  schedule:
+    - cron: 17 2 * * 6
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  test-long:
+    strategy:
+      fail-fast: false
+      matrix:
+        # Together these are the Makefile's SUITES. A job may take six hours.
+        suites:
+          - test-slow race fuzz
+          - explore sim-night chaos chaos-mirror
+          - test-deploy test-browser guest upgrade limits large archive
+          - kafka
+          - kafka-versions production
+          - sweep scenarios
+          - clients connect flink soak
+    uses: ./.github/workflows/make.yml
+    with:
+      arguments: test-tools test-long LONG=1 SUITES='${{ matrix.suites }}'
