@@ -111,7 +111,7 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 		fields[path+".topics"], fields[path+".earlier"] = large(&ret.Topics), large(&ret.Earlier)
 		fields[path+".groupEffects"], fields[path+".notes"] = large(&ret.GroupEffects), large(&ret.Notes)
 		fields[path+".oldOffsets"], fields[path+".accepted"] = large(&ret.OldOffsets), large(&ret.Accepted)
-		fields[path+".committing"] = large(&ret.Committing)
+		fields[path+".committing"], fields[path+".findings"] = large(&ret.Committing), large(&ret.Findings)
 		fields[path+".acls"], fields[path+".quotas"] = large(&ret.ACLs), large(&ret.Quotas)
 		fields[path+".groupSettings"] = large(&ret.GroupSettings)
 		if to := detach(&ret.ToSource); to != nil {

@@ -141,6 +141,16 @@ type Return struct {
 	Records   int64        `json:"records,omitempty"`
 	Groups    int          `json:"groups,omitempty"`
 	Notes     []string     `json:"notes,omitempty"`
+	// Findings name the clients that the result asks to restart, and rank some of the Notes.
+	Findings []ReturnFinding `json:"findings,omitempty" level:"8"`
+}
+
+// ReturnFinding is the stored form of a typed note. Its code determines its severity and wording.
+type ReturnFinding struct {
+	Code     string   `json:"code"`
+	Subjects []string `json:"subjects,omitempty"`
+	// Notes are the elements of the return's Notes that it stands for.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // ReturnSetting is a Kafka config before, during and after a return. An empty value means not
@@ -269,6 +279,7 @@ func (r *Return) Active() bool { return r != nil && !r.Phase.HasEnded() }
 func (r *Return) Clone() *Return {
 	next := *r
 	next.Topics, next.Notes = slices.Clone(r.Topics), slices.Clone(r.Notes)
+	next.Findings = slices.Clone(r.Findings)
 	for i := range next.Topics {
 		t := &next.Topics[i]
 		t.Partitions = slices.Clone(t.Partitions)
@@ -284,6 +295,9 @@ func (r *Return) Clone() *Return {
 
 // FitLevel removes the fields that a cluster at a feature level cannot store yet.
 func (r *Return) FitLevel(level int16) {
+	if level < LevelLongRunning {
+		r.Findings = nil
+	}
 	if level >= LevelCheckedPlans {
 		return
 	}
