@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/meta"
 )
 
 // densely returns the committed records at consecutive offsets, as both isolation levels must find them.
@@ -93,6 +95,27 @@ func (r returnCase) renumbered() {
 	r.mirror("verify")
 	r.awaitCommitted(r.here, app, orders, 10+9)
 	r.requireNothingToReplay(orders)
+}
+
+// expiredUpdates returns a compacted topic that has lost its first writes here, whose keys Kafka still has.
+func (r returnCase) expiredUpdates() {
+	table := r.seed(r.kafka, ".windows", "cleanup.policy", "compact,delete")
+	r.failOver(table)
+	r.write(r.here, table, 0, 5, "expires")
+	end := r.ends(r.here, table)[table][0].Offset
+	deleted, err := r.admin(r.here).DeleteRecords(r.ctx, kadm.Offsets{table: {0: {Topic: table, At: end}}})
+	r.must(errors.Join(err, deleted.Error()))
+	r.write(r.here, table, 0, 1, "stays")
+	before := r.read(r.here, table)
+
+	request := status.ReturnRequest{Renumber: []string{table}, AdminConfig: new(restoreCase).adminProperties()}
+	plan, err := r.api.PreviewReturn(r.ctx, "standby", request)
+	r.must(err)
+	if plan.Topics[0].Recommended != meta.ModeRebuild {
+		r.t.Fatalf("Kafka would keep outdated values: %+v", plan.Topics)
+	}
+	r.goBack(0, "", r.as("admin"), "--renumber", table, "--rebuild", table, "--accept", "older-records:"+table)
+	r.requireEqual(densely(before), r.read(r.kafka, table))
 }
 
 // requireNothingToReplay checks that the vault finds a topic's returned records at Kafka.

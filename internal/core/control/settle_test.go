@@ -369,7 +369,7 @@ func TestRacks(t *testing.T) {
 	}
 }
 
-// TestRebootedReplica (G13): an entry that was proposed for a registration that
+// TestRebootedReplica: an entry that was proposed for a registration that
 // has ended since makes nobody electable, and goes.
 func TestRebootedReplica(t *testing.T) {
 	c, leases, mes, id, boss := fourth(t)

@@ -44,7 +44,7 @@ type TopicFacts struct {
 	Transactional bool
 	// Consumed is set if a group has offsets for the topic here.
 	Consumed bool
-	// ExtraPartitions is set if Kafka has more partitions, and LostTombstones if compaction here may have removed some.
+	// ExtraPartitions is set if Kafka has more partitions, and LostTombstones if some may have expired here.
 	ExtraPartitions, LostTombstones bool
 	// CommittedHere is as in Survey.
 	CommittedHere bool

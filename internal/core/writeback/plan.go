@@ -61,10 +61,14 @@ func (b *Backlog) Add(o Backlog) {
 // Shared is the local offset up to which the logs agree.
 func (s Survey) Shared() types.Offset { return s.Tail - s.Map.Shift() }
 
+// SkipsWrites reports whether retention has deleted writes here that Kafka never got, while Kafka has older records.
+func (s Survey) SkipsWrites() bool { return s.Start > s.Shared() && s.KafkaStart < s.KafkaEnd }
+
 // Reasons why the operator must choose between append and rebuild.
 var (
 	ErrTail       = errors.New("holds records at Kafka that this cluster does not have")
 	ErrTombstones = errors.New("may have lost tombstones to compaction here, so deleted keys could survive at Kafka")
+	ErrOutdated   = errors.New("has lost updates to retention here, so Kafka would keep outdated values")
 )
 
 // Mode decides how a topic is returned. chosen is the operator's choice, if any. tombstonesExpire

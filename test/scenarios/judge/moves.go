@@ -213,7 +213,12 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 	merged := slices.Clone(kafka.entries)
 	for _, e := range p.entries {
 		skipped := slices.ContainsFunc(shifts, func(s Shift) bool { return s.Above <= e.Offset && e.Offset < s.From })
-		if e.isBelow(shared) || skipped && e.expired {
+		if e.isBelow(shared) || skipped && e.expired && t.mayKeepOlderValues(tombstonesForfeited) {
+			continue
+		}
+		if skipped && e.expired {
+			e.Offset, e.txn, e.marker, e.omitted = position(shifts, e.Offset+1), 0, 0, true
+			merged = append(merged, e)
 			continue
 		}
 		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.tombstoneExpired
@@ -230,6 +235,9 @@ func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstones
 		}
 	}
 }
+
+// mayKeepOlderValues reports whether a return may leave a key's older record at Kafka if the newer one has expired here.
+func (t *Topic) mayKeepOlderValues(accepted bool) bool { return accepted || !t.HasPolicy("compact") }
 
 // Restored returns what a restore of the topic's present state must hold. Open transactions are
 // aborted, groups get a prefix, and no setting is checked or removes a record from now on.

@@ -48,6 +48,9 @@ func (t *Topic) Renumber(partition int32, r Renumbering, appendedTo *Topic, tomb
 			return fmt.Errorf("%v was left out", e.Record)
 		}
 		e.omitted, e.forfeited = e.omitted || after == next, e.forfeited || tombstonesForfeited && e.tombstoneExpired
+		if e.Offset < r.From && e.expired && t.mayKeepOlderValues(tombstonesForfeited) {
+			e.forfeited = true
+		}
 		e.Offset, e.txn, e.marker = next, 0, 0
 		entries = append(entries, e)
 		if !e.omitted {

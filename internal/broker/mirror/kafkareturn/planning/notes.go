@@ -13,7 +13,7 @@ import (
 const (
 	noteAppend = "Append deletes nothing. Kafka's tail stays, and the records written here follow it at shifted offsets. Groups move by the offset map: " +
 		"those past the failover point skip the tail, and the others read it. Offsets stored outside Kafka need the map, and exactly-once applications may miss the tail or count it twice"
-	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, and a key whose tombstone has expired here comes back"
+	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, and a key whose last write or tombstone has expired here comes back"
 	noteRebuild         = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
 		"The topic gets a new id, and an abort does not bring the old topic back"
 	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"

@@ -22,25 +22,25 @@ func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 		return status.ReturnPlan{}, err
 	}
 	svc.previews.remember(rec.Name, p.shown.Plan, r)
-	open := slices.DeleteFunc(slices.Clone(p.shown.Topics), func(t status.ReturnTopicPlan) bool { return t.Recommended == "" })
+	open := undecided(p.shown)
 	if len(open) == 0 && len(p.duration.renumber) == 0 {
 		return p.shown, nil
 	}
-	r.Append, r.Rebuild = slices.Clone(r.Append), slices.Clone(r.Rebuild)
-	for _, t := range open {
-		if t.Recommended == meta.ModeRebuild {
-			r.Rebuild = append(r.Rebuild, t.Topic)
-		} else {
-			r.Append = append(r.Append, t.Topic)
-		}
-	}
+	r = withRecommended(r, open)
 	chosen := p
 	if len(open) > 0 {
 		chosen, err = svc.plan(ctx, rec, r)
 	}
 	if err == nil && len(chosen.duration.renumber) > 0 {
 		r.Renumber = slices.Concat(r.Renumber, chosen.duration.renumber)
-		chosen, err = svc.planRenumbered(ctx, rec, r, chosen)
+		slow := chosen
+		chosen, err = svc.planRenumbered(ctx, rec, r, slow)
+		if err == nil && len(undecided(chosen.shown)) > 0 { // renumbering can call for further choices
+			more := undecided(chosen.shown)
+			r, open = withRecommended(r, more), append(open, more...)
+			slices.SortFunc(open, func(a, b status.ReturnTopicPlan) int { return strings.Compare(a.Topic, b.Topic) })
+			chosen, err = svc.planRenumbered(ctx, rec, r, slow)
+		}
 	}
 	if err != nil {
 		return status.ReturnPlan{}, err
@@ -55,6 +55,23 @@ func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 	}
 	p.shown.Recommendation = &chosen.shown
 	return p.shown, nil
+}
+
+// undecided returns the topics that need a choice of mode.
+func undecided(plan status.ReturnPlan) []status.ReturnTopicPlan {
+	return slices.DeleteFunc(slices.Clone(plan.Topics), func(t status.ReturnTopicPlan) bool { return t.Recommended == "" })
+}
+
+func withRecommended(r status.ReturnRequest, topics []status.ReturnTopicPlan) status.ReturnRequest {
+	r.Append, r.Rebuild = slices.Clone(r.Append), slices.Clone(r.Rebuild)
+	for _, t := range topics {
+		if t.Recommended == meta.ModeRebuild {
+			r.Rebuild = append(r.Rebuild, t.Topic)
+		} else {
+			r.Append = append(r.Append, t.Topic)
+		}
+	}
+	return r
 }
 
 // planRenumbered plans a request that renumbers what is too slow in another plan, and says why first.

@@ -109,6 +109,7 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 		f, surveys := writeback.TopicFacts{Name: t.Name, Mode: t.Mode, Consumed: consumed[t.Name]}, p.surveys[t.Name]
 		f.CommittedHere = hasCommittedHere(surveys)
 		local, _ := p.image.Topic(t.ID)
+		f.LostTombstones = p.hasLostUpdates(local, surveys)
 		for _, s := range surveys {
 			f.Writers.Add(s.Writers)
 			f.Transactional = f.Transactional || s.TailTransactional || s.Backlog.Transactional

@@ -87,6 +87,11 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 		chosen = meta.ModeAppend
 	}
 	mode, err := writeback.Mode(p.view.Topics[name] != nil, chosen, surveys, p.tombstonesExpire(local))
+	// With equal offsets, a continued log gets the local log start, which removes the outdated values.
+	keepsOlder := mode == meta.ModeAppend || mode == meta.ModeContinue && namelist.Covers(p.request.Renumber, name)
+	if chosen == "" && keepsOlder && p.hasLostUpdates(local, surveys) {
+		mode, err = "", writeback.ErrOutdated
+	}
 	if e := p.earlier(name); e != nil && writeback.HasFillerRecords(*e) && mode != meta.ModeRebuild {
 		p.blockers.About("An aborted return may have left filler records at Kafka. Choose --rebuild for", name)
 		return meta.ModeRebuild
@@ -100,6 +105,11 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 		p.blockers.About(fmt.Sprintf("Choose --append or --rebuild for each topic that %v", err), name)
 	}
 	return mode
+}
+
+// hasLostUpdates reports whether Kafka may have values of a compacted topic whose successors have expired here.
+func (p *planner) hasLostUpdates(local *meta.Topic, surveys []writeback.Survey) bool {
+	return p.env.Config.Topic(local.Record.Configs).Compact && slices.ContainsFunc(surveys, writeback.Survey.SkipsWrites)
 }
 
 // tombstonesExpire reports whether compaction may have removed tombstones that were written here.
