@@ -16,14 +16,16 @@ const (
 	propagationPoll    = 20 * time.Millisecond
 )
 
-// Await repeats a check until it passes, fails with an error that isFinal accepts, or has had ten seconds.
+// Await repeats a check until it passes, fails with an error that isFinal accepts, or has failed for ten seconds.
+// Those count from the first failure, so that a request that has timed out is also repeated.
 func Await(ctx context.Context, isFinal func(error) bool, check func() error) error {
-	for began := clock.Now(ctx); ; {
-		err := check()
-		if err == nil || isFinal(err) || clock.Since(ctx, began) > propagationTimeout || clock.Sleep(ctx, propagationPoll) != nil {
-			return err
+	err := check()
+	for began := clock.Now(ctx); err != nil && !isFinal(err); err = check() {
+		if clock.Since(ctx, began) > propagationTimeout || clock.Sleep(ctx, propagationPoll) != nil {
+			break
 		}
 	}
+	return err
 }
 
 // IsRefusal reports whether Kafka would reject a request again.
