@@ -36,6 +36,9 @@ func (m *restoring) awaitArchive() {
 				return err
 			}
 			m.node.archiveID, m.archived = ix.ID, point.Time
+			if point.RewoundTo > 0 {
+				return fmt.Errorf("the newest consistent point, of %d, precedes a group's last commit", point.RewoundTo)
+			}
 			return errorUnless(point.IsComplete() && point.Reached() > since, "complete: %v, up to %d", point.IsComplete(), point.Reached())
 		})
 	}

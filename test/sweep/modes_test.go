@@ -157,6 +157,9 @@ func prepareCreate(r *run) operation {
 
 // spoil chooses the time to restore, and then writes a record that the group reads.
 func (r *run) spoil() string {
+	if len(r.seeded) > 1 {
+		r.awaitPoint()
+	}
 	at := r.moment()
 	r.write("bad")
 	r.commit(r.admin, "g", 5)

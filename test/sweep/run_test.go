@@ -235,6 +235,20 @@ func (r *run) moment() (at string) {
 	return at
 }
 
+// awaitPoint waits for a consistent point after the history has recorded the present offsets. A restore of several
+// topics takes the offsets of that point's time.
+func (r *run) awaitPoint() {
+	r.moment()
+	since := r.node.Now()
+	r.await("a consistent point has been found", func() error {
+		p := r.node.Mirrors().Restores().Points().Await(r.ctx, mirror, since)
+		if min(p.Copied, p.Complete) < since {
+			return fmt.Errorf("%+v", p.Times)
+		}
+		return nil
+	})
+}
+
 // awaitACL waits until Kafka has an ACL, named as in a state, and the history has recorded it.
 func (r *run) awaitACL(key string) {
 	principal := strings.Fields(key)[2]
