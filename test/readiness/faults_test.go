@@ -61,6 +61,13 @@ func revoked(name string, area verdict.Area, fix string, grant *kadm.ACLBuilder)
 		cause: func(s *site) { s.source.removeACLs(grant) }, cure: func(s *site) { s.source.addACLs(grant) }}
 }
 
+// unreadable denies the mirror an internal topic, without which exactly-once applications get wrong results.
+func unreadable(topic string, area verdict.Area) fault {
+	entry := deny("mirror").Topics(topic).Operations(kadm.OpRead)
+	return fault{name: "the mirror may not read " + topic, area: area, fix: topic, indirect: true,
+		cause: func(s *site) { s.source.addACLs(entry) }, cure: func(s *site) { s.source.removeACLs(entry) }}
+}
+
 func wrongCertificate(name, fix string, validity time.Duration, host string) fault {
 	return fault{name: name, area: verdict.Certificates, fix: fix,
 		cause: func(s *site) { s.standby.install(s.ca.Issue("node", validity, host)) }, cure: func(s *site) { s.standby.renew() }}
@@ -125,6 +132,8 @@ var faults = []fault{
 	revoked("the mirror may not read", verdict.Data, "mirror status", allow("mirror").Topics("*").Operations(kadm.OpRead)),
 	revoked("the mirror may not list ACLs", verdict.Permissions, "Describe --cluster", allow("mirror").Clusters().Operations(kadm.OpDescribe)),
 	revoked("the mirror may not read settings", verdict.Settings, "", allow("mirror").Topics("*").Operations(kadm.OpDescribeConfigs)),
+	unreadable("__consumer_offsets", verdict.ExactlyOnce),
+	unreadable("__transaction_state", verdict.Producers),
 	{name: "paused", area: verdict.Data, fix: "mirror status",
 		cause: func(s *site) { s.must(s.standby.Mirrors().Pause(s.t.Context(), "m")) },
 		cure:  func(s *site) { s.must(s.standby.Mirrors().Resume(s.t.Context(), "m")) }},

@@ -48,7 +48,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.metadata = metasync.New(link, r.copiers)
 	r.limits = newLimits(link, m.peers, r.metadata)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped)
-	r.producers = adopter.NewFollower(link, r.copiers.HasOpenTransactions)
+	r.producers = adopter.NewFollower(link, r.copiers)
 	r.monitor = newMonitor(r)
 	r.evidence = readiness.NewCollector(link, r.metadata, r.monitor, r.groups.WaitingNotes)
 	r.promoter = m.failovers.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)

@@ -53,15 +53,20 @@ var (
 
 // Follower keeps one mirror's view of the source's transactional ids on this node.
 type Follower struct {
-	link *host.Link
-	// hasTransactions reports whether a transaction is open in a copy on this node.
-	hasTransactions func() bool
-	loaded          chan struct{} // closed once the checkpoint has been tried
+	link   *host.Link
+	copies Copies
+	loaded chan struct{} // closed once the checkpoint has been tried
 
 	mu sync.Mutex
 	// guards the following, which only the loop changes
 	generation *generation
 	reading    bool // the source will be read once more after a switchover
+}
+
+// Copies is what this node's mirrored logs show of the source's transactions.
+type Copies interface {
+	CopiedTransaction() bool
+	HasOpenTransactions() bool
 }
 
 // generation is the reader of one mirror generation. Its other fields belong to the loop.
@@ -80,8 +85,8 @@ type generation struct {
 }
 
 // NewFollower returns a follower that reads nothing until it is started.
-func NewFollower(link *host.Link, hasTransactions func() bool) *Follower {
-	return &Follower{link: link, hasTransactions: hasTransactions, loaded: make(chan struct{})}
+func NewFollower(link *host.Link, copies Copies) *Follower {
+	return &Follower{link: link, copies: copies, loaded: make(chan struct{})}
 }
 
 // Start follows the source until the link closes, if the node has a directory for checkpoints.
@@ -223,7 +228,7 @@ func (f *Follower) step() time.Duration {
 func (f *Follower) read(g *generation) time.Duration {
 	ctx := f.link.Ctx
 	// Before the poll, because a source creates the topic ahead of its first transaction.
-	g.transactional = g.transactional || !g.reader.HasTopic() && f.hasTransactions()
+	g.transactional = g.transactional || !g.reader.HasTopic() && f.copies.HasOpenTransactions()
 	atEnd, err := g.reader.Poll(ctx)
 	if err != nil {
 		g.readErr = err
@@ -297,6 +302,12 @@ func (f *Follower) note() {
 		n.Detail, n.Fix = "transactional producers must restart after a failover: "+why.Error(), "tidemark cluster upgrade"
 	case why != nil:
 		n.Detail, n.Fix = "an older instance of a transactional id may not stay fenced after a failover, and no retried commit can succeed: "+why.Error(), f.fixFor(why)
+		if errors.Is(why, txnlog.ErrDenied) {
+			n.ID = "transactions-unreadable"
+			if f.copies.CopiedTransaction() || f.copies.HasOpenTransactions() {
+				n.Level = verdict.Fail
+			}
+		}
 	default:
 		n = g.coverage()
 		f.link.Health.OK(SyncProducers)

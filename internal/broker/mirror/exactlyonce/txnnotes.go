@@ -58,6 +58,12 @@ func (h *History) coverage(s offsetlog.State, now types.Millis) verdict.Note {
 	switch why, lag := h.uncovered(s), now-s.ReadUntil; {
 	case why != nil:
 		n.Detail, n.Fix = "consumer offsets are not covered by a consistent failover: "+why.Error(), h.fixFor(why)
+		if errors.Is(why, offsetlog.ErrDenied) || errors.Is(why, offsetlog.ErrHidden) {
+			n.ID = "offsets-unreadable"
+			if h.MayHaveTransactions() {
+				n.Level = verdict.Fail
+			}
+		}
 	case s.ReadUntil >= 0 && lag > offsetsLogLag:
 		n.Detail = fmt.Sprintf("the source's %s was last read to its end %s ago; a consistent failover keeps the transactions and offsets committed until then", txnhistory.OffsetsTopic, mirrorconfig.Duration(lag).Round(time.Second))
 		if down, _ := h.link.Health.Last(host.SyncMetadata); down == "" && h.link.SourceLoss() == nil {
@@ -97,6 +103,8 @@ func (h *History) fixFor(why error) string {
 	switch {
 	case errors.Is(why, offsetlog.ErrDenied):
 		return h.link.Client.Config().GrantCommand("Read", source.TopicResource(txnhistory.OffsetsTopic))
+	case errors.Is(why, offsetlog.ErrHidden):
+		return "accept this finding if exactly-once applications can bear repeated records after a crash"
 	case errors.Is(why, ErrLevelTooLow):
 		return "tidemark cluster upgrade"
 	case errors.Is(why, errHistoryOff):
