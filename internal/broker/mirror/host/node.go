@@ -124,10 +124,10 @@ type Options struct {
 	Events       eventlog.EventSink
 	EventHistory [][]byte
 	Vault        VaultLister
-	// Archive, GroupTable and Clients serve returns to Kafka, which the simulator does not run.
-	Archive    Archive
-	GroupTable GroupTable
-	Clients    Clients
+	// VaultWriter, GroupTable and Clients serve returns to Kafka, which the simulator does not run.
+	VaultWriter VaultWriter
+	GroupTable  GroupTable
+	Clients     Clients
 	// Past is the node's history, and ForkPast creates a fork from it. The simulator has neither.
 	Past     *history.Store
 	ForkPast func(context.Context, Past, ForkRequest) error

@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/vault"
 )
 
-// Archive is the vault, as far as a return to Kafka writes to it.
-type Archive interface {
+// VaultWriter is the vault, as far as a return to Kafka writes to it.
+type VaultWriter interface {
 	Import(r log.Removal, fill func(io.Writer) error) (id string, err error)
 	NoteReplay(id string, r vault.Replay) error
 	NoteAtKafka(id string, at vault.AtKafka) error

@@ -47,7 +47,7 @@ func (svc *Service) confirmEntries() {
 	var pending []claim
 	for ctx := svc.env.Ctx; host.Sleep(ctx, superviseInterval); {
 		image := svc.env.Node.Image()
-		state := fmt.Sprint(svc.env.Archive.Usage(), localstate.StoresSafeguards(image))
+		state := fmt.Sprint(svc.env.VaultWriter.Usage(), localstate.StoresSafeguards(image))
 		for e := range image.Mirrors() {
 			state += fmt.Sprint(" ", e.ModRevision)
 		}
@@ -76,7 +76,7 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {
 			if e.AtKafka = at; localstate.StoresSafeguards(image) && err == nil {
-				err = svc.env.Archive.NoteAtKafka(e.ID, *at)
+				err = svc.env.VaultWriter.NoteAtKafka(e.ID, *at)
 			}
 		}
 		if at := e.AtKafka; at != nil && !at.MayExpire {
@@ -141,7 +141,7 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 		}
 		for i, c := range list[:min(len(list), len(proofs))] {
 			if proofs[i] == proofHeld {
-				if err := svc.env.Archive.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID, Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()}); err != nil {
+				if err := svc.env.VaultWriter.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID, Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()}); err != nil {
 					failed = err
 					continue
 				}

@@ -47,7 +47,7 @@ func (v *visit) saveTail(from, to types.Offset) error {
 	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
 		return err
 	}
-	return v.env.Archive.NoteAtKafka(id, vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID})
+	return v.env.VaultWriter.NoteAtKafka(id, vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID})
 }
 
 // archive saves a local log before it is replaced. Followers do so only if Kafka may not keep all of it.
@@ -64,7 +64,7 @@ func (v *visit) keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) err
 	if from.Start >= from.End {
 		return "", nil
 	}
-	id, err := v.env.Archive.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause, Note: "Kafka cluster " + v.view.ClusterID,
+	id, err := v.env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause, Note: "Kafka cluster " + v.view.ClusterID,
 		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.env.Node.Now(),
 	}, fill)
 	if id != "" {

@@ -174,7 +174,7 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 		j.update(func(r *Report) { r.Groups = groups })
 		return err
 	}
-	if u := w.env.Archive.Usage(); u.MaxBytes >= 0 {
+	if u := w.env.VaultWriter.Usage(); u.MaxBytes >= 0 {
 		j.update(func(r *Report) { r.VaultRoom = map[types.BrokerID]int64{w.env.Node.NodeID(): u.MaxBytes - u.Bytes} })
 	}
 	pool, err := newPool(w.env, j.Kafka)
