@@ -115,7 +115,7 @@ func readRecords(t *testing.T, b *harness.Broker, topic string, part int32, n in
 }
 
 // A repeated batch of an idempotent producer is answered with its first offset,
-// also after a restart; a gap and an old epoch are refused (G8).
+// also after a restart; a gap and an old epoch are refused.
 func TestIdempotentProducer(t *testing.T) {
 	t.Parallel()
 	b := harness.StartBroker(t)

@@ -168,7 +168,7 @@ func BenchmarkSourceLoad(b *testing.B) {
 	for side, name := range []string{"the release", "this build"} {
 		standbys[side] = newNode(b, "standby", "--source", kafka.Bootstrap())
 		standbys[side].Bin = binaries[side]
-		// 8d165e7 can overlook a topic in its first copy, until it restarts.
+		// Release 0.2.0 can overlook a topic in its first copy, until it restarts.
 		standbys[side].start()
 		standbys[side].waitReady()
 		standbys[side].tidemark("mirror", "wait", "standby", "--timeout", "1m")

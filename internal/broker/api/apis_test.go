@@ -132,7 +132,7 @@ func TestMetadata(t *testing.T) {
 	}
 }
 
-// Null is all, empty is none; in version 0 empty is all (G10).
+// Null is all, empty is none; in version 0 empty is all.
 func TestMetadataOfAllTopics(t *testing.T) {
 	w := newWorld(t)
 	w.topic("b", topicOptions{})
