@@ -10,23 +10,26 @@ import (
 	"encoding/pem"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"time"
 )
 
-// newCertificate issues a client and server certificate for ip, or creates a CA if ca is nil.
-func newCertificate(t *testing.T, ca *tls.Certificate, ip string) tls.Certificate {
+// newCertificate issues a client and server certificate for ips, or creates a CA if ca is nil.
+func newCertificate(t *testing.T, ca *tls.Certificate, ips ...string) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	template := &x509.Certificate{
-		Subject:   pkix.Name{CommonName: "test" + ip},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		Subject:   pkix.Name{CommonName: "test" + strings.Join(ips, " ")},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
 		BasicConstraintsValid: true, IsCA: ca == nil,
 	}
 	if ca == nil {
 		ca = &tls.Certificate{Leaf: template, PrivateKey: key}
 	} else {
-		template.IPAddresses = []net.IP{net.ParseIP(ip)}
+		for _, ip := range ips {
+			template.IPAddresses = append(template.IPAddresses, net.ParseIP(ip))
+		}
 		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Leaf, key.Public(), ca.PrivateKey)

@@ -56,10 +56,10 @@ func TestReasonCodesMatchTheCode(t *testing.T) {
 
 func TestStatesAndItemsAreExplained(t *testing.T) {
 	source := productSource(t)
-	for page, pattern := range map[string]string{
-		"docs/readiness.md": `\tSituation\w+ += "([a-z-]+)"`,
-		"docs/concepts.md":  `\tRe(?:turn|store)[A-Z]\w+ +ReturnPhase = "([a-z]+ing)"`,
-		"docs/checklist.md": `\t\w+ +Area = "([a-z-]+)"`,
+	for pattern, page := range map[string]string{
+		`\tSituation\w+ += "([a-z-]+)"`:                           "docs/concepts.md",
+		`\tRe(?:turn|store)[A-Z]\w+ +ReturnPhase = "([a-z]+ing)"`: "docs/concepts.md",
+		`\t\w+ +Area = "([a-z-]+)"`:                               "docs/checklist.md",
 	} {
 		names := captures(pattern, source)
 		if len(names) < 5 {
@@ -110,6 +110,15 @@ func TestHTTPReferenceIsCurrent(t *testing.T) {
 	}
 	if read(t, page) != want {
 		t.Errorf("%s is out of date: run %s", page, update)
+	}
+}
+
+func TestProductionPageShowsThePackagedExample(t *testing.T) {
+	page := read(t, "docs/production.md")
+	for _, name := range []string{"server.properties", "broker.properties", "source.properties", "archive-environment"} {
+		if !strings.Contains(page, "# /etc/tidemark/"+name+"\n"+read(t, "deploy/production/"+name)+"```") {
+			t.Errorf("docs/production.md differs from deploy/production/%s", name)
+		}
 	}
 }
 

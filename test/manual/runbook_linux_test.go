@@ -19,7 +19,7 @@ const timeout = time.Minute
 
 // TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
 func TestRunbooks(t *testing.T) {
-	required := []string{"tutorial.md", "install.md", "standby.md", "failover.md", "failback.md", "return.md", "vault.md", "cluster.md", "security.md", "archive.md"}
+	required := []string{"tutorial.md", "install.md", "standby.md", "failover.md", "failback.md", "return.md", "vault.md", "cluster.md", "production.md", "archive.md"}
 	for _, page := range files(t, "docs", ".md") {
 		steps := parseSteps(read(t, page))
 		if len(steps) == 0 {
@@ -64,14 +64,18 @@ func (h *host) run(s *step) {
 	case command == "systemctl stop tidemark":
 		h.node.End(syscall.SIGTERM)
 	case command == "systemctl start tidemark", command == "systemctl enable --now tidemark":
-		h.startUnit()
+		h.serve(h.unitArgs("tidemark"))
 	case command == "systemctl restart tidemark":
 		h.node.End(syscall.SIGTERM)
-		h.startUnit()
+		h.serve(h.unitArgs("tidemark"))
 	case command == "start-again":
 		h.start()
 	case command == "secured-source":
 		h.startSecuredSource()
+	case command == "clean-check":
+		h.awaitCleanCheck()
+	case strings.HasPrefix(command, "systemctl start tidemark-archive-"):
+		h.runArchiveJob(words[2])
 	case command == "crash":
 		h.node.End(syscall.SIGKILL)
 	case words[0] == "export":
@@ -91,8 +95,8 @@ func (h *host) run(s *step) {
 	}
 }
 
-// startUnit starts the node with the command line and the environment file of the packaged unit.
-func (h *host) startUnit() {
+// unitArgs returns the arguments of a packaged unit, with the values of its environment file.
+func (h *host) unitArgs(service string) []string {
 	setting := func(file, key string) string {
 		text, err := os.ReadFile(file)
 		must(h.site.t, err)
@@ -100,10 +104,10 @@ func (h *host) startUnit() {
 		value, _, _ := strings.Cut(rest, "\n")
 		return value
 	}
-	const unit = "../../deploy/package/tidemark.service"
+	unit := "../../deploy/package/" + service + ".service"
 	environment := h.localize(strings.TrimPrefix(setting(unit, "EnvironmentFile"), "-"))
 	command := os.Expand(h.localize(setting(unit, "ExecStart")), func(name string) string { return setting(environment, name) })
-	h.serve(strings.Fields(command)[1:])
+	return strings.Fields(command)[1:]
 }
 
 // expect runs a shell command and checks its output and exit code: 0, or N after "# exits N".

@@ -41,7 +41,7 @@ type host struct {
 
 func newSite(t *testing.T) *site {
 	s := &site{
-		t: t, bin: filepath.Join(t.TempDir(), "tidemark"), shared: t.TempDir(), ca: newCertificate(t, nil, ""),
+		t: t, bin: filepath.Join(t.TempDir(), "tidemark"), shared: t.TempDir(), ca: newCertificate(t, nil),
 		hosts: map[string]*host{}, addresses: map[string]string{}, ids: map[string]string{},
 		configs: map[string]string{"/etc/tidemark/admin.token": rand.Text(), "/etc/tidemark/read.token": rand.Text()},
 	}
@@ -89,6 +89,7 @@ func (h *host) address(port string) string {
 var (
 	hostPort    = regexp.MustCompile(`(?:(\w+)\.example|(localhost)|0\.0\.0\.0|127\.0\.0\.1):(\d+)`)
 	portSetting = regexp.MustCompile(`\.port=\d+`)
+	bucketURL   = regexp.MustCompile(`s3://\S+`)
 	systemPath  = regexp.MustCompile(`/(etc|var/lib)/tidemark`)
 )
 
@@ -105,6 +106,7 @@ func (h *host) localize(text string) string {
 		return ".port=" + strings.TrimPrefix(h.address(strings.TrimPrefix(setting, ".port=")), h.ip+":")
 	})
 	text = strings.ReplaceAll(text, "/mnt/", h.site.shared+"/")
+	text = bucketURL.ReplaceAllLiteralString(text, "file://"+h.site.shared)
 	return systemPath.ReplaceAllString(text, h.dir+"$0")
 }
 
@@ -133,6 +135,8 @@ func (h *host) serve(args []string) {
 	defaults := map[string]string{"--http": "127.0.0.1:9644", "--data-dir": "/var/lib/tidemark"}
 	if !slices.Contains(args, "--config") {
 		defaults["--listen"] = "127.0.0.1:9092"
+	} else {
+		args = append(args, "--set=archive.interval.ms=15000")
 	}
 	for flag, value := range defaults {
 		if !slices.Contains(args, flag) {
