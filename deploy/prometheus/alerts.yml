@@ -32,7 +32,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Readiness item {{ $labels.item }} has a warning. Run tidemark mirror check {{ $labels.mirror }}, and fix or accept it."
-          runbook: docs/readiness.md#accept-a-finding
+          runbook: docs/checklist.md#accept-a-finding
       - alert: TidemarkCertificateExpires
         # The second half is for a cluster without a mirror.
         expr: max by (job) (tidemark_mirror_check{item="certificates"}) == 1 or (min by (job) (tidemark_certificate_expiry_timestamp_seconds) - time() < 30 * 86400 unless on (job) tidemark_mirror_check{item="certificates"})

@@ -26,7 +26,7 @@ import (
 	"tidemark/test/process"
 )
 
-// docs/performance.md describes the method of these benchmarks.
+// docs/internals/benchmarks.md describes the method of these benchmarks.
 
 const (
 	regionRoundTrip = 80 * time.Millisecond

@@ -24,7 +24,7 @@ const (
 )
 
 // TestRecovery measures role changes and restarts until a client has written to every partition.
-// docs/performance.md describes the method.
+// docs/internals/benchmarks.md describes the method.
 func TestRecovery(t *testing.T) {
 	binaries := map[string]string{thisBuild: os.Getenv("TIDEMARK_BIN"), lastRelease: os.Getenv("TIDEMARK_OLD_BIN")}
 	for _, c := range []struct {

@@ -41,7 +41,7 @@ func TestVersionsFetchQuota(t *testing.T) {
 	})
 }
 
-// TestVersionsLeastACLs grants the ACLs in docs/sources.md one by one.
+// TestVersionsLeastACLs grants the ACLs in docs/production.md one by one.
 func TestVersionsLeastACLs(t *testing.T) {
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		s := startRealSource(t, cluster.Options{Version: v, Authorizer: true, Users: map[string]string{"mirror": "pw"}})
