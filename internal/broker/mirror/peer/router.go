@@ -88,7 +88,7 @@ func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what st
 				all = append(all, list...)
 			}
 			if err != nil {
-				faults = append(faults, fmt.Errorf("broker %d: %w", id, err))
+				faults = append(faults, &Error{Broker: id, Cause: err})
 			}
 		})
 	}
@@ -132,3 +132,12 @@ func (router *Router) doPart(ctx context.Context, what string, p Request) ([]Out
 	}
 	return nil, fmt.Errorf("this broker does not support operation %q: it runs another version", what)
 }
+
+// Error is a failure at a broker of this cluster. An error code in its cause does not come from a mirror's source.
+type Error struct {
+	Broker types.BrokerID
+	Cause  error
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("broker %d: %v", e.Broker, e.Cause) }
+func (e *Error) Unwrap() error { return e.Cause }

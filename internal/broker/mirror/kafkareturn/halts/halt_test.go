@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/source"
@@ -12,6 +13,9 @@ import (
 func TestHaltCodesSurviveWrapping(t *testing.T) {
 	for cause, want := range map[error]string{
 		ErrTopicReplaced: meta.HaltReplaced,
+
+		&peer.Error{Cause: source.Rejection("MirrorVerb", errcode.InvalidRequest, nil)}: "",
+
 		source.Rejection("CreateTopics", errcode.PolicyViolation, nil): meta.HaltRefused,
 		source.Rejection("Produce", errcode.NotLeaderOrFollower, nil):  "",
 	} {

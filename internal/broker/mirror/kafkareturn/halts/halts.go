@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/logcopy"
+	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/vault"
@@ -45,7 +46,7 @@ func Code(err error) string {
 	if errors.As(err, new(*vault.ErrFull)) {
 		return meta.HaltVaultFull
 	}
-	if kafkaadmin.IsRefusal(err) {
+	if _, ours := errors.AsType[*peer.Error](err); !ours && kafkaadmin.IsRefusal(err) {
 		return meta.HaltRefused
 	}
 	return ""
