@@ -8,18 +8,24 @@ import (
 	"tidemark/internal/core/verdict"
 )
 
-// Notes reports each difference once, with the topics that have it.
+// Notes warns once of each difference that can affect applications, and names the topics that have it.
 func Notes(results map[string]Result) []verdict.Note {
-	topics, retention := map[string][]string{}, map[string]bool{}
+	topics, keys := map[string][]string{}, map[string]string{}
 	for topic, r := range results {
 		for _, d := range r.Differences {
-			topics[d.Text], retention[d.Text] = append(topics[d.Text], topic), IsRetention(d.Key)
+			if !d.Harmless {
+				topics[d.Text], keys[d.Text] = append(topics[d.Text], topic), d.Key
+			}
 		}
 	}
 	var notes []verdict.Note
 	for _, text := range slices.Sorted(maps.Keys(topics)) {
-		note := verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Detail: fmt.Sprintf("%s: %s", verdict.Names(topics[text]), text)}
-		if retention[text] {
+		note := verdict.Note{
+			Area: verdict.Settings, Level: verdict.Warn, ID: "topic-" + keys[text],
+			Detail: fmt.Sprintf("%s: %s", verdict.Names(topics[text]), text),
+			Fix:    "give both clusters the same value, or accept this finding",
+		}
+		if IsRetention(keys[text]) {
 			note.Kind = verdict.Chosen
 		}
 		notes = append(notes, note)

@@ -52,6 +52,18 @@ type Difference struct {
 	Key string
 	// Text states both values and the cause.
 	Text string
+	// Harmless is set if applications get at least as much here.
+	Harmless bool
+}
+
+func isHarmless(key, here, atSource string) bool {
+	switch key {
+	case "min.insync.replicas":
+		return limit(here) > limit(atSource)
+	case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas": // set by each reassignment
+		return true
+	}
+	return false
 }
 
 // Resolve decides a topic's configs. current holds those it has here, nil for a new topic.
@@ -80,7 +92,8 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 			cause = "mirror." + key
 		case !config.IsTopicValue(key, value):
 			if !at.Default[key] {
-				r.Differences = append(r.Differences, Difference{key, fmt.Sprintf("%q is not supported here", key+"="+value)})
+				text := fmt.Sprintf("%q is not supported here", key+"="+value)
+				r.Differences = append(r.Differences, Difference{Key: key, Text: text})
 			}
 			continue
 		case slices.Contains(p.Mirror.ConfigExclude, key):
@@ -102,7 +115,8 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 		}
 		here := p.Node.TopicText(r.Configs, key)
 		if cause != "" && here != value {
-			r.Differences = append(r.Differences, Difference{key, fmt.Sprintf("%s is %q here and %q at the source because of %s", key, here, value, cause)})
+			text := fmt.Sprintf("%s is %q here and %q at the source because of %s", key, here, value, cause)
+			r.Differences = append(r.Differences, Difference{Key: key, Text: text, Harmless: isHarmless(key, here, value)})
 		}
 		if IsRetention(key) && p.Enforces(key, r.Configs) && limit(here) < math.MaxInt64 && limit(here) <= limit(value) {
 			r.Shorter = true

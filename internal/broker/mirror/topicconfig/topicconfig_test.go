@@ -92,3 +92,16 @@ func TestOverriddenRetentionIsRemembered(t *testing.T) {
 		t.Error("a value set after the failover counts as the standby's")
 	}
 }
+
+func TestOnlyAWeakerReplicationSettingWarns(t *testing.T) {
+	node := config.Default()
+	p := Policy{Node: node, Mirror: &node.Mirror}
+	for atSource, warnings := range map[string]int{"1": 0, "2": 0, "3": 1} {
+		set := map[string]string{"min.insync.replicas": atSource, "leader.replication.throttled.replicas": "0:1"}
+		result := p.Resolve(source.TopicConfigs{Set: set}, map[string]string{"min.insync.replicas": "2"})
+		notes := Notes(map[string]Result{"t": result})
+		if len(notes) != warnings || warnings > 0 && notes[0].ID != "topic-min.insync.replicas" {
+			t.Errorf("with %s at the source: %+v", atSource, notes)
+		}
+	}
+}
