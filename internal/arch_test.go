@@ -121,7 +121,7 @@ var mirrorLayers = [][]string{
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
 	{"renumber", "eventlog", "situation"},
-	{"host"},
+	{"host", "briefing"},
 	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},

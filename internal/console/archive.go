@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/verdict"
 )
@@ -28,6 +29,7 @@ func (s *Server) archiveRebuild(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	done.Findings = briefing.Rebuild(done)
 	return answer(w, done)
 }
 

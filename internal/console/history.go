@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 )
 
@@ -36,6 +37,7 @@ func (s *Server) mirrorRestore(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	done.Findings = briefing.Restore(done)
 	return answer(w, done)
 }
 

@@ -4,17 +4,18 @@ import (
 	"context"
 	"net/http"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/status"
 )
 
 func (s *Server) returnRoutes() []route {
 	return []route{
-		{"POST", "/api/v1/mirrors/{name}/return/preview", returnHandler(s, (*kafkareturn.Service).Preview)},
+		{"POST", "/api/v1/mirrors/{name}/return/preview", returnHandler(s, previewReturn)},
 		{"POST", "/api/v1/mirrors/{name}/return", returnHandler(s, (*kafkareturn.Service).Start)},
 		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, returnStatus)},
 		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
-		{"POST", "/api/v1/mirrors/{name}/source-restore/preview", restorerHandler(s, (*kafkareturn.Restorer).Preview)},
+		{"POST", "/api/v1/mirrors/{name}/source-restore/preview", restorerHandler(s, previewSourceRestore)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
 		{"GET", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, sourceRestoreStatus)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*kafkareturn.Restorer).Abort)},
@@ -43,7 +44,17 @@ func returnHandler[In, Out any](s *Server, call func(*kafkareturn.Service, conte
 }
 
 func returnStatus(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
-	return svc.Status(ctx, name)
+	st, err := svc.Status(ctx, name)
+	st.Findings = briefing.Return(st)
+	return st, err
+}
+
+func previewReturn(svc *kafkareturn.Service, ctx context.Context, name string, r status.ReturnRequest) (status.ReturnPlan, error) {
+	plan, err := svc.Preview(ctx, name, r)
+	for p := &plan; p != nil; p = p.Recommendation {
+		p.Findings = briefing.ReturnPlan(*p)
+	}
+	return plan, err
 }
 
 func unfence(svc *kafkareturn.Service, ctx context.Context, name string, r status.UnfenceRequest) (Done, error) {

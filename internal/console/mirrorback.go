@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"tidemark/internal/broker/mirror/arrivals"
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/opentxns"
 	"tidemark/internal/broker/mirror/restore"
@@ -54,6 +55,7 @@ func (s *Server) mirrorPreview(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	p.Findings = briefing.Preview(p)
 	return answer(w, p)
 }
 
@@ -67,6 +69,7 @@ func (s *Server) mirrorFailback(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	p.Findings = briefing.Preview(p)
 	return answer(w, p)
 }
 
@@ -81,6 +84,7 @@ func (s *Server) mirrorSwitchover(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
+	st.Findings = briefing.Switchover(st, req.DryRun)
 	return answer(w, st)
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/garbage"
@@ -133,6 +134,7 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	st.Findings = briefing.Promotion(st, false)
 	if r.URL.Query().Get("partitions") == "abridged" {
 		st.Abridge()
 	}

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/browse"
 	"tidemark/internal/core/control"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore/member"
@@ -157,6 +158,7 @@ func TestOpenAPISchemasAreTheTypes(t *testing.T) {
 	f("Removal", status.Removal{})
 	f("RemovedItem", status.RemovedItem{})
 	f("TransactionalGroup", status.TransactionalGroup{})
+	f("Finding", note.Note{})
 	f("Note", verdict.Note{})
 	f("Loss", status.Loss{})
 	f("SplitBrainAlarm", status.SplitBrainAlarm{})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/kafkareturn"
 	"tidemark/internal/broker/mirror/status"
 )
@@ -15,7 +16,15 @@ func restorerHandler[In, Out any](s *Server, call func(*kafkareturn.Restorer, co
 }
 
 func sourceRestoreStatus(r *kafkareturn.Restorer, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
-	return r.Status(ctx, name)
+	st, err := r.Status(ctx, name)
+	st.Findings = briefing.Operation(st)
+	return st, err
+}
+
+func previewSourceRestore(r *kafkareturn.Restorer, ctx context.Context, name string, q status.SourceRestoreRequest) (status.SourceRestorePlan, error) {
+	plan, err := r.Preview(ctx, name, q)
+	plan.Findings = briefing.SourceRestorePlan(plan)
+	return plan, err
 }
 
 // PreviewSourceRestore plans a restore at a mirror's source.

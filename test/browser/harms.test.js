@@ -51,6 +51,7 @@ test('a harmful restore is accepted by name, and finished', async (t) => {
   await page.view(`restore?how=replace&topic=orders&at=${at}`);
   await page.push('Preview');
   await acceptOlderRecords(page, 'harm-restore-blocked');
+  await page.unfold();
   assert.match(await changes.innerText(), /loses 10 offsets of older records[^]*group "<b>late<\/b>" skips 6 offsets[^]*loses 2 offsets of newer records/);
   await page.push('Preview again');
   await page.see('You accept older-records:orders.');
@@ -59,7 +60,7 @@ test('a harmful restore is accepted by name, and finished', async (t) => {
   await page.push('Preview');
   await acceptOlderRecords(page, 'harm-restore-blocked');
   assert.equal(await read(), `${'old\n'.repeat(10)}${'good\n'.repeat(5)}bad\nbad\n`);
-  await perform(page, { button: 'Preview again', preview: 'older-records, accepted', result: /The source is restored[^]*still off for orders/, shot: 'harm-restore' });
+  await perform(page, { button: 'Preview again', preview: 'You accept older-records', result: /The source is restored[^]*still off for orders/, shot: 'harm-restore' });
   assert.equal(await read(), 'good\n'.repeat(5));
 
   await page.follow('Finish the restore…');
@@ -95,6 +96,7 @@ test('a harmful return is accepted by name, and the overview names the client th
   await page.getByLabel('Accept:').fill('');
   await page.push('Preview');
   await acceptOlderRecords(page, 'harm-return-blocked');
+  await page.unfold();
   assert.match(await changes.innerText(), /loses 10 offsets of older records/);
   await page.see('including 10 empty records');
   await perform(page, { button: 'Preview again', preview: 'You accept older-records:orders.', result: /clients have not left/, shot: 'harm-return' });

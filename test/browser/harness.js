@@ -105,6 +105,7 @@ export async function openConsole(t, url) {
     await page.goto(`${url}#/${hash}`);
   };
   page.see = (text) => page.getByText(text).first().waitFor().catch(async () => assert.fail(`no ${text} in:\n${await page.innerText('body')}\n${page.faults}`));
+  page.unfold = () => page.getByText('All details').first().click();
   page.push = (name) => page.getByRole('button', { name, exact: true }).click();
   page.follow = (name) => page.getByRole('link', { name, exact: true }).first().click();
   page.shot = (name) => process.env.SCREENSHOTS && page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}.png`) });

@@ -46,6 +46,8 @@ test('history and return with Apache Kafka', async (t) => {
   await page.getByText('More options').click();
   await page.getByLabel('Append:').fill('orders');
   await perform(page, { preview: 'become read-only', result: /Kafka is now the primary/, shot: 'return' });
+  await page.see('restart every consumer');
+  await page.unfold();
   await page.see('from 2 → 3');
   assert.equal(kcat(source, ['-C', '-e', '-t', 'orders']), 'a\nb\ntail\nc\nd\ne\n');
   assert.deepEqual(page.faults, []);

@@ -173,7 +173,7 @@ func switchoverAndReturn(r *run) {
 	r.feed.stop()
 
 	admin := authtest.File(r.t, "client.id=return\n")
-	preview := r.standby.mustMirror("return", "--admin-config", admin, "--dry-run", "--wait", "90s")
+	preview := r.standby.mustMirror("return", "--admin-config", admin, "--dry-run", "--wait", "90s", "-o", "wide")
 	r.keep("preview", preview)
 	r.operate("return", "--admin-config", admin, "--copy-only")()
 	back := r.perform(r.t, move{row: "return to Kafka" + r.label, to: r.kafka.site, command: r.operate("return"), toKafka: true, excused: func(a *app) bool {

@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/test/e2e/harness"
 )
 

@@ -137,7 +137,7 @@ func TestRebuildAfterAFailover(t *testing.T) {
 
 	fresh := harness.StartBroker(t, archivingTo(dir)...)
 	op = operate(t, fresh)
-	if _, said := op.run("archive", "rebuild", "--at", mirrored, "--topic", "tx"); strings.Contains(said, "may repeat records") {
+	if said, _ := op.run("archive", "rebuild", "--at", mirrored, "--topic", "tx"); strings.Contains(said, "may repeat records") {
 		t.Errorf("the state has no consistent point:\n%s", said)
 	}
 	fresh.Produce(t, "tx", 0, "after")

@@ -149,7 +149,7 @@ func TestAReplacedStandbyRestoresFromTheOldArchive(t *testing.T) {
 
 	losePacks(t, packs)
 	wantPhrases(t, op.fails(restore("--to-source", "--replace", "orders", "--accept-holes")...), "The source may have the records")
-	_, said := op.run(restore("--to-source", "--prefix", "rest.", "--accept-holes")...)
+	said, _ := op.run(restore("--to-source", "--prefix", "rest.", "--accept-holes")...)
 	wantPhrases(t, said, "orders-0 (1 to 1)")
 	wantAtOffsets(t, src, "rest.orders", "0 a", "2 c")
 }
@@ -211,7 +211,7 @@ func TestRebuildShowsWhatItChanges(t *testing.T) {
 	fresh := harness.StartBroker(t, secured...)
 	allowReading(t, fresh, "User:bob")
 	op := operate(t, fresh)
-	_, said := op.run("archive", "rebuild", "--dry-run")
+	_, said := op.run("archive", "rebuild", "--dry-run", "-o", "wide")
 	wantPhrases(t, said, "forever: retention.ms: 604800000 -> -1", `daily: group "readers" gets a position`, "User:alice",
 		"keeps what it has", "User:bob", fmt.Sprintf("need %d B of disk", 2*size), "--archive "+id)
 	op.run("archive", "rebuild")
@@ -219,7 +219,7 @@ func TestRebuildShowsWhatItChanges(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "1-another"), 0o700); err != nil { // the topics know which archive is theirs
 		t.Fatal(err)
 	}
-	_, said = op.run("archive", "rebuild", "--restore-retention", "--dry-run")
+	_, said = op.run("archive", "rebuild", "--restore-retention", "--dry-run", "-o", "wide")
 	wantPhrases(t, said, "daily: retention deletes up to 3 offsets", `group "readers" has not read 1 offset`,
 		"daily: retention.ms: -1 -> 86400000", fmt.Sprintf("up to %d B of records", size/4*3))
 	op.run("archive", "rebuild", "--restore-retention", "--yes")

@@ -234,7 +234,7 @@ func TestHistorySurvivesRebalancingAndALostNode(t *testing.T) {
 	}
 	c.Nodes[held[0]].Stop(t)
 	harness.Eventually(t, "the node is down", func() bool { _, up := c.Nodes[other].Image().Broker(held[0]); return !up })
-	if _, says := op.run("mirror", "restore", "m", "--at", at, "--prefix", "old."); !strings.Contains(says, fmt.Sprintf("broker %d is down", held[0])) {
+	if says, _ := op.run("mirror", "restore", "m", "--at", at, "--prefix", "old."); !strings.Contains(says, fmt.Sprintf("broker %d is down", held[0])) {
 		t.Errorf("the restore says %s", says)
 	}
 	wantRestored(t, c.Nodes[other], "old.orders", good)

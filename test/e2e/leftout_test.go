@@ -52,7 +52,7 @@ func TestATopicOfTheLostSourceIsNotCreatedAutomatically(t *testing.T) {
 	a, b, _ := startFiltered(t)
 	a.any().Stop(t)
 	b.restart(t)
-	if _, said := operate(t, b.any()).run("mirror", "failover", "m", "--dry-run"); !strings.Contains(said, "audit") {
+	if said, _ := operate(t, b.any()).run("mirror", "failover", "m", "--dry-run"); !strings.Contains(said, "audit") {
 		t.Errorf("the preview says:\n%s", said)
 	}
 	failOverRouted(t, b, mirrorstatus.FailoverOrder{}, meta.RouteDone)

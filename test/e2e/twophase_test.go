@@ -94,7 +94,7 @@ func TestAbortedTransactionsAreNamedAndCanBeReplayed(t *testing.T) {
 		t.Errorf("a replay before the failover: exit code %d: %s", code, stderr)
 	}
 	for _, flag := range []string{"--no-consistent", "--consistent"} {
-		_, preview := o.run("mirror", "failover", "m", "--dry-run", flag)
+		preview, _ := o.run("mirror", "failover", "m", "--dry-run", flag)
 		if preview = strings.Join(strings.Fields(preview), " "); !strings.Contains(preview, "repeat them: copier, plain.") || !strings.Contains(preview, "wait for them: named.") {
 			t.Errorf("preview with %s: %s", flag, preview)
 		}

@@ -200,7 +200,7 @@ func (f *fleet) stopForReturn() {
 func (f *fleet) returnToKafka(kafka string) {
 	f.stopForReturn()
 	admin := []string{"--admin-config", authtest.File(f.t, "client.id=return\n"), "--wait", waitLimit.String()}
-	_, stdout, stderr := f.node.Command(slices.Concat([]string{"mirror", "return", "standby", "--append", "*", "--dry-run"}, admin)...)
+	_, stdout, stderr := f.node.Command(slices.Concat([]string{"mirror", "return", "standby", "--append", "*", "--dry-run", "-o", "wide"}, admin)...)
 	expectText(f.t, strings.Join(strings.Fields(stdout+stderr), " "), "Choose --rebuild for these topics", "completed-out", "new uid")
 	for _, j := range f.jobs {
 		admin = append(admin, "--rebuild", j.out())
@@ -319,9 +319,9 @@ func TestLostTail(t *testing.T) {
 		if code != 0 {
 			t.Fatalf("%s exited with %d:\n%s%s", words, code, stdout, stderr)
 		}
-		return stderr
+		return stdout
 	}
-	_, _, preview := f.node.Command("mirror", "return", "standby", "--dry-run", "--admin-config", authtest.File(t, "client.id=return\n"))
+	_, preview, _ := f.node.Command("mirror", "return", "standby", "--dry-run", "--admin-config", authtest.File(t, "client.id=return\n"))
 	runPrinted(runPrinted(preview, "mirror return standby --plan"), "vault replay --return")
 	f.start(f.address, "source=lowered", "sink=returned")
 	f.expectOutput(f.address, slices.Concat(numbers(0, 250), numbers(300, 400)))

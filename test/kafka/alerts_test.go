@@ -186,7 +186,7 @@ func (r returnCase) requireSuperUserWarning() {
 // followPreviews runs the kafka-acls.sh commands of each preview until one offers a plan.
 func (r returnCase) followPreviews(kafka *cluster.Cluster, admin string) (plan, preview string) {
 	for range 3 {
-		_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--admin-config", admin, "--dry-run")
+		_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--admin-config", admin, "--dry-run", "-o", "wide")
 		r.t.Logf("\n%s%s", out, said)
 		for _, m := range regexp.MustCompile(`kafka-acls\.sh \S+ \S+ --command-config admin\.properties ([^#\n]*)`).FindAllStringSubmatch(said, -1) {
 			out, err := kafka.Tool(r.ctx, "org.apache.kafka.tools.AclCommand", append([]string{"--bootstrap-server", r.kafka}, strings.Fields(m[1])...)...)

@@ -116,21 +116,22 @@ func (r *restoreCase) badWrites() {
 
 	var blocked string
 	for _, half := range [][]string{{"--group", group}, {"--replace", output}, {"--replace", input}} {
-		code, _, said := r.nodes[0].tidemark(append([]string{"mirror", "restore", "standby", "--to-source", "--at", r.at, "--yes", r.as("admin")}, half...)...)
+		code, said, _ := r.nodes[0].tidemark(append([]string{"mirror", "restore", "standby", "--to-source", "--at", r.at, "--yes", r.as("admin")}, half...)...)
 		if code != 1 || !strings.Contains(said, "split-application:") || !strings.Contains(said, "--replace "+input+" --replace "+output) {
 			r.t.Fatalf("%v exits with %d, and should propose both topics:\n%s", half, code, said)
 		}
 		blocked = said
 	}
 	r.t.Log(blocked)
-	restored := r.runPrinted(r.runPrinted(blocked, "applications whole:"), "To start it:", "--yes")
+	requireOneScreen(r.t, blocked)
+	restored := r.runPrinted(r.runPrinted(blocked, "applications whole."), "Start it.*", "--yes")
 	if !strings.Contains(restored, "Do not replay the vault entries of "+output) {
 		r.t.Error("the result does not warn of the output's entries")
 	}
-	bad := regexp.MustCompile(`.*"bad-.*\n`).FindAllString(r.runPrinted(restored, "List them with"), -1)
+	bad := regexp.MustCompile(`.*"bad-.*\n`).FindAllString(r.runPrinted(restored, "List those records."), -1)
 	file := filepath.Join(r.t.TempDir(), "bad.jsonl")
 	r.must(os.WriteFile(file, []byte(strings.Join(bad, "")), 0o600))
-	if said := r.runPrinted(restored, "replay them with", "--exclude-file", file, "--yes"); !strings.Contains(said, "Left out 12 records that you") {
+	if said := r.runPrinted(restored, "--exclude-file.", "--exclude-file", file, "--yes"); !strings.Contains(said, "Left out 12 records that you") {
 		r.t.Error("the replay does not count the bad records")
 	}
 

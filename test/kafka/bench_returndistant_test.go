@@ -103,7 +103,7 @@ func BenchmarkDistantReturnPackets(b *testing.B) {
 			mirror("failover", "standby", "--yes")
 			produceSized(b, here, "plain", int64(mib)*recordsPerMiB, func(int64) int { return 1 << 20 / recordsPerMiB })
 			said := mirror("return", "standby", "--yes")
-			b.Log(regexp.MustCompile(`It takes about \S+`).FindString(said))
+			b.Log(regexp.MustCompile(`in about \S+`).FindString(said))
 			entered := func(phase string) time.Time {
 				line := regexp.MustCompile(`time=(\S+) .*plan \w+: ` + phase).FindStringSubmatch(n.LogEnd(1 << 20))
 				at, _ := time.Parse(time.RFC3339, line[1])

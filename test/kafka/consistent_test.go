@@ -56,7 +56,7 @@ func TestConsistentFailoverUnderTransactions(t *testing.T) {
 		<-writers
 	}
 	code, out, said := standby.tidemark("mirror", "preview", "standby", "--failover")
-	if code != 0 || !strings.Contains(said, "partly mirrored") {
+	if code != 0 || !strings.Contains(out, "partly mirrored") {
 		t.Fatalf("preview: exit %d\n%s\n%s", code, out, said)
 	}
 	t.Logf("preview:\n%s%s", said, out)

@@ -101,7 +101,7 @@ func (k sourceKill) run(t *testing.T) {
 	standby := nodes[0].kafka
 	mirrored := totalEnd(ctx, t, standby, "copies")
 	code, out, said := nodes[0].tidemark("mirror", "failover", "standby", "--consistent", "--yes")
-	if code != 0 || !strings.Contains(said, "were set to the consistent point: copier, count.") {
+	if code != 0 || !strings.Contains(out, "were set to the consistent point: copier, count.") {
 		t.Fatalf("failover: exit %d\n%s\n%s", code, out, said)
 	}
 	copied, counted := committedTotal(ctx, t, standby, copies.Group), committedTotal(ctx, t, standby, count.ID)

@@ -223,7 +223,7 @@ func (m *migration) previewEarly() status.ReturnPlan {
 		m.t.Errorf("the users to create are %q, want %q", users, want)
 	}
 	code, out, said := m.nodes[0].tidemark(append([]string{"mirror", "return", "standby", "--dry-run"}, m.flags...)...)
-	if m.t.Logf("the early preview:\n%s%s", out, said); code != 0 || !strings.Contains(said, "It takes about") {
+	if m.t.Logf("the early preview:\n%s%s", out, said); code != 0 || !strings.Contains(out, ", in about ") {
 		m.t.Errorf("it exits %d, or has no estimate", code)
 	}
 	blocked := m.preview(1, "--source-config", m.login("stranger"))

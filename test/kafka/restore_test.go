@@ -281,7 +281,7 @@ func (r *restoreCase) mistakes() {
 	r.restore(1, "recreated or truncated", "--to-source", r.as("admin"), "--group", group)
 	r.toSource(status.SourceRestoreRequest{Groups: []string{group}, Topics: []string{busy}})
 	r.awaitCommitted(r.kafka, group, busy, 4)
-	r.restore(1, "lacks ALTER on the cluster", "--to-source", "--acls")
+	r.restore(1, "lacks permissions at Kafka: Alter.", "--to-source", "--acls")
 	r.toSource(status.SourceRestoreRequest{ACLs: true})
 	if got := r.acls(); !slices.Equal(got, wantACLs) {
 		r.t.Errorf("Kafka has the ACLs %v, want %v", got, wantACLs)

@@ -146,7 +146,7 @@ func (r *harmCase) settings() {
 	_, err := r.admin(r.kafka).DeleteTopic(r.ctx, deleted)
 	r.must(err)
 
-	r.restore(0, "segment.jitter.ms: 7 -> 0", "--to-source", "--replace", r.name+`\..*`)
+	r.restore(0, "segment.jitter.ms: 7 -> 0", "--to-source", "--replace", r.name+`\..*`, "-o", "wide")
 	r.expect(0, "off since a restore", "mirror", "status", "standby", "-o", "json")
 	r.finishRestore(0, "Finished the restore of 2 topics")
 	r.finishRestore(1, "no restored topic is waiting")
@@ -166,7 +166,7 @@ func (r *harmCase) policy() {
 	before, id := r.read(r.kafka, topic), r.topicID(topic)
 
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace"}
-	r.restore(0, "Kafka forbids retention.ms=-1", append(replace, topic, "--dry-run")...)
+	r.restore(0, "Kafka forbids retention.ms=-1", append(replace, topic, "--dry-run", "-o", "wide")...)
 	if r.topicID(topic) != id {
 		r.t.Fatal("a preview has deleted the topic")
 	}
@@ -217,7 +217,7 @@ func (r *harmCase) twice() {
 	r.awaitStandby(r.kafka, topic)
 	r.awaitSync("configs")
 	r.chooseMoment(topic)
-	r.restore(0, "retention.ms: -1 -> 3600000", replace...) // it was unfinished at that time
+	r.restore(0, "retention.ms: -1 -> 3600000", append(replace, "-o", "wide")...) // it was unfinished at that time
 	r.awaitStandby(r.kafka, topic)
 	r.at = right
 	r.restore(0, "", replace...)
@@ -253,8 +253,8 @@ func (r *harmCase) erased() {
 	r.write(r.kafka, topic, 0, 1, "good")
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)
-	r.restore(0, "the standby loses 6 offsets", "--to-source", "--keep-broker-settings", "--replace", topic)
-	r.expect(0, "SOURCE_ONLY 0 ", "vault", "list", "--topic", topic)
+	r.restore(0, "The standby loses 6 offsets", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.expect(0, "SOURCE_ONLY 0 ", "vault", "list", "--topic", topic, "-o", "wide")
 	r.requireEqual(want, r.read(r.kafka, topic))
 	r.finishRestore(0, "retention.ms: -1 -> 604800000")
 	r.keepsSettings(topic)
@@ -373,6 +373,6 @@ func (r *harmCase) padding() {
 	r.follow(topic)
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)
-	r.restore(0, "including 5010 empty records", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.restore(0, "including 5010 empty records", "--to-source", "--keep-broker-settings", "--replace", topic, "-o", "wide")
 	r.requireEqual(want, r.read(r.kafka, topic))
 }

@@ -164,7 +164,7 @@ func (r returnCase) prefix() {
 	r.requireSettings(added, "retention.ms=123456789")
 	r.awaitCommitted(r.kafka, "prefix", orders, 17)
 	r.awaitCommitted(r.here, "prefix", orders, 17)
-	r.expect(0, "prefix.purged 0 SOURCE_ONLY 0 10 10", "vault", "list")
+	r.expect(0, "prefix.purged 0 SOURCE_ONLY 0 10 10", "vault", "list", "-o", "wide")
 	eventually(r.t, time.Minute, "returned vault entries are marked", func() error {
 		list, err := r.api.Vault(r.ctx)
 		for _, e := range list.Entries {
@@ -213,7 +213,7 @@ func (r returnCase) tail() {
 		r.awaitCommitted(side, "tail.ahead", rebuilt, 12)
 	}
 	r.requireSettings(rebuilt, "flush.ms=900000")
-	r.expect(0, "tail.rebuilt 0 SOURCE_ONLY 0 10", "vault", "list")
+	r.expect(0, "tail.rebuilt 0 SOURCE_ONLY 0 10", "vault", "list", "-o", "wide")
 }
 
 func (r returnCase) abort() {

@@ -77,7 +77,8 @@ func (r returnCase) exact() {
 	var start []string
 	admin := r.as("admin")
 	eventually(r.t, time.Minute, "a recommended plan", func() error {
-		_, _, said := r.nodes[0].tidemark("mirror", "return", "standby", "--dry-run", admin)
+		_, said, _ := r.nodes[0].tidemark("mirror", "return", "standby", "--dry-run", admin)
+		requireOneScreen(r.t, said)
 		if start = printed(said, "mirror return"); start == nil {
 			return fmt.Errorf("%s", said)
 		}
@@ -86,7 +87,9 @@ func (r returnCase) exact() {
 	// The advice must survive an abort, after which Kafka no longer has the tails.
 	r.expect(0, "caught up", append(start, "--yes", "--copy-only")...)
 	r.goBack(0, "aborted", "--abort")
-	code, _, said := r.nodes[0].tidemark("mirror", "return", "standby", admin, "--yes")
+	code, out, said := r.nodes[0].tidemark("mirror", "return", "standby", admin, "--yes")
+	requireOneScreen(r.t, out)
+	said += out
 	replay := printed(said, "vault replay")
 	if code != 0 || replay == nil || strings.Count(said, "tidemark vault replay") != 1 {
 		r.t.Fatalf("the return: exit %d\n%s", code, said)

@@ -33,7 +33,7 @@ func TestBothSitesCrash(t *testing.T) {
 	ready := time.Since(began)
 	code, stdout, stderr := s.Nodes[0].Command("mirror", "failover", production.Mirror, "--consistent", "--yes")
 	t.Logf("ready after %s, failed over after %s\n%s%s", ready, time.Since(began), stderr, stdout)
-	if code != 0 || !strings.Contains(stderr, "were set to the consistent point: count.") {
+	if code != 0 || !strings.Contains(stdout, "were set to the consistent point: count.") {
 		t.Fatalf("the failover exited with %d, or has not set the offsets of Streams", code)
 	}
 	resumed := processed(t, s, s.Standby())

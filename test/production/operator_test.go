@@ -29,6 +29,9 @@ func (o operator) run(line string) (code int, output string) {
 	began := time.Now()
 	code, stdout, stderr := o.site.Nodes[0].Command(strings.Fields(placeholders.Replace(line))[1:]...)
 	o.t.Logf("$ %s\n%s%sexit code %d after %s", line, stdout, stderr, code, time.Since(began).Round(time.Second))
+	if strings.Count(stdout, "\n") > 25 && !strings.Contains(line, "-o json") {
+		o.t.Errorf("%s prints more than a screen", line)
+	}
 	return code, stdout + stderr
 }
 

@@ -1,13 +1,14 @@
 package archivecmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/verdict"
 )
@@ -37,9 +38,9 @@ func (c *rebuildCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	preview := r
 	if c.RestoreRetention && !c.DryRun && !c.Yes {
-		printLines(s.Err, "", r.Message...)
-		c.printDifference(s, r)
-		printLines(s.Err, "WARNING: ", r.Warnings...)
+		if err := c.Report(s, rebuildNotes(r), nil, nil); err != nil {
+			return err
+		}
 		if err := cmdenv.Confirm(s, c.Yes, "This turns retention on for the rebuilt topics, and so deletes their records that have expired.", "delete"); err != nil {
 			return err
 		}
@@ -66,15 +67,7 @@ func (c *rebuildCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 func (c *rebuildCmd) print(s cmdenv.Streams, r status.Rebuild) error {
-	for _, line := range r.Message {
-		printLines(s.Err, "", c.Runnable(line))
-	}
-	c.printDifference(s, r)
-	printLines(s.Err, "WARNING: ", r.Warnings...)
-	if len(r.Topics)+len(r.LeftOut) == 0 && (c.Output == "table" || c.Output == "wide") {
-		return nil
-	}
-	if err := c.Print(s.Out, r, func() cmdenv.Table { return rebuildTable(r) }); err != nil {
+	if err := c.Report(s, rebuildNotes(r), r, func() cmdenv.Table { return rebuildTable(r) }); err != nil {
 		return err
 	}
 	if len(r.LeftOut) > 0 {
@@ -86,29 +79,20 @@ func (c *rebuildCmd) print(s cmdenv.Streams, r status.Rebuild) error {
 	return nil
 }
 
-// changesShown keeps a preview on one screen.
-const changesShown = 10
-
-// printDifference puts the largest losses first.
-func (c *rebuildCmd) printDifference(s cmdenv.Streams, r status.Rebuild) {
+// rebuildNotes derives the findings again, because a result also has the warnings and the difference of its preview.
+func rebuildNotes(r status.Rebuild) []note.Note {
+	notes := briefing.Rebuild(r)
 	if r.Difference == nil {
-		return
+		return notes
 	}
-	byLoss := func(a, b outcome.Change) int { return cmp.Compare(b.Offsets, a.Offsets) }
-	lines := outcome.Summary(slices.SortedStableFunc(slices.Values(r.Difference.Changes), byLoss))
-	if hidden := len(lines) - changesShown; hidden > 1 && c.Output == "table" {
-		lines = append(lines[:changesShown], fmt.Sprintf("… and %d more; --dry-run -o wide shows all", hidden))
-	}
-	if len(lines) > 0 {
-		fmt.Fprintln(s.Err, "Changes to this cluster, once retention is on:")
-		printLines(s.Err, "  ", lines...)
-	}
+	notes = append(notes, note.Detail.Of("change").For(outcome.Summary(r.Difference.Changes)...)...)
 	if bytes := r.Difference.Cost.DiskBytes; bytes > 0 {
-		fmt.Fprintf(s.Err, "All replicas together need %s of disk space.\n", cmdenv.BytesText(bytes))
+		notes = append(notes, note.Outcome.Of("disk").Says("All replicas together need %s of disk space.", cmdenv.BytesText(bytes)))
 	}
 	if r.ExpiringBytes > 0 {
-		fmt.Fprintf(s.Err, "Retention deletes up to %s of records.\n", cmdenv.BytesText(r.ExpiringBytes))
+		notes = append(notes, note.Loss.Of("expiring-bytes").Says("Retention deletes up to %s of records.", cmdenv.BytesText(r.ExpiringBytes)))
 	}
+	return notes
 }
 
 func rebuildTable(r status.Rebuild) cmdenv.Table {

@@ -12,7 +12,10 @@ func Confirm(s Streams, yes bool, warning, want string) error {
 	if err := Askable(s, yes); err != nil || yes {
 		return err
 	}
-	fmt.Fprintf(s.Err, "%s\nType %q to continue: ", warning, want)
+	for line := range strings.SplitSeq(warning, "\n") {
+		fmt.Fprint(s.Err, Wrap("", line))
+	}
+	fmt.Fprintf(s.Err, "Type %q to continue: ", want)
 	line, err := bufio.NewReader(s.In).ReadString('\n')
 	if strings.TrimSpace(line) != want {
 		if err != nil {

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/briefing"
+	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 )
 
@@ -20,21 +24,46 @@ type acceptFlag struct {
 	Accept []string `help:"Proceed despite this harmful difference, under the name that the preview prints; repeatable." placeholder:"HARM[:TOPIC]"`
 }
 
-// changesShown keeps a preview on one screen.
-const changesShown = 10
+// startStep ends a dry run with the command that carries it out.
+func startStep(action string, c command) note.Note {
+	return note.Start.Of("start").Asks(action+" A preview with -o wide has all the details.", c.String())
+}
 
-// isDetailed reports whether a preview is to leave nothing out.
-func isDetailed(t cmdenv.Target) bool { return t.Output == "wide" || isStructured(t) }
+// withAdminStep gives the step that asks for other credentials its command.
+func withAdminStep(notes []note.Note, preview command) []note.Note {
+	for i, n := range notes {
+		if n.Code == briefing.UseAdmin {
+			notes[i].Commands = []string{preview.toggle("--dry-run", true).flag("--admin-config", mirrorconfig.AdminFile).String()}
+		}
+	}
+	return notes
+}
+
+// resultIf returns the value for Target.Report.
+func resultIf(isResult bool, value any) any {
+	if isResult {
+		return value
+	}
+	return nil
+}
+
+// printTables prints the tables that have rows to standard error.
+func printTables(s cmdenv.Streams, t cmdenv.Target, tables ...cmdenv.Table) (err error) {
+	for _, table := range tables {
+		if len(table.Rows) > 0 {
+			fmt.Fprintln(s.Err)
+			err = cmp.Or(err, table.Write(s.Err, t.Output == "wide"))
+		}
+	}
+	return err
+}
 
 // printDifference states what changes at Kafka, harmful changes first, and what that takes.
-func printDifference(s cmdenv.Streams, d *outcome.Difference, detailed bool) {
+func printDifference(s cmdenv.Streams, d *outcome.Difference) {
 	if d == nil {
 		return
 	}
 	lines := outcome.Summary(d.Changes)
-	if hidden := len(lines) - changesShown; hidden > 1 && !detailed {
-		lines = append(lines[:changesShown], fmt.Sprintf("… and %d more; -o wide shows all", hidden))
-	}
 	if len(lines) > 0 {
 		fmt.Fprintln(s.Err, "Afterwards at Kafka:")
 		printLines(s, "  ", lines...)
@@ -61,7 +90,11 @@ func changesTable(d *outcome.Difference) cmdenv.Table {
 	return table
 }
 
-func printGrants(s cmdenv.Streams, commands []string) {
+// printGrants prints the commands that no step has.
+func printGrants(s cmdenv.Streams, commands []string, shown []note.Note) {
+	commands = slices.DeleteFunc(slices.Clone(commands), func(command string) bool {
+		return slices.ContainsFunc(shown, func(n note.Note) bool { return slices.Contains(n.Commands, command) })
+	})
 	if len(commands) > 0 {
 		fmt.Fprintln(s.Err, "A Kafka administrator provides what is missing with:")
 	}

@@ -122,7 +122,7 @@ func statusTable(st status.Status, output string) cmdenv.Table {
 		out.Rows = append(out.Rows, append(row, lossColumns(p)...))
 	}
 	if st.State == status.StateStopped && output != "wide" { // nothing is mirrored, so there is no lag
-		out.Columns = []string{"TOPIC", "PARTITION", "STATE", "SOURCE-END", "END-HERE", "MAX-LOST-RECORDS", "REASON"}
+		out.Columns = []string{"TOPIC", "PARTITION", "STATE", "SOURCE-END", "END-HERE", "KNOWN-MISSING", "REASON"}
 		for i, row := range out.Rows {
 			out.Rows[i] = append(row[:5:5], row[14], row[7])
 		}

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -34,21 +36,29 @@ func (c *mirrorPreviewCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	if err := c.printPreview(s, p); err != nil || c.Failover || p.Plan == "" {
-		return err
+	if c.Failover {
+		return c.printPreview(s, p)
 	}
-	command := commandLine("mirror", "failback", c.Name).flag("--plan", p.Plan).toggle("--rollback", c.Rollback).flag("--topic", c.Topic...)
-	fmt.Fprintln(s.Err, "To start it:", cmdenv.Escape(c.Runnable(command.String())))
-	return nil
+	return c.printPreview(s, p, failbackNotes(p, c.Rollback, c.Topic, true)...)
 }
 
-// printPreview prints the summary, the plan id and the partitions of a failback or a consistent failover.
-func (n named) printPreview(s cmdenv.Streams, p status.Preview) error {
-	printLines(s, "", p.Message...)
-	if p.Plan != "" {
-		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
+// failbackNotes returns the outcome of a failback, and for a dry run its command.
+func failbackNotes(p status.Preview, rollback bool, topics []string, dryRun bool) []note.Note {
+	notes := note.Outcome.Of("failback").For("A failback makes the topics read-only here, and mirrors them from the source.")
+	if !dryRun || p.Plan == "" {
+		return notes
 	}
-	return n.Print(s.Out, p, func() cmdenv.Table { return previewTable(p, n.Output == "wide") })
+	start := commandLine("mirror", "failback", p.Mirror).flag("--plan", p.Plan).toggle("--rollback", rollback).flag("--topic", topics...)
+	return append(notes, startStep("Stop the producers here, and start it.", start))
+}
+
+// printPreview prints a failback or a consistent failover, after the command's own notes.
+func (n named) printPreview(s cmdenv.Streams, p status.Preview, notes ...note.Note) error {
+	notes = append(notes, cmdenv.Findings(p.Findings, p, briefing.Preview)...)
+	if p.Plan != "" {
+		notes = append(notes, note.Outcome.Of("plan").Says("This is plan %s", p.Plan))
+	}
+	return n.Report(s, notes, p, func() cmdenv.Table { return previewTable(p, n.Output == "wide") })
 }
 
 func previewTable(p status.Preview, wide bool) cmdenv.Table {
@@ -112,7 +122,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if err != nil {
 			return err
 		}
-		if err := c.printPreview(s, p); err != nil || c.DryRun {
+		if err := c.printPreview(s, p, failbackNotes(p, c.Rollback, c.Topic, c.DryRun)...); err != nil || c.DryRun {
 			return err
 		}
 		if plan != "" && plan != p.Plan {
@@ -128,10 +138,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	for _, line := range p.Message {
-		fmt.Fprintln(s.Err, line)
-	}
-	return nil
+	return c.Report(s, cmdenv.Findings(p.Findings, p, briefing.Preview), p, nil)
 }
 
 type mirrorSwitchoverCmd struct {
@@ -172,16 +179,11 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	if st.Situation != nil && !c.DryRun {
-		printSituation(s.Err, c.Target, st.Situation)
-	}
-	for _, line := range st.Message {
-		fmt.Fprintln(s.Err, line)
-	}
+	notes := c.withAdminFiles(cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note { return briefing.Switchover(st, c.DryRun) }))
 	if c.DryRun {
-		return nil
+		return c.Report(s, notes, st, nil)
 	}
-	if err := c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) }); err != nil || st.NotSwitched == nil {
+	if err := c.Report(s, notes, st, func() cmdenv.Table { return promotionTable(st) }); err != nil || st.NotSwitched == nil {
 		return err
 	}
 	return fmt.Errorf("%w: the mirrored partitions are writable here, but %s and the offsets of %s were not switched over",

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 )
 
@@ -48,9 +50,6 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if err := c.explain(ctx, s, cl, st); err != nil {
 			return err
 		}
-		if !c.Consistent { // a consistent failover's preview has its own list
-			printOpenTransactions(ctx, s, cl, c.Name, c.Topic)
-		}
 		if c.DryRun {
 			fmt.Fprintln(s.Err, "This was a dry run, and nothing was changed.")
 			return nil
@@ -63,13 +62,8 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	printLead(s.Err, c.Target, st)
-	for _, line := range st.Message {
-		fmt.Fprintln(s.Err, line)
-	}
-	printOpenTransactions(ctx, s, cl, c.Name, c.Topic)
-	printLines(s, "", fmt.Sprintf("If records were lost, consumers that store their own offsets (Flink, Spark) can skip new ones: see `tidemark mirror positions %s`.", c.Name))
-	if err := c.Print(s.Out, st, func() cmdenv.Table { return promotionTable(st) }); err != nil {
+	notes := cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note { return briefing.Promotion(st, false) })
+	if err := c.Report(s, append(notes, openTransactions(ctx, cl, c.Name, c.Topic)...), st, func() cmdenv.Table { return promotionTable(st) }); err != nil {
 		return err
 	}
 	if n := unpromoted(st, c.Topic); n > 0 {
@@ -92,6 +86,7 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *con
 		}
 		if i > 0 {
 			st.Message, st.Partitions = append(all.Message, st.Message...), append(all.Partitions, st.Partitions...)
+			st.Findings = append(all.Findings, st.Findings...)
 			st.OmittedPartitions += all.OmittedPartitions
 		}
 		all = st
@@ -108,41 +103,38 @@ func sayUsable(s cmdenv.Streams) func() {
 
 // explain shows what the failover would lose, and proposes a consistent one where groups need it.
 func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) error {
-	printLead(s.Err, c.Target, st)
-	if st.Situation == nil && st.Loss != nil {
-		fmt.Fprintln(s.Err, st.Loss.Statement)
-	}
-	printLines(s, "", st.OnlyAtSourceWarning()...)
-	for _, n := range st.Readiness {
-		if n.Area == verdict.ExactlyOnce && !c.Consistent {
-			printNote(s.Err, c.Target, "note", n)
-		}
-	}
+	notes := briefing.FailoverPlan(st)
 	propose := len(c.groupsAtRisk(st)) > 0 && !c.Consistent && !c.NoConsistent && st.State != status.StateStopping
 	if propose {
-		fmt.Fprintf(s.Err, "These groups commit offsets in transactions and need a consistent failover: %s\n", strings.Join(c.groupsAtRisk(st), ", "))
+		notes = append(notes, note.Warning.Of("consistent").
+			Says("These groups commit offsets in transactions and need a consistent failover").About(c.groupsAtRisk(st)...))
 	}
-	switch {
-	case c.DryRun && !c.Consistent:
-		if propose {
-			fmt.Fprintln(s.Err, "Add --consistent to preview it. The prompt proposes it, but --yes without --consistent is a plain failover.")
+	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent", c.Consistent || propose).toggle("--no-consistent", c.NoConsistent)
+	if c.Consistent || propose && !c.DryRun {
+		p, err := cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true})
+		if err == nil {
+			if p.PlanNeeded && (propose || c.DryRun) { // a live source moves the point, so the plan is quoted only where it is required
+				c.Plan = p.Plan
+			}
+			c.Consistent = true
+			return c.printPreview(s, p, c.withStart(notes, start.flag("--plan", c.Plan))...)
 		}
-		return c.Print(s.Out, st, func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) })
-	case !c.Consistent && !propose:
-		return lossTable(st, c.Topic, c.Output).Write(s.Err, c.Output == "wide")
+		if !propose || ctx.Err() != nil {
+			return err
+		}
+		notes = append(notes, note.Warning.Of("no-point").Says("A consistent failover is not possible now: %v", err))
+	} else if propose {
+		notes = append(notes, note.Notice.Of("plain").Says("Add --consistent to preview it. The prompt proposes it, but --yes without --consistent is a plain failover."))
 	}
-	p, err := cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true})
-	switch {
-	case err != nil && propose && ctx.Err() == nil:
-		fmt.Fprintf(s.Err, "A consistent failover is not possible now: %v\n", err)
-		return nil
-	case err != nil:
-		return err
-	case propose && p.PlanNeeded: // a live source moves the point, so the plan is quoted only where it is required
-		c.Plan = p.Plan
+	notes = append(c.withStart(notes, start), openTransactions(ctx, cl, c.Name, c.Topic)...)
+	return c.Report(s, notes, resultIf(c.DryRun, st), func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) })
+}
+
+func (c *mirrorFailoverCmd) withStart(notes []note.Note, start command) []note.Note {
+	if !c.DryRun {
+		return notes
 	}
-	c.Consistent = true
-	return c.printPreview(s, p)
+	return append(notes, startStep("Make sure that nobody writes to the source, and fail over.", start))
 }
 
 // groupsAtRisk names the transactional groups of the selected topics, until those have failed over.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
@@ -49,11 +50,7 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	for _, line := range done.Message {
-		printLines(s, "", c.Runnable(line))
-	}
-	printLines(s, "WARNING: ", done.Warnings...)
-	err = c.Print(s.Out, done, func() cmdenv.Table { return restoreTable(done) })
+	err = c.Report(s, cmdenv.Findings(done.Findings, done, briefing.Restore), done, func() cmdenv.Table { return restoreTable(done) })
 	for _, g := range done.Groups {
 		if g.Fault != "" && err == nil {
 			err = fmt.Errorf("the topics were restored, but not the offsets of group %q: %s", g.Group, g.Fault)

@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 )
@@ -101,7 +102,7 @@ func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Strea
 	case err != nil:
 		return err
 	case len(p.Blockers) > 0:
-		return errors.New("the restore is blocked; nothing was changed")
+		return errors.New("the restore is blocked; nothing was changed, and -o wide shows all details")
 	case r.Plan != "" && r.Plan != p.Plan:
 		return fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
 	}
@@ -112,7 +113,7 @@ func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Strea
 		for _, t := range p.Topics {
 			replaced = append(replaced, t.Topic)
 		}
-		warning += " It deletes and recreates " + strings.Join(replaced, ", ") + " there."
+		warning += " It deletes and recreates " + verdict.Names(replaced) + " there."
 	}
 	warning += renumberWarning(p.Topics, func(t status.SourceRestoreTopic) (string, bool) { return t.Topic, t.Renumber })
 	return cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
@@ -152,44 +153,30 @@ func sourcePlanTables(p status.SourceRestorePlan) (tables []cmdenv.Table) {
 	return tables
 }
 
-// printSourcePlan uses standard output only if the plan is the command's result. The difference
-// sums up all tables but the first, so only -o wide shows those.
-func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRestorePlan, at string) (err error) {
-	tables, detailed := sourcePlanTables(p), isDetailed(c.Target) || p.Difference == nil
-	if c.Finish {
+// printSourcePlan uses standard output only if the plan is the command's result.
+func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRestorePlan, at string) error {
+	tables := sourcePlanTables(p)
+	if c.Finish || len(tables) == 0 {
 		tables = []cmdenv.Table{changesTable(p.Difference)}
 	}
-	for i, t := range tables {
-		switch {
-		case i == 0 && (c.DryRun || len(p.Blockers) > 0):
-			err = c.Print(s.Out, p, func() cmdenv.Table { return t })
-		case i == 0 || detailed:
-			err = cmp.Or(err, t.Write(s.Err, c.Output == "wide"))
-		default:
-			continue
-		}
-		fmt.Fprintln(s.Err)
-	}
-	if len(p.Topics) > 0 { // otherwise the first table is the difference
-		printDifference(s, p.Difference, detailed)
-	}
-	printLines(s, "- ", p.Message...)
-	printLines(s, "BLOCKED: ", p.Blockers...)
-	printGrants(s, p.Grants)
+	anonymous := *c
+	anonymous.AdminConfig = ""
+	notes := withAdminStep(cmdenv.Findings(p.Findings, p, briefing.SourceRestorePlan), anonymous.confirmation("", at))
 	if len(p.Proposed) > 0 {
 		whole := *c
 		whole.Replace, whole.Topic, whole.Group = p.Proposed, nil, nil
-		preview := whole.confirmation("", at).toggle("--dry-run", true)
-		fmt.Fprintln(s.Err, "To restore the applications whole:", cmdenv.Escape(c.Runnable(preview.String())))
-	}
-	switch {
-	case p.Plan != "" && c.Finish:
-		fmt.Fprintf(s.Err, "plan %s\n", p.Plan)
-	case p.Plan != "":
-		fmt.Fprintf(s.Err, "plan %s, with --at %s\n", p.Plan, at)
+		notes = append(notes, note.Fix.Of("whole").Asks("Restore the applications whole.", whole.confirmation("", at).toggle("--dry-run", true).String()))
 	}
 	if p.Plan != "" && c.DryRun && !p.Resumes {
-		fmt.Fprintln(s.Err, "To start it:", cmdenv.Escape(c.Runnable(c.confirmation(p.Plan, at).String())))
+		notes = append(notes, startStep("Start it.", c.confirmation(p.Plan, at)))
+	}
+	err := c.Report(s, notes, resultIf(c.DryRun || len(p.Blockers) > 0, p), func() cmdenv.Table { return tables[0] })
+	if !c.IsBrief() {
+		err = cmp.Or(err, printTables(s, c.Target, tables[1:]...))
+		printDifference(s, p.Difference)
+	}
+	if !c.IsBrief() || p.Findings == nil {
+		printGrants(s, p.Grants, notes)
 	}
 	return err
 }
@@ -251,21 +238,17 @@ func sourceRestoreHeadline(st status.ReturnStatus) string {
 
 // printSourceRestore prints the outcome, the next step and then each partition's progress.
 func (c *mirrorRestoreCmd) printSourceRestore(s cmdenv.Streams, st status.ReturnStatus) error {
-	ended := st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted
-	if !ended {
-		printLines(s, "", sourceRestoreHeadline(st))
+	notes := c.withAdminFiles(cmdenv.Findings(st.Findings, st, briefing.Operation))
+	switch {
+	case st.Halted != "":
+		notes = slices.Insert(notes, 0, note.Outcome.Of("progress").Says("The restore has HALTED in the phase %s.", st.Phase))
+	case !st.Phase.HasEnded():
+		notes = append(note.Outcome.Of("progress").For(sourceRestoreHeadline(st)), notes...)
+	case len(st.Unfinished) > 0:
+		notes = append(notes, note.Later.Of("finish").About(st.Unfinished...).
+			Asks("Once the applications have read the restored records, turn retention and compaction back on for", c.command("--finish")))
 	}
-	for _, line := range st.Message {
-		printLines(s, "", c.Runnable(c.withAdminFile(line)))
-	}
-	if ended && len(st.Unfinished) > 0 {
-		printLines(s, "", "Retention or compaction is still off for "+verdict.Names(st.Unfinished)+". Once the applications have read the restored records, run:")
-		printCommand(s.Err, c.command("--finish"))
-	}
-	if len(st.Partitions) == 0 && !isStructured(c.Target) {
-		return nil
-	}
-	return c.Print(s.Out, st, func() cmdenv.Table {
+	return c.Report(s, notes, st, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "COPIED", "VERIFIED", "END", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
 			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), modeText(p.Mode, p.Renumber), fmt.Sprint(p.Copied), fmt.Sprint(p.Verified), fmt.Sprint(p.End), errorCell(st, p)})

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
 )
 
 // adminFlag names the credentials with which a command changes Kafka.
@@ -121,7 +122,7 @@ const (
 // previewSettled repeats the preview, with a countdown, while its only blockers time out at Kafka.
 // A dry run waits only with --wait.
 func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (whole status.ReturnPlan, err error) {
-	var deadline time.Time
+	var deadline, printedAt time.Time
 	err = cmdenv.Watch(ctx, waitPoll, func() (done bool, err error) {
 		whole, err = cl.PreviewReturn(ctx, c.Name, r)
 		p := c.proposed(whole)
@@ -138,7 +139,8 @@ func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, 
 			}
 		}
 		left := time.Until(deadline)
-		if left > 0 {
+		if left > 0 && time.Since(printedAt) > repeatEvery {
+			printedAt = time.Now()
 			printLines(s, "", fmt.Sprintf("waiting up to %s for Kafka to end %s", left.Round(time.Second), strings.Join(what, " and ")))
 		}
 		return left <= 0, nil
@@ -162,8 +164,10 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	switch {
 	case err != nil:
 		return "", err
+	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
+		return "", errors.New("nothing was changed; accept the recommended plan, or choose --append or --rebuild for each topic")
 	case len(p.Blockers) > 0:
-		return "", errors.New("the return is blocked; nothing was changed")
+		return "", errors.New("the return is blocked; nothing was changed, and -o wide shows all details")
 	case p.Plan == "" && c.DryRun:
 		return "", nil
 	case p.Plan == "":
@@ -179,7 +183,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		}
 	}
 	if len(rebuilt) > 0 {
-		warning += " It deletes and recreates " + strings.Join(rebuilt, ", ") + " there."
+		warning += " It deletes and recreates " + verdict.Names(rebuilt) + " there."
 	}
 	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
 	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/mirror/situation"
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/source"
 )
 
 func printLines(s cmdenv.Streams, prefix string, lines ...string) {
@@ -25,17 +25,54 @@ func printLines(s cmdenv.Streams, prefix string, lines ...string) {
 
 // printPlan uses standard output only if the plan is the command's result. Where topics need a
 // choice, the tables and notes are those of the recommended plan.
-func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (err error) {
-	p, wide := whole, c.Output == "wide"
-	if whole.Recommendation != nil && !isStructured(c.Target) {
+func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) error {
+	p, isResult := whole, c.DryRun || len(whole.Blockers) > 0
+	if whole.Recommendation != nil && !isStructured(c.Target) && isResult {
 		p = *whole.Recommendation
 	}
-	if c.DryRun || len(whole.Blockers) > 0 {
-		err = c.Print(s.Out, whole, func() cmdenv.Table { return returnTopicsTable(p) })
-	} else {
-		err = returnTopicsTable(p).Write(s.Err, wide)
+	notes := withAdminStep(cmdenv.Findings(p.Findings, p, briefing.ReturnPlan), c.options())
+	start := func(plan string) command {
+		return c.unremembered(commandLine("mirror", "return", c.Name, "--plan", plan).flag("--admin-config", c.AdminConfig))
 	}
-	restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}} // every one is a task for the operator
+	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
+		notes = append(notes, startStep("Accept these recommended modes, and start the return.", start(r.Plan)))
+	} else if c.DryRun && p.Plan != "" {
+		notes = append(notes, startStep("Start the return.", start(p.Plan)))
+	}
+	notes = note.Cover(notes, note.Detail, whole.Blockers...) // the recommendation removes them
+	err := c.Report(s, notes, resultIf(isResult, whole), func() cmdenv.Table { return returnTopicsTable(p) })
+	if !c.IsBrief() {
+		err = cmp.Or(err, printTables(s, c.Target, returnTables(p)...))
+		printDifference(s, p.Difference)
+	}
+	if !c.IsBrief() || p.Findings == nil {
+		printGrants(s, p.Grants, notes)
+	}
+	return err
+}
+
+// options returns this command without its action and its --admin-config.
+func (c *mirrorReturnCmd) options() command {
+	line := commandLine("mirror", "return", c.Name).flag("--topic", c.Topic...).flag("--append", c.Append...).flag("--rebuild", c.Rebuild...).
+		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).flag("--to", c.To...).
+		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients", c.MoveClients).flag("--plan", c.Plan)
+	if c.ReplicationFactor != 0 {
+		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))
+	}
+	return c.unremembered(line)
+}
+
+// unremembered adds the options that a plan id does not stand for.
+func (c *mirrorReturnCmd) unremembered(line command) command {
+	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly)
+	if c.Timeout > 0 {
+		line = line.flag("--timeout", c.Timeout.String())
+	}
+	return line
+}
+
+func returnTables(p status.ReturnPlan) []cmdenv.Table {
+	restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}}
 	for _, r := range p.Restarts {
 		restarts.Rows = append(restarts.Rows, []string{r.ClientID, r.Host, cmdenv.OrDash(r.Software), r.Reason})
 	}
@@ -43,85 +80,12 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) (
 	for _, d := range p.Differences {
 		differences.Rows = append(differences.Rows, []string{d.Kind, d.OnlyAt, d.Name, d.Effect})
 	}
-	tables, notes, detailed := []cmdenv.Table{returnSettingsTable(p), differences, restarts}, p.Message, isDetailed(c.Target) || p.Difference == nil
-	if !detailed {
-		tables, notes = tables[1:], notes[:len(notes)-p.Routine]
+	hanging := cmdenv.Table{Columns: []string{"HANGING-IN", "PARTITION", "FIRST-OFFSET", "PRODUCER-ID", "TRANSACTIONAL-ID", "AT-COORDINATOR", "ACTION"}}
+	for _, t := range p.Hanging {
+		hanging.Rows = append(hanging.Rows, []string{t.Topic, fmt.Sprint(t.Partition), fmt.Sprint(t.FirstOffset), fmt.Sprint(t.Producer),
+			cmdenv.OrDash(t.TransactionalID), cmdenv.OrDash(t.State), t.Action})
 	}
-	for _, t := range tables {
-		if len(t.Rows) > 0 {
-			fmt.Fprintln(s.Err)
-			err = cmp.Or(err, t.Write(s.Err, wide))
-		}
-	}
-	err = cmp.Or(err, printHanging(s, p.Hanging, wide))
-	fmt.Fprintln(s.Err)
-	printDifference(s, p.Difference, detailed)
-	printLines(s, "- ", notes...)
-	if !detailed {
-		printLines(s, "- ", "-o wide also shows the temporary settings and explains the modes.")
-	}
-	blockers := slices.Concat(whole.Blockers, slices.DeleteFunc(slices.Clone(p.Blockers), func(b string) bool { return slices.Contains(whole.Blockers, b) }))
-	printLines(s, "BLOCKED: ", blockers...)
-	printGrants(s, p.Grants)
-	printUsers(s, p.Users, isDetailed(c.Target))
-	c.printPlanID(s, whole)
-	return err
-}
-
-// printUsers names the users to create at Kafka, with the commands for those that use SCRAM.
-func printUsers(s cmdenv.Streams, users []status.MissingUser, all bool) {
-	var commands, others []string
-	for _, u := range users {
-		commands = append(commands, u.Commands...)
-		if len(u.Commands) == 0 {
-			others = append(others, u.Name)
-		}
-	}
-	if hidden := len(commands) - changesShown; hidden > 1 && !all {
-		commands = append(commands[:changesShown], fmt.Sprintf("… and %d more; -o wide shows all", hidden))
-	}
-	if len(commands) > 0 {
-		fmt.Fprintln(s.Err, "Create these users at Kafka, with their present passwords:")
-	}
-	for _, command := range commands {
-		fmt.Fprintln(s.Err, "  "+cmdenv.Escape(command))
-	}
-	names := verdict.Names(others)
-	if all {
-		names = strings.Join(others, ", ")
-	}
-	if len(others) > 0 {
-		printLines(s, "", "ACLs or quotas name these users. Make sure that they can authenticate at Kafka, which has no SCRAM credential for them: "+names+".")
-	}
-}
-
-// printPlanID ends a preview with its id, and with the command that runs it unless this one does.
-func (c *mirrorReturnCmd) printPlanID(s cmdenv.Streams, p status.ReturnPlan) {
-	intro := "To start it:"
-	if r := p.Recommendation; r != nil && r.Plan != "" {
-		fmt.Fprintf(s.Err, "recommended plan %s\n", r.Plan)
-		if groups := groupsLeftShort(*r); groups != "" {
-			printLines(s, "", "With the recommended modes, these groups skip some records: "+groups+". The notes above say how to deliver them.")
-		}
-		p.Plan, intro = r.Plan, "To accept the recommended modes:"
-	} else if p.Plan == "" {
-		return
-	} else if fmt.Fprintf(s.Err, "plan %s\n", p.Plan); !c.DryRun {
-		return
-	}
-	command := c.runnable(fmt.Sprintf("tidemark mirror return %s --plan %s", c.Name, p.Plan))
-	for _, file := range [][2]string{{"--admin-config", c.AdminConfig}, {"--source-config", c.SourceConfig}} {
-		if file[1] != "" {
-			command += " " + file[0] + " " + source.ShellWord(file[1])
-		}
-	}
-	if c.CopyOnly {
-		command += " --copy-only"
-	}
-	if c.Timeout > 0 {
-		command += " --timeout " + c.Timeout.String()
-	}
-	fmt.Fprintln(s.Err, intro, cmdenv.Escape(command))
+	return []cmdenv.Table{returnSettingsTable(p), differences, restarts, hanging}
 }
 
 // returnTopicsTable lists every topic that is appended to or rebuilt, and the first of the others.
@@ -183,65 +147,33 @@ func returnHeadline(st status.ReturnStatus) string {
 	return line
 }
 
-// printReturnSituation prints the mirror's situation and returns it, with its commands as printed.
-// The result is empty if the output is structured or the node is too old to send one.
-func (c *mirrorReturnCmd) printReturnSituation(ctx context.Context, s cmdenv.Streams, cl *console.Client) (status.Situation, error) {
-	if isStructured(c.Target) {
-		return status.Situation{}, nil
+// situationAround returns what a mirror's situation adds to the findings of its return. now may be nil.
+func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note {
+	if now == nil {
+		return note.Outcome.Of("phase").For(returnHeadline(st))
 	}
-	m, err := cl.Status(ctx, c.Name)
-	if err != nil || m.Situation == nil {
-		return status.Situation{}, err
+	done := st.Phase == meta.ReturnDone && now.Primary == nil
+	now.Causes = slices.DeleteFunc(now.Causes, func(c status.Cause) bool {
+		isFinding := c.Subject == "return" && (done || st.Halted != "")
+		return isFinding || done && c.Level != verdict.Fail
+	})
+	if done {
+		return append(note.Outcome.Of("situation").For(now.Happening+"."), briefing.Causes(now.Causes)...)
 	}
-	m.Situation.Command = c.runnable(m.Situation.Command)
-	for i, cause := range m.Situation.Causes {
-		m.Situation.Causes[i].Fix = c.runnable(cause.Fix)
-	}
-	printSituation(s.Err, c.Target, m.Situation)
-	printCauses(s.Err, c.Target, m.Situation.Causes)
-	return *m.Situation, nil
+	return briefing.Situation(now)
 }
 
-// printRemaining says what a finished return has left to do, unless the situation has said it.
-func (c *mirrorReturnCmd) printRemaining(s cmdenv.Streams, st *status.ReturnStatus, shown status.Situation) {
-	isShown := func(text string) bool {
-		return shown.Risk == text || slices.ContainsFunc(shown.Causes, func(cause status.Cause) bool { return cause.Detail == text })
+// printReturn prints the situation, what is left to do, and on request each partition's progress.
+func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus) (err error) {
+	var m status.Status
+	if !isStructured(c.Target) {
+		m, err = cl.Status(ctx, c.Name)
 	}
-	if rewritten := situation.NotReplayed(st); rewritten != "" && !isShown(rewritten) {
-		printLines(s, "", rewritten)
-	}
-	if skipped, command := situation.Skipped(st); skipped != "" && !isShown(skipped) {
-		printLines(s, "", skipped)
-		printCommand(s.Err, c.runnable(command))
-	}
-	left, command := situation.Recovery(st)
-	isOutdated := command == "" && shown.Primary != nil // a later failover may have left another tail
-	if !isShown(left) && !isOutdated {
-		printLines(s, "", left)
-		printCommand(s.Err, c.runnable(command))
-	}
-	if problem, next, fix := situation.Stranded(st); problem != "" && !isShown(problem) {
-		printLines(s, "", problem+" "+next)
-		printCommand(s.Err, c.runnable(fix))
-	}
-}
-
-// printReturn prints the situation, what is left to do, and then each partition's progress.
-func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus) error {
-	shown, err := c.printReturnSituation(ctx, s, cl)
 	if err != nil {
 		return err
 	}
-	if shown.State == "" {
-		printLines(s, "", returnHeadline(st))
-	}
-	for _, line := range st.Message {
-		printLines(s, "", c.Runnable(line))
-	}
-	if st.Phase == meta.ReturnDone && len(st.Bootstrap) > 0 { // an older node reports neither the addresses nor the tails
-		c.printRemaining(s, &st, shown)
-	}
-	return c.Print(s.Out, st, func() cmdenv.Table {
+	notes := append(situationAround(st, m.Situation), cmdenv.Findings(st.Findings, st, briefing.Return)...)
+	return c.Report(s, c.withAdminFiles(notes), st, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
 			var shifts []string

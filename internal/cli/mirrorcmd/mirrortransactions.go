@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/replay"
@@ -47,13 +48,13 @@ func (c *mirrorTransactionsListCmd) Run(ctx context.Context, s cmdenv.Streams) e
 	})
 }
 
-// printOpenTransactions adds to a failover's output. A failure to list them must not stop it.
-func printOpenTransactions(ctx context.Context, s cmdenv.Streams, cl *console.Client, mirror string, topics []string) {
+// openTransactions says what a failover does, or has done, with open transactions.
+func openTransactions(ctx context.Context, cl *console.Client, mirror string, topics []string) []note.Note {
 	list, err := cl.OpenTransactions(ctx, mirror, topics)
 	if err != nil {
 		list.Message = []string{fmt.Sprintf("Cannot list the open transactions: %v", err)}
 	}
-	printLines(s, "", list.Message...)
+	return note.Cover(list.Findings, note.Warning, list.Message...)
 }
 
 type mirrorTransactionsReplayCmd struct {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
@@ -23,7 +24,7 @@ func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {
 	for name, print := range map[string]func(cmdenv.Target, cmdenv.Streams) error{
 		"status": func(to cmdenv.Target, s cmdenv.Streams) error { return printStatus(to, s, st) },
 		"failover": func(to cmdenv.Target, s cmdenv.Streams) error {
-			return (&mirrorFailoverCmd{named: named{Target: to}, DryRun: true}).explain(t.Context(), s, nil, st)
+			return to.Report(s, briefing.FailoverPlan(st), st, func() cmdenv.Table { return lossTable(st, nil, to.Output) })
 		},
 		"failback": func(to cmdenv.Target, s cmdenv.Streams) error { return named{Target: to}.printPreview(s, plan) },
 	} {
@@ -35,10 +36,10 @@ func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {
 			return out.String()
 		}
 		got := text("table")
-		if strings.Count(got, "\n") > 30 || strings.Count(got, "connection refused") != 1 || !strings.Contains(got, "-o wide shows all") {
+		if strings.Count(got, "\n") > 30 || strings.Count(got, "connection refused") != 1 || name != "status" && strings.Count(got, "\n") > 10 {
 			t.Errorf("%s:\n%s", name, got)
 		}
-		if name != "failback" && (!strings.HasPrefix(got, "Now:     The source has been unavailable for 47 s.") || !strings.Contains(got, "10000 partitions") ||
+		if name == "status" && (!strings.HasPrefix(got, "Now:     The source has been unavailable for 47 s.") || !strings.Contains(got, "10000 partitions") ||
 			!strings.Contains(got, " 7777 ") || !strings.Contains(got, " 8888 ")) {
 			t.Errorf("%s does not lead with the situation and the worst partitions:\n%s", name, got)
 		}

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
 )
@@ -74,29 +75,17 @@ func leftBehind(st *status.ReturnStatus) error {
 	return nil
 }
 
-// printHanging lists the transactions that hang at Kafka, with the commands for those that the return leaves.
-func printHanging(s cmdenv.Streams, list []status.HangingTransaction, wide bool) error {
-	if len(list) == 0 {
-		return nil
-	}
-	table := cmdenv.Table{Columns: []string{"HANGING-IN", "PARTITION", "FIRST-OFFSET", "PRODUCER-ID", "TRANSACTIONAL-ID", "AT-COORDINATOR", "ACTION"}}
-	commands := map[string][]string{}
-	for _, t := range list {
-		table.Rows = append(table.Rows, []string{t.Topic, fmt.Sprint(t.Partition), fmt.Sprint(t.FirstOffset), fmt.Sprint(t.Producer), cmdenv.OrDash(t.TransactionalID), cmdenv.OrDash(t.State), t.Action})
-		commands[t.Action] = append(commands[t.Action], t.Command)
-	}
-	fmt.Fprintln(s.Err)
-	err := table.Write(s.Err, wide)
-	for _, kind := range [][2]string{
-		{status.HangingManual, "A Kafka administrator aborts them with:"},
-		{status.HangingUnproven, "If an unproven one outlasts its producer's transaction.timeout.ms, a Kafka administrator aborts it with:"},
-	} {
-		if len(commands[kind[0]]) > 0 {
-			fmt.Fprintln(s.Err, kind[1])
+// withAdminFiles applies withAdminFile to findings.
+func (f adminFlag) withAdminFiles(notes []note.Note) []note.Note {
+	each := func(texts []string) (out []string) {
+		for _, text := range texts {
+			out = append(out, f.withAdminFile(text))
 		}
-		for _, command := range commands[kind[0]] {
-			fmt.Fprintln(s.Err, "  "+cmdenv.Escape(command))
-		}
+		return out
 	}
-	return err
+	for i := range notes {
+		n := &notes[i]
+		n.Text, n.Action, n.Commands, n.Details = f.withAdminFile(n.Text), f.withAdminFile(n.Action), each(n.Commands), each(n.Details)
+	}
+	return notes
 }

@@ -1,13 +1,10 @@
 package mirrorcmd
 
 import (
-	"strings"
 	"testing"
 
 	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
-	"tidemark/internal/cli/cmdenv"
-	"tidemark/internal/core/meta"
 )
 
 func TestTheAdvisedReplayHasTheReturnsFiles(t *testing.T) {
@@ -35,18 +32,6 @@ func TestOnlyAReturnThatMovesClientsFailsForThem(t *testing.T) {
 	} {
 		if err := leftBehind(&c.status); (err != nil) != c.fails {
 			t.Errorf("%+v: %v", c.status, err)
-		}
-	}
-}
-
-func TestTheRecommendedCommandWarnsOfSkippedRecords(t *testing.T) {
-	for mode, warns := range map[string]bool{meta.ModeAppend: true, meta.ModeRebuild: false} {
-		recommended := status.ReturnPlan{Plan: "abc", Topics: []status.ReturnTopicPlan{{Topic: "t", Mode: mode}},
-			GroupEffects: []meta.GroupEffect{{Group: "billing", Topic: "t", Skips: 7}, {Group: "audit", Topic: "t", Repeats: 1}}}
-		var out strings.Builder
-		new(mirrorReturnCmd).printPlanID(cmdenv.Streams{Err: &out}, status.ReturnPlan{Recommendation: &recommended})
-		if strings.Contains(out.String(), "skip some records: billing.") != warns {
-			t.Errorf("%s: %s", mode, &out)
 		}
 	}
 }

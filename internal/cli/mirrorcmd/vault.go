@@ -109,13 +109,42 @@ func (c *vaultListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(e nodeEntry) bool { return c.Topic != "" && e.Topic != c.Topic })
-	if err := c.Print(s.Out, list, func() cmdenv.Table { return vaultTable(list) }); err != nil {
+	table := vaultTable
+	if c.IsBrief() {
+		table = briefVaultTable
+	}
+	if err := c.Print(s.Out, list, func() cmdenv.Table { return table(list) }); err != nil {
 		return err
 	}
 	if c.Output == "table" || c.Output == "wide" {
 		fmt.Fprintln(s.Err, strings.Join(usage, "\n"))
 	}
 	return nil
+}
+
+// briefVaultTable has one row for all copies of an entry, with the newest entry first.
+func briefVaultTable(entries []nodeEntry) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"ID", "PARTITION", "CAUSE", "RECORDS", "AT", "NODES", "STATE"}, Limit: statusRows}
+	const nodes, state = 5, 6
+	rows := map[string][]string{}
+	for _, e := range slices.Backward(entries) {
+		row := rows[e.ID]
+		if row == nil {
+			row = []string{e.ID, fmt.Sprintf("%s-%d", e.Topic, e.Partition), string(e.Cause), fmt.Sprint(e.Records), cmdenv.MillisText(int64(e.At)), "", "-"}
+			rows[e.ID], out.Rows = row, append(out.Rows, row)
+		}
+		row[nodes] = strings.TrimSuffix(fmt.Sprintf("%d,%s", e.Node, row[nodes]), ",")
+		switch {
+		case e.Damaged != "":
+			row[state] = "DAMAGED"
+		case row[state] != "-":
+		case slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return !r.Partial }):
+			row[state] = "replayed"
+		case e.IsProtected():
+			row[state] = "protected"
+		}
+	}
+	return out
 }
 
 func vaultTable(entries []nodeEntry) cmdenv.Table {

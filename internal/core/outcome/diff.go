@@ -38,6 +38,8 @@ type Change struct {
 	Text string `json:"text"`
 	// Harm is set if the change blocks the operation until it is accepted.
 	Harm Harm `json:"harm,omitempty"`
+	// Unread is set if retention deletes records that the group has not read.
+	Unread bool `json:"unread,omitempty"`
 }
 
 // Difference is all that an operation changes at Kafka, harmful changes first, and what it takes.

@@ -72,6 +72,9 @@ func (m *groupMove) changes(at Position, expireAnyway bool) (changes []Change) {
 		unread = ""
 	}
 	add(unread, m.unread, "offset", "has not read %s that retention deletes")
+	if m.unread > 0 {
+		changes[len(changes)-1].Unread = true
+	}
 	add("", m.back, "offset", "moves back by %s")
 	add("", max(0, m.forward-m.skipped), "offset", "moves forward by %s")
 	add("", int64(m.gained), "partition", "gets a position on %s")

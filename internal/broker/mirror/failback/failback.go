@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 )
 
@@ -36,7 +37,7 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	}
 	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback})
 	if message != nil {
-		p.Message = message
+		p.Message, p.Findings = message, note.Outcome.Of("mirroring").For(message...)
 	}
 	return p, err
 }

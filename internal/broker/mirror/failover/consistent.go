@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 )
 
@@ -103,7 +104,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	if cut := svc.env.PresentCut(name); cut != nil && (cut.Groups.Covered || len(cut.Groups.Warnings) > 0) {
 		groups = cut.Groups
 	}
-	st.Message = append(st.Message, groupsMessage(groups)...)
+	st.Add(groupsMessage(groups))
 	return st, err
 }
 
@@ -403,17 +404,19 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 		return out, electionPending{err}
 	}
 	head := fmt.Sprintf("%d partitions would be promoted without truncation: no transaction is partly mirrored.", len(list))
+	severity := note.Outcome
 	if cut > 0 {
+		severity = note.Loss
 		head = fmt.Sprintf("%d partitions would be promoted; %d of them would be truncated so that no transaction is partly mirrored: %s would move to their brokers' vaults.",
 			len(list), cut, out.Amount())
 	}
-	out.Message = append(out.Message, head)
-	out.Message = append(out.Message, svc.openTxns.Preview(ctx, opentxns.Scope{Mirror: name, Topics: topics, Point: at}, opentxns.Failover)...)
-	out.Message = append(out.Message, groupsMessage(c.groups)...)
+	out.Findings = slices.Concat(severity.Of("truncation").For(head),
+		svc.openTxns.Preview(ctx, opentxns.Scope{Mirror: name, Topics: topics, Point: at}, opentxns.Failover), groupsMessage(c.groups))
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
-		out.Message = append(out.Message, fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. Confirm with --plan, leave the topic out, or fail over without --consistent.",
-			len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))
+		out.Findings = append(out.Findings, note.Warning.Of("plan-needed").For(fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. Confirm with --plan, leave the topic out, or fail over without --consistent.",
+			len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))...)
 	}
+	out.Message = note.Messages(out.Findings)
 	return out, nil
 }
 

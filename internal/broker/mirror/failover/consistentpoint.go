@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -108,14 +109,15 @@ func isLeading(ctx context.Context, l host.LedPartition) (leading bool) {
 }
 
 // groupsMessage says what a consistent failover does, or did, to consumer offsets.
-func groupsMessage(g meta.CutGroups) []string {
+func groupsMessage(g meta.CutGroups) []note.Note {
+	warnings := note.Loss.Of("").For(g.Warnings...)
 	if len(g.Offsets) == 0 {
-		return g.Warnings
+		return warnings
 	}
 	verb := "will be"
 	if g.Restored {
 		verb = "were"
 	}
-	return append([]string{fmt.Sprintf("The offsets of %s %s set to the consistent point: %s.",
-		verdict.Count(len(g.Offsets), "transactional group"), verb, verdict.Names(slices.Collect(maps.Keys(g.Offsets))))}, g.Warnings...)
+	return append(note.Outcome.Of("offsets").For(fmt.Sprintf("The offsets of %s %s set to the consistent point: %s.",
+		verdict.Count(len(g.Offsets), "transactional group"), verb, verdict.Names(slices.Collect(maps.Keys(g.Offsets))))), warnings...)
 }

@@ -6,12 +6,14 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/mirror/kafkareturn/driving"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
 )
@@ -67,21 +69,46 @@ func restoreAdvice(ret *meta.Return) []string {
 }
 
 // advice says which cluster clients belong on.
-func advice(name string, ret *meta.Return) []string {
-	moveClients := "Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position."
-	if ret.HandoverAt > 0 {
-		moveClients = "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed. " +
-			"They need longer than the pause to get there, and franz-go needs about 40 seconds."
-	}
-	if ret.HeldUntil > 0 {
-		moveClients += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. Unless a hook has moved the addresses, move them in that time.", mirrorconfig.Duration(driving.HoldMs))
-	}
+func advice(name string, ret *meta.Return) []note.Note {
 	switch ret.Phase {
 	case meta.ReturnDone:
-		return []string{fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.", verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt)),
-			moveClients, fmt.Sprintf("This cluster is the standby again, and is complete once `tidemark mirror wait %s` returns.", name)}
+		wait := "tidemark mirror wait " + name
+		return slices.Concat(note.Outcome.Of("copied").For(fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.",
+			verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))), clientAdvice(ret),
+			note.Later.Of("wait").Asks("Wait until the standby is complete again.", wait).
+				For("This cluster is the standby again, and is complete once `"+wait+"` returns."))
 	case meta.ReturnMirroring:
-		return []string{moveClients}
+		return clientAdvice(ret)
+	}
+	return outcomeFirst(phaseAdvice(ret))
+}
+
+// outcomeFirst ranks the lines of phaseAdvice and restoreAdvice.
+func outcomeFirst(lines []string) []note.Note {
+	return note.Cover(note.Outcome.Of("phase").For(lines[:min(1, len(lines))]...), note.Warning, lines...)
+}
+
+func clientAdvice(ret *meta.Return) []note.Note {
+	if ret.HandoverAt == 0 {
+		return findings.MoveClients.For("Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position.")
+	}
+	kind := note.Outcome.Of("clients").Says("Running clients continue there once their broker addresses lead to Kafka.")
+	text := "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed. " +
+		"They need longer than the pause to get there, and franz-go needs about 40 seconds."
+	if ret.HeldUntil > 0 {
+		hold := mirrorconfig.Duration(driving.HoldMs)
+		text += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. Unless a hook has moved the addresses, move them in that time.", hold)
+		kind = note.After.Of("clients").Asks(fmt.Sprintf("Unless a hook has done so, lead the broker addresses to Kafka within %s. Running clients continue there.", hold))
+	}
+	if len(ret.Findings) == 0 { // below feature level 8, only the preview names the clients
+		kind = note.After.Of("clients")
+	}
+	return kind.For(text)
+}
+
+// phaseAdvice describes a return that has not made Kafka the primary.
+func phaseAdvice(ret *meta.Return) []string {
+	switch ret.Phase {
 	case meta.ReturnDraining, meta.ReturnRestoring:
 		return []string{"Writes are paused. Keep clients away from Kafka for now."}
 	case meta.ReturnAborting:
@@ -144,18 +171,19 @@ func deletedAdvice(ret *meta.Return) []string {
 }
 
 // stepsAfterRestore says what remains to do once a restore has ended.
-func stepsAfterRestore(ret *meta.Return, st *status.ReturnStatus) []string {
+func stepsAfterRestore(ret *meta.Return, st *status.ReturnStatus) []note.Note {
+	start := note.After.Of("start-clients").Asks("Start the clients").About(planrecord.GroupsOf(ret.ToSource.Offsets)...)
 	switch {
 	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0 && !ret.ToSource.Replace:
-		return []string{"Start the clients."}
+		return start.For("Start the clients.")
 	case ret.Phase == meta.ReturnDone && ret.ToSource.Replace && len(st.Unrecovered)+len(st.Withheld) > 0:
-		return append(situation.RestoreSteps(st), "Start the clients after the replay.")
+		return append(situation.RestoreSteps(st), start.Asks("Start the clients after the replay").For("Start the clients after the replay.")...)
 	case ret.Phase == meta.ReturnDone && ret.ToSource.Replace:
-		return append(situation.RestoreSteps(st), "Start the clients.")
+		return append(situation.RestoreSteps(st), start.For("Start the clients.")...)
 	case len(st.Unrecovered) > 0:
 		return situation.RestoreSteps(st)
 	case len(st.Incomplete) > 0:
-		return []string{"`tidemark vault list` shows the records that the restore has saved."}
+		return note.After.Of("saved").For("`tidemark vault list` shows the records that the restore has saved.")
 	}
 	return nil
 }

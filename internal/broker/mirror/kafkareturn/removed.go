@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/vault"
@@ -73,7 +74,8 @@ func (r *Restorer) addSteps(ctx context.Context, st *status.ReturnStatus) error 
 	}
 	st.Secured = mirrorconfig.IsSecured(rec)
 	err = r.addRemoved(ctx, st, rec.SourceRestore.ToSource.Replaced)
-	st.Message = append(st.Message, stepsAfterRestore(rec.SourceRestore, st)...)
+	steps := stepsAfterRestore(rec.SourceRestore, st)
+	st.Message, st.Findings = append(st.Message, note.Messages(steps)...), append(st.Findings, steps...)
 	return err
 }
 

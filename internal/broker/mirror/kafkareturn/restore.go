@@ -177,7 +177,7 @@ func (r *Restorer) statusHere(name string) (status.ReturnStatus, error) {
 	if ret == nil {
 		return status.ReturnStatus{}, fmt.Errorf("restore at the source of mirror %s: %w", name, status.ErrNone)
 	}
-	st := r.svc.drivers.StatusOf(name, ret, restoreAdvice(ret))
+	st := r.svc.drivers.StatusOf(name, ret, outcomeFirst(restoreAdvice(ret)))
 	if ret.IsUndoing() && ret.Active() {
 		st.Phase = meta.ReturnAborting
 	}

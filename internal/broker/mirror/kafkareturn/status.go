@@ -5,11 +5,13 @@ import (
 	"context"
 	"fmt"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 )
 
 // Status reports a mirror's newest return. Any node can be asked.
@@ -54,6 +56,7 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 	st := svc.drivers.StatusOf(name, ret, advice(name, ret))
 	if ret.Phase == meta.ReturnDone && localstate.AnyWritable(svc.env.Node.Image(), ret) {
 		st.Message = []string{fmt.Sprintf("The last return ended at %s, and this cluster has been promoted again since.", status.UTC(ret.OpenedAt))}
+		st.Findings = note.Outcome.Of(briefing.Superseded).For(st.Message...)
 	}
 	st.Secured = mirrorconfig.IsSecured(rec)
 	return st, nil

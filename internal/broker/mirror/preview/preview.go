@@ -3,6 +3,7 @@ package preview
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/broker/mirror/host"
@@ -11,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -62,7 +64,8 @@ func (planner *Planner) Preview(ctx context.Context, name string, r status.Previ
 		return out, err
 	}
 	out.NewTopics, err = planner.newTopics(ctx, e.Record, r.Topics)
-	out.Message = previewMessage(&out)
+	out.Findings = previewMessage(&out)
+	out.Message = note.Messages(out.Findings)
 	return out, planner.env.NeedsSource(name, "a preview or failback", err)
 }
 
@@ -132,7 +135,7 @@ func (planner *Planner) previewOne(ctx context.Context, s *Candidates, l host.Le
 }
 
 // previewMessage says in words what would happen.
-func previewMessage(p *status.Preview) []string {
+func previewMessage(p *status.Preview) []note.Note {
 	cut, refused := 0, 0
 	groups := map[string]bool{}
 	for _, pp := range p.Partitions {
@@ -146,23 +149,24 @@ func previewMessage(p *status.Preview) []string {
 			groups[g.Group] = true
 		}
 	}
-	var lines []string
+	var notes []note.Note
 	switch {
 	case len(p.Partitions) == 0:
-		lines = append(lines, "No partition here would become a mirror.")
+		notes = append(notes, note.Outcome.Of("mirrored").For("No partition here would become a mirror.")...)
 	case cut == 0:
-		lines = append(lines, fmt.Sprintf("%s would be mirrored; nothing would be truncated from the leaders' logs.", verdict.Count(len(p.Partitions), "partition")))
+		notes = append(notes, note.Outcome.Of("mirrored").For(fmt.Sprintf("%s would be mirrored; nothing would be truncated from the leaders' logs.", verdict.Count(len(p.Partitions), "partition")))...)
 	default:
-		lines = append(lines, fmt.Sprintf("%s would be mirrored; %s in %d of them would be truncated and saved in the vault.", verdict.Count(len(p.Partitions), "partition"), p.Amount(), cut))
+		notes = append(notes, note.Loss.Of("truncation").For(fmt.Sprintf("%s would be mirrored; %s in %d of them would be truncated and saved in the vault.", verdict.Count(len(p.Partitions), "partition"), p.Amount(), cut))...)
 	}
 	if len(groups) > 0 {
-		lines = append(lines, fmt.Sprintf("%d groups have read past the truncation points: their offsets would be lowered.", len(groups)))
+		lowered := note.Warning.Of("offsets").Says("These groups have read past the truncation points, and move back").About(slices.Collect(maps.Keys(groups))...)
+		notes = append(notes, lowered.For(fmt.Sprintf("%d groups have read past the truncation points: their offsets would be lowered.", len(groups)))...)
 	}
 	if refused > 0 {
-		lines = append(lines, fmt.Sprintf("%d partitions would be rejected; see the REJECTED column.", refused))
+		notes = append(notes, note.Detail.Of("rejected").For(fmt.Sprintf("%d partitions would be rejected; see the REJECTED column.", refused))...)
 	}
 	if len(p.NewTopics) > 0 {
-		lines = append(lines, fmt.Sprintf("%d source topics do not exist here: they would be created and copied in full.", len(p.NewTopics)))
+		notes = append(notes, note.Outcome.Of("new-topics").For(fmt.Sprintf("%d source topics do not exist here: they would be created and copied in full.", len(p.NewTopics)))...)
 	}
-	return append(lines, "Replicas that are down truncate when they return.")
+	return append(notes, note.Detail.Of("replicas").For("Replicas that are down truncate when they return.")...)
 }

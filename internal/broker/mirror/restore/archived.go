@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/history"
 )
@@ -197,7 +198,7 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	}
 	var local []string
 	point, local = withoutLocalGroups(point, topics)
-	p.warnOf(local, "These groups are left out, because they had members on the standby and so did not have the source's offsets: %s.")
+	p.warnOf(note.Loss.Of("local-groups"), local, "These groups are left out, because they had members on the standby and so did not have the source's offsets: %s.")
 	subject := "The history does not have that time, so the records"
 	if r.Archive != "" {
 		subject = "The records"
@@ -255,9 +256,9 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 		p.setTransactionalOffsets(point.Choices[origin], offsets)
 	}
 	p.addGroups(offsets)
-	p.warnOf(incomplete, "These topics are left out, because the archive lacks one of their partitions at that time: %s.")
-	p.warnOf(behind, "The archive has only an earlier state of these partitions: %s.")
-	p.warnOf(fewer, "These topics get fewer replicas than they had, because too few nodes are running: %s.")
+	p.warnOf(note.Loss.Of("incomplete"), incomplete, "These topics are left out, because the archive lacks one of their partitions at that time: %s.")
+	p.warnOf(note.Loss.Of("archive-behind"), behind, "The archive has only an earlier state of these partitions: %s.")
+	p.warnOf(note.Warning.Of("fewer-replicas"), fewer, "These topics get fewer replicas than they had, because too few nodes are running: %s.")
 	p.warnOfArchive(point, topics)
 	p.warn()
 	return incomplete, nil
@@ -288,7 +289,7 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("Groups may be behind or missing, because mirror %s could not read the source's offsets at that time.", m.Name))
 		}
 		if mirrored && m.Gap != nil {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("Mirror %s can lack records that its source had at that time (%s), because %s.", m.Name, m.Gap.Cause, sourceGapText(*m.Gap)))
+			p.addWarning(note.Loss.Of("source-gap"), fmt.Sprintf("Mirror %s can lack records that its source had at that time (%s), because %s.", m.Name, m.Gap.Cause, sourceGapText(*m.Gap)))
 		}
 	}
 	if point.RewoundTo > 0 {

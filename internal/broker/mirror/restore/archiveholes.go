@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/archive"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -45,10 +46,10 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 		}
 	}
 	first := len(p.Warnings)
-	p.warnOf(ranges, "The archive has lost "+verdict.Count(offsets, "offset")+", which consumers skip: %s.")
-	p.warnOf(compacted, "Keys that were changed or deleted in a hole have an older value, or none, in: %s.")
-	p.warnOf(transactional, "Transactions with records in a hole are not whole, and the rest of them can be committed, in: %s.")
-	p.warnOf(aborted, "Transactions that were open where a hole begins are aborted, because their outcome is unknown, in: %s.")
-	p.warnOf(undecided, "A hole is too short to abort all open transactions, so aborted records may be visible in: %s.")
+	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost "+verdict.Count(offsets, "offset")+", which consumers skip: %s.")
+	p.warnOf(note.Loss.Of("hole-keys"), compacted, "Keys that were changed or deleted in a hole have an older value, or none, in: %s.")
+	p.warnOf(note.Loss.Of("hole-transactions"), transactional, "Transactions with records in a hole are not whole, and the rest of them can be committed, in: %s.")
+	p.warnOf(note.Loss.Of("hole-aborts"), aborted, "Transactions that were open where a hole begins are aborted, because their outcome is unknown, in: %s.")
+	p.warnOf(note.Loss.Of("hole-undecided"), undecided, "A hole is too short to abort all open transactions, so aborted records may be visible in: %s.")
 	p.HoleWarnings = slices.Clone(p.Warnings[first:])
 }

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -146,15 +147,15 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 		}
 	}
 	if leftOut > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s.",
+		p.addWarning(note.Loss.Of("consistent-point"), fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s.",
 			verdict.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
 	}
 	switch choice.Flaw {
 	case restorepoint.NoPoint:
-		p.warnOf(names, "Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
+		p.warnOf(note.Warning.Of("inconsistent"), names, "Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
 			"because no consistent point is stored for this state. An earlier time may have one. Transactional topics: %s.")
 	case restorepoint.OffsetsUnknown:
-		p.warnOf(names, "Exactly-once applications may repeat records, because __consumer_offsets could not be read at that time. "+
+		p.warnOf(note.Warning.Of("offsets-unread"), names, "Exactly-once applications may repeat records, because __consumer_offsets could not be read at that time. "+
 			"Transactional topics: %s.")
 	}
 	return leftOut > 0

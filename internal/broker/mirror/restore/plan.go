@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/history"
@@ -114,13 +115,13 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 	}
 	offers, missing := s.offersAt(ctx, mirror, at, topics)
 	if missing != nil {
-		p.Warnings = append(p.Warnings, leftOut(missing))
+		p.addWarning(note.Loss.Of("missing"), leftOut(missing))
 	}
 	offers = s.includeLastRecords(ctx, p, all, topics, offers)
 	for _, t := range topics {
 		switch err := s.addTopic(p, t, state.Originals[t.Name], offers); {
 		case errors.Is(err, errIncomplete) && len(r.Topics) == 0:
-			p.Warnings = append(p.Warnings, fmt.Sprintf("Topic %s is left out: %v.", t.Name, err))
+			p.addWarning(note.Loss.Of("left-out"), fmt.Sprintf("Topic %s is left out: %v.", t.Name, err))
 		case err != nil:
 			return nil, errors.Join(err, missing)
 		}
@@ -169,7 +170,7 @@ func (p *plan) selectTopics(all survey, then []history.Topic, names []string) (t
 			topics = append(topics, t)
 		}
 	}
-	p.warnOf(short, "These topics are left out, because their history does not reach that far: %s.")
+	p.warnOf(note.Loss.Of("short-history"), short, "These topics are left out, because their history does not reach that far: %s.")
 	return topics, nil
 }
 
@@ -270,16 +271,16 @@ func (p *plan) warn() {
 			deleted = append(deleted, t.Name)
 		}
 	}
-	p.warnOf(short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
-	p.warnOf(behind, "The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
-	p.warnOf(unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
-	p.warnOf(deleted, "The source had already deleted these topics, which are restored as they were before that, "+
+	p.warnOf(note.Loss.Of("truncated"), short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
+	p.warnOf(note.Loss.Of("behind"), behind, "The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
+	p.warnOf(note.Warning.Of("unchecked"), unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
+	p.warnOf(note.Warning.Of("deleted"), deleted, "The source had already deleted these topics, which are restored as they were before that, "+
 		"and not at a consistent point: %s.")
 }
 
-func (p *plan) warnOf(names []string, format string) {
+func (p *plan) warnOf(kind note.Note, names []string, format string) {
 	if len(names) > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf(format, verdict.Names(names)))
+		p.addWarning(kind, fmt.Sprintf(format, verdict.Names(names)))
 	}
 }
 
@@ -304,4 +305,8 @@ func (p *plan) record(image *meta.Image, t plannedTopic, n int32, r core.ForkReq
 		}
 	}
 	return core.Fork(&meta.PartitionRecord{Replicas: replicas, MinISR: t.MinISR}, r)
+}
+
+func (p *plan) addWarning(kind note.Note, text string) {
+	p.Warnings, p.Findings = append(p.Warnings, text), append(p.Findings, kind.For(text)...)
 }

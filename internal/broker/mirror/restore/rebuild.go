@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -227,7 +228,7 @@ func (r *rebuild) create(ctx context.Context, fresh, all *plan) error {
 			return err
 		}
 	}
-	all.warnOf(r.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied: %s.")
+	all.warnOf(note.Warning.Of("copying"), r.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied: %s.")
 	if len(topics) > 0 {
 		r.d.Emit(status.Event{At: r.d.Node.Now(), Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset,
 			Message: strings.Join(append([]string{r.summary(all, "Rebuilt")}, all.HoleWarnings...), " ")})
@@ -261,6 +262,7 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 	out := status.Rebuild{
 		Archive: r.point.Archive, At: p.At, DryRun: r.DryRun, Done: progress.Done, Bytes: progress.Bytes, Groups: len(p.Groups),
 		Topics: []status.RebuiltTopic{}, LeftOut: append([]string{}, leftOut...), Warnings: p.Warnings, Message: p.Message, Holes: p.Holes,
+		Findings: p.Findings,
 	}
 	if len(p.topics) > 0 || !r.RestoreRetention {
 		out.Warnings = append(r.warnings(), out.Warnings...)
@@ -288,8 +290,10 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 	case r.RestoreRetention:
 		out.Message = append(out.Message, "This turns retention back on for "+topics+", which deletes the records that have expired.")
 	case len(p.topics) > 0:
-		out.Message = append(out.Message, fmt.Sprintf("Retention is off, so that old records do not expire. Once the applications have caught up, run `tidemark archive rebuild --restore-retention --at %s --archive %s`.",
-			status.TimeText(p.At), r.point.Archive))
+		const advice = "Retention is off, so that old records do not expire. Once the applications have caught up, "
+		command := fmt.Sprintf("tidemark archive rebuild --restore-retention --at %s --archive %s", status.TimeText(p.At), r.point.Archive)
+		step := note.Later.Of("retention").Asks(advice+"turn it on.", command).For(advice + "run `" + command + "`.")
+		out.Message, out.Findings = append(out.Message, note.Messages(step)...), append(out.Findings, step...)
 	}
 	return out
 }

@@ -2,8 +2,10 @@ package situation
 
 import (
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/note"
 )
 
 // Removed says which records of a restore wait for their replay, and gives the command. Both are empty if none does.
@@ -16,16 +18,17 @@ func Removed(r *status.ReturnStatus) (left, command string) {
 }
 
 // RestoreSteps says how to bring back the good records that a restore has removed.
-func RestoreSteps(r *status.ReturnStatus) (lines []string) {
+func RestoreSteps(r *status.ReturnStatus) (notes []note.Note) {
 	if left, command := Removed(r); left != "" {
-		lines = append(lines, fmt.Sprintf("%s List them with `tidemark vault export --restore %s`.", left, r.Mirror),
-			fmt.Sprintf("Before the producers start, replay them with `%s`. To leave bad records out, add --exclude-time, "+
-				"--exclude-producer, --exclude-offsets or --exclude-file.", command))
+		const exclude = "To leave bad records out, add --exclude-time, --exclude-producer, --exclude-offsets or --exclude-file."
+		export := "tidemark vault export --restore " + r.Mirror
+		notes = slices.Concat([]note.Note{note.Loss.Of("in-vault").Says("%s", left)},
+			note.After.Of("export").Asks("List those records.", export).For(fmt.Sprintf("%s List them with `%s`.", left, export)),
+			note.After.Of("replay").Asks("Before the producers start, replay them. "+exclude, command).
+				For(fmt.Sprintf("Before the producers start, replay them with `%s`. %s", command, exclude)))
 	}
-	if r.Unsearched != "" {
-		lines = append(lines, "Some of the restore's vault entries cannot be found now: "+r.Unsearched+".")
-	}
-	return append(lines, RestoreLeftOut(r)...)
+	unsearched := when(r.Unsearched != "", "Some of the restore's vault entries cannot be found now: %s.", r.Unsearched)
+	return slices.Concat(notes, note.Warning.Of("unsearched").For(unsearched), note.Warning.Of("not-replayed").For(RestoreLeftOut(r)...))
 }
 
 // RestoreLeftOut names what the replay of a restore leaves out by itself.

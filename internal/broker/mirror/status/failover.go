@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 )
 
@@ -82,4 +83,10 @@ type AlarmProducer struct {
 	ID     types.ProducerID `json:"id"`
 	Epoch  int16            `json:"epoch"`
 	LastAt types.Millis     `json:"lastAt"` // of its last record
+}
+
+// Add adds findings to the result of an operation, and the messages that they stand for.
+func (s *Status) Add(lists ...[]note.Note) {
+	notes := slices.Concat(lists...)
+	s.Findings, s.Message = append(s.Findings, notes...), append(s.Message, note.Messages(notes)...)
 }

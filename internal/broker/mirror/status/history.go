@@ -1,6 +1,9 @@
 package status
 
-import "tidemark/internal/core/types"
+import (
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/types"
+)
 
 // History is what a mirror can restore, and the destructive changes that it has seen.
 type History struct {
@@ -109,6 +112,8 @@ type Restore struct {
 	// replace topics at the source, unless it is empty.
 	Archived    bool   `json:"-"`
 	NotOfSource string `json:"-"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // RestoredTopic is one topic of a restore.

@@ -1,6 +1,9 @@
 package status
 
-import "tidemark/internal/core/types"
+import (
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/types"
+)
 
 // What a promotion does, or did, with an open transaction.
 const (
@@ -19,6 +22,8 @@ type OpenTransactions struct {
 	// Incomplete says which brokers or partitions did not report.
 	Incomplete []string `json:"incomplete,omitempty"`
 	Message    []string `json:"message,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // OpenTransaction is one producer's.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 )
 
@@ -26,6 +27,8 @@ type Preview struct {
 	NewTopics []string `json:"newTopics,omitempty"`
 	// Message says it in words, line by line.
 	Message []string `json:"message,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // Amount says in words what would go.

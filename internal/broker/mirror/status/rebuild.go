@@ -1,6 +1,7 @@
 package status
 
 import (
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 )
@@ -45,6 +46,8 @@ type Rebuild struct {
 	// A dry run has the Difference to the present cluster, and the most that retention deletes, without replicas.
 	Difference    *outcome.Difference `json:"difference,omitempty"`
 	ExpiringBytes int64               `json:"expiringBytes,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // Hole is a range of offsets that cannot be restored. To is the first offset after it, and Object the first that it needs.

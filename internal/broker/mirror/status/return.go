@@ -2,6 +2,7 @@ package status
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 )
@@ -79,6 +80,8 @@ type ReturnPlan struct {
 	Difference *outcome.Difference `json:"difference,omitempty"`
 	// Recommendation is present if topics need a choice. It is the plan with the recommended modes.
 	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // MissingUser is a user of this cluster that Kafka is not known to have.
@@ -228,6 +231,8 @@ type ReturnStatus struct {
 	// Stranded names the clients that still use the returned topics here. RouteError is set if the hook has not moved the addresses.
 	Stranded   []string `json:"stranded,omitempty"`
 	RouteError string   `json:"routeError,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // ReturnProgress is one partition of a return, in Kafka's offsets.
@@ -288,4 +293,9 @@ type UnfenceRequest struct {
 	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
 	DryRun      bool              `json:"dryRun,omitempty"`
+}
+
+// IsDeliverable reports whether a skipped tail can be appended again without replacing newer values.
+func (t ReturnTopicPlan) IsDeliverable() bool {
+	return t.Mode == meta.ModeAppend && t.TailRecords > 0 && !t.Compacted
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 )
 
@@ -55,7 +56,12 @@ func RouteOf(mirror string, r *meta.Route) *Route {
 // AddRoute adds an operation's route, which may be nil, to its result.
 func (s *Status) AddRoute(r *Route) {
 	if r != nil {
-		s.Route, s.Message = r, append(s.Message, r.Message)
+		severity := note.Warning
+		if r.State == meta.RouteDone {
+			severity = note.Outcome
+		}
+		s.Route = r
+		s.Add(severity.Of("route").For(r.Message))
 	}
 }
 

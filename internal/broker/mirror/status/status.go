@@ -3,6 +3,7 @@ package status
 import (
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/log"
@@ -53,6 +54,8 @@ type Status struct {
 	Readiness []verdict.Note   `json:"readiness,omitempty"`
 	// TransactionalGroups need a consistent failover. They stay listed while the source is down.
 	TransactionalGroups []TransactionalGroup `json:"transactionalGroups,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // PartitionStatus is one mirrored partition. Offsets are -1 where unknown.

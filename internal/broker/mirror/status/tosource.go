@@ -2,6 +2,7 @@ package status
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 )
@@ -69,6 +70,8 @@ type SourceRestorePlan struct {
 	Grants []string `json:"grants,omitempty"`
 	// Message states the consequences.
 	Message []string `json:"message,omitempty"`
+	// Findings rank what the messages say.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // SourceRestoreTopic is the preview of one topic.

@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -101,7 +102,8 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Message = slices.Concat(s.routePlan(), s.plan(), s.keptPlan(), s.openAsKnown(ctx), st.OnlyAtSourceWarning())
+		st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...), note.Warning.Of("kept-copies").For(s.keptPlan()...),
+			s.openAsKnown(ctx), note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
 		reportNotSwitched(&st, s.notSwitched())
 		return st, err
 	}
@@ -129,9 +131,12 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err != nil {
 		return st, err
 	}
-	st.Message = slices.Concat(st.Message, s.cutWarnings(), s.writeLateMarkers(ctx))
+	st.Add(note.Warning.Of("cut").For(s.cutWarnings()...), note.Warning.Of("late-markers").For(s.writeLateMarkers(ctx)...))
 	st.AddRoute(moveAddresses())
-	st.Message = slices.Concat(st.Message, s.reportCompleted(ctx, s.list), s.abortedWords(), s.strandedWords(), s.aclFenceKept(), s.groupWarnings(), s.lookAgain(ctx, ends))
+	st.Add(note.Fix.Of("not-completed").For(s.reportCompleted(ctx, s.list)...),
+		note.Warning.Of("open-transactions").For(slices.Concat(s.abortedWords(), s.strandedWords())...),
+		note.Outcome.Of("fence").Says("The ACL fence stays at Kafka until you return or unfence.").For(s.aclFenceKept()...),
+		note.Warning.Of("stale-offsets").For(s.groupWarnings()...), note.Loss.Of("late-writes").For(s.lookAgain(ctx, ends)...))
 	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/wire"
@@ -152,7 +153,8 @@ func (s *sides) strandSpared(spared map[types.ProducerID]string) {
 }
 
 // openAsKnown says, for a dry run, what is open in the copies.
-func (s *sides) openAsKnown(ctx context.Context) []string {
+func (s *sides) openAsKnown(ctx context.Context) []note.Note {
+	kind := note.Warning.Of("open-transactions")
 	have := s.ends()
 	producers := map[types.ProducerID]bool{}
 	for _, p := range s.list {
@@ -171,9 +173,9 @@ func (s *sides) openAsKnown(ctx context.Context) []string {
 	case s.willCut():
 		head += "the switchover does not wait for those still open at the cut, if the mirror's user may describe their transactional ids."
 	default:
-		return []string{head + "the switchover waits until these end or time out."}
+		return kind.For(head + "the switchover waits until these end or time out.")
 	}
-	return append([]string{head}, s.svc.deps.OpenTransactions.Preview(ctx, opentxns.Scope{Mirror: s.name}, opentxns.Switchover)...)
+	return append(kind.For(head), s.svc.deps.OpenTransactions.Preview(ctx, opentxns.Scope{Mirror: s.name}, opentxns.Switchover)...)
 }
 
 // abortedWords says which transactions were taken from their producers.

@@ -17,6 +17,8 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
 )
@@ -63,11 +65,14 @@ func (d *driver) cutOver(ctx context.Context) error {
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
 		r.Notes = append(r.Notes, d.revokedACLs()...)
+		if r.HandoverAt == 0 {
+			findings.Record(r, findings.MoveClients.About(groups.Names...))
+		}
 		if len(groups.Expiring) > 0 {
-			r.Notes = append(r.Notes, findings.NoteOffsetExpiry+": "+verdict.Names(groups.Expiring)+".")
+			findings.Record(r, d.expiryKind(groups.Expiring), findings.NoteOffsetExpiry+": "+verdict.Names(groups.Expiring)+".")
 		}
 		if len(d.aborted) > 0 {
-			r.Notes = append(r.Notes, "Transactions that were open at the fence were aborted: "+verdict.Names(d.aborted)+".")
+			findings.Record(r, findings.Aborted, "Transactions that were open at the fence were aborted: "+verdict.Names(d.aborted)+".")
 		}
 	})
 }
@@ -140,4 +145,18 @@ func (d *driver) openTwoPhase(ctx context.Context) error {
 		return nil
 	}
 	return errors.New(opentxns.SparedReason(open))
+}
+
+// shortStayMs is too short to bring offsets noticeably closer to their expiry at Kafka.
+const shortStayMs = types.Millis(60 * 60_000)
+
+// expiryKind asks the operator to hurry only if the groups have been away from Kafka for a while.
+func (d *driver) expiryKind(groups []string) note.Note {
+	for _, t := range d.ret.Topics {
+		rec, _ := d.env.Node.Image().Partition(t.ID, 0)
+		if rec != nil && len(rec.Promotions) > 0 && d.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At > shortStayMs {
+			return findings.StartAtOnce.About(groups...)
+		}
+	}
+	return findings.Routine
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/status"
@@ -74,7 +75,10 @@ func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func
 	case now-d.preparedAt < refreshMs:
 		d.awaited = errors.New("clients are refreshing their metadata")
 	default:
-		return func(r *meta.Return) { r.ReleasedAt = now }, nil
+		return func(r *meta.Return) {
+			r.ReleasedAt = now
+			recordRestarts(r, clients.Merge(found.Clients), now)
+		}, nil
 	}
 	return nil, nil
 }
@@ -148,10 +152,23 @@ func (d *driver) moveAddresses(ctx context.Context) departure {
 // handover continues for a while unless a listener takes over from it.
 func noteMove(r *meta.Return, moved departure) {
 	if moved.route != nil {
-		r.Notes = append(r.Notes, moved.route.Message)
+		findings.Record(r, findings.Routed, moved.route.Message)
 	}
 	sentOn := moved.listener && moved.route != nil && moved.route.State == meta.RouteDone
 	if r.HandoverAt > 0 && !sentOn {
 		r.HeldUntil = r.OpenedAt + HoldMs
+	}
+}
+
+// recordRestarts names the clients that will not continue at Kafka. Some may have connected since the preview.
+func recordRestarts(r *meta.Return, connected []clients.Client, now types.Millis) {
+	var ids []string
+	for _, c := range connected {
+		if localstate.RestartReason(c, r, now) != "" {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	if len(ids) > 0 {
+		findings.Record(r, findings.Restart.About(ids...))
 	}
 }

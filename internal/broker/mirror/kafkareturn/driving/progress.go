@@ -5,11 +5,13 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/kafkareturn/pace"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -100,10 +102,10 @@ func (p *progress) wait(reason error, caughtUp bool) bool {
 }
 
 // StatusOf combines a stored operation with the progress that this node knows of.
-func (svc *Service) StatusOf(name string, ret *meta.Return, message []string) status.ReturnStatus {
+func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) status.ReturnStatus {
 	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, HaltCode: halts.StoredCode(ret.HaltCode, ret.Halted), CopyOnly: ret.CopyOnly,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
-		Message: slices.Concat(message, ret.Notes)}
+		Message: slices.Concat(note.Messages(advice), ret.Notes), Findings: slices.Concat(advice, findings.Recorded(ret))}
 	p := svc.progressOf(name, ret)
 	st.Message = p.remarks.after(st.Message)
 	p.mu.Lock()

@@ -114,6 +114,7 @@ func beginUndo(r *meta.Return, earlier meta.Return, notes []string) {
 	writeback.Advance(r, writeback.BeginUndo)
 	r.Prepared, r.Records, r.Groups = false, 0, 0
 	r.Topics, r.Earlier, r.Direct, r.Notes = earlier.Topics, earlier.Earlier, earlier.Direct, notes
+	r.Findings = nil
 	to := r.ToSource
 	r.Undo, to.Repeats, to.OffsetsSet = meta.UndoRunning, 0, false
 	to.Offsets = slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool { return r.Topic(o.Topic) == nil })

@@ -115,7 +115,10 @@ func (d *driver) stage(ctx context.Context) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines(), staged.HoleWarnings, unproven)
+		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines())
+		first := min(1, len(staged.HoleWarnings)) // the others are its consequences
+		findings.Record(r, findings.Holes, staged.HoleWarnings[:first]...)
+		r.Notes = slices.Concat(r.Notes, staged.HoleWarnings[first:], unproven)
 		if moved.Count() > 0 { // the preview's offsets would be behind the output
 			planrecord.FollowStaged(r, staged.Groups)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/broker/mirror/hanging"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/halts"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
@@ -45,7 +46,7 @@ func (d *driver) save(ctx context.Context) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = append(r.Notes, savedNotes(r, saved)...)
+		findings.Record(r, findings.Routine, savedNotes(r, saved)...)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 )
 
@@ -11,6 +12,7 @@ import (
 type List struct {
 	order []string
 	names map[string][]string
+	kinds map[string]note.Note
 }
 
 // Add adds sentences that need no names.
@@ -65,3 +67,47 @@ func FirstLines(lines []string, more string) []string {
 
 // Count returns the number of sentences.
 func (f *List) Count() int { return len(f.order) }
+
+// Typed adds sentences of one kind to a list.
+type Typed struct {
+	list *List
+	kind note.Note
+}
+
+// As gives sentences a code and a severity. The kind's words and subjects, if it has any, are their short form.
+func (f *List) As(kind note.Note) Typed {
+	if f.kinds == nil {
+		f.kinds = map[string]note.Note{}
+	}
+	return Typed{list: f, kind: kind}
+}
+
+// Add is like List.Add.
+func (t Typed) Add(sentences ...string) {
+	t.list.Add(sentences...)
+	for _, s := range sentences {
+		t.list.kinds[s] = t.kind
+	}
+}
+
+// About is like List.About.
+func (t Typed) About(sentence string, names ...string) {
+	t.list.About(sentence, names...)
+	t.list.kinds[sentence] = t.kind
+}
+
+// Notes returns the sentences that have a kind.
+func (f *List) Notes() (notes []note.Note) {
+	for i, line := range f.Lines() {
+		sentence := f.order[i]
+		if kind, typed := f.kinds[sentence]; typed {
+			n := kind.For(sentence)[0]
+			n.Details = []string{line}
+			if n.Subjects == nil {
+				n.Subjects = f.names[sentence]
+			}
+			notes = append(notes, n)
+		}
+	}
+	return notes
+}

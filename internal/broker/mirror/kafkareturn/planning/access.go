@@ -7,11 +7,13 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
@@ -24,7 +26,7 @@ func (p *planner) lacks(operation acl.Operation, on string) string {
 func (p *planner) require(topic string, operation acl.Operation) bool {
 	allowed := p.access[topic].Allows(int8(operation))
 	if !allowed {
-		p.blockers.About(p.lacks(operation, "topics"), topic)
+		p.blockers.As(p.denied(operation)).About(p.lacks(operation, "topics"), topic)
 		p.needed.add(onTopic(topic), operation)
 	}
 	return allowed
@@ -51,14 +53,14 @@ func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
 			continue
 		}
 		if !p.cluster.Allows(int8(acl.Alter)) {
-			p.blockers.Add(p.lacks(acl.Alter, "the cluster, to remove the switchover's ACL fence."))
+			p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster, to remove the switchover's ACL fence."))
 			p.needed.add(onCluster, acl.Alter)
 		}
 		if p.access[name].Allows(int8(acl.Write)) {
-			p.notes.Add("The switchover's ACL fence keeps other writers out during the copy, and is removed at the end.")
+			p.notes.As(note.Detail.Of("fence")).Add("The switchover's ACL fence keeps other writers out during the copy, and is removed at the end.")
 		} else {
 			p.ret.LiftFence = true
-			p.notes.Add(noteLiftFence)
+			p.notes.As(note.Warning.Of("fence-lifted")).Add(noteLiftFence)
 		}
 	}
 	return readable, nil
@@ -71,7 +73,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	}
 	slowGaps := p.backlog.Gaps > 0 && !p.ret.Markers
 	if slowGaps {
-		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+		p.notes.As(note.Warning.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
 		p.helpful.add(onCluster, acl.ClusterAction)
 	}
 	_, inUse := p.image.TopicByName(transactions.StateTopic)
@@ -91,7 +93,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	}
 	obstacle, err := p.planDirect(ctx)
 	if p.ret.Direct = obstacle == ""; !p.ret.Direct {
-		p.notes.Add(noteCoordinated + obstacle + ".")
+		p.notes.As(findings.Coordinated).Add(noteCoordinated + obstacle + ".")
 	}
 	return err
 }
@@ -134,7 +136,7 @@ func (p *planner) planDirect(ctx context.Context) (obstacle string, err error) {
 	now, err := p.kafka.ConfigsAt(ctx, p.view.Controller, off)
 	before := now[source.AllBrokers][writeback.Verification]
 	p.ret.Settings = []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, before, new("false"), before)}
-	p.notes.Add(noteDirect)
+	p.notes.As(findings.Verification).Add(noteDirect)
 	return "", err
 }
 
@@ -154,23 +156,23 @@ func (p *planner) verification(ctx context.Context) (verifies, pinned bool, err 
 func (p *planner) checkMirror(ctx context.Context) error {
 	for e := range p.image.Mirrors() {
 		if other := e.Record.Return; other.Active() && (other.ClusterID == p.ret.ClusterID || slices.ContainsFunc(p.topics, p.image.IsReturning)) {
-			p.blockers.About("Wait for the return of another mirror", e.ID)
+			p.blockers.As(note.Blocker.Of("other-return")).About("Wait for the return of another mirror", e.ID)
 		}
 		if other := e.Record.SourceRestore; other.Active() && (other.ClusterID == p.ret.ClusterID || e.ID == p.rec.Name) {
-			p.blockers.Add(fmt.Sprintf("A restore at the source is in progress. Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", e.ID))
+			p.blockers.As(note.Blocker.Of("other-restore")).Add(fmt.Sprintf("A restore at the source is in progress. Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", e.ID))
 		}
 	}
 	if p.rec.Want == meta.WantPaused {
-		p.blockers.Add("The mirror is paused. Resume it first.")
+		p.blockers.As(note.Blocker.Of("paused")).Add("The mirror is paused. Resume it first.")
 	}
 	if p.rec.SourceClusterID != p.ret.ClusterID {
-		p.notes.Add(fmt.Sprintf("Kafka cluster %s becomes the mirror's source. Its ACLs then replace the mirrored ones here.", p.ret.ClusterID))
+		p.notes.As(note.Outcome.Of("new-source")).Add(fmt.Sprintf("Kafka cluster %s becomes the mirror's source. Its ACLs then replace the mirrored ones here.", p.ret.ClusterID))
 		if p.rec.SourceFence != nil {
-			p.notes.Add("The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return.")
+			p.notes.As(note.Warning.Of("old-fence")).Add("The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return.")
 		}
 		for _, tp := range p.env.UnpromotedOf(p.rec.Name, nil) {
 			if !p.early {
-				p.blockers.About("Fail over the topics that still mirror the old cluster", tp.Topic)
+				p.blockers.As(note.Blocker.Of("still-mirrored")).About("Fail over the topics that still mirror the old cluster", tp.Topic)
 			}
 		}
 	}
@@ -181,15 +183,16 @@ func (p *planner) checkMirror(ctx context.Context) error {
 	defer reader.Close()
 	access, err := reader.TopicAccess(ctx, p.topics)
 	if err != nil {
-		p.blockers.Add(fmt.Sprintf("The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
+		p.blockers.As(note.Blocker.Of("mirror-login")).Add(fmt.Sprintf("The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
 	}
 	var missing grants
 	for name, a := range access {
 		if !a.Allows(int8(acl.Read)) || !a.Allows(int8(acl.DescribeConfigs)) {
-			p.blockers.About("The mirror's own user needs Read and DescribeConfigs to mirror", name)
+			p.blockers.As(note.Blocker.Of("mirror-denied")).About("The mirror's own user needs Read and DescribeConfigs to mirror", name)
 			missing.add(onTopic(name), acl.Read, acl.DescribeConfigs)
 		}
 	}
-	p.shown.Grants = missing.commands(reader.Config())
+	p.required = missing.commands(reader.Config())
+	p.shown.Grants = slices.Clone(p.required)
 	return nil
 }

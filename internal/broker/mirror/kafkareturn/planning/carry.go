@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/source"
 )
@@ -68,10 +69,10 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 	present, err := kafkaaccess.ACLs(ctx, p.kafka, fence)
 	switch code := source.CodeOf(err); {
 	case code == errcode.SecurityDisabled:
-		p.blockers.Add("Kafka has no authorizer, so it cannot take ACLs. Set authorizer.class.name there, or leave acls out of --carry.")
+		p.blockers.As(note.Blocker.Of("no-authorizer")).Add("Kafka has no authorizer, so it cannot take ACLs. Set authorizer.class.name there, or leave acls out of --carry.")
 		return nil
 	case code == errcode.ClusterAuthorizationFailed, !p.cluster.Allows(int8(acl.Alter)):
-		p.blockers.Add(p.lacks(acl.Alter, "the cluster, to add ACLs."))
+		p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster, to add ACLs."))
 		p.needed.add(onCluster, acl.Alter)
 		return nil
 	case err != nil:
@@ -82,7 +83,7 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 		switch b := e.Record.Binding(); {
 		case present[b]:
 		case len(aclfence.Without([]source.ACL{aclfence.SourceACL(b)}, fence)) == 0:
-			p.notes.About("These ACLs are not carried, because they are removed with the switchover's fence. Add them at Kafka afterwards", b.String())
+			p.notes.As(note.After.Of("fence-acls")).About("These ACLs are not carried, because they are removed with the switchover's fence. Add them at Kafka afterwards", b.String())
 		case filter.Copies(b) && p.isOwn(e.Record.Mirror):
 			p.ret.ACLs = append(p.ret.ACLs, b)
 		default:
@@ -91,14 +92,14 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 	}
 	slices.SortFunc(p.ret.ACLs, acl.Compare)
 	if left > 0 {
-		p.notes.Add(fmt.Sprintf("%d ACLs are not carried, because they belong to another mirror or are outside this mirror's ACL filter.", left))
+		p.notes.As(note.Warning.Of("acls-left")).Add(fmt.Sprintf("%d ACLs are not carried, because they belong to another mirror or are outside this mirror's ACL filter.", left))
 	}
 	p.carried.acls = present
 	settings, err := p.kafka.BrokerSettings(ctx, p.view.Controller)
 	_, isSet := settings[allowEveryone] // Kafka hides the value
 	p.carried.mayAllowEveryone = isSet || err != nil
 	if outcome.MayLockOutBrokers(present, p.ret.ACLs, p.carried.mayAllowEveryone) {
-		p.blockers.Add("The ACLs on the cluster could lock out Kafka's own brokers, which no abort can undo: one denies everyone, or they are its first and " + allowEveryone +
+		p.blockers.As(note.Blocker.Of("broker-lockout")).Add("The ACLs on the cluster could lock out Kafka's own brokers, which no abort can undo: one denies everyone, or they are its first and " + allowEveryone +
 			" may be true. Create them at Kafka yourself, together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.")
 	}
 	return p.findNeeds()
@@ -168,10 +169,10 @@ func (p *planner) planCarriedQuotas(ctx context.Context) error {
 	case source.CodeNone:
 		return err
 	case errcode.ClusterAuthorizationFailed:
-		p.blockers.Add(p.lacks(acl.AlterConfigs, "the cluster, to set quotas."))
+		p.blockers.As(p.denied(acl.AlterConfigs)).Add(p.lacks(acl.AlterConfigs, "the cluster, to set quotas."))
 		p.needed.add(onCluster, acl.AlterConfigs)
 	default:
-		p.blockers.Add(fmt.Sprintf("Kafka rejects the quotas: %v. Change them here, or leave quotas out of --carry.", err))
+		p.blockers.As(note.Blocker.Of("quotas")).Add(fmt.Sprintf("Kafka rejects the quotas: %v. Change them here, or leave quotas out of --carry.", err))
 	}
 	return nil
 }

@@ -5,33 +5,24 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
-	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
 
-// Why a client needs a restart.
-const (
-	restartTransactional = "TRANSACTIONAL"
-	restartSequenceGap   = "SEQUENCE_GAP"
-	restartNewTopicID    = "NEW_TOPIC_ID"
-	restartLowerOffsets  = "LOWER_OFFSETS"
-	restartNotFetching   = "NOT_FETCHING"
-)
-
 var restartNotes = map[string]string{
-	restartTransactional: "Kafka does not know these transactional producers' epochs, and fails them. Restart them after the cutover",
-	restartSequenceGap:   "librdkafka's idempotent producer can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
-	restartNewTopicID:    "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. Restart these after the cutover",
-	restartLowerOffsets:  "Kafka's offsets will be lower, so a running consumer could skip records. The cutover waits until you stop these",
-	restartNotFetching:   "A consumer that does not fetch cannot be prepared, and could skip records. The cutover waits until these fetch again or are stopped",
+	localstate.RestartTransactional: "Kafka does not know these transactional producers' epochs, and fails them. Restart them after the cutover",
+	localstate.RestartSequenceGap:   "librdkafka's idempotent producer can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
+	localstate.RestartNewTopicID:    "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. Restart these after the cutover",
+	localstate.RestartLowerOffsets:  "Kafka's offsets will be lower, so a running consumer could skip records. The cutover waits until you stop these",
+	localstate.RestartNotFetching:   "A consumer that does not fetch cannot be prepared, and could skip records. The cutover waits until these fetch again or are stopped",
 }
 
 const (
@@ -51,32 +42,32 @@ func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest)
 }
 
 func (p *planner) explainMemberships(groups tasks.GroupSet) {
-	p.notes.About("The cutover ends the memberships of these groups, whose consumers rejoin at Kafka with their committed offsets", groups.ActiveHere...)
-	p.notes.About("The cutover REMOVES the members that Kafka lists for these groups. Stop any that still run there, or they read the copied records again", groups.ActiveAtKafka...)
+	p.notes.As(note.Detail.Of("memberships")).About("The cutover ends the memberships of these groups, whose consumers rejoin at Kafka with their committed offsets", groups.ActiveHere...)
+	p.notes.As(note.Warning.Of("members-removed")).About("The cutover REMOVES the members that Kafka lists for these groups. Stop any that still run there, or they read the copied records again", groups.ActiveAtKafka...)
 }
 
 // planClients states what becomes of the connected clients.
 func (p *planner) planClients(ctx context.Context) error {
 	if p.shown.MoveClients = p.ret.MoveClients; !p.ret.MoveClients {
-		p.notes.Add(noteClients)
+		p.notes.As(findings.MoveClients.About(p.moving.ActiveHere...)).Add(noteClients)
 		return nil
 	}
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
 	if err != nil {
 		return err
 	}
-	p.notes.Add(noteHandover)
+	p.notes.As(note.Detail.Of("handover")).Add(noteHandover)
 	p.checkWayToKafka(found.Clients)
 	p.explainFranzGo(clients.Merge(found.Clients), p.env.Node.Now())
 	for _, t := range p.ret.Topics {
 		if !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
-			p.notes.About(noteRereads, t.Name)
+			p.notes.As(note.Detail.Of("rereads")).About(noteRereads, t.Name)
 		}
 	}
 	for _, c := range clients.Merge(found.Clients) {
-		if reason := restartReason(c, p.ret, p.env.Node.Now()); reason != "" {
+		if reason := localstate.RestartReason(c, p.ret, p.env.Node.Now()); reason != "" {
 			p.shown.Restarts = append(p.shown.Restarts, status.ClientRestart{ClientID: c.ClientID, Host: c.Host, Software: c.Software, Reason: reason})
-			p.notes.About(restartNotes[reason], c.ClientID)
+			p.notes.As(restartKind(reason)).About(restartNotes[reason], c.ClientID)
 		}
 	}
 	p.shown.Restarts = slices.Compact(p.shown.Restarts)
@@ -95,9 +86,9 @@ func (p *planner) checkWayToKafka(connected []clients.Client) {
 	switch {
 	case p.env.Config.Route.SendsClientsOn():
 	case p.request.MoveClients || p.shown.Resumes:
-		p.notes.About("Nothing sends clients to Kafka. When it is ready, lead this cluster's addresses there, or restart these", ids...)
+		p.notes.As(note.After.Of("move-addresses")).About("Nothing sends clients to Kafka. When it is ready, lead this cluster's addresses there, or restart these", ids...)
 	default:
-		p.blockers.About("The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on every node, "+
+		p.blockers.As(note.Blocker.Of("no-way-to-kafka")).About("The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on every node, "+
 			"or pass --move-clients and move those addresses yourself, or stop these", ids...)
 	}
 }
@@ -113,37 +104,6 @@ func (p *planner) checkMarkers(ctx context.Context) error {
 		p.blockOnTransactionalIDs()
 	}
 	return err
-}
-
-// restartReason says why a client will not continue at Kafka, or returns "".
-func restartReason(c clients.Client, ret *meta.Return, now types.Millis) string {
-	uses := func(match func(*meta.ReturnTopic) bool) bool {
-		return slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool {
-			return match(&t) && c.MayUse(func(name string) bool { return name == t.Name })
-		})
-	}
-	lowered := func(t *meta.ReturnTopic) bool {
-		for n := range t.Partitions {
-			if t.Lowers(int32(n)) {
-				return true
-			}
-		}
-		return false
-	}
-	switch {
-	case !c.MayUse(func(name string) bool { return ret.Topic(name) != nil }):
-	case c.TransactionalID != "":
-		return restartTransactional
-	case c.FetchedAt > 0 && uses(lowered):
-		return restartLowerOffsets
-	case localstate.IsPaused(c, now):
-		return restartNotFetching
-	case c.Software == "kgo" && uses(func(t *meta.ReturnTopic) bool { return planrecord.Recreates(t.Mode) }):
-		return restartNewTopicID
-	case c.Idempotent && (strings.Contains(c.Software, "rdkafka") || strings.HasPrefix(c.Software, "confluent-kafka")):
-		return restartSequenceGap
-	}
-	return ""
 }
 
 // PreviewResume shows the plan in progress, with the clients as they are now.
@@ -174,6 +134,7 @@ func (svc *Service) PreviewResume(ctx context.Context, rec *meta.MirrorRecord, r
 		return p.shown, fmt.Errorf("mirror %s: cannot plan the move of the clients: %w: %w", rec.Name, err, status.ErrState)
 	}
 	p.showGrants()
+	p.shown.Findings = p.findings()
 	p.shown.Blockers, p.shown.Message = p.blockers.Lines(), append(p.shown.Message, p.notes.Lines()...)
 	return p.shown, nil
 }
@@ -194,7 +155,7 @@ func (svc *Service) ResumesWithClients(ctx context.Context, rec *meta.MirrorReco
 // ignores hidden leader epochs, and a cooperative member keeps fetching from its old position until it has rejoined.
 func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 	for _, c := range connected {
-		if c.Software != "kgo" || restartReason(c, p.ret, now) != "" {
+		if c.Software != "kgo" || localstate.RestartReason(c, p.ret, now) != "" {
 			continue
 		}
 		var repeats int64
@@ -203,7 +164,7 @@ func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 				continue
 			}
 			if c.ProducedAt > 0 {
-				p.notes.About("franz-go's producer stands still for about 40 seconds after the cutover, until it accepts "+
+				p.notes.As(findings.RestartStalled).About("franz-go's producer stands still for about 40 seconds after the cutover, until it accepts "+
 					"Kafka's leader epochs. To avoid that, restart these at Kafka", c.ClientID)
 			}
 			for _, plan := range t.Partitions {
@@ -211,8 +172,9 @@ func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 			}
 		}
 		if c.Member && repeats > 0 {
-			p.notes.About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, so its group can read up to %s "+
-				"again. To avoid that, stop these before the cutover", verdict.Count(repeats, "record")), c.ClientID)
+			p.notes.As(note.Warning.Of("member-rereads").Says("These franz-go members can reread up to %s unless you stop them", verdict.Count(repeats, "record"))).
+				About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, so its group can read up to %s "+
+					"again. To avoid that, stop these before the cutover", verdict.Count(repeats, "record")), c.ClientID)
 		}
 	}
 }

@@ -22,20 +22,20 @@ func TestWhoNeedsARestart(t *testing.T) {
 		client clients.Client
 		want   string
 	}{
-		{"same", clients.Client{TransactionalID: "x"}, restartTransactional},
+		{"same", clients.Client{TransactionalID: "x"}, localstate.RestartTransactional},
 		{"staying", clients.Client{TransactionalID: "x"}, ""},
-		{"same", clients.Client{Software: "confluent-kafka-python", Idempotent: true}, restartSequenceGap},
+		{"same", clients.Client{Software: "confluent-kafka-python", Idempotent: true}, localstate.RestartSequenceGap},
 		{"same", clients.Client{Software: "librdkafka"}, ""},
 		{"same", clients.Client{Software: "kgo", Idempotent: true}, ""},
-		{"rebuilt", clients.Client{Software: "kgo", FetchedAt: now}, restartNewTopicID},
+		{"rebuilt", clients.Client{Software: "kgo", FetchedAt: now}, localstate.RestartNewTopicID},
 		{"rebuilt", clients.Client{Software: "apache-kafka-java", FetchedAt: now}, ""},
-		{"lower", clients.Client{FetchedAt: now}, restartLowerOffsets},
+		{"lower", clients.Client{FetchedAt: now}, localstate.RestartLowerOffsets},
 		{"lower", clients.Client{ProducedAt: now}, ""},
 		{"higher", clients.Client{FetchedAt: now}, ""},
-		{"same", clients.Client{FetchedAt: now - localstate.SilentMs}, restartNotFetching},
+		{"same", clients.Client{FetchedAt: now - localstate.SilentMs}, localstate.RestartNotFetching},
 	} {
 		c.client.Topics = []string{c.topic}
-		if got := restartReason(c.client, ret, now); got != c.want {
+		if got := localstate.RestartReason(c.client, ret, now); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.client, got, c.want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
@@ -99,7 +100,7 @@ func (p *planner) dropForbidden(ctx context.Context, local *meta.Topic, d *draft
 		case kafkaadmin.IsForbidden(err):
 			delete(allowed, key)
 			delete(d.configs.Wanted, key)
-			p.notes.About(lacksSetting(key, *all[key]), fresh.Name)
+			p.notes.As(note.Warning.Of("setting-lost")).About(lacksSetting(key, *all[key]), fresh.Name)
 		case err != nil:
 			return err
 		}
@@ -116,17 +117,17 @@ func (p *planner) explainLacking(local *meta.Topic, d *draft) {
 	name, original := local.Record.Name, originalOf(local)
 	if original.Replicas == 0 {
 		if p.promotions(local.ID) > 0 || p.early {
-			p.notes.About("The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
+			p.notes.As(note.Warning.Of("original-unknown")).About("The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
 				"are recorded only from feature level 8. Check them afterwards on", name)
 		}
 		return
 	}
 	if replicas := cmp.Or(d.replicas, p.access[name].Replicas); replicas != original.Replicas {
-		p.notes.About(fmt.Sprintf("The replication factor was %d at the source, and will be %d for", original.Replicas, replicas), name)
+		p.notes.As(note.Warning.Of("replicas")).About(fmt.Sprintf("The replication factor was %d at the source, and will be %d for", original.Replicas, replicas), name)
 	}
 	for _, key := range slices.Sorted(maps.Keys(original.Configs)) {
 		if value := original.Configs[key]; !writeback.SameValue(d.configs.Final(key), value) {
-			p.notes.About(lacksSetting(key, value), name)
+			p.notes.As(note.Warning.Of("setting-lost")).About(lacksSetting(key, value), name)
 		}
 	}
 }
@@ -161,7 +162,7 @@ func (p *planner) planPlacement(ctx context.Context, t *meta.ReturnTopic, like s
 		t.Placement = nil
 	}
 	if len(p.view.Brokers) > int(t.Replicas) && p.ret.ClusterID == p.rec.SourceClusterID {
-		p.notes.About("Kafka chooses the brokers of these topics. Reassign them afterwards if they belong on particular ones", t.Name)
+		p.notes.As(note.Detail.Of("placement")).About("Kafka chooses the brokers of these topics. Reassign them afterwards if they belong on particular ones", t.Name)
 	}
 	return nil
 }

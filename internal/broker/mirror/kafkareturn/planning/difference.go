@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/verdict"
 )
@@ -29,13 +30,13 @@ func (p *planner) difference(before kafkastate.Snapshot, commits []meta.Restored
 		blocking[c.Harm] = append(blocking[c.Harm], c)
 	}
 	for _, harm := range slices.Sorted(maps.Keys(blocking)) {
-		p.blockers.Add(describeHarm(harm, blocking[harm]))
+		p.blockers.As(note.Blocker.Of(string(harm))).Add(describeHarm(harm, blocking[harm]))
 	}
 	if deleted := planrecord.NamesOf(p.deleted(p.ret.Topics)); len(deleted) > 0 {
-		p.notes.About(noteUnstarted, before.Groups.UnstartedOn(deleted)...)
-		p.notes.About(p.lacks(acl.Describe, "these groups. If they read the deleted topics, they lose their positions"), before.Groups.Denied...)
+		p.notes.As(note.Warning.Of("unstarted")).About(noteUnstarted, before.Groups.UnstartedOn(deleted)...)
+		p.notes.As(note.Loss.Of("hidden-groups")).About(p.lacks(acl.Describe, "these groups. If they read the deleted topics, they lose their positions"), before.Groups.Denied...)
 		if !p.cluster.Allows(int8(acl.Describe)) {
-			p.notes.Add(p.lacks(acl.Describe, "the cluster. Groups that it cannot see lose their positions on the deleted topics."))
+			p.notes.As(note.Loss.Of("hidden-groups")).Add(p.lacks(acl.Describe, "the cluster. Groups that it cannot see lose their positions on the deleted topics."))
 		}
 	}
 	return &d

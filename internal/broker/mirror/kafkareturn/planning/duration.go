@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/pace"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -61,7 +62,7 @@ func (p *planner) measureLink(ctx context.Context, sizes []int64) (writeback.Lin
 	atOnce := min(writeback.Lanes, int(bytes/slices.Max(sizes)))
 	link.BytesPerSecond, err = pace.MeasureSpeed(ctx, p.kafka, p.view, atOnce)
 	if err != nil {
-		p.notes.Add(fmt.Sprintf("The estimated time assumes a fast network, because its speed could not be measured: %v.", err))
+		p.notes.As(note.Warning.Of("estimate")).Add(fmt.Sprintf("The estimated time assumes a fast network, because its speed could not be measured: %v.", err))
 	}
 	return link, nil
 }
@@ -89,7 +90,7 @@ func (p *planner) planDuration(ctx context.Context) error {
 			}
 		}
 		if writeback.HasFillerRecords(*t) {
-			p.notes.About("Compacted offsets get aborted records, and the return changes both compaction lags until Kafka's cleaner has removed them, in", t.Name)
+			p.notes.As(note.Detail.Of("fillers")).About("Compacted offsets get aborted records, and the return changes both compaction lags until Kafka's cleaner has removed them, in", t.Name)
 		}
 		parts = append(parts, timeBacklogs(link, *t, forecasts[t.Name])...)
 	}
@@ -151,7 +152,7 @@ func (p *planner) sampleWrites(ctx context.Context, link writeback.Link, parts [
 	host.Sleep(ctx, writeSample)
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, task, nil)
 	if err = cmp.Or(err, found.Failure()); err != nil {
-		p.notes.Add(fmt.Sprintf("The estimated time leaves out new writes, because they could not be measured: %v.", err))
+		p.notes.As(note.Warning.Of("estimate")).Add(fmt.Sprintf("The estimated time leaves out new writes, because they could not be measured: %v.", err))
 		return ctx.Err()
 	}
 	for _, r := range found.Results {
@@ -198,9 +199,9 @@ func (p *planner) setDuration(link writeback.Link, parts []timed) {
 	mayRenumber := localstate.FeatureLevel(p.env) >= meta.LevelLongRunning
 	if faster, ends := p.seconds(parts); ends && mayRenumber && (!finishes || faster < seconds/2) {
 		p.duration.renumber = slices.Compact(topics)
-		p.notes.About(p.duration.why()+" Use --renumber for", p.duration.renumber...)
+		p.notes.As(note.Warning.Of("too-slow")).About(p.duration.why()+" Use --renumber for", p.duration.renumber...)
 	} else if !finishes {
-		p.notes.Add("The applications write faster than this return can copy. Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka.")
+		p.notes.As(note.Warning.Of("too-slow")).Add("The applications write faster than this return can copy. Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka.")
 	}
 }
 

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/source"
 )
@@ -74,6 +76,9 @@ func grantCommand(user *source.Config, operations, kind string, names []string) 
 // anticipateGrants adds what a user who cannot even read the topics will need next, so that one
 // round of commands is usually enough.
 func (p *planner) anticipateGrants(ctx context.Context) error {
+	for _, name := range p.request.Rebuild {
+		p.needed.add(onTopic(name), acl.Create, acl.Delete)
+	}
 	for _, name := range p.topics {
 		if !p.access[name].Allows(int8(acl.AlterConfigs)) {
 			p.needed.add(onTopic(name), acl.AlterConfigs)
@@ -101,7 +106,7 @@ func (p *planner) anticipateGrants(ctx context.Context) error {
 func (p *planner) requireGroups(ctx context.Context, groups []string) error {
 	denied, err := p.kafka.DeniedGroups(ctx, groups)
 	for _, name := range denied {
-		p.blockers.About(p.lacks(acl.Read, "groups"), name)
+		p.blockers.As(p.denied(acl.Read)).About(p.lacks(acl.Read, "groups"), name)
 		p.needed.add(onGroup(name), acl.Read)
 	}
 	return err
@@ -109,7 +114,7 @@ func (p *planner) requireGroups(ctx context.Context, groups []string) error {
 
 // blockOnTransactionalIDs reports that the user may not use the return's transactional ids.
 func (p *planner) blockOnTransactionalIDs() {
-	p.blockers.Add(p.lacks(acl.Write, "transactional ids with the prefix "+tasks.TransactionalPrefix))
+	p.blockers.As(p.denied(acl.Write)).Add(p.lacks(acl.Write, "transactional ids with the prefix "+tasks.TransactionalPrefix))
 	p.needed.add(onTransactional, acl.Write)
 }
 
@@ -123,4 +128,14 @@ func (p *planner) showGrants() {
 	for _, command := range p.proving.commands(user) {
 		p.shown.Grants = append(p.shown.Grants, command+"  # optional: lets the preview check transactions")
 	}
+}
+
+// anticipateRestoreGrants is anticipateGrants for a restore of topics.
+func (p *restorePlanner) anticipateRestoreGrants(ctx context.Context, past status.Restore) error {
+	for _, name := range p.topics {
+		if !p.access[name].Allows(int8(acl.Create)) {
+			p.needed.add(onTopic(name), acl.Create)
+		}
+	}
+	return p.requireGroups(ctx, planrecord.GroupsOf(planrecord.PastOffsets(p.ret, p.query.Prefix, past.Groups)))
 }

@@ -50,7 +50,7 @@ func skipLine(group string, skips int64, t status.ReturnTopicPlan) string {
 	if t.Mode == meta.ModeRebuild {
 		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
 	}
-	if isDeliverable(t) {
+	if t.IsDeliverable() {
 		return fmt.Sprintf("Group %q skips %s; `vault replay --return --skipped` delivers them afterwards, to every group.", group, records)
 	}
 	line := fmt.Sprintf("Group %q will never read %s. To deliver them, pass --rebuild %s", group, records, t.Topic)
@@ -58,11 +58,6 @@ func skipLine(group string, skips int64, t status.ReturnTopicPlan) string {
 		line += ", and replay its tail afterwards"
 	}
 	return line + "."
-}
-
-// isDeliverable reports whether a skipped tail can be appended again without replacing newer values.
-func isDeliverable(t status.ReturnTopicPlan) bool {
-	return t.Mode == meta.ModeAppend && t.TailRecords > 0 && !t.Compacted
 }
 
 // skipCaveats returns, by topic, what a recommendation must add because groups skip records in its plan.
@@ -77,7 +72,7 @@ func skipCaveats(plan status.ReturnPlan) map[string]string {
 	for _, t := range plan.Topics {
 		switch names := verdict.Names(groups[t.Topic]); {
 		case names == "":
-		case t.Mode != meta.ModeRebuild && !isDeliverable(t):
+		case t.Mode != meta.ModeRebuild && !t.IsDeliverable():
 			caveats[t.Topic] = "; but these groups will never read some of its records: " + names
 		case t.Replay != meta.ReplayNone:
 			caveats[t.Topic] = "; these groups skip its tail until you replay it: " + names

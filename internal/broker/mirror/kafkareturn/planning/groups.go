@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
@@ -54,10 +55,10 @@ func (p *planner) planGroups(ctx context.Context) error {
 		p.explainMemberships(groups)
 	} else {
 		p.waitForMembers(groups.ActiveAtKafka)
-		p.notes.About("The copy starts now, but without --move-clients the cutover waits until you stop the consumers of", groups.ActiveHere...)
+		p.notes.As(findings.StopGroups).About("The copy starts now, but without --move-clients the cutover waits until you stop the consumers of", groups.ActiveHere...)
 	}
-	p.notes.About("These groups are outside the mirror's filter, so their offsets stay here", groups.Filtered...)
-	p.notes.About(findings.NoteOffsetExpiry, groups.Expiring...)
+	p.notes.As(note.Warning.Of("groups-stay")).About("These groups are outside the mirror's filter, so their offsets stay here", groups.Filtered...)
+	p.notes.As(note.Detail.Of("offset-expiry")).About(findings.NoteOffsetExpiry, groups.Expiring...)
 	if err := p.checkPendingOffsets(ctx, groups); err != nil {
 		return err
 	}
@@ -141,19 +142,20 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 	slices.SortFunc(p.shown.GroupEffects, func(a, b meta.GroupEffect) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	p.notes.Add(effectLines(p.shown.GroupEffects, p.shown.Topics)...)
+	p.notes.As(note.Detail.Of("group-effects")).Add(effectLines(p.shown.GroupEffects, p.shown.Topics)...)
 	p.storeEffects()
 	output := map[string]int64{}
 	for tp, r := range tails {
 		output[tp.Topic] += t.sum(tp, r).Transactional
 	}
-	var lines []string
+	var lines, doubled []string
 	for _, topic := range p.topics {
 		if output[topic] > 0 {
+			doubled = append(doubled, topic)
 			lines = append(lines, fmt.Sprintf("The tail of %s has %d records of committed transactions. Exactly-once applications may have written them again here; with append, both stay.", topic, output[topic]))
 		}
 	}
-	p.notes.Add(findings.FirstLines(lines, "So do the tails of %d more topics.")...)
+	p.notes.As(findings.DoubledOutput.About(doubled...)).Add(findings.FirstLines(lines, "So do the tails of %d more topics.")...)
 	return nil
 }
 
@@ -163,7 +165,7 @@ func (p *planner) storeEffects() {
 		p.ret.GroupEffects = effectsToStore(p.ret, effects, effectsStored)
 	}
 	if len(p.ret.GroupEffects) < len(effects) {
-		p.notes.Add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")
+		p.notes.As(note.Detail.Of("effects-unstored")).Add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")
 	}
 }
 

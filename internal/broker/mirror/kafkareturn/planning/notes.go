@@ -2,10 +2,17 @@ package planning
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
+	"tidemark/internal/broker/mirror/briefing"
+	"tidemark/internal/broker/mirror/kafkareturn/findings"
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/writeback"
 )
 
@@ -39,20 +46,84 @@ func isRoutine(note string) bool {
 
 // explain states what a topic's mode means. Until one is chosen, it states both.
 func (p *planner) explain(t meta.ReturnTopic, shown status.ReturnTopicPlan) {
-	note := func(applies bool, sentence string) {
+	kind := note.Detail.Of("mode")
+	add := func(applies bool, sentence string) {
 		if applies {
-			p.notes.About(sentence, t.Name)
+			p.notes.As(kind).About(sentence, t.Name)
 		}
 	}
 	appends := t.Mode == "" || t.Mode == meta.ModeAppend
-	note(appends, noteAppend)
-	note(appends && shown.Compacted, noteAppendCompacted)
-	note(t.Mode == "" || t.Mode == meta.ModeRebuild, noteRebuild)
-	note(t.Mode == meta.ModeCreate, fmt.Sprintf("Created at Kafka with replication factor %d", t.Replicas))
-	note(t.Recopy, noteRecopy)
-	note(shown.Gaps > 0 && !t.Renumber, noteGaps)
+	add(appends, noteAppend)
+	if appends && shown.Compacted {
+		p.notes.As(note.Warning.Of("append-compacted").Says("Keys can keep the values of Kafka's tail, and deleted ones can come back, in")).
+			About(noteAppendCompacted, t.Name)
+	}
+	add(t.Mode == "" || t.Mode == meta.ModeRebuild, noteRebuild)
+	add(t.Mode == meta.ModeCreate, fmt.Sprintf("Created at Kafka with replication factor %d", t.Replicas))
+	add(t.Recopy, noteRecopy)
+	add(shown.Gaps > 0 && !t.Renumber, noteGaps)
 	for _, s := range t.Settings {
-		note(s.Key == writeback.TimestampType && s.During != s.After, noteAppendTime)
-		note(s.Key == writeback.MaxBytes && s.During != s.After, "Batches here can exceed Kafka's max.message.bytes, which is raised to "+s.During+" for the copy")
+		add(s.Key == writeback.TimestampType && s.During != s.After, noteAppendTime)
+		add(s.Key == writeback.MaxBytes && s.During != s.After, "Batches here can exceed Kafka's max.message.bytes, which is raised to "+s.During+" for the copy")
+	}
+}
+
+var uncompared = note.Warning.Of("uncompared").Says("These could not be compared with Kafka's")
+
+func (p *planner) denied(operation acl.Operation) note.Note {
+	return note.Blocker.Of(briefing.Denied).Says("%s lacks permissions at Kafka", p.kafka.Config().Principal()).About(kafkaOperations[operation])
+}
+
+func (p *restorePlanner) stopClients() note.Note {
+	action := "Stop all producers and consumers of the topics until the restore has ended"
+	if len(p.to.Offsets) > 0 {
+		action += ", including"
+	}
+	return note.Before.Of("stop-clients").Asks(action).About(planrecord.GroupsOf(p.to.Offsets)...)
+}
+
+func restartKind(reason string) note.Note {
+	if reason == localstate.RestartLowerOffsets || reason == localstate.RestartNotFetching {
+		return findings.StopConsumers
+	}
+	return findings.Restart
+}
+
+func replayKind(scope string) note.Note {
+	switch scope {
+	case meta.ReplayNone:
+		return note.Detail.Of("rewritten")
+	case meta.ReplayReview:
+		return note.Loss.Of("withheld")
+	}
+	return findings.Replay
+}
+
+// findings returns the typed notes and blockers. The mirror's user is meant to read only, so the remedy
+// for its missing permissions is another user.
+func (p *planner) findings() []note.Note {
+	notes, commands := slices.Concat(p.blockers.Notes(), p.notes.Notes(), p.inherited), p.required
+	if note.Has(notes, briefing.Denied) && maps.Equal(p.ret.ClientConfig, p.mirrorConfig()) {
+		notes = append(notes, note.Fix.Of(briefing.UseAdmin).Asks("Preview again with the client properties of a Kafka user who may write. The mirror's user should only read."))
+	} else {
+		commands = append(p.needed.commands(p.kafka.Config()), commands...)
+	}
+	if len(commands) > 0 {
+		notes = append(notes, note.Fix.Of("grants").Asks("Have a Kafka administrator run these commands, and preview again.", commands...))
+	}
+	return notes
+}
+
+// recordSteps keeps the preview's steps that the result repeats.
+func (p *planner) recordSteps() {
+	for _, n := range note.Arrange(p.notes.Notes()) {
+		switch n.Code {
+		case findings.Restart.Code, findings.RestartStalled.Code:
+			findings.Record(p.ret, n)
+		case findings.StopConsumers.Code:
+			findings.Record(p.ret, findings.Restart.About(n.Subjects...))
+		case findings.PauseOperator.Code:
+			findings.Record(p.ret, findings.ResumeOperator)
+		}
 	}
 }

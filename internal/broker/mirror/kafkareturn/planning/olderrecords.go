@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -45,7 +46,7 @@ func (p *planner) addOlderAtKafka(ctx context.Context, facts outcome.Facts) erro
 			log.Expired, log.Irreplaceable = max(log.Expired, keptThen[tp]), int64(max(0, keptThen[tp]-from))
 			facts.Logs[tp] = log
 			if log.Irreplaceable == 0 || keptThen[tp] < end {
-				p.notes.About(noteOlderAtKafka, t.Name)
+				p.notes.As(note.Warning.Of("older-at-kafka")).About(noteOlderAtKafka, t.Name)
 			}
 		}
 	}
@@ -103,7 +104,7 @@ func (p *restorePlanner) addOlderAtStandby(ctx context.Context, facts outcome.Fa
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, measuring, nil)
 	for _, r := range found.Results {
 		if r.Survey == nil {
-			p.notes.About("Cannot tell whether the standby has older records than the restore. Any go to the vault, for", r.Topic)
+			p.notes.As(note.Warning.Of("older-unknown")).About("Cannot tell whether the standby has older records than the restore. Any go to the vault, for", r.Topic)
 			continue
 		}
 		t, log := p.ret.Topic(r.Topic), facts.Logs[r.TopicPartition]

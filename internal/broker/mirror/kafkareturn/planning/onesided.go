@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/source"
@@ -37,10 +38,10 @@ func (p *planner) planOneSided(ctx context.Context) error {
 			err = c.compare(ctx, p.kafka)
 		}
 		if err != nil {
-			p.notes.Add(fmt.Sprintf("Kafka's %s could not be compared with those here: %s.", c.what, verdict.Brief(err.Error())))
+			p.notes.As(uncompared.About(c.what)).Add(fmt.Sprintf("Kafka's %s could not be compared with those here: %s.", c.what, verdict.Brief(err.Error())))
 		}
 	}
-	p.notes.Add(noteUncompared)
+	p.notes.As(note.Detail.Of("passwords")).Add(noteUncompared)
 	return ctx.Err()
 }
 
@@ -85,7 +86,7 @@ func (p *planner) compareACLs(ctx context.Context, kafka source.Writer) error {
 	}
 	p.differ("acl", here, atKafka, "will not apply at Kafka", "will apply on both clusters")
 	if !p.carries(meta.CarryACLs) && slices.ContainsFunc(p.shown.Differences, func(d status.Difference) bool { return d.Kind == "acl" && d.OnlyAt == "here" }) {
-		p.notes.Add("--carry acls gives Kafka the ACLs that only this cluster has.")
+		p.notes.As(note.Detail.Of("carry")).Add("--carry acls gives Kafka the ACLs that only this cluster has.")
 	}
 	return nil
 }
@@ -102,7 +103,7 @@ func (p *planner) compareQuotas(ctx context.Context, kafka source.Writer) error 
 	}
 	for _, q := range outcome.PlanQuotas(atKafka, here) {
 		p.shown.Differences = append(p.shown.Differences, status.Difference{Kind: "quota", Name: fmt.Sprintf("%s: %s", q.QuotaKey, q.After), OnlyAt: "here", Effect: "will not apply at Kafka"})
-		p.notes.Add("--carry quotas gives Kafka the quotas that only this cluster has.")
+		p.notes.As(note.Detail.Of("carry")).Add("--carry quotas gives Kafka the quotas that only this cluster has.")
 	}
 	return nil
 }

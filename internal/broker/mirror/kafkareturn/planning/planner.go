@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/broker/mirror/peer"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
@@ -64,8 +65,10 @@ type planner struct {
 	ret             *meta.Return
 	shown           status.ReturnPlan
 	notes, blockers findings.List
-	needed, helpful grants // of the return's user
-	proving         grants // optional, for what the preview calls unproven
+	inherited       []note.Note // from the preview of a restore's staging
+	required        []string    // commands that remove blockers, apart from those for needed
+	needed, helpful grants      // of the return's user
+	proving         grants      // optional, for what the preview calls unproven
 }
 
 // newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
@@ -156,7 +159,7 @@ func (p *planner) selectTopics() error {
 		return fmt.Errorf("mirror %s has no topic that is writable here: %w; this command applies after a failover", p.rec.Name, status.ErrState)
 	}
 	if len(r.Topics) == 0 {
-		p.notes.About(noteSkippedTopics, skipped...)
+		p.notes.As(note.Warning.Of("topics-stay")).About(noteSkippedTopics, skipped...)
 	}
 	return nil
 }
@@ -231,10 +234,12 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	p.checkSize()
 	p.showGrants()
 	if p.early {
-		p.notes.Add(noteEarly)
+		p.notes.As(note.Outcome.Of("early")).Add(noteEarly)
 	}
 	p.shown.Routine = p.notes.MoveLast(isRoutine)
 	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.Lines(), p.notes.Lines()
+	p.shown.Findings = p.findings()
+	p.recordSteps()
 	if len(p.shown.Blockers) == 0 && !p.early {
 		p.ret.Plan = withHanging(writeback.PlanID(p.ret), p.ret.Hanging)
 		p.shown.Plan = p.ret.Plan
@@ -248,7 +253,7 @@ func (p *planner) checkSize() {
 		return
 	}
 	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
-		p.blockers.Add("The plan is too large to store. Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic.")
+		p.blockers.As(note.Blocker.Of("plan-size")).Add("The plan is too large to store. Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic.")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/broker/mirror/kafkaadmin"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -75,7 +76,7 @@ func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validat
 		}
 		if value := *values[s.Key]; value != s.During {
 			writeback.Substitute(t, s.Key, value)
-			p.notes.About(fmt.Sprintf("Kafka forbids %s=%s, so the temporary value is %s for", s.Key, s.During, value), t.Name)
+			p.notes.As(note.Detail.Of("substitute")).About(fmt.Sprintf("Kafka forbids %s=%s, so the temporary value is %s for", s.Key, s.During, value), t.Name)
 		}
 	}
 	return nil
@@ -105,7 +106,7 @@ func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, lea
 	}
 	if i >= 0 && !t.Recreates() && leastMs > 0 && forbids(leastMs-1) && forbids(leastMs+1) {
 		t.Settings = slices.Delete(t.Settings, i, i+1)
-		p.notes.About("Kafka's policy would not allow their retention.ms again, so it stays in force during the copy of", t.Name)
+		p.notes.As(note.Warning.Of("retention-stays")).About("Kafka's policy would not allow their retention.ms again, so it stays in force during the copy of", t.Name)
 	}
 }
 
@@ -125,7 +126,7 @@ func (p *planner) dropForbiddenSegmentSettings(ctx context.Context, t *meta.Retu
 	for _, s := range t.Settings {
 		optional := strings.HasPrefix(s.Key, "segment.") && s.After != "" && !writeback.Changes(s)
 		if optional && kafkaadmin.IsForbidden(validate(map[string]*string{s.Key: &s.After})) && validate(nil) == nil {
-			p.notes.About(lacksSetting(s.Key, s.After), t.Name)
+			p.notes.As(note.Warning.Of("setting-lost")).About(lacksSetting(s.Key, s.After), t.Name)
 			continue
 		}
 		kept = append(kept, s)

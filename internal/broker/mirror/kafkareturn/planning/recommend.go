@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 )
 
@@ -83,5 +84,6 @@ func (svc *Service) planRenumbered(ctx context.Context, rec *meta.MirrorRecord, 
 	why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the modes as flags, with --yes.",
 		slow.duration.why(), verdict.Names(slow.duration.renumber))
 	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
+	p.shown.Findings = append(p.shown.Findings, note.Warning.Of("too-slow").For(why)...)
 	return p, nil
 }

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/findings"
 	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
+	"tidemark/internal/core/note"
 	"tidemark/internal/source"
 )
 
@@ -22,7 +23,7 @@ func (p *planner) planRehearsal(ctx context.Context) (grants []string, err error
 	if len(deleted) == 0 {
 		return nil, nil
 	}
-	p.blockers.About("Start Kafka's brokers first, because replicas of these partitions are offline and their topics cannot be replaced safely", kafkastate.OfflineReplicas(planrecord.NamesOf(deleted), p.access)...)
+	p.blockers.As(note.Blocker.Of("offline-replicas")).About("Start Kafka's brokers first, because replicas of these partitions are offline and their topics cannot be replaced safely", kafkastate.OfflineReplicas(planrecord.NamesOf(deleted), p.access)...)
 	if p.blockers.Count() > 0 { // the settings may be incomplete
 		return nil, nil
 	}
@@ -34,9 +35,9 @@ func (p *planner) planRehearsal(ctx context.Context) (grants []string, err error
 		return nil, p.blockIfRejected(err)
 	}
 	if len(outlook.Rejected) > 0 {
-		p.blockers.Add(findings.RejectedRehearsal(outlook.Rejected))
+		p.blockers.As(note.Blocker.Of("rehearsal")).Add(findings.RejectedRehearsal(outlook.Rejected))
 	}
-	p.notes.About(findings.NoteUnrehearsed, outlook.Denied...)
+	p.notes.As(note.Warning.Of("not-rehearsed")).About(findings.NoteUnrehearsed, outlook.Denied...)
 	for topics := range slices.Chunk(outlook.Denied, source.NamesPerGrant) {
 		prefixes := make([]string, len(topics))
 		for i, name := range topics {

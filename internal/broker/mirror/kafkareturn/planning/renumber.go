@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/broker/mirror/opentxns"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/source"
 )
@@ -57,9 +58,9 @@ func (p *planner) chooseNumbering(t *meta.ReturnTopic, surveys []writeback.Surve
 	case !begun:
 		return
 	case slices.ContainsFunc(surveys, func(s writeback.Survey) bool { return s.Spoiled }):
-		p.blockers.About("The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for", t.Name)
+		p.blockers.As(note.Blocker.Of("renumber-spoiled")).About("The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for", t.Name)
 	case !t.Renumber:
-		p.blockers.About("An aborted return has renumbered records at Kafka. Continue with --renumber, or choose --rebuild, for", t.Name)
+		p.blockers.As(note.Blocker.Of("renumber-begun")).About("An aborted return has renumbered records at Kafka. Continue with --renumber, or choose --rebuild, for", t.Name)
 	}
 	t.Series = earlier.Series
 	if t.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend && !namelist.Covers(p.request.Append, t.Name) {
@@ -77,9 +78,9 @@ func (p *restorePlanner) selectRenumbered() error {
 	for i, t := range p.ret.Topics {
 		p.ret.Topics[i].Renumber = namelist.Covers(p.query.Renumber, t.Name) || namelist.Has(p.query.Renumber, t.Past.Of)
 	}
-	p.notes.About("The preview shows the groups' offsets before their translation, in", planrecord.Renumbered(p.ret)...)
+	p.notes.As(note.Detail.Of("untranslated")).About("The preview shows the groups' offsets before their translation, in", planrecord.Renumbered(p.ret)...)
 	if p.to.Replace {
-		p.notes.About("After the deletion, --abort needs the time and the permissions for equal offsets to put back",
+		p.notes.As(note.Detail.Of("slow-abort")).About("After the deletion, --abort needs the time and the permissions for equal offsets to put back",
 			planrecord.Renumbered(p.ret)...)
 	}
 	return checkRenumber(p.env, p.query.Renumber)
@@ -102,7 +103,7 @@ func (p *planner) adviseRenumbered(offsets []meta.RestoredOffset, ungrouped, fli
 	advice.About("These consumers have no group. Stop them before the cutover, and translate any offsets that they store", ungrouped...)
 	advice.About("A Flink savepoint has the old offsets. If these jobs read renumbered topics, give their Kafka sources a new uid, "+
 		"and start them from the committed offsets", flink...)
-	p.ret.Notes = append(p.ret.Notes, advice.Lines()...)
+	findings.Record(p.ret, findings.Renumbered, advice.Lines()...)
 	return readers
 }
 
@@ -122,8 +123,8 @@ func (p *planner) planRenumberedClients(ctx context.Context) error {
 	}
 	flink, _ := opentxns.TwoPhaseIDs(ctx, p.peers, p.rec.Name) // planTwoPhase reports a failure
 	readers := p.adviseRenumbered(p.moving.Translated(p.ret), ungrouped, flink)
-	p.notes.Add(p.ret.Notes...)
-	p.notes.About("Consumers of renumbered topics cannot move while they run. Stop these groups for the cutover, and RESTART them at Kafka",
+	p.notes.As(findings.Renumbered).Add(p.ret.Notes...)
+	p.notes.As(findings.StopGroups).About("Consumers of renumbered topics cannot move while they run. Stop these groups for the cutover, and RESTART them at Kafka",
 		readers...)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/tasks"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -41,11 +42,11 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 		}
 		shown.Replay = a.Replay
 		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
-			p.notes.About("These exactly-once applications may miss or repeat records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
+			p.notes.As(note.Loss.Of("not-exactly-once")).About("These exactly-once applications may miss or repeat records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
 		}
 		planned := &p.ret.Topics[i]
 		if p.twoPhase && isShifted(planned) {
-			p.notes.About(noteShiftsSavepoint, t.Name)
+			p.notes.As(note.Loss.Of("savepoint-shifted")).About(noteShiftsSavepoint, t.Name)
 		}
 		if a.Replay != "" {
 			p.planReplay(planned, a)
@@ -84,13 +85,13 @@ func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
 
 func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
 	if cut := p.rec.Cut; cut == nil || cut.StartID != p.rec.StartID || !cut.Groups.Covered {
-		p.notes.About("No consistent failover covered the offsets of these applications, so they may have missed or repeated records at the failover point", a.Groups...)
+		p.notes.As(note.Loss.Of("inconsistent-failover")).About("No consistent failover covered the offsets of these applications, so they may have missed or repeated records at the failover point", a.Groups...)
 	}
 	if !localstate.StoresAdvice(p.image) && a.Replay != meta.ReplayAll {
-		p.notes.About("Run `tidemark cluster upgrade` first. Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
+		p.notes.As(note.Before.Of("upgrade")).About("Run `tidemark cluster upgrade` first. Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
 		return
 	}
-	p.notes.About(replayNotes[a.Replay], t.Name)
+	p.notes.As(replayKind(a.Replay)).About(replayNotes[a.Replay], t.Name)
 	if localstate.StoresAdvice(p.image) {
 		older := slices.ContainsFunc(p.surveys[t.Name], func(s writeback.Survey) bool { return s.KafkaStart < min(s.Start, s.Tail) })
 		t.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Older: older}
@@ -135,7 +136,7 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
 	commits, err := p.readCommits(ctx, groups.AtKafka, since)
 	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
-		p.notes.Add(fmt.Sprintf("Cannot read Kafka's %s, so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
+		p.notes.As(note.Warning.Of("applications-unknown")).Add(fmt.Sprintf("Cannot read Kafka's %s, so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
 		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
 			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
 		}

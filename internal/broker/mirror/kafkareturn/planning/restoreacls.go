@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/source"
 )
@@ -28,7 +29,8 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 	if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
 		return err
 	} else if !p.cluster.Allows(int8(acl.Alter)) {
-		p.blockers.Add(p.lacks(acl.Alter, "the cluster."))
+		p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster."))
+		p.needed.add(onCluster, acl.Alter)
 		return nil
 	}
 	present, err := kafkaaccess.ACLs(ctx, p.kafka, p.rec.SourceFence)
@@ -73,15 +75,15 @@ func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
 	}
 	slices.SortFunc(p.to.RemoveACLs, acl.Compare)
 	if uncopied > 0 {
-		p.notes.Add(fmt.Sprintf("%d ACLs that the mirror does not copy stay as they are.", uncopied))
+		p.notes.As(note.Detail.Of("acls-uncopied")).Add(fmt.Sprintf("%d ACLs that the mirror does not copy stay as they are.", uncopied))
 	}
 	if kept > 0 {
-		p.notes.Add(fmt.Sprintf("%d ACLs that were added since stay, because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
+		p.notes.As(note.Outcome.Of("acls-kept")).Add(fmt.Sprintf("%d ACLs that were added since stay, because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
 	}
 	if len(p.to.RemoveACLs) > 0 {
-		p.notes.Add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
+		p.notes.As(note.Loss.Of("acls-removed")).Add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
 		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
-			p.notes.Add("The source derives the mirror's or this restore's principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
+			p.notes.As(note.Warning.Of("principal-unknown")).Add("The source derives the mirror's or this restore's principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
 		}
 	}
 	return nil

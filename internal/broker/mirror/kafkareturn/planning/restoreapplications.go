@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/verdict"
@@ -42,7 +43,7 @@ func (p *restorePlanner) planApplications(ctx context.Context, present kafkastat
 	for _, name := range p.topics {
 		t := applications.Topic{Name: name, Writers: newer[name].writers, Moved: moved[name]}
 		if newer[name].unread != "" {
-			p.notes.About("Cannot read who wrote the newer records ("+verdict.Brief(newer[name].unread)+") of", name)
+			p.notes.As(note.Warning.Of("writers-unknown")).About("Cannot read who wrote the newer records ("+verdict.Brief(newer[name].unread)+") of", name)
 			t.Writers.Add(writeback.TailWriters{Plain: true, Producers: facts.transactors.Since(name, facts.since)})
 		}
 		if n := newer[name].onlyHere; n > 0 {
@@ -78,7 +79,7 @@ func (p *restorePlanner) planRewinds(ctx context.Context, present kafkastate.Gro
 // findApplications names the applications, proposes the restore that keeps them exact, and says what is unproven.
 func (p *restorePlanner) findApplications(ctx context.Context, facts *applicationFacts, topics []applications.Topic) (applications.Found, error) {
 	found, err := applications.Find(ctx, facts, topics)
-	p.notes.Add(findings.FirstLines(found.Summary(), "%d more exactly-once applications are affected.")...)
+	p.notes.As(note.Detail.Of("applications")).Add(findings.FirstLines(found.Summary(), "%d more exactly-once applications are affected.")...)
 	more := slices.DeleteFunc(slices.Clone(found.Missing), func(name string) bool {
 		return found.Topics[name].Unrestorable || outcome.Accepted(p.query.Accept).Has(outcome.SplitApplication, name)
 	})
@@ -86,7 +87,7 @@ func (p *restorePlanner) findApplications(ctx context.Context, facts *applicatio
 		p.proposed = namelist.Sorted(slices.Concat(p.topics, more))
 	}
 	if suspects := facts.transactional(); facts.unread != nil && len(suspects) > 0 {
-		p.notes.About(fmt.Sprintf("Cannot read Kafka's %s (%v), so exactly-once applications are not recognized. Replace the input and "+
+		p.notes.As(note.Warning.Of("applications-unknown")).About(fmt.Sprintf("Cannot read Kafka's %s (%v), so exactly-once applications are not recognized. Replace the input and "+
 			"the output of each together. These topics have transactions", txnhistory.OffsetsTopic, facts.unread), suspects...)
 		if source.CodeOf(facts.unread) == source.CodeTopicAuthorizationFailed {
 			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
@@ -95,9 +96,9 @@ func (p *restorePlanner) findApplications(ctx context.Context, facts *applicatio
 	switch {
 	case len(found.Applications) == 0:
 	case facts.unlisted != nil:
-		p.notes.Add(fmt.Sprintf("Cannot list all of Kafka's producers, so these applications may have more output topics: %v.", facts.unlisted))
+		p.notes.As(note.Warning.Of("outputs-unknown")).Add(fmt.Sprintf("Cannot list all of Kafka's producers, so these applications may have more output topics: %v.", facts.unlisted))
 	case facts.mayHaveForgotten():
-		p.notes.Add("Kafka forgets a producer after a day, so these applications may have more output topics, to which they have not written since.")
+		p.notes.As(note.Warning.Of("outputs-unknown")).Add("Kafka forgets a producer after a day, so these applications may have more output topics, to which they have not written since.")
 	}
 	return found, err
 }
@@ -123,7 +124,7 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 	for i, t := range p.ret.Topics {
 		a := advice[t.Name]
 		if a.Replay != "" && p.to.ListsEntries && p.proposed == nil {
-			p.notes.About(restoreReplayNotes[a.Replay], t.Name)
+			p.notes.As(replayKind(a.Replay)).About(restoreReplayNotes[a.Replay], t.Name)
 		}
 		if p.image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans {
 			p.ret.Topics[i].Replay = &meta.TailReplay{Scope: cmp.Or(a.Replay, meta.ReplayAll), Rewritten: a.Rewritten}

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -77,10 +78,10 @@ func (p *restorePlanner) deferSizeLimit(topics []string) {
 		others += len(p.to.Finish[i].Settings)
 	}
 	if others == 0 {
-		p.blockers.About("The "+reason, deferred...)
+		p.blockers.As(note.Blocker.Of("fillers-remain")).About("The "+reason, deferred...)
 		return
 	}
-	p.notes.About("The size stays unlimited for now: the "+reason, deferred...)
+	p.notes.As(note.Later.Of("fillers-remain")).About("The size stays unlimited for now: the "+reason, deferred...)
 }
 
 // addFinish plans the settings of one topic that nobody has changed since its restore.
@@ -90,7 +91,7 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	case !exists && t.KafkaID.IsZero() && len(p.query.Topics) > 0:
 		return fmt.Errorf("%w: the source has no topic %s", mirrorconfig.ErrSpec, t.Name)
 	case !exists || !t.KafkaID.IsZero() && at.ID != t.KafkaID:
-		p.notes.About("These topics have been deleted since their restore, and need nothing more", t.Name)
+		p.notes.As(note.Outcome.Of("already-deleted")).About("These topics have been deleted since their restore, and need nothing more", t.Name)
 		p.to.Unfinished = slices.DeleteFunc(slices.Clone(p.to.Unfinished), func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
 		return nil
 	}
@@ -98,7 +99,7 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	t.KafkaID = at.ID
 	t.Settings, changed = writeback.StillPending(t.Settings, at.Own)
 	p.to.Unfinished = writeback.Narrow(p.to.Unfinished, t)
-	p.notes.About("These settings of "+t.Name+" have been changed since its restore, by hand or by a restart of Kafka, and stay. Check them", changed...)
+	p.notes.As(note.Warning.Of("settings-changed")).About("These settings of "+t.Name+" have been changed since its restore, by hand or by a restart of Kafka, and stay. Check them", changed...)
 	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
 	p.to.Finish = append(p.to.Finish, t)
 	if len(t.Settings) == 0 {
@@ -126,7 +127,7 @@ func (p *restorePlanner) findExpiring(ctx context.Context, before outcome.State)
 			switch tp := (types.TopicPartition{Topic: t.Name, Partition: int32(n)}); {
 			case !knowsAge || !knowsSize:
 				facts.Logs[tp] = outcome.Log{Expired: end}
-				p.notes.About("The source does not tell this user its default retention, so the preview assumes that it deletes every record of", t.Name)
+				p.notes.As(note.Warning.Of("retention-unknown")).About("The source does not tell this user its default retention, so the preview assumes that it deletes every record of", t.Name)
 			case final.Limited():
 				expiry.Parts = append(expiry.Parts, tasks.Part{TopicPartition: tp, Final: &final})
 			}

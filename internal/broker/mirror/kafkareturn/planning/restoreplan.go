@@ -23,6 +23,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
@@ -68,18 +69,18 @@ func (svc *Service) restorePlan(ctx context.Context, rec *meta.MirrorRecord, q s
 	}
 	for e := range p.image.Mirrors() {
 		if other := e.Record.Writing(); other != nil && other.ClusterID == p.ret.ClusterID {
-			p.blockers.About("Wait for the return or restore of mirror", e.ID)
+			p.blockers.As(note.Blocker.Of("other-return")).About("Wait for the return or restore of mirror", e.ID)
 		}
 	}
 	if p.blockers.Count() == 0 {
 		p.ret.Plan = p.planID()
 	}
 	p.preview = DescribeRestore(rec.Name, p.ret)
-	p.preview.Difference, p.preview.Grants = p.compared, append(p.needed.commands(p.kafka.Config()), p.commands...)
+	p.preview.Difference, p.preview.Grants = p.compared, slices.Concat(p.needed.commands(p.kafka.Config()), p.required, p.commands)
 	for _, command := range p.proving.commands(p.kafka.Config()) {
 		p.preview.Grants = append(p.preview.Grants, command+"  # optional: lets the preview recognize exactly-once applications")
 	}
-	p.preview.Proposed = p.proposed
+	p.preview.Proposed, p.preview.Findings = p.proposed, note.Cover(p.findings(), note.After, p.ret.Notes...)
 	countNewer(&p.preview)
 	p.preview.Blockers, p.preview.Message = p.blockers.Lines(), append(p.notes.Lines(), p.ret.Notes...)
 	return p, nil
@@ -218,6 +219,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		}
 	}
 	p.notes.Add(past.Warnings...)
+	p.inherited = note.Cover(past.Findings, note.Warning, past.Warnings...)
 	var originals []string
 	for _, t := range past.Topics {
 		planned := meta.ReturnTopic{Name: p.query.Prefix + t.Of, Mode: meta.ModeCreate}
@@ -242,17 +244,17 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	}
 	p.checkTopicAccess()
 	if p.blockers.Count() > 0 {
-		return nil
+		return p.anticipateRestoreGrants(ctx, past)
 	}
 	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err != nil {
 		return err
 	}
 	if existing := p.view.Existing(p.topics); len(existing) > 0 && !p.to.Replace {
-		p.blockers.About("Choose another --prefix, or delete these topics at the source", existing...)
+		p.blockers.As(note.Blocker.Of("topic-exists")).About("Choose another --prefix, or delete these topics at the source", existing...)
 		return nil
 	}
 	if p.to.AcceptHoles {
-		p.blockers.About("The source may have the records that the archive has lost. Use --prefix with --accept-holes, or first delete",
+		p.blockers.As(note.Blocker.Of("holes")).About("The source may have the records that the archive has lost. Use --prefix with --accept-holes, or first delete",
 			p.view.Existing(p.topics)...)
 	}
 	return p.planCopy(ctx, past)
@@ -302,7 +304,7 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	grants, err := p.planRehearsal(ctx)
 	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
-		p.notes.Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
+		p.notes.As(note.Later.Of("finish").Asks("Later, finish the restore as its result says, to turn retention and compaction back on.")).Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
 	}
 	return err
 }
@@ -340,9 +342,9 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			case log.Deleted < 0 && keepsLonger && present:
 				log.Deleted = at.Starts[n]
 			case log.Deleted < 0 && keepsLonger:
-				p.notes.About("The standby has its own retention, and the history lacks the source's log start, so records that the source had deleted may come back in", t.Name)
+				p.notes.As(note.Warning.Of("erased-may-return")).About("The standby has its own retention, and the history lacks the source's log start, so records that the source had deleted may come back in", t.Name)
 			case log.Deleted >= 0 && log.Deleted < plan.Trim && (!present || at.Starts[n] > log.Deleted):
-				p.notes.About("The source had older records than the standby at that time, and they do not come back, in", t.Name)
+				p.notes.As(note.Loss.Of("older-missing")).About("The source had older records than the standby at that time, and they do not come back, in", t.Name)
 			}
 			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
 		}
@@ -373,16 +375,16 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 		return nil
 	}
 	if !p.ret.Markers {
-		p.notes.Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+		p.notes.As(note.Detail.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
 	}
 	direct := *p.planner
 	direct.notes = findings.List{}
 	obstacle, err := direct.planDirect(ctx)
 	p.ret.Direct = obstacle == ""
 	if !p.ret.Direct {
-		p.notes.Add("Any transactions are replayed through Kafka's coordinators, which is slower, and an election there can make the copy start over. The reason is that " + obstacle + ".")
+		p.notes.As(findings.Coordinated).Add("Any transactions are replayed through Kafka's coordinators, which is slower, and an election there can make the copy start over. The reason is that " + obstacle + ".")
 	} else if len(p.ret.Settings) > 0 {
-		p.notes.Add("If the records have transactions, " + p.ret.Settings[0].Key + " is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
+		p.notes.As(findings.Verification).Add("If the records have transactions, " + p.ret.Settings[0].Key + " is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
 	}
 	return err
 }
@@ -392,9 +394,10 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if !p.to.Replace {
 		return nil
 	}
-	p.notes.About("The restore DELETES and recreates these topics at the source", p.view.Existing(p.topics)...)
-	p.notes.Add("Stop every consumer of the topics, also those without a group: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
-	p.notes.Add("Delete the local state of Kafka Streams applications that use the topics, on every instance. They would otherwise continue from it.")
+	p.notes.As(note.Detail.Of("replace")).About("The restore DELETES and recreates these topics at the source", p.view.Existing(p.topics)...)
+	p.notes.As(p.stopClients()).Add("Stop every consumer of the topics, also those without a group: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
+	p.notes.As(note.Before.Of("streams-state").Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.")).
+		Add("Delete the local state of Kafka Streams applications that use the topics, on every instance. They would otherwise continue from it.")
 	if err := p.blockOnHanging(ctx); err != nil {
 		return err
 	}
@@ -403,10 +406,10 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	}
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
 	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
-		p.blockers.Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(busy)))
+		p.blockers.As(note.Blocker.Of("running-producers")).Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(busy)))
 		return nil
 	}
-	p.notes.Add("Keep the producers stopped. A stray record halts the restore, but a record of ten bytes or less can be lost if it arrives just before the deletion.")
+	p.notes.As(p.stopClients()).Add("Keep the producers stopped. A stray record halts the restore, but a record of ten bytes or less can be lost if it arrives just before the deletion.")
 	return err
 }
 
@@ -419,8 +422,8 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 	open, err := findOpen(ctx, p.kafka, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
 	for _, t := range open {
 		if t.Verdict == hanging.Hanging {
-			p.blockers.About("Transactions are hanging at the source, and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
-			p.commands = append(p.commands, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
+			p.blockers.As(note.Blocker.Of("hanging")).About("Transactions are hanging at the source, and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
+			p.required = append(p.required, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
 		}
 	}
 	return err
@@ -428,11 +431,11 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 
 func (p *restorePlanner) planFence(ctx context.Context) (err error) {
 	if p.to.Fence, err = aclfence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics); err != nil {
-		p.blockers.Add(fmt.Sprintf("Cannot fence the topics: %v.", err))
+		p.blockers.As(note.Blocker.Of("fence")).Add(fmt.Sprintf("Cannot fence the topics: %v.", err))
 		return nil
 	}
 	p.to.Fence.ClientConfig = nil
-	p.notes.Add("The topics get DENY Write for User:* until the restore ends, so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
+	p.notes.As(note.Warning.Of("fence")).Add("The topics get DENY Write for User:* until the restore ends, so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
 		p.kafka.Config().Principal() + " is a super user.")
 	return nil
 }
@@ -443,11 +446,11 @@ func (p *restorePlanner) explainMirroring() {
 		_, here := p.image.TopicByName(name)
 		switch {
 		case !p.filter.Topic(name):
-			p.notes.About("These topics are outside the mirror's filter, so the standby will not copy them", name)
+			p.notes.As(note.Warning.Of("not-mirrored")).About("These topics are outside the mirror's filter, so the standby will not copy them", name)
 		case here && !localstate.IsReadOnlyCopy(p.image, p.rec.Name, name):
-			p.notes.About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)", p.rec.Name, p.query.Prefix), name)
+			p.notes.As(note.Warning.Of("name-taken")).About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)", p.rec.Name, p.query.Prefix), name)
 		case here:
-			p.notes.About("The standby shows TOPIC_ID_MISMATCH meanwhile, and then mirrors these topics again in full", name)
+			p.notes.As(note.Detail.Of("recopy")).About("The standby shows TOPIC_ID_MISMATCH meanwhile, and then mirrors these topics again in full", name)
 		}
 	}
 }

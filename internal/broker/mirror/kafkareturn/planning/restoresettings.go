@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -35,7 +36,7 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 	at, exists := before.Topics[t.Name]
 	switch code := source.CodeOf(err); {
 	case code == errcode.TopicAuthorizationFailed:
-		p.blockers.About(p.lacks(acl.Create, "topics"), t.Name)
+		p.blockers.As(p.denied(acl.Create)).About(p.lacks(acl.Create, "topics"), t.Name)
 		p.needed.add(onTopic(t.Name), acl.Create)
 		return nil
 	case err != nil && !(exists && code == errcode.TopicAlreadyExists):
@@ -43,7 +44,7 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 	}
 	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
 	if int(t.Replicas) > len(p.view.Brokers) {
-		p.blockers.About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
+		p.blockers.As(note.Blocker.Of("few-brokers")).About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
 		return nil
 	}
 	if p.query.ReplicationFactor > 0 { // a provider may put its own in place of it
@@ -77,7 +78,7 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 		return err
 	}
 	if p.to.Replace {
-		p.notes.About(fmt.Sprintf(noteOperator, "restore has been finished with --finish"), t.Name)
+		p.notes.As(findings.PauseOperator).About(fmt.Sprintf(noteOperator, "restore has been finished with --finish"), t.Name)
 	}
 	return p.planPlacement(ctx, t, past.Of)
 }
@@ -104,7 +105,7 @@ func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
 	local, here := p.image.TopicByName(t.Name)
 	if !here || !localstate.IsSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
-		p.notes.About("The standby is not copying these topics, so --abort may be unable to put them back once they are deleted", t.Name)
+		p.notes.As(note.Warning.Of("no-undo")).About("The standby is not copying these topics, so --abort may be unable to put them back once they are deleted", t.Name)
 	}
 }
 
@@ -117,11 +118,11 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
 		c.Wanted[key] = value
 		if slices.Contains(unknown, writeback.CleanupPolicy) {
-			p.notes.About("The history does not have the source's cleanup.policy, so retention and compaction stay off until you set all three yourself, on", t.Name)
+			p.notes.As(note.Warning.Of("policy-unknown")).About("The history does not have the source's cleanup.policy, so retention and compaction stay off until you set all three yourself, on", t.Name)
 			continue
 		}
 		if slices.Contains(unknown, key) {
-			p.notes.About("The history does not have the source's "+key+", so it stays unlimited on", t.Name)
+			p.notes.As(note.Warning.Of("retention-unknown")).About("The history does not have the source's "+key+", so it stays unlimited on", t.Name)
 			continue
 		}
 		var final *string
@@ -150,7 +151,7 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	}
 	var unsupported []string
 	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
-	p.notes.About("The source does not know these topic settings, so they are left out", unsupported...)
+	p.notes.As(note.Warning.Of("unknown-settings")).About("The source does not know these topic settings, so they are left out", unsupported...)
 }
 
 // sourceID returns the id that a restored topic had at the source, if an earlier restore created it.

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/broker/mirror/opentxns"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/writeback"
 )
 
@@ -24,10 +25,10 @@ const (
 func (p *planner) planTwoPhase(ctx context.Context) {
 	ids, err := opentxns.TwoPhaseIDs(ctx, p.peers, p.rec.Name)
 	if err != nil {
-		p.notes.Add(fmt.Sprintf("Cannot list this cluster's transactional ids, so Flink jobs may be overlooked: %v.", err))
+		p.notes.As(note.Warning.Of("flink-unknown")).Add(fmt.Sprintf("Cannot list this cluster's transactional ids, so Flink jobs may be overlooked: %v.", err))
 	}
 	p.twoPhase = len(ids) > 0
-	p.notes.About(noteTwoPhase, ids...)
+	p.notes.As(note.Before.Of("flink")).About(noteTwoPhase, ids...)
 }
 
 // modeForCommitted returns no mode, and blocks, unless the chosen one gives Kafka the transactions that were
@@ -36,9 +37,9 @@ func (p *planner) modeForCommitted(name, mode string) string {
 	switch {
 	case planrecord.Recreates(mode):
 	case namelist.Has(p.request.Append, name):
-		p.notes.About(noteCommittedHere, name)
+		p.notes.As(note.Loss.Of("committed-here")).About(noteCommittedHere, name)
 	default:
-		p.blockers.About(blockCommittedHere, name)
+		p.blockers.As(note.Blocker.Of("committed-here")).About(blockCommittedHere, name)
 		return ""
 	}
 	return mode

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 )
@@ -22,7 +23,7 @@ const (
 )
 
 func (p *planner) waitFor(what, blocker string, expected types.Millis) {
-	p.blockers.Add(blocker)
+	p.blockers.As(note.Blocker.Of("wait")).Add(blocker)
 	p.shown.Waits = append(p.shown.Waits, status.ReturnWait{For: what, ExpectedMs: expected})
 }
 
@@ -55,7 +56,7 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 	for _, b := range p.view.Brokers {
 		open, err := p.kafka.OpenTransactions(ctx, b.ID)
 		if err != nil {
-			p.notes.Add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
+			p.notes.As(note.Warning.Of("transactions-unknown")).Add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
 		}
 		for _, t := range open {
 			if slices.ContainsFunc(t.Topics, func(topic string) bool { return slices.Contains(p.undecided, topic) }) {

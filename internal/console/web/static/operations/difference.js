@@ -1,7 +1,7 @@
 // What a return or a restore changes at Kafka, and the harms that the operator can accept.
 import { bytes, count, duration, number, visible } from '../format.js';
 import { previewRows, table } from '../ui/table.js';
-import { badge, el, notice, paragraphs } from '../ui/widgets.js';
+import { badge, el } from '../ui/widgets.js';
 /** @import { OutcomeChange, OutcomeDifference } from 'api' */
 /** @import { Field, Harm } from './flow.js' */
 
@@ -51,8 +51,5 @@ export function differenceDetails(difference, accepted) {
   ];
 }
 
-/** What blocks a plan, and the commands for Kafka's administrator. @param {{ blockers?: string[], grants?: string[] }} plan */
-export const obstacles = ({ blockers, grants }) => [
-  blockers?.map((text) => notice('warn', paragraphs([text]))),
-  grants && el('', 'A Kafka administrator provides what is missing with:', grants.map((command) => el('code.command', visible(command)))),
-];
+/** The commands for Kafka's administrator, with the optional ones. @param {{ grants?: string[] }} plan */
+export const grantList = ({ grants }) => grants && el('', 'A Kafka administrator provides what is missing with:', grants.map((command) => el('code.command', visible(command))));

@@ -1,12 +1,13 @@
 // Restores from the history: a copy on this cluster, or a change at the source.
 import { get, send, url } from '../api.js';
 import { count, time } from '../format.js';
+import { findingList } from '../ui/findings.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
-import { el, folded, link, notice, paragraphs } from '../ui/widgets.js';
-import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
+import { el, link, notice, paragraphs } from '../ui/widgets.js';
+import { acceptField, acceptance, differenceDetails, grantList, harmsOf, names } from './difference.js';
 import { modeText, renumberField, renumberWarning } from './renumber.js';
-import { adminField, follow, list, notes, progressOf, properties } from './return.js';
+import { adminField, follow, list, progressOf, properties } from './return.js';
 /** @import { Done, Restore, ReturnStatus, SourceRestorePlan, SourceRestoreRequest } from 'api' */
 /** @import { Field, Operation, Plan } from './flow.js' */
 
@@ -25,14 +26,11 @@ const prefixField = { name: 'prefix', label: 'Prefix of the restored topics and 
 export const exactTime = (ms) => new Date(ms).toISOString();
 
 /** @param {Restore} restore */
-const copyDetails = (restore) => [
-  restore.warnings.map((text) => notice('warn', paragraphs([text]))),
+const copyDetails = (restore) => findingList(restore.findings,
   table('restored', restore.topics, 'No topic has history at that time.', [
     ['Topic', (t) => t.topic, (t) => (restore.dryRun ? t.topic : link(t.topic, 'topic', { name: t.topic }))], ['Copy of', (t) => t.of], ['Partitions', (t) => t.partitions.length],
     ['Offsets', (t) => t.partitions.reduce((sum, p) => sum + p.end - p.start, 0)],
-  ], previewRows),
-  notes([...restore.message, ...restore.groups.filter((g) => g.fault).map((g) => `${g.group}: ${g.fault}`)]),
-];
+  ], previewRows));
 
 /** @type {Kind} */
 const copyHere = (mirror, query) => ({
@@ -53,7 +51,7 @@ const copyHere = (mirror, query) => ({
   },
 });
 
-/** The difference sums up a plan, except one of offsets or ACLs alone. @param {SourceRestorePlan} plan @param {string[]} accepted */
+/** @param {SourceRestorePlan} plan @param {string[]} accepted */
 function sourceDetails(plan, accepted) {
   const offsets = plan.offsets.length > 0 && table('offsets', plan.offsets, '', [
     ['Group', (o) => o.group], ['Partition', partitionName], ['Now', (o) => o.before, (o) => (o.before < 0 ? 'none' : o.before)], ['Restored', (o) => o.offset],
@@ -64,8 +62,7 @@ function sourceDetails(plan, accepted) {
   const topics = plan.topics.length > 0 && table('restored', plan.topics, '', [
     ['Topic', (t) => t.topic], ['Mode', modeText], ['Partitions', (t) => t.partitions], ['Offsets restored', (t) => t.offsets], ['Newer, to the vault', (t) => t.newer],
   ], previewRows);
-  const difference = differenceDetails(plan.difference, accepted);
-  return [obstacles(plan), topics ? [topics, difference] : offsets || acls || difference, notes(plan.message), topics && offsets && folded('Group offsets by partition', offsets)];
+  return findingList(plan.findings, topics, differenceDetails(plan.difference, accepted), offsets, acls, grantList(plan));
 }
 
 /** Offers the last step of the restores that still need it. @param {ReturnStatus} st @param {boolean} mayOperate */
@@ -85,7 +82,7 @@ async function previewAtSource(mirror, values, options) {
     details: [admin.warnings && notice('warn', paragraphs(admin.warnings)), sourceDetails(plan, order.accept)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The restore is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
     warning: [order.finish ? `Plan ${plan.plan} turns retention and compaction back on in cluster ${plan.clusterId}.` : `Plan ${plan.plan} writes to cluster ${plan.clusterId}, as of ${time(plan.at)}.`,
-      replaced.length > 0 && `It deletes and recreates ${replaced.join(', ')} there.`, renumberWarning(plan.topics), acceptance(order.accept)].filter(Boolean).join(' '),
+      replaced.length > 0 && `It deletes and recreates ${names(replaced)} there.`, renumberWarning(plan.topics), acceptance(order.accept)].filter(Boolean).join(' '),
     async run(report) {
       await send(url`mirrors/${mirror}/source-restore`, { ...order, at: order.finish ? '' : exactTime(plan.at), plan: plan.plan });
       return follow(mirror, report, (st) => st.phase === 'done', order.finish ? 'The restore is finished.' : 'The source is restored.', 'restore');

@@ -2,10 +2,11 @@
 import { ApiError, get, send, url } from '../api.js';
 import { bytes, count, number, visible } from '../format.js';
 import { usePoll } from '../poll.js';
+import { findingList } from '../ui/findings.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
-import { badge, card, el, folded, link, loaded, notice, paragraphs, prose } from '../ui/widgets.js';
-import { acceptField, acceptance, differenceDetails, harmsOf, names, obstacles } from './difference.js';
+import { badge, card, el, link, loaded, notice, paragraphs } from '../ui/widgets.js';
+import { acceptField, acceptance, differenceDetails, grantList, harmsOf, names } from './difference.js';
 import { modeText, renumberField, renumberWarning } from './renumber.js';
 /** @import { ReturnPlan, ReturnStatus } from 'api' */
 /** @import { Operation, Report } from './flow.js' */
@@ -25,9 +26,6 @@ export const ended = (st) => st.phase === 'done' || st.phase === 'aborted';
 /** @param {ReturnStatus} st */
 export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number(st.total)} offsets copied, ${number(st.verified)} verified${st.waiting ? `; waiting: ${st.waiting}` : ''}`;
 
-/** @param {string[] | undefined} texts */
-export const notes = (texts) => el('ul.notes', texts?.map((text) => el('li', prose(text))));
-
 /** @param {ReturnStatus} st @param {string} what */
 function haltHeadline({ phase, haltCode }, what) {
   if (phase === 'aborting') return 'The abort has halted. Fix the cause and abort again.';
@@ -36,7 +34,7 @@ function haltHeadline({ phase, haltCode }, what) {
 }
 
 /** @param {ReturnStatus} st */
-const restoreResult = ({ message, unfinished }) => [paragraphs(message),
+const restoreResult = ({ findings, unfinished }) => [findingList(findings),
   unfinished && el('p', `Retention and compaction are still off for ${names(unfinished)}. `, link('Finish the restore…', 'restore', { how: 'finish' }))];
 
 /**
@@ -68,10 +66,7 @@ function planDetails(plan, accepted) {
   })) ?? []);
   const changed = [...Map.groupBy(settings.filter((s) => s.before !== s.during || s.before !== s.after), (s) => [s.key, s.before, s.during, s.after].join('\n')).values()];
   const chosen = (/** @type {{ mode: string }} */ t) => Number(t.mode === 'append' || t.mode === 'rebuild');
-  const message = plan.message ?? [];
-  const specific = message.length - (plan.routine ?? 0);
-  return [
-    obstacles(plan),
+  return findingList(plan.findings,
     !plan.resumes && table('topics', plan.topics.toSorted((a, b) => chosen(b) - chosen(a)), 'No topic can return yet.', [
       ['Topic', (t) => t.topic], ['Mode', (t) => t.mode, (t) => badge(t.mode === 'rebuild' ? 'warn' : 'plain', modeText(t))],
       ['Partitions', (t) => t.partitions], ['Records', (t) => t.records], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)], ['Only at Kafka', (t) => t.tailRecords],
@@ -81,9 +76,6 @@ function planDetails(plan, accepted) {
     plan.differences && table('differences', plan.differences, '', [
       ['Differs', (d) => d.kind], ['Only at', (d) => (d.onlyAt === 'here' ? 'This cluster' : 'Kafka')], ['Name', (d) => d.name], ['Afterwards', (d) => d.effect],
     ], previewRows),
-    plan.users && table('users', plan.users, '', [
-      ['User to create at Kafka', (u) => u.name], ['How', (u) => u.commands?.join('; ') ?? 'As at the old cluster; only ACLs or quotas name it here'],
-    ], previewRows),
     plan.restarts && table('restarts', plan.restarts, '', [
       ['Needs a restart', (c) => c.clientId], ['Host', (c) => c.host], ['Software', (c) => c.software ?? ''], ['Reason', (c) => c.reason],
     ], previewRows),
@@ -91,14 +83,11 @@ function planDetails(plan, accepted) {
       ['Hanging transaction in', partitionName], ['First offset', (t) => t.firstOffset], ['Producer id', (t) => String(t.producerId)],
       ['Transactional id', (t) => t.transactionalId ?? ''], ['At its coordinator', (t) => t.state ?? ''], ['Action', (t) => t.action], ['Command to abort it', (t) => t.command ?? ''],
     ], previewRows),
-    notes(message.slice(0, specific)),
-    (changed.length > 0 || specific < message.length) && folded('Temporary settings, and how a return works',
-      changed.length > 0 && table('settings', changed, '', [
-        ['Kafka setting', ([s]) => s.key], ['On', (all) => (all.length > 3 ? count(all.length, 'topic') : all.map((s) => s.on).join(', '))],
-        ['Now', ([s]) => s.before], ['During', ([s]) => s.during], ['After', ([s]) => s.after],
-      ], previewRows),
-      notes(message.slice(specific))),
-  ];
+    changed.length > 0 && table('settings', changed, '', [
+      ['Kafka setting', ([s]) => s.key], ['On', (all) => (all.length > 3 ? count(all.length, 'topic') : all.map((s) => s.on).join(', '))],
+      ['Now', ([s]) => s.before], ['During', ([s]) => s.during], ['After', ([s]) => s.after],
+    ], previewRows),
+    grantList(plan));
 }
 
 /**
@@ -116,7 +105,7 @@ async function previewReturn(mirror, values, options) {
     details: [admin.warnings && notice('warn', paragraphs(admin.warnings)),
       whole.recommendation && notice('info', 'Some topics need a choice between append and rebuild. This plan has the recommended modes; go back to choose others.'), planDetails(plan, order.accept)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
-    warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${rebuilt.join(', ')} there.`,
+    warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${names(rebuilt)} there.`,
       renumberWarning(plan.topics), acceptance(order.accept),
       plan.hanging?.some((t) => t.action === 'abort') && 'It aborts the listed hanging transactions, which cannot be undone.',
       !order.copyOnly && 'The topics then become read-only here.',
@@ -125,7 +114,7 @@ async function previewReturn(mirror, values, options) {
       await send(url`mirrors/${mirror}/return`, { ...order, plan: plan.plan });
       return order.copyOnly
         ? follow(mirror, report, (st) => st.caughtUp, `The copy has caught up. Cut over when you are ready${plan.moveClients ? '' : ', after you stop the consumers'}.`)
-        : follow(mirror, report, (st) => st.phase === 'done', `Kafka is now the primary. Restart ${plan.moveClients ? 'the listed' : 'your'} clients there.`);
+        : follow(mirror, report, (st) => st.phase === 'done', 'Kafka is now the primary. The remaining steps are below.');
     },
   };
 }
@@ -205,10 +194,10 @@ export function LatestReturn({ mirror }) {
   /** @type {import('../poll.js').Polled<ReturnStatus | null>} */
   const polled = usePoll(() => get(url`mirrors/${mirror}/return`).catch((e) => (e instanceof ApiError && e.status === 404 ? null : Promise.reject(e))), 2000);
   return card('Latest return', loaded(polled, (st) => (!st ? el('p.empty', 'There has been none.') : [
-    st.halted && notice('fail', paragraphs([`Halted: ${st.halted}`])), paragraphs([progressOf(st), ...st.message ?? []]),
-    table('partitions', st.partitions, 'No partition has started.', [
+    !ended(st) && paragraphs([progressOf(st)]),
+    findingList(st.findings, table('partitions', st.partitions, 'No partition has started.', [
       ['Partition', partitionName], ['Mode', (p) => p.mode], ['Copied to', (p) => p.copied], ['Verified to', (p) => p.verified], ['End', (p) => p.end],
       ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? (p.renumber ? 'Renumbered' : 'Equal')], ['Error', (p) => p.error ?? ''],
-    ]),
+    ])),
   ])));
 }

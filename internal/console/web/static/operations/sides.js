@@ -1,10 +1,11 @@
 // The operations that change which cluster accepts writes.
 import { get, send, url } from '../api.js';
 import { count, number, visible } from '../format.js';
+import { findingList } from '../ui/findings.js';
 import { checkList, historyLink, partitionName } from '../ui/mirrorparts.js';
-import { causeList, primaryFacts } from '../ui/situation.js';
+import { causeList } from '../ui/situation.js';
 import { previewRows, table } from '../ui/table.js';
-import { el, link, notice, paragraphs } from '../ui/widgets.js';
+import { el, link, notice } from '../ui/widgets.js';
 import { watching } from './flow.js';
 /** @import { Preview, Status, Summary } from 'api' */
 /** @import { Operation, Report, Result } from './flow.js' */
@@ -12,18 +13,12 @@ import { watching } from './flow.js';
 /** @param {string} mirror @returns {Promise<Summary>} */
 const summaryOf = (mirror) => get(url`mirrors/${mirror}/summary`);
 
-/** States each kind of rejection once. @param {Preview} preview */
-const rejections = (preview) => causeList([...Map.groupBy(preview.partitions.filter((p) => p.refused), (p) => p.refused?.split(':')[0]).values()].map((all) => ({
-  level: 'fail', subject: all.length > 1 ? `${count(all.length, 'partition')}, such as ${partitionName(all[0])}` : partitionName(all[0]), detail: all[0].refused ?? '',
-})));
-
 /** @param {Preview} preview */
-const planDetails = (preview) => [paragraphs(preview.message?.filter((line) => !line.includes('PLAN_REQUIRED'))), // the confirmation quotes the plan
-  rejections(preview),
+const planDetails = (preview) => findingList(preview.findings?.filter((f) => f.code !== 'plan-needed'), // the confirmation quotes the plan
   table('partitions', preview.partitions.filter((p) => !p.refused && p.cutAt < p.logEnd), 'No log would be truncated.', [
     ['Partition', partitionName, historyLink], ['Log end', (p) => p.logEnd], ['Truncated to', (p) => p.cutAt], ['Records to the vault', (p) => p.records],
     ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''],
-  ], previewRows)];
+  ], previewRows));
 
 /** @param {string} mirror @param {Promise<Status>} work @param {Report} report @returns {Promise<Result>} */
 async function promotion(mirror, work, report) {
@@ -38,8 +33,7 @@ async function promotion(mirror, work, report) {
   const next = st.notSwitched ? 'Some partitions or group offsets were not switched over: see below before you move clients.' : move;
   return {
     ok: ok && !st.notSwitched, headline: `${number(writable)} of ${count(st.partitions.length, 'partition')} writable. ${ok ? next : 'Fix the causes below and fail over again.'}`,
-    details: [st.situation?.primary && primaryFacts(st.situation.primary), causeList(st.situation?.causes ?? []), paragraphs(st.message),
-      link('See what to do next', 'overview')],
+    details: [findingList(st.findings), link('See what to do next', 'overview')],
   };
 }
 
@@ -85,7 +79,7 @@ export const switchover = (mirror) => ({
     /** @type {Status} */
     const planned = await send(url`mirrors/${mirror}/switchover`, { ...order, dryRun: true });
     return {
-      details: [paragraphs(planned.message), checkList(status.readiness?.filter((n) => n.level === 'fail') ?? [])],
+      details: [findingList(planned.findings), checkList(status.readiness?.filter((n) => n.level === 'fail') ?? [])],
       blocked: status.state === 'STOPPED' && 'This mirror has already failed over.',
       confirm: mirror, warning: 'Writes move to this cluster. Closing this page before the promotion cancels the switchover.',
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/switchover`, order), report),
@@ -111,7 +105,7 @@ export const failback = (mirror) => ({
           const s = await summaryOf(mirror);
           return [`${number(s.partitions - s.promoted)} of ${count(preview.partitions.length, 'partition')} read-only.`, (s.partitions - s.promoted) / preview.partitions.length];
         });
-        return { ok: true, headline: 'This cluster is a mirror again.', details: [paragraphs(done.message), link('Watch it catch up', 'overview')] };
+        return { ok: true, headline: 'This cluster is a mirror again.', details: [findingList(done.findings), link('Watch it catch up', 'overview')] };
       },
     };
   },
