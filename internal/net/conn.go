@@ -154,6 +154,9 @@ func (c *conn) handshake() bool {
 	ctx, cancel := context.WithTimeout(c.ctx, c.server.opts.StallTimeout)
 	defer cancel()
 	if err := c.tls.HandshakeContext(ctx); err != nil {
+		if ctx.Err() == nil && !c.nc.(batchingTLS).socket.received {
+			return false // a load balancer's health check connects and closes
+		}
 		c.server.stats.Faulty.Add(1)
 		if c.ctx.Err() == nil { // not ended by this side
 			c.server.opts.Audit.HandshakeFailed(c.name, c.ip, err)

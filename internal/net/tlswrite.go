@@ -50,6 +50,14 @@ type heldSocket struct {
 	net.Conn
 	mu   sync.Mutex // the reading goroutine writes too: alerts and key updates
 	held *[]byte
+	// received is set by the reading goroutine once the client has sent anything.
+	received bool
+}
+
+func (s *heldSocket) Read(b []byte) (int, error) {
+	n, err := s.Conn.Read(b)
+	s.received = s.received || n > 0
+	return n, err
 }
 
 func (s *heldSocket) hold() {
