@@ -48,6 +48,7 @@ func EmbedOptions(cfg *config.Broker) embed.Options {
 	return embed.Options{
 		Dir: MetadataDir(cfg), Name: MemberName(cfg), Host: cfg.MetadataHost, HostSet: cfg.MetadataHost != "",
 		PeerPort: int(cfg.MetadataPeerPort), ClientPort: int(cfg.MetadataClientPort), TLS: MetadataTLS(cfg), Plaintext: cfg.MetadataPlaintext,
+		Session: time.Duration(cfg.MetadataTTLMs) * time.Millisecond,
 	}
 }
 

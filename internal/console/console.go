@@ -220,8 +220,7 @@ func (s *Server) handler() http.Handler {
 	for _, pattern := range web.Patterns {
 		mux.HandleFunc(pattern, web.Serve)
 	}
-	gatherers := prometheus.Gatherers{s.node.Gatherer()}
-	mux.Handle("GET /metrics", promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(s.node.Gatherer(), promhttp.HandlerOpts{}))
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.refuse(w, r, fmt.Errorf("%w: no route %s %s: /api/v1/openapi.json lists the routes", errNotFound, r.Method, r.URL.Path))
 	})

@@ -40,7 +40,9 @@ func New() *Metrics {
 }
 
 // Gatherer is what a /metrics handler serves.
-func (m *Metrics) Gatherer() prometheus.Gatherer { return m.registry }
+func (m *Metrics) Gatherer() prometheus.Gatherer {
+	return prometheus.Gatherers{m.registry, prometheus.GathererFunc(gatherEtcd)}
+}
 
 // Register adds a collector, e.g. NewPartitionCollector; a second one of the same kind is refused.
 func (m *Metrics) Register(c prometheus.Collector) error { return m.registry.Register(c) }

@@ -49,6 +49,10 @@ const (
 	// election before it answers; etcd wants at least five ticks.
 	tick     = 100 * time.Millisecond
 	election = 500 * time.Millisecond
+	// quorumElection is etcd's default, which lets a leader among several outlast a slow sync.
+	quorumElection = time.Second
+	// electionsPerSession leaves a registration time to be renewed after an election.
+	electionsPerSession = 9
 	// quotaBytes bounds the backend; beyond it only deletes are accepted.
 	quotaBytes = 2 << 30
 	// requestBytesMax bounds one transaction, as etcd's default does (mem has the same).
@@ -83,6 +87,8 @@ type Options struct {
 	Join func(ctx context.Context, r member.JoinRequest) (member.JoinAnswer, error)
 	// Logger gets etcd's warnings and errors; its information is at level debug. Nil drops them.
 	Logger *slog.Logger
+	// Session is how long a registration lasts without a heartbeat. A short one shortens the election timeout.
+	Session time.Duration
 	// Look is how often the list of members is looked at; 0: as is good for a node.
 	Look time.Duration
 	// UnsafeNoSync leaves out fsync, for tests that don't crash.
@@ -316,6 +322,9 @@ func (s *Server) config(p *place) *embed.Config {
 		}
 	}
 	cfg.TickMs, cfg.ElectionMs = uint(tick.Milliseconds()), uint(election.Milliseconds())
+	if p != nil {
+		cfg.ElectionMs = uint(min(max(o.Session/electionsPerSession, election), quorumElection).Milliseconds())
+	}
 	cfg.MaxTxnOps, cfg.MaxRequestBytes = MaxTxnOps, requestBytesMax
 	cfg.QuotaBackendBytes = o.quotaBytes
 	cfg.AutoCompactionMode, cfg.AutoCompactionRetention = embed.CompactorModePeriodic, history
