@@ -43,6 +43,8 @@ type Access struct {
 	CertFile, KeyFile string
 	// Profiling serves runtime profiles to the holders of admin tokens.
 	Profiling bool
+	// MaintenanceFile lets /stopz pass while it exists.
+	MaintenanceFile string
 }
 
 // secure wraps a listener in TLS, if there is a certificate. Reloads end with ctx.

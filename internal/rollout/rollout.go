@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -105,13 +106,15 @@ func CanStop(n Node) error {
 	return nil
 }
 
-// AwaitCanStop waits until CanStop returns nil or ctx ends, and returns its last result.
-func AwaitCanStop(ctx context.Context, n Node) error {
+// AwaitCanStop waits until CanStop returns nil or ctx ends, and returns its last result. It also returns nil
+// once maintenanceFile exists, because the nodes that it waits for will not start then.
+func AwaitCanStop(ctx context.Context, n Node, maintenanceFile string) error {
 	poll := time.NewTicker(250 * time.Millisecond)
 	defer poll.Stop()
 	for {
 		err := CanStop(n)
-		if err == nil {
+		_, absent := os.Stat(maintenanceFile)
+		if err == nil || absent == nil {
 			return nil
 		}
 		select {

@@ -108,8 +108,10 @@ func (r *release) restoreInMaintenance(values string) {
 	if r.apply(values + "maintenance: true\n"); !reflect.DeepEqual(r.set.Spec.Template, template) {
 		t.Fatal("maintenance mode changes the pod template, which would start a rolling update")
 	}
+	must(t, r.terminate(0))
+	must(t, r.get(1, httpGet{"/stopz", "HTTPS"})) // pod 0 will not come back, so the others must not wait for it
 	var stopping sync.WaitGroup
-	for _, n := range r.pods {
+	for _, n := range r.pods[1:] {
 		stopping.Go(func() { _ = n.Stop() }) // the last ones have no quorum to deregister from
 	}
 	stopping.Wait()

@@ -40,6 +40,8 @@ type Flags struct {
 	Config    string   `help:"A server.properties file." type:"existingfile" placeholder:"FILE"`
 	KafkaEnv  bool     `help:"Also read settings from KAFKA_* and KAFKA_CFG_* variables. TIDEMARK_* variables are always read."`
 	Set       []string `help:"A setting, as in server.properties; repeatable." placeholder:"KEY=VALUE" sep:"none"`
+
+	maintenanceFile string // only serve has this flag
 }
 
 // Resolve lays flags over --set over the environment over the file over the defaults.
@@ -135,7 +137,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	limitHeap(logger)
 	defer garbage.Tolerate()()
 	defer garbage.Tune()()
-	access.Hosts = allowedHosts(cfg)
+	access.Hosts, access.MaintenanceFile = allowedHosts(cfg), f.maintenanceFile
 	boot := &bootstrap{cfg: cfg, opts: opts, access: access}
 	opened, ln, err := boot.open(ctx)
 	if err != nil {
@@ -194,6 +196,7 @@ func (c *ServeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		}
 		return err
 	}
+	c.maintenanceFile = c.MaintenanceFile
 	n, err := Start(ctx, &c.Flags, s)
 	if err != nil {
 		return err
