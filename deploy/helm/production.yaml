@@ -1,4 +1,4 @@
-# Values for a secured standby with routing and an archive. docs/kubernetes.md explains the Secrets.
+# Values for a secured standby with routing, an archive and monitoring. docs/kubernetes.md explains the Secrets.
 image: registry.example/tidemark-hooks
 tls: {secret: dr-tls}
 sasl: {secret: dr-broker}
@@ -20,6 +20,8 @@ archiveJobs:
   verify: {schedule: "0 5 * * 0"}
   envFrom:
     - secretRef: {name: dr-archive-prune}
+# For the alerts, add --set-file monitoring.rules=deploy/prometheus/alerts.yml.
+monitoring: {enabled: true}
 spread:
   kubernetes.io/hostname: DoNotSchedule
   topology.kubernetes.io/zone: ScheduleAnyway

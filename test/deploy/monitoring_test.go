@@ -19,7 +19,7 @@ import (
 const rules = root + "/deploy/prometheus/"
 
 func TestAlertRules(t *testing.T) {
-	run(t, "promtool", "test", "rules", rules+"alerts_test.yml")
+	run(t, "promtool", "test", "rules", rules+"alerts_test.yml", "testdata/archive-alerts_test.yml")
 	alerts, tests, metrics := read(t, rules+"alerts.yml"), read(t, rules+"alerts_test.yml"), read(t, root+"/docs/metrics.md")
 	for _, name := range regexp.MustCompile(`Tidemark\w+`).FindAllString(alerts, -1) {
 		if !strings.Contains(tests, `"`+name+`"`) {
@@ -64,6 +64,7 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_c
 		})
 	}
 	awaitSeries("sum(up) == 3", true)
+	awaitSeries("etcd_server_leader_changes_seen_total > 0 and etcd_disk_wal_fsync_duration_seconds_count > 0", true)
 	produce(t, nodes[0], "local", "two")
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
@@ -79,4 +80,17 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_c
 		}
 	}
 	awaitSeries(`ALERTS{alertname!="TidemarkCheckWarns"}`, false) // warnings depend on the machine's free space
+}
+
+func TestChartMonitoring(t *testing.T) {
+	rendered := parse(t, run(t, "helm", "template", "dr", chart, "-n", "kafka", "-f", root+"/deploy/helm/production.yaml",
+		"--set-file", "monitoring.rules="+rules+"alerts.yml"))
+	for name, want := range map[string]string{
+		"PodMonitor/dr":     `(?s)scheme: https.*"dr-tokens", key: read.token.*serverName: dr.kafka.*tidemark-kafka-dr`,
+		"PrometheusRule/dr": `"alert":"TidemarkNodeDown"`,
+	} {
+		if !regexp.MustCompile(want).MatchString(rendered[name].text) {
+			t.Errorf("%s does not match %s:\n%s", name, want, rendered[name].text)
+		}
+	}
 }

@@ -87,3 +87,11 @@ archiveJobs:
   envFrom: []
   volumes: []
   volumeMounts: []
+
+# A PodMonitor and a PrometheusRule, which need the Prometheus operator.
+monitoring:
+  enabled: false
+  # The labels by which your Prometheus selects them.
+  labels: {}
+  # Pass --set-file monitoring.rules=deploy/prometheus/alerts.yml.
+  rules: ""

@@ -34,6 +34,10 @@ spec:
       {{- end }}{{ end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
+      {{- if hasKey .Values.config "mirror.route.hook" }}
+      # The pod's first process then reaps the children of a hook that has timed out.
+      shareProcessNamespace: true
+      {{- end }}
       terminationGracePeriodSeconds: {{ add $stopWait 60 }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
