@@ -45,7 +45,11 @@ func runHook(ctx context.Context, cfg config.Route, action, mirror string, seque
 		return stdout.text(), nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("it was killed after %s (mirror.route.timeout.ms)", timeout)
+		limit := "mirror.route.timeout.ms"
+		if action == "status" && timeout == probeTimeout {
+			limit = "the fixed limit for status"
+		}
+		err = fmt.Errorf("it was killed after %s (%s)", timeout, limit)
 	}
 	if output := strings.TrimSpace(stdout.text() + " " + stderr.text()); output != "" {
 		err = fmt.Errorf("%w: %s", err, output)
