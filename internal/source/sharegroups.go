@@ -35,7 +35,13 @@ func (c *Client) ShareOffsets(ctx context.Context, groups []string, metadata str
 // share coordinator. It then reports the partitions as having no start offset, without an error.
 const shareDescribeTimeout = 10 * time.Second
 
-func (c *Client) describeShareOffsets(ctx context.Context, id types.BrokerID, groups []string) (resp *kmsg.DescribeShareGroupOffsetsResponse, address string, err error) {
+// shareFirstTimeout ends a first attempt early. Kafka has been seen to hold a request that meets the deletion of one
+// of the group's topics.
+const shareFirstTimeout = 3 * time.Second
+
+func (c *Client) describeShareOffsets(
+	ctx context.Context, id types.BrokerID, groups []string, timeout time.Duration,
+) (resp *kmsg.DescribeShareGroupOffsetsResponse, address string, err error) {
 	req := &kmsg.DescribeShareGroupOffsetsRequest{}
 	for _, name := range groups {
 		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name}) // null topics select all
@@ -48,7 +54,7 @@ func (c *Client) describeShareOffsets(ctx context.Context, id types.BrokerID, gr
 	if err != nil {
 		return nil, "", err
 	}
-	kr, err := cn.askAt(ctx, req, min(c.cfg.RequestTimeout, shareDescribeTimeout))
+	kr, err := cn.askAt(ctx, req, min(c.cfg.RequestTimeout, timeout))
 	if errors.Is(err, ErrTimeout) {
 		err = fmt.Errorf("%w; Kafka's share coordinator may be unavailable, so check the leaders of __share_group_state", err)
 	}
@@ -59,7 +65,10 @@ func (c *Client) describeShareOffsets(ctx context.Context, id types.BrokerID, gr
 }
 
 func (c *Client) fetchShareOffsets(ctx context.Context, id types.BrokerID, groups []string, metadata string, out map[string]GroupOffsets) {
-	resp, address, err := c.describeShareOffsets(ctx, id, groups)
+	resp, address, err := c.describeShareOffsets(ctx, id, groups, shareFirstTimeout)
+	if errors.Is(err, ErrTimeout) {
+		resp, address, err = c.describeShareOffsets(ctx, id, groups, shareDescribeTimeout)
+	}
 	if err != nil {
 		c.failGroups(groups, err, out)
 		return

@@ -41,9 +41,10 @@ func TestAnOfflinePartitionDoesNotHideAShareGroupsOtherStartOffsets(t *testing.T
 
 func TestASlowShareCoordinatorFailsTheGroupAndBlocksNoOtherRequest(t *testing.T) {
 	k := newKfake(t, kfake.NumBrokers(1))
-	asked := make(chan struct{})
+	asked := make(chan struct{}, 2)
 	k.ControlKey(int16(kmsg.DescribeShareGroupOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
-		close(asked)
+		k.KeepControl()
+		asked <- struct{}{}
 		return nil, nil, true // no response
 	})
 	c := openTo(t, k.ListenAddrs(), map[string]string{"request.timeout.ms": "1000"}, Options{})
@@ -58,5 +59,8 @@ func TestASlowShareCoordinatorFailsTheGroupAndBlocksNoOtherRequest(t *testing.T)
 	}
 	if err := <-described; !errors.Is(err, ErrTimeout) {
 		t.Errorf("got %v, want a timeout", err)
+	}
+	if len(asked) == 0 {
+		t.Error("the request was not repeated")
 	}
 }
