@@ -7,7 +7,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY Makefile VERSION ./
-COPY tools/licenses tools/
+COPY tools/licenses tools/*.mk tools/
 COPY cmd cmd
 COPY internal internal
 ARG VERSION

@@ -78,3 +78,12 @@ func TestDockerfileCommand(t *testing.T) {
 	must(t, json.Unmarshal([]byte(regexp.MustCompile(`\nCMD (.*)`).FindStringSubmatch(read(t, root+"/deploy/Dockerfile"))[1]), &c.args))
 	startContainers(t, []container{c})
 }
+
+func TestDockerfileCopiesWhatMakeNeeds(t *testing.T) {
+	dir := t.TempDir()
+	stage, _, _ := strings.Cut(read(t, root+"/deploy/Dockerfile"), "RUN make")
+	for _, line := range regexp.MustCompile(`\nCOPY (.*) (.*)`).FindAllStringSubmatch(stage, -1) {
+		run(t, "sh", "-c", `cd "$0" && mkdir -p "${2%/*}" && cp -R $1 "$2"`, root, line[1], dir+"/"+line[2])
+	}
+	run(t, "make", "-C", dir, "--dry-run", "build")
+}
