@@ -30,7 +30,7 @@ COPY --from=build --chown=65532:65532 /empty /tmp
 USER 65532:65532
 VOLUME /var/lib/tidemark
 EXPOSE 9092 9644
-# Mount a token here. The node does not start without it.
+# Mount a token here, with owner 65532 and mode 0400. The node does not start without it.
 ENV TIDEMARK_TOKEN_FILE=/run/secrets/admin.token
 ENTRYPOINT ["/usr/bin/tidemark"]
 CMD ["serve", "--data-dir=/var/lib/tidemark/data", "--listen=0.0.0.0:9092", "--http=0.0.0.0:9644", "--set=http.token.file=/run/secrets/admin.token"]

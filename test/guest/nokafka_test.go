@@ -1,0 +1,5 @@
+//go:build guest && !kafka
+
+package guest_test
+
+var startSource = startTidemark
