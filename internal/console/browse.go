@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"tidemark/internal/broker/mirror/briefing"
 	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 	"tidemark/internal/core/types"
@@ -94,6 +95,7 @@ func (s *Server) mirrorSummary(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	st.Findings = briefing.FailoverPlan(st)
 	return answer(w, browse.Summarize(st))
 }
 

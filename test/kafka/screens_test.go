@@ -91,7 +91,7 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	s.grant(reader().Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs))
 	s.grant(reader().Clusters().Groups("*").TransactionalIDs("*").Operations(kadm.OpDescribe, kadm.OpDescribeConfigs))
 	s.grant(kadm.NewACLs().Allow("User:writer").Topics("*").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpDescribeConfigs))
-	topics := []string{s.seed(s.kafka, "orders"), s.seed(s.kafka, "payments"), s.seed(s.kafka, "profiles", "cleanup.policy=compact"), s.create(s.kafka, "settled")}
+	topics := []string{s.seed(s.kafka, "orders"), s.seed(s.kafka, "payments"), s.seed(s.kafka, "profiles", "cleanup.policy", "compact"), s.create(s.kafka, "settled")}
 	settler := copier.Copier{Group: "settler", Input: "payments", Output: "settled", PerTransaction: 4}
 	work := func(bootstrap string) {
 		for _, topic := range topics[:3] {
@@ -135,6 +135,7 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	preview = s.unblock("mirror restore standby --to-source --replace orders --dry-run --at "+at, "mirror restore")
 	result = s.paste(0, printed(s.paste(0, preview), "mirror restore"), "--yes")
 	s.paste(0, printed(result, "vault replay"), "--yes")
+	s.commit(s.kafka, "billing", "orders", s.ends(s.kafka, "orders")["orders"][0].Offset)
 	s.paste(0, printed(result, "mirror restore"), "--yes")
 	s.paste(0, s.typed("vault list"))
 }

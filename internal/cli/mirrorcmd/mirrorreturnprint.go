@@ -160,6 +160,9 @@ func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note 
 	if done {
 		return append(note.Outcome.Of("situation").For(now.Happening+"."), briefing.Causes(now.Causes)...)
 	}
+	if !st.Phase.HasEnded() {
+		now.Risk = "" // the return states it
+	}
 	return briefing.Situation(now)
 }
 

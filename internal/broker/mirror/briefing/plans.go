@@ -38,6 +38,9 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 	var records int64
 	for _, t := range p.Topics {
 		records += t.Records
+		if p.Difference == nil && t.Mode == meta.ModeRebuild && t.TailRecords > 0 { // otherwise the difference counts it
+			notes = append(notes, note.Loss.Of("tail").Says("Kafka loses its tail, which goes to the vault, in").About(t.Topic))
+		}
 		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
 	}
 	what := fmt.Sprintf("copies %s of %s to Kafka", verdict.Count(records, "record"), verdict.Count(len(p.Topics), "topic"))
@@ -258,8 +261,8 @@ func FailoverPlan(st status.Status) []note.Note {
 			severity = note.Warning
 		}
 		if !slices.ContainsFunc(causes, isSame) {
-			notes = append(notes, severity.Of("").Says("%s: %s", n.Area, n.Detail).Asks("", n.Fix))
+			notes = append(notes, problem(severity, string(n.Area), n.Detail, n.Fix))
 		}
 	}
-	return append(notes, Causes(causes)...)
+	return note.Arrange(append(notes, Causes(causes)...))
 }

@@ -2,6 +2,7 @@ package briefing
 
 import (
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/mirror/situation"
 	"tidemark/internal/broker/mirror/status"
@@ -26,9 +27,18 @@ func Situation(s *status.Situation) []note.Note {
 // Causes returns a warning for each of a situation's causes.
 func Causes(causes []status.Cause) (notes []note.Note) {
 	for _, c := range causes {
-		notes = append(notes, note.Warning.Of("").Says("%s: %s", c.Subject, c.Detail).Asks("", c.Fix))
+		notes = append(notes, problem(note.Warning, c.Subject, c.Detail, c.Fix))
 	}
 	return notes
+}
+
+// problem takes a fix that is either a command or advice in words.
+func problem(severity note.Severity, subject, detail, fix string) note.Note {
+	n := severity.Of("").Says("%s: %s", subject, detail)
+	if program, _, _ := strings.Cut(fix, " "); fix == "" || program == "tidemark" || strings.HasSuffix(program, ".sh") {
+		return n.Asks("", fix)
+	}
+	return n.Asks("(fix: " + fix + ")")
 }
 
 // Promotion returns the findings of a failover or a switchover.
@@ -69,7 +79,7 @@ func Return(st status.ReturnStatus) []note.Note {
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
 	if skipped, command := situation.Skipped(&st); skipped != "" {
-		notes = append(notes, note.Loss.Of("skipped").Says("%s", skipped), note.After.Of("deliver").Asks("If you accept that, deliver the skipped records.", command))
+		notes = append(notes, note.Loss.Of("skipped").Says("%s", skipped), note.After.Of("deliver").Asks("Deliver the skipped records, if the other consumers may get them twice.", command))
 	}
 	return note.Arrange(slices.Concat(notes, note.Warning.Of("not-replayed").For(situation.NotReplayed(&st)), note.Loss.Of("review").For(situation.Review(&st))))
 }

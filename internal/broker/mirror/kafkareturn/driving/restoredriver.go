@@ -118,8 +118,9 @@ func (d *driver) stage(ctx context.Context) error {
 		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines())
 		first := min(1, len(staged.HoleWarnings)) // the others are its consequences
 		findings.Record(r, findings.Holes, staged.HoleWarnings[:first]...)
-		r.Notes = slices.Concat(r.Notes, staged.HoleWarnings[first:], unproven)
-		if moved.Count() > 0 { // the preview's offsets would be behind the output
+		r.Notes = slices.Concat(r.Notes, staged.HoleWarnings[first:])
+		findings.Record(r, findings.Routine, unproven...) // the preview has warned of it
+		if moved.Count() > 0 {                            // the preview's offsets would be behind the output
 			planrecord.FollowStaged(r, staged.Groups)
 		}
 		if !backlog.Transactional {

@@ -126,7 +126,14 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 
 // findCommits reads which producers commit offsets at Kafka.
 func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts, groups tasks.GroupSet) writeback.Commits {
-	if len(groups.AtKafka) == 0 {
+	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
+	known := slices.Clone(groups.AtKafka)
+	for _, name := range groups.Names {
+		if p.needed[onGroup(name)] != nil && !namelist.Has(groups.AtKafka, name) {
+			known = append(known, name)
+		}
+	}
+	if len(known) == 0 {
 		return writeback.Commits{}
 	}
 	var tails writeback.TailWriters
@@ -134,7 +141,7 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 		tails.Add(writeback.TailWriters{FirstCommitAt: t.Writers.FirstCommitAt})
 	}
 	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
-	commits, err := p.readCommits(ctx, groups.AtKafka, since)
+	commits, err := p.readCommits(ctx, known, since)
 	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
 		p.notes.As(note.Warning.Of("applications-unknown")).Add(fmt.Sprintf("Cannot read Kafka's %s, so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
 		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {

@@ -3,9 +3,8 @@ import { get, send, url } from '../api.js';
 import { count, number, visible } from '../format.js';
 import { findingList } from '../ui/findings.js';
 import { checkList, historyLink, partitionName } from '../ui/mirrorparts.js';
-import { causeList } from '../ui/situation.js';
 import { previewRows, table } from '../ui/table.js';
-import { el, link, notice } from '../ui/widgets.js';
+import { link, notice } from '../ui/widgets.js';
 import { watching } from './flow.js';
 /** @import { Preview, Status, Summary } from 'api' */
 /** @import { Operation, Report, Result } from './flow.js' */
@@ -14,11 +13,15 @@ import { watching } from './flow.js';
 const summaryOf = (mirror) => get(url`mirrors/${mirror}/summary`);
 
 /** @param {Preview} preview */
-const planDetails = (preview) => findingList(preview.findings?.filter((f) => f.code !== 'plan-needed'), // the confirmation quotes the plan
+const truncations = (preview) =>
   table('partitions', preview.partitions.filter((p) => !p.refused && p.cutAt < p.logEnd), 'No log would be truncated.', [
     ['Partition', partitionName, historyLink], ['Log end', (p) => p.logEnd], ['Truncated to', (p) => p.cutAt], ['Records to the vault', (p) => p.records],
     ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''],
-  ], previewRows));
+  ], previewRows);
+
+/** The confirmation quotes the plan, so it is not asked for. @param {Status} status @param {Preview | undefined} point */
+const failoverDetails = (status, point) => findingList([...status.findings ?? [], ...point?.findings?.filter((f) => f.code !== 'plan-needed') ?? []],
+  point && truncations(point), checkList(status.readiness?.filter((n) => n.area === 'exactly-once' || n.level === 'warn') ?? []));
 
 /** @param {string} mirror @param {Promise<Status>} work @param {Report} report @returns {Promise<Result>} */
 async function promotion(mirror, work, report) {
@@ -57,8 +60,7 @@ export const failover = (mirror) => ({
     const atRisk = !point && transactionalGroups(status);
     return {
       details: [atRisk && notice('fail', `This is a plain failover, and it cannot be made consistent afterwards. These groups may repeat or skip records: ${atRisk}`),
-        el('strong', status.loss?.statement), causeList(status.situation?.causes ?? []),
-        checkList(status.readiness?.filter((n) => n.area === 'exactly-once' || n.level === 'warn' && !status.situation?.causes?.some((c) => c.detail === n.detail)) ?? []), point && planDetails(point)],
+        failoverDetails(status, point)],
       blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report),
@@ -96,7 +98,7 @@ export const failback = (mirror) => ({
     /** @type {Preview} */
     const preview = await send(url`mirrors/${mirror}/preview`, { rollback });
     return {
-      details: planDetails(preview),
+      details: findingList(preview.findings, truncations(preview)),
       blocked: preview.partitions.every((p) => p.refused) && 'No partition can fail back with these options.',
       confirm: mirror, warning: `Plan ${preview.plan} makes the topics read-only here and moves ${count(preview.records, 'record')} to the vault.`,
       async run(report) {
