@@ -250,6 +250,9 @@ func FailoverPlan(st status.Status) []note.Note {
 	}
 	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), note.Loss.Of("unmirrored").For(loss),
 		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
+	if s.Level == verdict.Fail { // its advice may be against a failover
+		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)
+	}
 	causes := slices.Clone(s.Causes)
 	for _, n := range st.Readiness {
 		isSame := func(c status.Cause) bool { return c.Detail == n.Detail }

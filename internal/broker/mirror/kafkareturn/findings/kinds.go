@@ -26,7 +26,7 @@ var (
 	RestartStalled = note.After.Of("restart-stalled").Asks("To avoid a stall of about 40 seconds, restart these franz-go producers")
 	MoveClients    = note.After.Of("move-clients").Asks("After the cutover, point the producers at Kafka, and restart every consumer there")
 	StartAtOnce    = note.After.Of("offset-expiry").Asks("Start these groups at once, before Kafka expires their offsets")
-	Renumbered     = note.After.Of("renumbered")
+	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
 	ResumeOperator = note.Later.Of("resume-operator").Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
 	Aborted        = note.Loss.Of("aborted-transactions")
 	Holes          = note.Loss.Of("holes")
