@@ -85,7 +85,7 @@ func replaceWithRelease(t *testing.T, kafka *cluster.Cluster) (afterRestart func
 			}
 			return nil
 		})
-		r.finishRestore(0, "max.message.bytes: 78 ->", "--topic", late)
+		r.finishRestore(0, "max.message.bytes: 78 ->", "--topic", late, "-o", "wide")
 		r.write(r.kafka, late, 0, 1, strings.Repeat("an ordinary record ", 10))
 	}
 }
@@ -287,7 +287,7 @@ func (r *harmCase) finish() {
 	r.finishRestore(1, `has not read 15 offsets that retention deletes`)
 	r.requireSettings(topic, "retention.ms=-1")
 	r.commit(r.kafka, group, topic, 21)
-	r.finishRestore(0, "retention deletes up to 20 offsets")
+	r.finishRestore(0, "Retention deletes up to 20 offsets")
 	r.keepsSettings(topic, "retention.ms=3600000")
 	eventually(r.t, time.Minute, "retention has run", func() error {
 		if r.start(topic) != 21 {
