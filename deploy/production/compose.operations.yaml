@@ -31,7 +31,8 @@ services:
       - --collector.textfile
       - --collector.textfile.directory=/verified
     volumes: ["verified:/verified:ro"]
-    # The volume gets its owner from the first container that mounts it.
+    # An empty volume gets its owner from the containers that mount it.
+    user: "65532:65532"
     depends_on: [verify]
   prometheus:
     <<: *service
