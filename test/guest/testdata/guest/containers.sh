@@ -25,7 +25,7 @@ run_small_compose() {
   podman tag tidemark docker.io/library/small-n{1,2,3}
   "${compose[@]}" up -d --no-build --pull never
   eventually curl -fsS http://127.0.0.1:9644/insyncz
-  eventually "${compose[@]}" exec -T n1 tidemark topic create orders --replication-factor 3
+  eventually "${compose[@]}" exec -T n1 tidemark topic create orders --replication 3
   "${compose[@]}" exec -T n3 tidemark mirror list
   "${compose[@]}" down
 }
