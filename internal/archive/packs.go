@@ -66,7 +66,8 @@ func (w *packWriter) upload() {
 	pack.Name = w.name(len(w.packs) - 1)
 	w.uploads.Go(func() (err error) {
 		defer func() { w.free <- data[:0] }()
-		if pack.VersionID, err = w.bucket.Put(w.ctx, w.dir+pack.Name, data); err != nil {
+		pack.VersionID, err = w.bucket.Put(w.ctx, w.dir+pack.Name, data)
+		if err != nil {
 			return fmt.Errorf("cannot write %s: %w", w.dir+pack.Name, err)
 		}
 		return nil

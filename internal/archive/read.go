@@ -162,7 +162,8 @@ func (r *reading) spans(ctx context.Context) iter.Seq[span] {
 				r.damaged = append(r.damaged, damagedManifest{m.name, damage})
 				continue
 			}
-			if r.err = m.err; r.err != nil {
+			r.err = m.err
+			if r.err != nil {
 				return
 			}
 			if previous, ok := catalog.ParseName(m.Previous); ok && r.versions[previous] == nil && previous.Order > r.Listing.Oldest() {

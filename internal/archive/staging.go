@@ -65,7 +65,8 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 	if err != nil {
 		return err
 	}
-	if job.logs, err = d.place(p, r.Partitions); err != nil {
+	job.logs, err = d.place(p, r.Partitions)
+	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, closeAll(job.logs, err == nil)) }()
@@ -195,7 +196,8 @@ func (s *stagedLog) write(batches []byte) error {
 			return err
 		}
 		s.options.LogStart = min(s.Start, first.BaseOffset)
-		if s.log, _, err = log.Open(s.options); err != nil {
+		s.log, _, err = log.Open(s.options)
+		if err != nil {
 			return err
 		}
 	}

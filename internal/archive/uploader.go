@@ -347,7 +347,8 @@ func (u *Uploader) seal(r *round, packs []catalog.Pack, full bool) *outgoing {
 	}
 	object := encodeManifest(&m)
 	name.Sum = catalog.Sum(object)
-	if next.last = name; full {
+	next.last = name
+	if full {
 		next.full = name
 	}
 	return &outgoing{next, object, r}

@@ -69,7 +69,8 @@ func (ix *Index) Verify(ctx context.Context, at types.Millis, progress func(done
 		v.From, v.To = ix.Listing.Beginning(), times[len(times)-1]
 	}
 	v.Shortfalls, v.Caveats = p.Shortfalls(), p.Caveats()
-	if v.OldestComplete, err = ix.OldestComplete(ctx); err != nil {
+	v.OldestComplete, err = ix.OldestComplete(ctx)
+	if err != nil {
 		return v, err
 	}
 	v.NewestComplete = p.Time

@@ -115,7 +115,8 @@ func followOperation(ctx context.Context, s cmdenv.Streams, read func() (status.
 	var printed status.ReturnStatus
 	var printedAt time.Time
 	err = cmdenv.Watch(ctx, followPoll, func() (done bool, err error) {
-		if st, err = read(); err != nil {
+		st, err = read()
+		if err != nil {
 			return false, err
 		}
 		unfencing := st.Phase == meta.ReturnDraining && (printed.Halted == "" || time.Since(printedAt) < unfenceWait)

@@ -46,7 +46,8 @@ var flinkID = regexp.MustCompile(`(?s)^.+-(0|[1-9][0-9]{0,4})-(0|[1-9][0-9]*)$`)
 
 // Compile returns the policy, whose expressions match whole ids.
 func (n Names) Compile() (p Policy, err error) {
-	if p.keep, err = compileWhole(n.Keep); err == nil {
+	p.keep, err = compileWhole(n.Keep)
+	if err == nil {
 		p.abort, err = compileWhole(n.Abort)
 	}
 	return p, err

@@ -181,7 +181,8 @@ func (c *Cluster) readStable(number int32) (headers []batch.Header, aborted map[
 	aborted, open := map[types.Offset]bool{}, map[types.ProducerID][]types.Offset{}
 	for at := types.Offset(0); ; {
 		var raw []byte
-		if raw, stable, err = readFrom(log, at); err != nil || len(raw) == 0 {
+		raw, stable, err = readFrom(log, at)
+		if err != nil || len(raw) == 0 {
 			return headers, aborted, stable, err
 		}
 		for it := batch.Iterate(raw); it.Next(); {

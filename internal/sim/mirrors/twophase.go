@@ -69,7 +69,8 @@ func (a *adoption) isKept(c *site, t *cluster.TransactionRun) (kept bool) {
 			return false
 		}
 		if fate, has := fates[t.Number][n]; has && fate == cluster.Open {
-			if kept = rec.KeptTransactions[t.In.ID] != ""; !kept {
+			kept = rec.KeptTransactions[t.In.ID] != ""
+			if !kept {
 				return false
 			}
 		}

@@ -47,7 +47,8 @@ func (f *Follower) lastRead() (g *generation, pending bool) {
 	promotion := adoption.Promotion{Mirror: f.link.Record()}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if g = f.generation; g == nil || g.startID != promotion.Mirror.StartID { // the loop is about to open the generation
+	g = f.generation
+	if g == nil || g.startID != promotion.Mirror.StartID { // the loop is about to open the generation
 		return nil, f.willRead() && promotion.Lossless()
 	}
 	return g, f.reading && promotion.Lossless()

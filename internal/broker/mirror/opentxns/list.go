@@ -44,7 +44,8 @@ func (s *Service) List(ctx context.Context, scope Scope) (status.OpenTransaction
 	}
 	var parts []status.OpenTransaction
 	for _, o := range outcomes {
-		if parts = append(parts, o.Transactions...); o.Reason != "" {
+		parts = append(parts, o.Transactions...)
+		if o.Reason != "" {
 			out.Incomplete = append(out.Incomplete, o.Sentence())
 		}
 	}
@@ -116,7 +117,8 @@ func (s *Service) listHere(ctx context.Context, req peer.Request) ([]peer.Outcom
 		default:
 			found, err = s.beforePromotion(ctx, c, req, l, lg)
 		}
-		if out[i] = (peer.Outcome{TopicPartition: l.Name, Transactions: found}); err != nil {
+		out[i] = (peer.Outcome{TopicPartition: l.Name, Transactions: found})
+		if err != nil {
 			out[i] = peer.RefusedOutcome(l.Name, err)
 		}
 	})
@@ -156,7 +158,8 @@ func (s *Service) beforePromotion(ctx context.Context, c *Chooser, req peer.Requ
 	for _, t := range open {
 		id, reason := c.treat(t.Producer, t.Epoch, kept)
 		p := part(l.Name, id, t.Producer, status.TransactionAbort, t.First, at)
-		if p.Reason = string(reason); reason.Keeps() {
+		p.Reason = string(reason)
+		if reason.Keeps() {
 			p.State, kept = status.TransactionKeep, kept+1
 		}
 		found = append(found, p)

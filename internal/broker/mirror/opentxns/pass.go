@@ -135,7 +135,8 @@ func (s *Service) pass(ctx context.Context, t *kept) error {
 	}
 	declined := false
 	if len(claim.Open) > 0 {
-		if declined, err = s.offer(ctx, t, claim); err != nil {
+		declined, err = s.offer(ctx, t, claim)
+		if err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,8 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 	if d.ret.Force {
 		return d.update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
 	}
-	if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
+	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	if err != nil {
 		return err
 	}
 	defer d.kafka.Close()

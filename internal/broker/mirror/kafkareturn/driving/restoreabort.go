@@ -53,7 +53,8 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 	var notes findings.List
 	var earlier meta.Return
 	if !d.ret.Force {
-		if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
+		d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+		if err != nil {
 			return err
 		}
 		defer d.kafka.Close()
@@ -148,7 +149,8 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings.Li
 	}
 	left := d.ret.Topics
 	if undoes {
-		if earlier, left, err = d.sortOut(ctx, view, notes); err != nil {
+		earlier, left, err = d.sortOut(ctx, view, notes)
+		if err != nil {
 			return earlier, err
 		}
 		earlier.Earlier = left

@@ -38,7 +38,8 @@ type Snapshot struct {
 // Read reads the state that a preview starts from, and that the end of an operation is compared with.
 func Read(ctx context.Context, kafka source.Writer, what Scope) (s Snapshot, err error) {
 	s.Offsets = map[outcome.Position]types.Offset{}
-	if s.Topics, err = readTopics(ctx, kafka, what.Topics, what.Configs); err != nil {
+	s.Topics, err = readTopics(ctx, kafka, what.Topics, what.Configs)
+	if err != nil {
 		return s, err
 	}
 	if what.Groups != nil {
@@ -46,11 +47,13 @@ func Read(ctx context.Context, kafka source.Writer, what Scope) (s Snapshot, err
 			return s, err
 		}
 	}
-	if s.GroupSettings, err = kafkaaccess.GroupSettings(ctx, kafka, what.GroupSettings); err != nil {
+	s.GroupSettings, err = kafkaaccess.GroupSettings(ctx, kafka, what.GroupSettings)
+	if err != nil {
 		return s, err
 	}
 	if what.Quotas {
-		if s.Quotas, err = kafkaaccess.Quotas(ctx, kafka); err != nil {
+		s.Quotas, err = kafkaaccess.Quotas(ctx, kafka)
+		if err != nil {
 			return s, err
 		}
 	}

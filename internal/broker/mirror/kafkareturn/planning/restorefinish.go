@@ -32,7 +32,8 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 		return fmt.Errorf("mirror %s: no restored topic is waiting to be finished: %w", p.rec.Name, status.ErrState)
 	}
 	p.topics = planrecord.UnfinishedNames(selected)
-	if p.access, err = p.kafka.TopicAccess(ctx, p.topics); err != nil {
+	p.access, err = p.kafka.TopicAccess(ctx, p.topics)
+	if err != nil {
 		return err
 	}
 	for _, name := range p.topics {
@@ -43,7 +44,8 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 	if p.blockers.Count() > 0 {
 		return nil
 	}
-	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err != nil {
+	p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics)
+	if err != nil {
 		return err
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Configs: true, Groups: kafkastate.AllGroups})

@@ -32,7 +32,8 @@ func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)
 	p.notes.As(note.Warning.Of("later-groups")).About(findings.NoteLaterGroups, later...)
 	if p.to.Replace {
-		if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
+		p.cluster, err = p.kafka.ClusterAccess(ctx)
+		if err != nil {
 			return err
 		}
 	}
@@ -101,7 +102,8 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
 		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, verdict.Names(unread), status.TimeText(at))
 	}
-	if p.access, err = p.kafka.TopicAccess(ctx, p.topics); err != nil {
+	p.access, err = p.kafka.TopicAccess(ctx, p.topics)
+	if err != nil {
 		return err
 	}
 	for _, name := range p.topics {

@@ -26,7 +26,8 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 		kind = tasks.Survey
 	}
 	var found tasks.Report
-	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err == nil {
+	p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics)
+	if err == nil {
 		found, err = p.survey(ctx, kind)
 	}
 	if err != nil {
@@ -69,7 +70,8 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 			continue
 		}
 		live, down := tasks.Followers(p.image, tasks.Part{TopicPartition: r.TopicPartition, ID: local.ID, Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}}})
-		if t.Parts = append(t.Parts, live...); len(down) > 0 {
+		t.Parts = append(t.Parts, live...)
+		if len(down) > 0 {
 			missed = append(missed, r.String())
 		}
 	}

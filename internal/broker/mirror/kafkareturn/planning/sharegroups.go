@@ -35,7 +35,8 @@ func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, 
 	if len(shares) == 0 {
 		return false, nil
 	}
-	if served, err = p.kafka.ServesShareGroups(ctx, shares[0]); err != nil {
+	served, err = p.kafka.ServesShareGroups(ctx, shares[0])
+	if err != nil {
 		return false, err
 	}
 	if served {

@@ -19,7 +19,8 @@ func (v *visit) saveNewerAtSource() (err error) {
 	}
 	var staged logcopy.Log
 	if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
-		if staged, err = v.openLocal(); err != nil {
+		staged, err = v.openLocal()
+		if err != nil {
 			return err
 		}
 	}
@@ -64,7 +65,8 @@ func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset)
 
 func (v *visit) saveNewer(from, restored logcopy.Log) error {
 	what, tail := v.Newer, from
-	if tail.Start = max(from.Start, what.From); what.Saved.From <= tail.Start && what.Saved.To > 0 {
+	tail.Start = max(from.Start, what.From)
+	if what.Saved.From <= tail.Start && what.Saved.To > 0 {
 		tail.Start = max(from.Start, what.Saved.To)
 	} else {
 		straddling, err := logcopy.FindStraddling(from, what.From)
