@@ -82,7 +82,8 @@ func storeAgedRecord(server *buckettest.S3, state catalog.State, topic int, name
 	b.Append(name.Time, nil, value)
 	raw := must(b.Build())
 	pack := catalog.Pack{Name: catalog.PackName(name.Order, name.Stream, 0), Extents: []catalog.Extent{{Partition: id,
-		Run: int64(len(chain.Runs)), From: at.End, To: at.End + 1, Size: int64(len(raw)), CRC32C: crc32.Checksum(raw, castagnoli)}}}
+		Run: int64(len(chain.Runs)), From: at.End, To: at.End + 1, Size: int64(len(raw)),
+		CRC32C: crc32.Checksum(raw, castagnoli)}}}
 	server.Store(archiveID+"/"+pack.Name, raw)
 	at.End++
 	state.Positions[id], state.Chains[id] = &at, chain
@@ -97,7 +98,8 @@ func agedStore(days int) *buckettest.S3 {
 	return server
 }
 
-// BenchmarkAgedArchive reads nine nodes' manifests of 38 days from a store with 100 ms per request, of which 1% fail or are cut off.
+// BenchmarkAgedArchive reads nine nodes' manifests of 38 days from a store with 100 ms per request, of which 1% fail
+// or are cut off.
 func BenchmarkAgedArchive(b *testing.B) {
 	server := agedStore(38)
 	ctx, bucket := b.Context(), must(store.Open(server.Start(b)))
@@ -105,7 +107,9 @@ func BenchmarkAgedArchive(b *testing.B) {
 		b.Run("download-"+t.name, func(b *testing.B) {
 			before := server.Requests.Load()
 			point := must(must(List(ctx, bucket, archiveID)).PointAt(ctx, Newest))
-			downloadOn(b, bucket, point, slices.DeleteFunc(point.Topics, func(other catalog.Topic) bool { return other.Name != t.name }), 1)
+			downloadOn(b, bucket, point, slices.DeleteFunc(point.Topics, func(other catalog.Topic) bool {
+				return other.Name != t.name
+			}), 1)
 			b.ReportMetric(float64(server.Requests.Load()-before), "requests")
 		})
 	}

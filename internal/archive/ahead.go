@@ -21,7 +21,9 @@ func bySize[In any](total int64, size func(In) int64) weight[In] {
 }
 
 // ahead yields the results of fetch in the order of the inputs, and runs calls in advance until their weights add up to 1.
-func ahead[In, Out any](ctx context.Context, weigh weight[In], inputs iter.Seq[In], fetch func(context.Context, In) Out) iter.Seq[Out] {
+func ahead[In, Out any](
+	ctx context.Context, weigh weight[In], inputs iter.Seq[In], fetch func(context.Context, In) Out,
+) iter.Seq[Out] {
 	type call struct {
 		result chan Out
 		weight float64

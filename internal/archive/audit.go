@@ -59,7 +59,8 @@ func (u *Uploader) audit(ctx context.Context) error {
 		return err
 	}
 	if len(lost) > 0 {
-		u.o.Logger.Error("the archive has lost objects; uploading their partitions again", "partitions", len(lost), "err", example)
+		u.o.Logger.Error("the archive has lost objects; uploading their partitions again", "partitions", len(lost),
+			"err", example)
 	}
 	u.lost.Store(&lost)
 	return nil

@@ -42,7 +42,9 @@ func (s *site) serve(server *buckettest.S3) (_ bucket.Bucket, packBytes float64)
 func downloadOn(b *testing.B, from bucket.Bucket, point *Point, topics []catalog.Topic, nodes ...types.BrokerID) {
 	for _, ids := range shares(point, topics, nodes) {
 		dir := b.TempDir()
-		d := NewDownloads(DownloadOptions{Bucket: from, FS: vfs.OS(), LogDirs: func() []string { return []string{dir} }, Dir: "downloads",
+		d := NewDownloads(DownloadOptions{Bucket: from, FS: vfs.OS(), LogDirs: func() []string {
+			return []string{dir}
+		}, Dir: "downloads",
 			LogConfig: func(map[string]string) log.Config { return log.DefaultConfig() }, Now: func() types.Millis { return 1 }})
 		if !must(d.Poll(b.Context(), point.Request(ids), time.Hour)).Done {
 			b.Fatal("the download has not ended")
@@ -113,7 +115,8 @@ func BenchmarkAgedSpeed(b *testing.B) {
 	for range 3 {
 		b.Run("verify", func(b *testing.B) {
 			compare(b, "", func(from bucket.Bucket) {
-				if v := must(must(List(b.Context(), from, archiveID)).Verify(b.Context(), Newest, func(_, _ int64) {})); !v.Restorable {
+				if v := must(must(List(b.Context(), from, archiveID)).Verify(b.Context(), Newest,
+					func(_, _ int64) {})); !v.Restorable {
 					b.Fatalf("%+v", v)
 				}
 			})

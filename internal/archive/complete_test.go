@@ -160,7 +160,8 @@ func TestRequestsDoNotGrowWithTheArchivesAge(t *testing.T) {
 		t.Errorf("hourly listing requests: %v", scans)
 	}
 	ix, before := s.index(), s.memory.Requests("Get")
-	if all := s.objects(catalog.ManifestDir); len(ix.Listing) != len(all) || !slices.IsSortedFunc(ix.Listing, catalog.Name.Compare) {
+	if all := s.objects(catalog.ManifestDir); len(ix.Listing) != len(all) ||
+		!slices.IsSortedFunc(ix.Listing, catalog.Name.Compare) {
 		t.Fatalf("the ranges have %d of %d manifests, or are out of order", len(ix.Listing), len(all))
 	}
 	s.wantRestored(Newest, quiet, content(quiet.log, false))

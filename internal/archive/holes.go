@@ -36,7 +36,9 @@ func withHole(holes []Hole, h Hole) []Hole {
 }
 
 // Inventory finds the holes and the sizes of some partitions without reading their records, so it misses wrong contents.
-func (ix *Index) Inventory(ctx context.Context, p *Point, ids []catalog.PartitionID) ([]Hole, map[catalog.PartitionID]int64, error) {
+func (ix *Index) Inventory(
+	ctx context.Context, p *Point, ids []catalog.PartitionID,
+) ([]Hole, map[catalog.PartitionID]int64, error) {
 	some, found := *p, map[catalog.PartitionID][]Hole{}
 	some.Partitions = map[catalog.PartitionID]catalog.Partition{}
 	for _, id := range ids {

@@ -85,7 +85,9 @@ func TestALostMarkerCommitsNoAbortedRecord(t *testing.T) {
 		s.round(1)
 	}
 	for sequence, end := range []batch.MarkerKind{batch.Abort, batch.Commit} {
-		b := batch.NewBuilder(batch.BuilderOptions{Transactional: true, Producer: &batch.Producer{ID: 7, BaseSequence: int32(sequence)}})
+		b := batch.NewBuilder(batch.BuilderOptions{
+			Transactional: true, Producer: &batch.Producer{ID: 7, BaseSequence: int32(sequence)},
+		})
 		b.Append(s.now, nil, []byte("value"))
 		archive(must(b.Build()))
 		archive(batch.NewMarker(end, 7, 0, 0, s.now))
@@ -109,7 +111,8 @@ func TestALogThatEndsInAHoleHasItsLastOffset(t *testing.T) {
 	request := must(s.index().PointAt(s.Context(), Newest)).Request([]catalog.PartitionID{id})
 	request.AcceptHoles, request.Ends = true, map[catalog.PartitionID]types.Offset{id: 3}
 	holes := must(d.Poll(s.Context(), request, time.Minute)).Holes
-	if parts := must(d.Finished(request.Key())).logs[id].parts; parts[len(parts)-1].End != 3 || len(holes) != 1 || holes[0].To != 3 {
+	if parts := must(d.Finished(request.Key())).logs[id].parts; parts[len(parts)-1].End != 3 || len(holes) != 1 ||
+		holes[0].To != 3 {
 		t.Errorf("segments %+v and holes %+v", parts, holes)
 	}
 }

@@ -75,12 +75,13 @@ func (ix *Index) delete(ctx context.Context, objects []bucket.Object, dryRun boo
 		bucket.Object
 		err error
 	}
-	for o := range ahead(ctx, share[bucket.Object](deletesAtOnce), slices.Values(objects), func(ctx context.Context, o bucket.Object) outcome {
-		if dryRun {
-			return outcome{Object: o}
-		}
-		return outcome{o, ix.bucket.Delete(ctx, o.Name, o.VersionID)}
-	}) {
+	for o := range ahead(ctx, share[bucket.Object](deletesAtOnce), slices.Values(objects),
+		func(ctx context.Context, o bucket.Object) outcome {
+			if dryRun {
+				return outcome{Object: o}
+			}
+			return outcome{o, ix.bucket.Delete(ctx, o.Name, o.VersionID)}
+		}) {
 		switch {
 		case ctx.Err() != nil:
 			return

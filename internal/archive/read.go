@@ -65,7 +65,9 @@ func (s span) size() int64 {
 }
 
 func (s span) hole(p piece, problem string) Hole {
-	return Hole{Partition: p.Partition, From: p.from, To: p.to, Damage: Damage{Object: s.pack, Problem: problem}, Since: s.written}
+	return Hole{
+		Partition: p.Partition, From: p.from, To: p.to, Damage: Damage{Object: s.pack, Problem: problem}, Since: s.written,
+	}
 }
 
 // reading finds the extents of some partitions. It reads each manifest and each pack once.

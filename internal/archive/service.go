@@ -77,7 +77,8 @@ func Choose(ctx context.Context, b bucket.Bucket, id, own string) (*Index, error
 	case err != nil:
 		return nil, err
 	case id != "" && id == own:
-		return nil, errors.New("that is this cluster's own archive; restore from it with `tidemark mirror restore` and the same --archive")
+		return nil, errors.New("that is this cluster's own archive; restore from it with `tidemark mirror restore` and " +
+			"the same --archive")
 	case len(ids) == 0:
 		return nil, errors.New("there is no archive to read at that URL")
 	case id == "" && len(ids) == 1:

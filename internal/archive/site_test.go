@@ -61,7 +61,10 @@ func must[T any](value T, err error) T {
 }
 
 func newSite(t testing.TB) *site {
-	s := &site{TB: t, fs: vfs.NewMem(), memory: &buckettest.Memory{}, now: 1_000 * hour, refresh: 1000 * hour, nodes: map[types.BrokerID]*Uploader{}, coordinator: 1}
+	s := &site{
+		TB: t, fs: vfs.NewMem(), memory: &buckettest.Memory{}, now: 1_000 * hour, refresh: 1000 * hour,
+		nodes: map[types.BrokerID]*Uploader{}, coordinator: 1,
+	}
 	s.bucket = s.memory
 	s.restart(1)
 	return s
@@ -97,7 +100,9 @@ func (s *site) observe(node types.BrokerID) Observation {
 	for _, p := range s.partitions {
 		seen.Topics[p.id.Topic] = &catalog.Topic{ID: p.id.Topic, Name: p.name().Topic, Partitions: 1}
 		if p.leader == node {
-			seen.Led = append(seen.Led, Led{ID: p.id, Name: p.name(), Log: p.log, Compact: p.compact, Source: catalog.SourceRange{End: p.sourceEnd}})
+			seen.Led = append(seen.Led, Led{
+				ID: p.id, Name: p.name(), Log: p.log, Compact: p.compact, Source: catalog.SourceRange{End: p.sourceEnd},
+			})
 		}
 	}
 	if node == s.coordinator {

@@ -41,7 +41,8 @@ type stagedLog struct {
 	synced    chan error
 	unflushed int
 
-	// ahead are the holes that the log has not reached yet, and holes those that it has passed. marked says that holesFile exists.
+	// ahead are the holes that the log has not reached yet, and holes those that it has passed. marked says that
+	// holesFile exists.
 	ahead, holes []Hole
 	marked       bool
 
@@ -97,7 +98,9 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 }
 
 // fill appends to each log from an offset on.
-func (d *Downloads) fill(ctx context.Context, job *download, ix *Index, p *Point, from map[catalog.PartitionID]types.Offset) error {
+func (d *Downloads) fill(
+	ctx context.Context, job *download, ix *Index, p *Point, from map[catalog.PartitionID]types.Offset,
+) error {
 	checked := map[string]int64{}
 	_, err := ix.read(ctx, p, from, sink{
 		batches: func(id catalog.PartitionID, batches []byte) error {
@@ -116,7 +119,8 @@ func (d *Downloads) fill(ctx context.Context, job *download, ix *Index, p *Point
 				return s.noteHole(h)
 			}
 			return fmt.Errorf("cannot restore offsets %d to %d of %s, because %w; --accept-holes restores the other records, "+
-				"and the command archive verify, given the archive.url, lists all that is affected", h.From, h.To-1, s.options.TopicPartition, h.Damage)
+				"and the command archive verify, given the archive.url, lists all that is affected", h.From, h.To-1,
+				s.options.TopicPartition, h.Damage)
 		},
 	})
 	if err != nil {

@@ -52,7 +52,9 @@ func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string,
 }
 
 // EndWithin implements host.Node.
-func (n mirrorNode) EndWithin(ctx context.Context, tps []types.TopicPartition, twoPhase func(string, bool) bool) []transactions.Within {
+func (n mirrorNode) EndWithin(
+	ctx context.Context, tps []types.TopicPartition, twoPhase func(string, bool) bool,
+) []transactions.Within {
 	if s := n.services.Load(); s != nil && s.txns != nil {
 		return s.txns.EndWithin(ctx, tps, twoPhase)
 	}
@@ -111,7 +113,8 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), TransactionsDir: filepath.Join(b.dirs.First().Path, "transactions"),
 		NodeHealth:    nodeHealth,
 		RenumberedDir: filepath.Join(b.dirs.First().Path, renumberedDir),
-		Events:        events, EventHistory: history, Vault: b.vault, VaultWriter: b.vault, GroupTable: groups, Clients: handovers, IDs: b.fresh,
+		Events:        events, EventHistory: history, Vault: b.vault, VaultWriter: b.vault, GroupTable: groups,
+		Clients: handovers, IDs: b.fresh,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects, OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(),
 	})

@@ -8,7 +8,9 @@ import (
 
 // newHealth connects package health to the node's listeners, directories and metadata store.
 func newHealth(b *Broker) *health.Node {
-	n := &health.Node{ID: b.cfg.NodeID, Interfaces: health.PEMInterfaces(b.cfg), Quorum: func() health.Quorum { return quorumOf(b) }}
+	n := &health.Node{ID: b.cfg.NodeID, Interfaces: health.PEMInterfaces(b.cfg), Quorum: func() health.Quorum {
+		return quorumOf(b)
+	}}
 	for _, l := range b.cfg.Listeners {
 		if stores := b.credentials.Stores(l.Name); stores != nil {
 			n.Interfaces = append(n.Interfaces, health.Listener(l.Name, stores, b.cfg.ClientAuth(l.Name)))

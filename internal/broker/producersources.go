@@ -25,7 +25,9 @@ func (p producerSources) sequenceGap(g partition.SequenceGap) {
 	}
 }
 
-func (p producerSources) reexamine(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID) (bool, error) {
+func (p producerSources) reexamine(
+	ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID,
+) (bool, error) {
 	s := p.b.services.Load()
 	if s == nil || s.mirrors == nil {
 		return false, errors.New("the mirrors have not started yet")

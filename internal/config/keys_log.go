@@ -72,8 +72,11 @@ func keysFlush() []key {
 		{name: "log.flush.interval.ms", def: "9223372036854775807", rule: longs(0), bind: func(b *Broker) any { return &b.LogFlushMs }, doc: "Longest time a record stays unflushed."},
 		{name: "log.flush.scheduler.interval.ms", def: "9223372036854775807", rule: longs(1), bind: func(b *Broker) any { return &b.LogFlushSchedulerMs }, doc: "Interval between checks for partitions to flush."},
 		{name: "log.flush.offset.checkpoint.interval.ms", def: "60000", rule: longs(0), bind: func(b *Broker) any { return &b.LogFlushCheckpointMs }, doc: "Interval between recovery point checkpoints."},
-		{name: "log.flush.background.interval.ms", def: "30000", rule: longs(0), bind: func(b *Broker) any { return &b.LogFlushBackgroundMs },
-			own: true, doc: "Interval between background syncs of the logs that were written. A start after a crash reads only later writes. 0 turns them off."},
+		{name: "log.flush.background.interval.ms", def: "30000", rule: longs(0), bind: func(b *Broker) any {
+			return &b.LogFlushBackgroundMs
+		},
+			own: true, doc: "Interval between background syncs of the logs that were written. " +
+				"A start after a crash reads only later writes. 0 turns them off."},
 		{name: "log.flush.acks", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.LogFlushAcks }, own: true, doc: "Sync records to the leader's disk before acknowledging an acks=all write (group commit)."},
 		{name: "log.dir.reserve.bytes", def: "33554432", rule: longs(0), bind: func(b *Broker) any { return &b.LogDirReserveBytes }, own: true, doc: "Space set aside in each log directory so that metadata and checkpoints can be written on a full disk; at most a quarter of the disk. 0 disables the reserve."},
 		{name: "num.recovery.threads.per.data.dir", def: "4", rule: ints(1, 1024), bind: func(b *Broker) any { return &b.NumRecoveryThreadsPerDir }, doc: "Partitions opened concurrently per log directory."},

@@ -27,11 +27,19 @@ func keysMirror() []key {
 		{name: "mirror.acl.include", def: "*", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.ACLInclude }, doc: "ACLs to copy, as rules of the form resource;name;operation;permission;principal. * or an omitted field matches anything. Name and principal are RE2 expressions."},
 		{name: "mirror.acl.exclude", def: "CLUSTER;*;CLUSTER_ACTION", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.ACLExclude }, doc: "ACLs not to copy; same form as mirror.acl.include, which it overrides. The default keeps the source's brokers from acting as brokers here."},
 		{name: "mirror.scram.sync.ms", def: "10000", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.ScramSyncMs }, doc: "Interval between SCRAM user syncs; -1 disables them. Credentials are copied only from a Tidemark source, over TLS, with CLUSTER_ACTION or ALTER on its cluster. Otherwise users without local credentials are reported."},
-		{name: "mirror.throttle.bytes.per.second", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.ThrottleBytesPerSec }, doc: "Maximum rate at which each node fetches from a mirror's source; -1 for no limit."},
-		{name: "mirror.total.throttle.bytes.per.second", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.TotalBytesPerSec },
-			doc: "Maximum rate at which all nodes together fetch from a mirror's source, including verification; -1 for no limit."},
-		{name: "mirror.kept.retention.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.KeptRetentionMs },
-			doc: "How long the copy of a topic is kept after the source has deleted the topic; -1 keeps it until it is dropped. Needs feature level 8."},
+		{name: "mirror.throttle.bytes.per.second", def: "-1", rule: longs(-1), bind: func(b *Broker) any {
+			return &b.Mirror.ThrottleBytesPerSec
+		}, doc: "Maximum rate at which each node fetches from a mirror's source; -1 for no limit."},
+		{name: "mirror.total.throttle.bytes.per.second", def: "-1", rule: longs(-1), bind: func(b *Broker) any {
+			return &b.Mirror.TotalBytesPerSec
+		},
+			doc: "Maximum rate at which all nodes together fetch from a mirror's source, including verification; " +
+				"-1 for no limit."},
+		{name: "mirror.kept.retention.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any {
+			return &b.Mirror.KeptRetentionMs
+		},
+			doc: "How long the copy of a topic is kept after the source has deleted the topic; " +
+				"-1 keeps it until it is dropped. Needs feature level 8."},
 		{name: "mirror.fetch.max.bytes", def: "16777216", rule: int32s(1024), bind: func(b *Broker) any { return &b.Mirror.FetchMaxBytes }, doc: "Maximum bytes per fetch from the source."},
 		{name: "mirror.partition.fetch.bytes", def: "4194304", rule: int32s(1024), bind: func(b *Broker) any { return &b.Mirror.PartitionFetchBytes }, doc: "Maximum bytes per partition in a fetch from the source."},
 		{name: "mirror.fetch.min.bytes", def: "1", rule: int32s(0), bind: func(b *Broker) any { return &b.Mirror.FetchMinBytes }, doc: "Minimum bytes that a fetch waits for at the source."},

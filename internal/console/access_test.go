@@ -129,7 +129,9 @@ func TestTheTokenForReading(t *testing.T) {
 // TestRefusedRequestsAreCounted by what was wrong with them.
 func TestRefusedRequestsAreCounted(t *testing.T) {
 	m := telemetry.New()
-	addr := serveWith(t, Access{Tokens: tokensOf(t, token, "9876543210fedcba9876"), Audit: telemetry.NewAudit(m, telemetry.Discard())})
+	addr := serveWith(t, Access{
+		Tokens: tokensOf(t, token, "9876543210fedcba9876"), Audit: telemetry.NewAudit(m, telemetry.Discard()),
+	})
 	for _, given := range []string{"wrong", "9876543210fedcba9876"} {
 		req, err := http.NewRequest("DELETE", "http://"+addr+"/api/v1/mirrors/m", nil)
 		if err != nil {

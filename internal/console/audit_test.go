@@ -38,8 +38,12 @@ func (f *fakeMirrors) RecordRequest(_, mirror, _, text string) {
 func TestNamedTokensAreAuditedAndReloaded(t *testing.T) {
 	const onCall, deploy = "on-call-0123456789", "deploy-0123456789"
 	var logged bytes.Buffer
-	node, tokens := &fakeNode{registry: prometheus.NewRegistry()}, tokensOf(t, token+"\r\n\n# rotated yearly\non-call "+onCall, "")
-	s := &Server{node: node, access: Access{Tokens: tokens}, log: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))}
+	node, tokens := &fakeNode{registry: prometheus.NewRegistry()}, tokensOf(t,
+		token+"\r\n\n# rotated yearly\non-call "+onCall, "")
+	s := &Server{
+		node: node, access: Access{Tokens: tokens},
+		log: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError})),
+	}
 	allowed := func(secret, method, path, body string) bool {
 		r, w := httptest.NewRequest(method, "/api/v1"+path, strings.NewReader(body)), httptest.NewRecorder()
 		r.Header.Set("Authorization", "Bearer "+secret)
@@ -65,7 +69,8 @@ func TestNamedTokensAreAuditedAndReloaded(t *testing.T) {
 			t.Fatal(err)
 		}
 		tokens.loaded = time.Time{}
-		if allowed(onCall, "GET", "/mirrors", "") || allowed("", "GET", "/mirrors", "") || !allowed(deploy, "GET", "/mirrors", "") {
+		if allowed(onCall, "GET", "/mirrors", "") || allowed("", "GET", "/mirrors", "") ||
+			!allowed(deploy, "GET", "/mirrors", "") {
 			t.Errorf("after the file became %q, the last valid one does not apply", content)
 		}
 	}

@@ -49,7 +49,9 @@ func returnStatus(svc *kafkareturn.Service, ctx context.Context, name string, _ 
 	return st, err
 }
 
-func previewReturn(svc *kafkareturn.Service, ctx context.Context, name string, r status.ReturnRequest) (status.ReturnPlan, error) {
+func previewReturn(
+	svc *kafkareturn.Service, ctx context.Context, name string, r status.ReturnRequest,
+) (status.ReturnPlan, error) {
 	plan, err := svc.Preview(ctx, name, r)
 	for p := &plan; p != nil; p = p.Recommendation {
 		p.Findings = briefing.ReturnPlan(*p)

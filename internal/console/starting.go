@@ -52,7 +52,9 @@ func ServeStarting(ln net.Listener, access Access, startup Startup, log *slog.Lo
 		cancel()
 		return nil, errors.Join(err, duplicate.Close())
 	}
-	s := &Starting{Startup: startup, listener: secured, cancel: cancel, served: make(chan struct{}), released: make(chan struct{})}
+	s := &Starting{
+		Startup: startup, listener: secured, cancel: cancel, served: make(chan struct{}), released: make(chan struct{}),
+	}
 	s.server = &http.Server{
 		Handler: http.HandlerFunc(s.respond), ReadHeaderTimeout: readHeaderTimeout,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),

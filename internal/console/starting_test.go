@@ -19,7 +19,9 @@ func TestAStartingNodeReportsProgressAndHoldsOtherRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	startup := Startup{Hold: true, State: func() seeds.State { return seeds.State{} }, Progress: func() string { return "3 of 7" }}
+	startup := Startup{Hold: true, State: func() seeds.State {
+		return seeds.State{}
+	}, Progress: func() string { return "3 of 7" }}
 	starting, err := ServeStarting(ln, Access{}, startup, telemetry.Discard())
 	if err != nil {
 		t.Fatal(err)

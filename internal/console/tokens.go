@@ -57,7 +57,8 @@ func (t *Tokens) load() error {
 	}
 	for _, token := range readers {
 		if _, isAdmin := callers[token.Secret]; isAdmin {
-			return errors.New("http.read.token.file and http.token.file hold the same token, which would give readers full access; " +
+			return errors.New("http.read.token.file and http.token.file hold the same token, " +
+				"which would give readers full access; " +
 				"generate another with `openssl rand -hex 32`")
 		}
 		callers[token.Secret] = caller{name: token.Name, readOnly: true}

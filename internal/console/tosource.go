@@ -21,7 +21,9 @@ func sourceRestoreStatus(r *kafkareturn.Restorer, ctx context.Context, name stri
 	return st, err
 }
 
-func previewSourceRestore(r *kafkareturn.Restorer, ctx context.Context, name string, q status.SourceRestoreRequest) (status.SourceRestorePlan, error) {
+func previewSourceRestore(
+	r *kafkareturn.Restorer, ctx context.Context, name string, q status.SourceRestoreRequest,
+) (status.SourceRestorePlan, error) {
 	plan, err := r.Preview(ctx, name, q)
 	plan.Findings = briefing.SourceRestorePlan(plan)
 	return plan, err

@@ -222,7 +222,8 @@ func groupSegments(segs []pin, cfg Config) [][]pin {
 	for _, p := range segs {
 		n := len(out) - 1
 		fits := n >= 0 && bytes+p.size <= int64(cfg.SegmentBytes) &&
-			(index+p.entries.len())*indexEntrySize <= int64(cfg.SegmentIndexBytes) && (times+p.stamps.len())*timeEntrySize <= int64(cfg.SegmentIndexBytes)
+			(index+p.entries.len())*indexEntrySize <= int64(cfg.SegmentIndexBytes) &&
+			(times+p.stamps.len())*timeEntrySize <= int64(cfg.SegmentIndexBytes)
 		if fits {
 			_, fits = relative(p.next, out[n][0].seg.base)
 		}

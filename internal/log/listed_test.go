@@ -16,7 +16,8 @@ func TestARememberedListingMatchesTheDirectory(t *testing.T) {
 		if err := l.MkdirAll("/d"); err != nil {
 			t.Fatal(err)
 		}
-		names := rapid.SampledFrom([]string{FileName(0, logSuffix), FileName(0, indexSuffix), FileName(7, logSuffix), TimelineFile})
+		names := rapid.SampledFrom([]string{FileName(0, logSuffix), FileName(0, indexSuffix), FileName(7, logSuffix),
+			TimelineFile})
 		name := func(t *rapid.T) string { return join("/d", names.Draw(t, "name")) }
 		t.Repeat(map[string]func(*rapid.T){ // an operation may fail
 			"create": func(t *rapid.T) { _, _ = l.Create(name(t)) },

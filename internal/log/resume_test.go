@@ -142,7 +142,9 @@ func TestRecoveryFromSnapshotsEqualsAFullReplay(t *testing.T) {
 			case 4:
 				synced := l.RecoveryPoint()
 				interrupted := []func(){
-					func() {}, func() { _, _ = l.StartBackgroundSync() }, func() { _, _ = l.BeginClose() }, func() { _ = l.Roll() },
+					func() {}, func() {
+						_, _ = l.StartBackgroundSync()
+					}, func() { _, _ = l.BeginClose() }, func() { _ = l.Roll() },
 				}
 				interrupted[r.IntN(len(interrupted))]()
 				l.CloseUnclean()

@@ -38,7 +38,8 @@ func ReadTokens(file, firstName string) ([]NamedToken, error) {
 		return nil, fmt.Errorf("token file: %w", err)
 	}
 	if fi.Mode().Perm()&0o007 != 0 {
-		return nil, fmt.Errorf("token file %s is accessible to every user of this machine (mode %o): chmod 600 it, and generate a new token", file, fi.Mode().Perm())
+		return nil, fmt.Errorf("token file %s is accessible to every user of this machine (mode %o): chmod 600 it, "+
+			"and generate a new token", file, fi.Mode().Perm())
 	}
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -52,7 +53,8 @@ func ReadTokens(file, firstName string) ([]NamedToken, error) {
 			tokens[0].Secret = strings.TrimSpace(line)
 		case len(words) == 0 || strings.HasPrefix(words[0], "#"):
 		case len(words) != 2 || !tokenName.MatchString(words[0]):
-			return nil, fmt.Errorf("token file %s: token %d needs one line NAME TOKEN, with a name of letters, digits and ._@-", file, len(tokens)+1)
+			return nil, fmt.Errorf("token file %s: token %d needs one line NAME TOKEN, with a name of letters, "+
+				"digits and ._@-", file, len(tokens)+1)
 		case slices.ContainsFunc(tokens, func(t NamedToken) bool { return t.Secret == words[1] }):
 			return nil, fmt.Errorf("token file %s: token %d repeats an earlier one", file, len(tokens)+1)
 		default:
@@ -61,10 +63,12 @@ func ReadTokens(file, firstName string) ([]NamedToken, error) {
 	}
 	for _, t := range tokens {
 		if len(t.Secret) < tokenBytesMin || len(t.Secret) > tokenBytesMax {
-			return nil, fmt.Errorf("token file %s: %d characters; a token has %d to %d: `openssl rand -hex 32` makes one", file, len(t.Secret), tokenBytesMin, tokenBytesMax)
+			return nil, fmt.Errorf("token file %s: %d characters; a token has %d to %d: `openssl rand -hex 32` makes one",
+				file, len(t.Secret), tokenBytesMin, tokenBytesMax)
 		}
 		if strings.ContainsFunc(t.Secret, func(c rune) bool { return c <= ' ' || c > '~' }) {
-			return nil, fmt.Errorf("token file %s: a token is one line of printable ASCII without spaces: `openssl rand -hex 32` makes one", file)
+			return nil, fmt.Errorf("token file %s: a token is one line of printable ASCII without spaces: "+
+				"`openssl rand -hex 32` makes one", file)
 		}
 	}
 	return tokens, nil

@@ -43,7 +43,9 @@ type rule struct {
 
 // NewExclusions returns exclusions without a rule.
 func NewExclusions() *Exclusions {
-	return &Exclusions{producers: map[types.ProducerID][]*rule{}, ranges: map[types.TopicPartition][]*rule{}, records: map[position][]*rule{}}
+	return &Exclusions{
+		producers: map[types.ProducerID][]*rule{}, ranges: map[types.TopicPartition][]*rule{}, records: map[position][]*rule{},
+	}
 }
 
 func (x *Exclusions) add(list []*rule, r *rule) []*rule {

@@ -42,13 +42,16 @@ func TestExclusions(t *testing.T) {
 		want      string
 		unmatched []string
 	}{
-		"time":            {add: func(x *Exclusions) error { return x.AddTime("1970-01-01T01:00:00.001+01:00..1") }},
-		"other time":      {add: func(x *Exclusions) error { return x.AddTime("2..3") }, want: "0 1 2 4", unmatched: []string{"2..3"}},
-		"producer":        {add: func(x *Exclusions) error { x.AddProducer(1); return nil }, want: "0 2 4"},
-		"no idempotence":  {add: func(x *Exclusions) error { x.AddProducer(-1); return nil }, want: "1"},
-		"offsets":         {add: list("\ufefft:0:1-2\r\n\r\nt:0:2\nt:1:0"), want: "0 4", unmatched: []string{"t:1:0"}},
-		"exported":        {add: list(`{"topic":"t","partition":0,"offset":4,"timestamp":1}`), want: "0 1 2"},
-		"recreated topic": {add: list(`{"topic":"t","partition":0,"offset":4,"timestamp":2}`), want: "0 1 2 4", unmatched: []string{"t:0:4"}},
+		"time": {add: func(x *Exclusions) error { return x.AddTime("1970-01-01T01:00:00.001+01:00..1") }},
+		"other time": {add: func(x *Exclusions) error {
+			return x.AddTime("2..3")
+		}, want: "0 1 2 4", unmatched: []string{"2..3"}},
+		"producer":       {add: func(x *Exclusions) error { x.AddProducer(1); return nil }, want: "0 2 4"},
+		"no idempotence": {add: func(x *Exclusions) error { x.AddProducer(-1); return nil }, want: "1"},
+		"offsets":        {add: list("\ufefft:0:1-2\r\n\r\nt:0:2\nt:1:0"), want: "0 4", unmatched: []string{"t:1:0"}},
+		"exported":       {add: list(`{"topic":"t","partition":0,"offset":4,"timestamp":1}`), want: "0 1 2"},
+		"recreated topic": {add: list(`{"topic":"t","partition":0,"offset":4,"timestamp":2}`), want: "0 1 2 4",
+			unmatched: []string{"t:0:4"}},
 	} {
 		r := entry(t, "p", "d1", "p", "c1", "p")
 		r.Entry.Topic, r.Exclude = "t", NewExclusions()

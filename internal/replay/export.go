@@ -27,7 +27,9 @@ func Export(ctx context.Context, r Request, w io.Writer) error {
 	lines := json.NewEncoder(out)
 	lines.SetEscapeHTML(false)
 	err = eachSelected(ctx, &r, fates, new(Result), func(h *batch.Header, rec *batch.Record) error {
-		return lines.Encode(exportedRecord{Topic: r.Entry.Topic, Partition: r.Entry.Partition, ExportedRecord: vault.Exported(h, nil, rec)})
+		return lines.Encode(exportedRecord{
+			Topic: r.Entry.Topic, Partition: r.Entry.Partition, ExportedRecord: vault.Exported(h, nil, rec),
+		})
 	})
 	return errors.Join(err, out.Flush())
 }

@@ -65,7 +65,8 @@ func findPresent(ctx context.Context, r *Request, d destination, wanted func(*ba
 				return nil
 			}
 			return eachRecord(raw, func(rec *batch.Record) error {
-				if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil && rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
+				if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil &&
+					rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
 					p.renumbered[rec.Offset] = at.Renumbered.Begin + types.Offset(len(p.renumbered))
 				}
 				if !r.Deliver {

@@ -158,7 +158,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 }
 
 // eachSelected visits the records that the request replays, and counts the others in out.
-func eachSelected(ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result, visit func(*batch.Header, *batch.Record) error) error {
+func eachSelected(
+	ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result, visit func(*batch.Header, *batch.Record) error,
+) error {
 	n := int64(0)
 	return walk(ctx, r, func(h *batch.Header, raw []byte) error {
 		fate := fates[h.BaseOffset]

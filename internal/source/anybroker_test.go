@@ -9,7 +9,8 @@ import (
 )
 
 func TestALearnedAddressPassesToAnotherCluster(t *testing.T) {
-	for name, secured := range map[string][]kfake.Opt{"open": nil, "secured": {kfake.EnableSASL(), kfake.Superuser("PLAIN", "u", "p")}} {
+	for name, secured := range map[string][]kfake.Opt{"open": nil,
+		"secured": {kfake.EnableSASL(), kfake.Superuser("PLAIN", "u", "p")}} {
 		t.Run(name, func(t *testing.T) {
 			ours, other := newKfake(t), newKfake(t, append(secured, kfake.ClusterID("other"))...)
 			c := openTo(t, ours.ListenAddrs(), nil, Options{ClusterID: "source-cluster"})

@@ -56,8 +56,11 @@ func (c *Client) Producers(ctx context.Context, broker types.BrokerID, list []ty
 			}
 			producers := make([]Producer, 0, len(p.ActiveProducers))
 			for _, a := range p.ActiveProducers {
-				producers = append(producers, Producer{ID: types.ProducerID(a.ProducerID), Epoch: int16(a.ProducerEpoch), LastAt: types.Millis(a.LastTimestamp), LastSequence: a.LastSequence,
-					Transactional: a.CoordinatorEpoch >= 0 || a.CurrentTxnStartOffset >= 0})
+				producers = append(producers, Producer{
+					ID: types.ProducerID(a.ProducerID), Epoch: int16(a.ProducerEpoch),
+					LastAt: types.Millis(a.LastTimestamp), LastSequence: a.LastSequence,
+					Transactional: a.CoordinatorEpoch >= 0 || a.CurrentTxnStartOffset >= 0,
+				})
 			}
 			out[types.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = producers
 		}

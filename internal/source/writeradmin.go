@@ -56,7 +56,9 @@ func (w Writer) CreateTopic(ctx context.Context, controller types.BrokerID, t Ne
 	return d, err
 }
 
-func (w Writer) createTopic(ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool) (d TopicDefaults, err error) {
+func (w Writer) createTopic(
+	ctx context.Context, controller types.BrokerID, t NewTopic, validateOnly bool,
+) (d TopicDefaults, err error) {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: t.Name, NumPartitions: t.Partitions, ReplicationFactor: t.Replicas}
 	if constraints := t.Configs["confluent.placement.constraints"]; text(constraints) != "" { // they exclude both
 		topic.ReplicationFactor, t.Placement = -1, nil

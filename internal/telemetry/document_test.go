@@ -53,7 +53,8 @@ func document(t *testing.T) string {
 	for _, name := range names {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", name, kind[name], labels[name], help[name])
 	}
-	b.WriteString("\n`archive verify --metrics-file` writes `tidemark_archive_verified_timestamp_seconds`, the time of its last success.\n")
+	b.WriteString("\n`archive verify --metrics-file` writes `tidemark_archive_verified_timestamp_seconds`, " +
+		"the time of its last success.\n")
 	b.WriteString("\nThe embedded metadata store adds `" + strings.Join(etcdMetrics, "`, `") + "`.\n")
 	return b.String()
 }

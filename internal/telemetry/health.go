@@ -53,7 +53,8 @@ type HealthCollector func() HealthStat
 // Describe implements prometheus.Collector.
 func (HealthCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		certificateExpiry, diskFree, diskLeft, nodeRegistered, quorumLeader, quorumVoters, quorumDown, quorumBytes, quorumMaxBytes,
+		certificateExpiry, diskFree, diskLeft, nodeRegistered, quorumLeader, quorumVoters, quorumDown, quorumBytes,
+		quorumMaxBytes,
 	} {
 		ch <- d
 	}

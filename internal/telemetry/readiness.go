@@ -38,7 +38,8 @@ func NewReadinessCollector(assess func() []ReadinessStat) prometheus.Collector {
 		onlyAtSource: prometheus.NewDesc("tidemark_mirror_only_at_source_records", "After a failover, an upper bound on the records that only the old source has.", []string{"mirror"}, nil),
 		returnStart:  prometheus.NewDesc("tidemark_mirror_return_start_timestamp_seconds", "When the return to Kafka that is in progress began; 0 if there is none.", []string{"mirror"}, nil),
 		lastRun: prometheus.NewDesc("tidemark_mirror_last_run_timestamp_seconds",
-			"When this node last completed a drill or a verify; 0 if its event log has none.", []string{"mirror", "operation"}, nil),
+			"When this node last completed a drill or a verify; 0 if its event log has none.",
+			[]string{"mirror", "operation"}, nil),
 	}
 }
 

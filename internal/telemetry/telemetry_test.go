@@ -37,7 +37,9 @@ func full(t *testing.T) *Metrics {
 			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0}}}
 		})),
 		m.Register(HealthCollector(func() HealthStat {
-			return HealthStat{Expiries: map[string]time.Time{"quorum": {}}, Disks: []DiskStat{{Path: "d"}}, Quorum: QuorumStat{Voters: 3}}
+			return HealthStat{
+				Expiries: map[string]time.Time{"quorum": {}}, Disks: []DiskStat{{Path: "d"}}, Quorum: QuorumStat{Voters: 3},
+			}
 		})),
 		m.Register(NewArchiveCollector(func() ArchiveStat { return ArchiveStat{} })),
 		m.Register(NewHistoryCollector(func() []HistoryStat {

@@ -26,7 +26,8 @@ type Pipeline struct {
 
 func (p Pipeline) client(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	opts = append(opts, kgo.SeedBrokers(p.Seeds...), kgo.FetchMaxWait(100*time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond))
+	opts = append(opts, kgo.SeedBrokers(p.Seeds...), kgo.FetchMaxWait(100*time.Millisecond),
+		kgo.MetadataMinAge(100*time.Millisecond))
 	client, err := kgo.NewClient(append(opts, p.Options...)...)
 	if err != nil {
 		t.Fatal(err)
@@ -99,10 +100,12 @@ func (p Pipeline) Continue(ctx context.Context, t testing.TB) (inputs int, err e
 		output, fault := p.values(ctx, t, topic)
 		skipped, repeated, foreign := 0, 0, len(output)
 		for value := range input {
-			skipped, repeated, foreign = skipped+1-min(output[value], 1), repeated+max(output[value]-1, 0), foreign-min(output[value], 1)
+			skipped, repeated, foreign = skipped+1-min(output[value], 1), repeated+max(output[value]-1, 0),
+				foreign-min(output[value], 1)
 		}
 		if fault == nil && (skipped > 0 || topic != "repeating" && repeated+foreign > 0) {
-			fault = fmt.Errorf("%s: of %d inputs, %d are skipped and %d repeated; %d results have no input", topic, len(input), skipped, repeated, foreign)
+			fault = fmt.Errorf("%s: of %d inputs, %d are skipped and %d repeated; %d results have no input", topic,
+				len(input), skipped, repeated, foreign)
 		}
 		err = errors.Join(err, fault)
 	}

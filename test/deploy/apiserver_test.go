@@ -107,7 +107,8 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 	helm("upgrade", "dr", chart, "-f", valuesFile(t, everything))
 	helm("upgrade", "dr", chart, "-f", root+"/deploy/helm/production.yaml", "-f", valuesFile(t, "serviceAccountName: role\n"+
 		"monitoring: {enabled: false}\n"+ // this server lacks the Prometheus operator's resources
-		"podAnnotations: {scrape: true}\nvolumes: [{name: hook, configMap: {name: hook}}]\nvolumeMounts: [{name: hook, mountPath: /hook}]\n"))
+		"podAnnotations: {scrape: true}\nvolumes: [{name: hook, configMap: {name: hook}}]\nvolumeMounts: [{name: hook, "+
+		"mountPath: /hook}]\n"))
 	installed := parse(t, helm("get", "manifest", "dr"))
 	nodes, prune := installed["StatefulSet/dr"].text, installed["CronJob/dr-archive-prune"].text
 	if !strings.Contains(nodes, "dr-archive-write") || strings.Contains(nodes, "dr-archive-prune") ||

@@ -347,7 +347,8 @@ func TestAdoptionObeysACLs(t *testing.T) {
 		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256",
 		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="m";`}})
 	note := awaitSyncNote(t, standby, "producers", "may not read __transaction_state")
-	if note.ID != "transactions-unreadable" || !strings.Contains(note.Fix, "Read") || !strings.Contains(note.Fix, "__transaction_state") {
+	if note.ID != "transactions-unreadable" || !strings.Contains(note.Fix, "Read") ||
+		!strings.Contains(note.Fix, "__transaction_state") {
 		t.Errorf("note: %+v", note)
 	}
 	awaitEqual(t, a, b, 2)

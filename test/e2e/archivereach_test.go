@@ -127,13 +127,16 @@ func TestAReplacedStandbyRestoresFromTheOldArchive(t *testing.T) {
 
 	standby := startStandby(t, archivingTo(dir, quickHistory()...)...)
 	op := operate(t, standby)
-	if err := standby.Mirrors().Create(harness.Context(t), mirrorconfig.Spec{Name: "new", Bootstrap: []string{src.Addr}}); err != nil {
+	if err := standby.Mirrors().Create(harness.Context(t),
+		mirrorconfig.Spec{Name: "new", Bootstrap: []string{src.Addr}}); err != nil {
 		t.Fatal(err)
 	}
 	op.run("mirror", "start", "new")
 	op.run("mirror", "wait", "new")
-	wantPhrases(t, op.fails("mirror", "restore", "new", "--at", at, "--prefix", "old."), "--archive", id+" (from 20", "with 1 topic: orders")
-	wantPhrases(t, op.fails("mirror", "restore", "new", "--at", at, "--prefix", "old.", "--archive", "../"+id), "choose one of these")
+	wantPhrases(t, op.fails("mirror", "restore", "new", "--at", at, "--prefix", "old."), "--archive", id+" (from 20",
+		"with 1 topic: orders")
+	wantPhrases(t, op.fails("mirror", "restore", "new", "--at", at, "--prefix", "old.", "--archive", "../"+id),
+		"choose one of these")
 	wantPhrases(t, op.fails("mirror", "restore", "typo", "--at", at, "--prefix", "old.", "--archive", id), "under mirror m")
 	restore := func(more ...string) []string {
 		return append([]string{"mirror", "restore", "new", "--at", at, "--archive", id, "--yes"}, more...)
@@ -148,7 +151,8 @@ func TestAReplacedStandbyRestoresFromTheOldArchive(t *testing.T) {
 	wantRestored(t, src, "orders", []string{"a", "b", "c"})
 
 	losePacks(t, packs)
-	wantPhrases(t, op.fails(restore("--to-source", "--replace", "orders", "--accept-holes")...), "The source may have the records")
+	wantPhrases(t, op.fails(restore("--to-source", "--replace", "orders", "--accept-holes")...),
+		"The source may have the records")
 	said, _ := op.run(restore("--to-source", "--prefix", "rest.", "--accept-holes")...)
 	wantPhrases(t, said, "orders-0 (1 to 1)")
 	wantAtOffsets(t, src, "rest.orders", "0 a", "2 c")
@@ -178,7 +182,8 @@ func TestTopicsOfNoMirrorAreRestored(t *testing.T) {
 }
 
 func allowReading(t *testing.T, b *harness.Broker, principal string) {
-	rule := kadm.NewACLs().Allow(principal).AllowHosts("*").Topics("daily").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
+	rule := kadm.NewACLs().Allow(principal).AllowHosts("*").Topics("daily").Operations(kadm.OpRead).
+		ResourcePatternType(kadm.ACLPatternLiteral)
 	if done, err := b.Admin(t).CreateACLs(harness.Context(t), rule); err != nil || done[0].Err != nil {
 		t.Fatal(err, done)
 	}
@@ -197,7 +202,8 @@ func TestRebuildShowsWhatItChanges(t *testing.T) {
 		lost.CreateTopic(t, topic, 1, configs)
 		producer := lost.Client(t)
 		for _, days := range []int{-30, -30, -30, 0} {
-			if err := producer.ProduceSync(ctx, &kgo.Record{Topic: topic, Timestamp: time.Now().AddDate(0, 0, days)}).FirstErr(); err != nil {
+			if err := producer.ProduceSync(ctx, &kgo.Record{Topic: topic, Timestamp: time.Now().AddDate(0, 0, days)}).
+				FirstErr(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -223,7 +229,8 @@ func TestRebuildShowsWhatItChanges(t *testing.T) {
 	wantPhrases(t, said, "daily: retention deletes up to 3 offsets", `group "readers" has not read 1 offset`,
 		"daily: retention.ms: -1 -> 86400000", fmt.Sprintf("up to %d B of records", size/4*3))
 	op.run("archive", "rebuild", "--restore-retention", "--yes")
-	if strings.Contains(said, "forever") || retentionOf(t, fresh, "forever") != "-1" || retentionOf(t, fresh, "daily") != "86400000" {
+	if strings.Contains(said, "forever") || retentionOf(t, fresh, "forever") != "-1" ||
+		retentionOf(t, fresh, "daily") != "86400000" {
 		t.Errorf("the topics do not have the lost cluster's retention:\n%s", said)
 	}
 }

@@ -234,7 +234,8 @@ func TestHistorySurvivesRebalancingAndALostNode(t *testing.T) {
 	}
 	c.Nodes[held[0]].Stop(t)
 	harness.Eventually(t, "the node is down", func() bool { _, up := c.Nodes[other].Image().Broker(held[0]); return !up })
-	if says, _ := op.run("mirror", "restore", "m", "--at", at, "--prefix", "old."); !strings.Contains(says, fmt.Sprintf("broker %d is down", held[0])) {
+	if says, _ := op.run("mirror", "restore", "m", "--at", at, "--prefix", "old."); !strings.Contains(says,
+		fmt.Sprintf("broker %d is down", held[0])) {
 		t.Errorf("the restore says %s", says)
 	}
 	wantRestored(t, c.Nodes[other], "old.orders", good)
@@ -267,7 +268,8 @@ func TestUndoOfADeletionHasTheLastRecords(t *testing.T) {
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	op, producer := operate(t, standby), src.Client(t)
 	for i, v := range values {
-		if err := producer.ProduceSync(harness.Context(t), &kgo.Record{Topic: "orders", Value: []byte(v)}).FirstErr(); err != nil {
+		if err := producer.ProduceSync(harness.Context(t), &kgo.Record{Topic: "orders", Value: []byte(v)}).
+			FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		if i == 9 { // the history records nothing more until the deletion

@@ -58,7 +58,9 @@ func (s *agingStandby) pass(t *testing.T, d time.Duration) {
 func (s *agingStandby) lose(t *testing.T, source *harness.Broker) {
 	source.Stop(t)
 	harness.Eventually(t, "the standby notices", func() bool {
-		return !slices.ContainsFunc(status(t, s.Broker).Partitions, func(p mirrorstatus.PartitionStatus) bool { return p.Reason == "" })
+		return !slices.ContainsFunc(status(t, s.Broker).Partitions, func(p mirrorstatus.PartitionStatus) bool {
+			return p.Reason == ""
+		})
 	})
 }
 

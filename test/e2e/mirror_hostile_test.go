@@ -74,7 +74,8 @@ func TestPendingGroupOffset(t *testing.T) {
 	commit(t, kadm.NewClient(c), "others", "t", 1)
 	harness.Eventually(t, "the offset waits", func() bool {
 		d, err := standby.Mirrors().Describe(harness.Context(t), "m")
-		return err == nil && len(d.Groups) == 1 && d.Groups[0].Reason == "PENDING" && d.Groups[0].Source == 3 && d.Groups[0].Standby == 1
+		return err == nil && len(d.Groups) == 1 && d.Groups[0].Reason == "PENDING" && d.Groups[0].Source == 3 &&
+			d.Groups[0].Standby == 1
 	})
 	st := failover(t, standby)
 	if at := committed(t, standby.Admin(t), "readers", "t", 0); at != 1 {

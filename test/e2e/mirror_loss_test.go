@@ -56,7 +56,8 @@ func TestLossIsStatedWithoutTheSource(t *testing.T) {
 			continue
 		}
 		taken := p.Promotion.LastMirroredOffset
-		if l := p.Loss; !l.Known || l.Records != int64(records-taken) || l.SrcEnd != types.Offset(records) || l.Ms != mirrorstatus.UnknownMs {
+		if l := p.Loss; !l.Known || l.Records != int64(records-taken) || l.SrcEnd != types.Offset(records) ||
+			l.Ms != mirrorstatus.UnknownMs {
 			t.Errorf("after the failover: %+v, taken up to %d", l, taken)
 		}
 	}

@@ -46,7 +46,9 @@ func TestTopicChurnNeedsNoOperator(t *testing.T) {
 	t.Parallel()
 	source, standby := harness.StartBroker(t), startStandby(t)
 	source.CreateTopic(t, "lasting", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.kept.retention.ms": "0"}})
+	mirrorOf(t, standby, mirrorconfig.Spec{
+		Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.kept.retention.ms": "0"},
+	})
 	harness.Eventually(t, "the standby is ready", func() bool {
 		check, err := standby.Mirrors().Check(harness.Context(t), "m")
 		return err == nil && check.Ready

@@ -21,7 +21,8 @@ func TestARequestThatIsTooOldIsLoggedWithItsClient(t *testing.T) {
 	conn, err := net.Dial("tcp", n.Addr)
 	authtest.Check(t, err)
 	defer conn.Close()
-	_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("lag-exporter")).AppendRequest(nil, kmsg.NewPtrListOffsetsRequest(), 1))
+	_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("lag-exporter")).AppendRequest(nil,
+		kmsg.NewPtrListOffsetsRequest(), 1))
 	authtest.Check(t, err)
 	authtest.Check(t, n.AwaitLog("lag-exporter", "ListOffsets 0"))
 }

@@ -49,7 +49,8 @@ func TestApplicationsContinueFromARestore(t *testing.T) {
 		for _, topic := range copier.PipelineTopics {
 			src.CreateTopic(t, topic, 2, nil)
 		}
-		standby := startStandby(t, slices.Concat(quickHistory(), archivingTo(dir, fewOffsets, harness.WithSetting("mirror.transaction.sample.ms", "20")))...)
+		standby := startStandby(t, slices.Concat(quickHistory(),
+			archivingTo(dir, fewOffsets, harness.WithSetting("mirror.transaction.sample.ms", "20")))...)
 		mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 		op, apps := operate(t, standby), copier.Pipeline{Seeds: []string{src.Addr}, Options: opts}
 		stopFeed, stopApps := apps.Feed(t), apps.Start(t)

@@ -63,7 +63,8 @@ func TestRestoreAtATidemarkSource(t *testing.T) {
 	if said := op.fails(restore("--to-source", "--replace", "orders", "--plan", plan.Plan, "--at", "0s")...); !strings.Contains(said, "out of date") {
 		t.Errorf("the plan holds for another time:\n%s", said)
 	}
-	if said, _ := op.run(restore("--to-source", "--replace", "orders", "--plan", plan.Plan)...); !strings.Contains(said, "--to-source --finish") {
+	if said, _ := op.run(restore("--to-source", "--replace", "orders", "--plan", plan.Plan)...); !strings.Contains(said,
+		"--to-source --finish") {
 		t.Errorf("it does not say how to put retention back:\n%s", said)
 	}
 	wantRestored(t, src, "orders", good)

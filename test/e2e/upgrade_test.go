@@ -289,7 +289,8 @@ func gates() []gate {
 		}},
 		{level: meta.LevelLongRunning, below: func(u *upgrade) {
 			u.checkForms(u.nodes[0], meta.LevelLongRunning-1)
-			u.command(u.nodes[0], 1, "needs feature level 8", "mirror", "alter", "m", "-c", "mirror.kept.retention.ms=60000", "--yes")
+			u.command(u.nodes[0], 1, "needs feature level 8", "mirror", "alter", "m", "-c",
+				"mirror.kept.retention.ms=60000", "--yes")
 		}, within: func(u *upgrade) {
 			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.kept.retention.ms=60000", "--yes")
 		}},

@@ -200,7 +200,8 @@ func (f *fleet) stopForReturn() {
 func (f *fleet) returnToKafka(kafka string) {
 	f.stopForReturn()
 	admin := []string{"--admin-config", authtest.File(f.t, "client.id=return\n"), "--wait", waitLimit.String()}
-	_, stdout, stderr := f.node.Command(slices.Concat([]string{"mirror", "return", "standby", "--append", "*", "--dry-run", "-o", "wide"}, admin)...)
+	_, stdout, stderr := f.node.Command(slices.Concat([]string{"mirror", "return", "standby", "--append", "*",
+		"--dry-run", "-o", "wide"}, admin)...)
 	expectText(f.t, strings.Join(strings.Fields(stdout+stderr), " "), "Choose --rebuild for these topics", "completed-out", "new uid")
 	for _, j := range f.jobs {
 		admin = append(admin, "--rebuild", j.out())
@@ -290,7 +291,9 @@ func TestLostTail(t *testing.T) {
 	f.mirror("pause")
 	f.process(f.address, numbers(200, 250))
 	j.checkpoint = f.flink.ask("checkpoint", j.name)
-	await.NoErrorEvery(t, poll, waitLimit, "Kafka has the commit", func() error { return f.compare(f.address, j.out(), numbers(0, 250)) })
+	await.NoErrorEvery(t, poll, waitLimit, "Kafka has the commit", func() error {
+		return f.compare(f.address, j.out(), numbers(0, 250))
+	})
 	f.kafka.Kill(1)
 	f.flink.kill()
 	f.flink = startEngine(t)
@@ -321,7 +324,8 @@ func TestLostTail(t *testing.T) {
 		}
 		return stdout
 	}
-	_, preview, _ := f.node.Command("mirror", "return", "standby", "--dry-run", "--admin-config", authtest.File(t, "client.id=return\n"))
+	_, preview, _ := f.node.Command("mirror", "return", "standby", "--dry-run", "--admin-config",
+		authtest.File(t, "client.id=return\n"))
 	runPrinted(runPrinted(preview, "mirror return standby --plan"), "vault replay --return")
 	f.start(f.address, "source=lowered", "sink=returned")
 	f.expectOutput(f.address, slices.Concat(numbers(0, 250), numbers(300, 400)))

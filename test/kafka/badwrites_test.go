@@ -21,7 +21,8 @@ import (
 // copyExactlyOnce runs an application that copies each record to the same partition of another topic.
 func (r *restoreCase) copyExactlyOnce(group, input, output string) (stop func()) {
 	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(r.kafka), kgo.TransactionalID(group), kgo.ConsumerGroup(group),
-		kgo.ConsumeTopics(input), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond), partitioned())
+		kgo.ConsumeTopics(input), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond),
+		partitioned())
 	r.must(err)
 	ctx, cancel := context.WithCancel(r.ctx)
 	var running sync.WaitGroup
@@ -101,7 +102,9 @@ func (r *restoreCase) badWrites() {
 		for range 100 {
 			pay("good", 1000+len(written[0])+len(written[1]))
 		}
-		past, err := r.api.Restore(r.ctx, "standby", status.RestoreRequest{At: "0s", Topics: []string{output}, Prefix: "old.", DryRun: true})
+		past, err := r.api.Restore(r.ctx, "standby", status.RestoreRequest{
+			At: "0s", Topics: []string{output}, Prefix: "old.", DryRun: true,
+		})
 		r.at = status.TimeText(past.At)
 		if err == nil && past.Topics[0].Partitions[0].End < 30 {
 			err = fmt.Errorf("it has %+v", past.Topics)
@@ -116,8 +119,10 @@ func (r *restoreCase) badWrites() {
 
 	var blocked string
 	for _, half := range [][]string{{"--group", group}, {"--replace", output}, {"--replace", input}} {
-		code, said, _ := r.nodes[0].tidemark(append([]string{"mirror", "restore", "standby", "--to-source", "--at", r.at, "--yes", r.as("admin")}, half...)...)
-		if code != 1 || !strings.Contains(said, "split-application:") || !strings.Contains(said, "--replace "+input+" --replace "+output) {
+		code, said, _ := r.nodes[0].tidemark(append([]string{"mirror", "restore", "standby", "--to-source", "--at", r.at,
+			"--yes", r.as("admin")}, half...)...)
+		if code != 1 || !strings.Contains(said, "split-application:") ||
+			!strings.Contains(said, "--replace "+input+" --replace "+output) {
 			r.t.Fatalf("%v exits with %d, and should propose both topics:\n%s", half, code, said)
 		}
 		blocked = said
@@ -131,7 +136,8 @@ func (r *restoreCase) badWrites() {
 	bad := regexp.MustCompile(`.*"bad-.*\n`).FindAllString(r.runPrinted(restored, "List those records."), -1)
 	file := filepath.Join(r.t.TempDir(), "bad.jsonl")
 	r.must(os.WriteFile(file, []byte(strings.Join(bad, "")), 0o600))
-	if said := r.runPrinted(restored, "--exclude-file.", "--exclude-file", file, "--yes"); !strings.Contains(said, "Left out 12 records that you") {
+	if said := r.runPrinted(restored, "--exclude-file.", "--exclude-file", file, "--yes"); !strings.Contains(said,
+		"Left out 12 records that you") {
 		r.t.Error("the replay does not count the bad records")
 	}
 

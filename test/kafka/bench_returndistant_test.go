@@ -87,8 +87,11 @@ func BenchmarkDistantReturnPackets(b *testing.B) {
 	for buffers, mib := range map[string]int{"102400": 48, "-1": 384} { // Kafka's default, and the kernel's tuning
 		b.Run("buffers"+buffers, func(b *testing.B) {
 			near, far := delayedNamespaces(b)
-			source := cluster.Start(b, cluster.Options{Combined: true, At: func(int) cluster.Place { return near }, Props: map[string]string{
-				"broker.session.timeout.ms": "300000", "socket.receive.buffer.bytes": buffers, "socket.send.buffer.bytes": buffers}}).Bootstrap()
+			source := cluster.Start(b, cluster.Options{Combined: true, At: func(int) cluster.Place {
+				return near
+			}, Props: map[string]string{
+				"broker.session.timeout.ms": "300000", "socket.receive.buffer.bytes": buffers,
+				"socket.send.buffer.bytes": buffers}}).Bootstrap()
 			dial := kgo.Dialer(near.Dial)
 			regions{source: source, dial: dial}.fill(b, "peer", 64, 1_000_000) // warms Kafka up
 			regions{source: source, dial: dial}.fill(b, "plain", 1, 1_000_000)

@@ -30,7 +30,8 @@ func TestVersionsExactlyOnceFromCompactedOffsets(t *testing.T) {
 		createTopic(ctx, t, cl, "copies", 3, 2)
 		copies := copier.Copier{Group: "copier", Input: "words", Output: "copies", PerTransaction: 100, ValueBytes: 500}
 		stopCopier := copies.Start(t, strings.Split(kafka.Bootstrap(), ","))
-		stopFeed := streams.FeedWords(t, kafka.Bootstrap(), "words", wordsPerSecond, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+		stopFeed := streams.FeedWords(t, kafka.Bootstrap(), "words", wordsPerSecond,
+			kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 		eventually(t, time.Minute, "the offsets topic is compacted", func() error {
 			if _, err := kadm.NewClient(cl).FetchOffsets(ctx, copies.Group); err != nil {
 				return err

@@ -48,7 +48,8 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		p.grantStepByStep()
 
 		// exactly_once_v2 needs Kafka 2.5.
-		app, hasStreams, stopApp := streams.Count{ID: "count", Input: "words", Output: "counts"}, version != cluster.V21, func() {}
+		app, hasStreams, stopApp := streams.Count{ID: "count", Input: "words", Output: "counts"}, version != cluster.V21,
+			func() {}
 		p.kafka.SetFetchQuota("user", "mirror", 200_000)
 		stopFeed := streams.FeedWords(t, p.kafka.AdminBootstrap(), "words", 200)
 		failover := "mirror failover standby --yes -o json"

@@ -23,7 +23,8 @@ func (r returnCase) loseFence(topic string) {
 			return nil
 		})
 	}
-	fence := kadm.NewACLs().Deny("User:*").DenyHosts("*").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpWrite)
+	fence := kadm.NewACLs().Deny("User:*").DenyHosts("*").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).
+		Operations(kadm.OpWrite)
 	_, err := r.admin(r.kafka).DeleteACLs(r.ctx, fence)
 	r.must(err)
 	awaitSituation(status.SituationSplitBrain)
@@ -34,10 +35,12 @@ func (r returnCase) loseFence(topic string) {
 // checkFindsWhatOnlyKafkaAllows relies on a setting whose value Kafka hides, and on one that it leaves at its default.
 func checkFindsWhatOnlyKafkaAllows(s *realSource) {
 	s.create("unguarded")
-	n := startStandby(s.t, s.AdminBootstrap(), "--topics", "unguarded", "--set", "authorizer=acl", "--set", "transaction.max.timeout.ms=60000")
+	n := startStandby(s.t, s.AdminBootstrap(), "--topics", "unguarded", "--set", "authorizer=acl", "--set",
+		"transaction.max.timeout.ms=60000")
 	eventually(s.t, time.Minute, "the findings", func() error {
 		_, out, _ := n.tidemark("mirror", "check", "standby")
-		for _, want := range []string{"FAIL acls these need no ACL", "FAIL features transaction.max.timeout.ms is 900000", "PASS way-back"} {
+		for _, want := range []string{"FAIL acls these need no ACL", "FAIL features transaction.max.timeout.ms is 900000",
+			"PASS way-back"} {
 			if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 				return fmt.Errorf("no %q in %s", want, out)
 			}

@@ -33,12 +33,14 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 		for name, run := range map[string]func(*harmCase){
 			"settings": (*harmCase).settings, "policy": (*harmCase).policy, "older": (*harmCase).older, "erased": (*harmCase).erased,
 			"finish": (*harmCase).finish, "rights": (*harmCase).rights, "rebuild": (*harmCase).rebuild, "padding": (*harmCase).padding,
-			"undo": (*harmCase).undo, "twice": (*harmCase).twice, "forbidden": (*harmCase).forbidden, "shortened": (*harmCase).shortened,
-			"operator": (*harmCase).operator, "fullvault": (*harmCase).fullVault,
+			"undo": (*harmCase).undo, "twice": (*harmCase).twice, "forbidden": (*harmCase).forbidden,
+			"shortened": (*harmCase).shortened,
+			"operator":  (*harmCase).operator, "fullvault": (*harmCase).fullVault,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1, "log.retention.check.interval.ms=1000", "vault.max.bytes=1048576"),
+				r := &harmCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1,
+					"log.retention.check.interval.ms=1000", "vault.max.bytes=1048576"),
 					name, kafka.Bootstrap()}}, settings}
 				r.progress = r.api.SourceRestoreStatus
 				run(r)
@@ -80,7 +82,8 @@ func replaceWithRelease(t *testing.T, kafka *cluster.Cluster) (afterRestart func
 		r.requireSettings(early, "retention.ms=-1")
 		r.requireSettings(late, "max.message.bytes=78", "retention.ms=-1")
 		eventually(t, time.Minute, "the check finds the topic", func() error {
-			if _, out, said := r.nodes[0].tidemark("mirror", "check", "standby", "-o", "json"); !strings.Contains(out, "--finish --admin-config admin.properties --topic="+late) {
+			if _, out, said := r.nodes[0].tidemark("mirror", "check", "standby", "-o", "json"); !strings.Contains(out,
+				"--finish --admin-config admin.properties --topic="+late) {
 				return errors.New(out + said)
 			}
 			return nil

@@ -20,13 +20,16 @@ import (
 func TestReturnToASharedKafka(t *testing.T) {
 	relays := []*relay.Relay{relay.Start(t), relay.Start(t)}
 	kafka := cluster.Start(t, cluster.Options{Brokers: 2, Combined: true, Advertised: []int{relays[0].Port(), relays[1].Port()},
-		Props: map[string]string{"default.replication.factor": "1", "min.insync.replicas": "1", "broker.session.timeout.ms": "60000"}})
+		Props: map[string]string{
+			"default.replication.factor": "1", "min.insync.replicas": "1", "broker.session.timeout.ms": "60000",
+		}})
 	for i, via := range relays {
 		via.Point(fmt.Sprint("127.0.0.1:", kafka.Node(i+1).Port))
 	}
 	for name, run := range map[string]func(*sharedCase){"created": (*sharedCase).created, "expiring": (*sharedCase).expiring} {
 		t.Run(name, func(t *testing.T) {
-			run(&sharedCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1), name, relays[0].Addr()}}, relays})
+			run(&sharedCase{restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), 1), name,
+				relays[0].Addr()}}, relays})
 		})
 	}
 }
@@ -68,9 +71,11 @@ func (r *sharedCase) created() {
 	cl, admin := client(r.t, r.kafka), r.admin(r.kafka)
 	createTopic(r.ctx, r.t, cl, deleted, 1, 2, "min.insync.replicas", "2", "local.retention.ms", "3600000")
 	createTopic(r.ctx, r.t, cl, raced, 3, 2)
-	onSecond := []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Partition: 0, Replicas: []int32{2}}, {Partition: 1, Replicas: []int32{2}}}
+	onSecond := []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Partition: 0, Replicas: []int32{2}},
+		{Partition: 1, Replicas: []int32{2}}}
 	_, err := cl.Request(r.ctx, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000,
-		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: pinned, NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: onSecond}}})
+		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: pinned, NumPartitions: -1, ReplicationFactor: -1,
+			ReplicaAssignment: onSecond}}})
 	r.must(err)
 	r.write(r.kafka, raced, 2, 5, "old")
 	r.mirror("create", "--source", r.secured, "--topics", r.name+".*")
@@ -86,7 +91,8 @@ func (r *sharedCase) created() {
 		create := request.(*kmsg.CreateTopicsRequest)
 		if !throttled.Swap(true) {
 			return &kmsg.CreateTopicsResponse{Version: create.Version,
-				Topics: []kmsg.CreateTopicsResponseTopic{{Topic: create.Topics[0].Topic, ErrorCode: kerr.ThrottlingQuotaExceeded.Code}}}
+				Topics: []kmsg.CreateTopicsResponseTopic{{Topic: create.Topics[0].Topic,
+					ErrorCode: kerr.ThrottlingQuotaExceeded.Code}}}
 		}
 		if create.Topics[0].Topic == raced && !create.ValidateOnly && !overtaken.Swap(true) {
 			if _, err := admin.CreateTopic(r.ctx, 1, 1, nil, raced); err != nil {
@@ -99,7 +105,8 @@ func (r *sharedCase) created() {
 	r.goBack(0, "", "--rebuild", pinned, "--rebuild", raced)
 	r.requireEqual(want, r.read(r.kafka, deleted, raced))
 	r.requireSettings(deleted, "local.retention.ms=3600000", "min.insync.replicas=2")
-	if got := fmt.Sprint(len(r.brokersOf(deleted)[0]), len(r.brokersOf(raced)[0]), r.brokersOf(pinned)); got != "2 2 [[2] [2]]" || !overtaken.Load() {
+	if got := fmt.Sprint(len(r.brokersOf(deleted)[0]), len(r.brokersOf(raced)[0]),
+		r.brokersOf(pinned)); got != "2 2 [[2] [2]]" || !overtaken.Load() {
 		r.t.Errorf("the replicas are %s, want 2 2 [[2] [2]]", got)
 	}
 }
@@ -133,7 +140,9 @@ func (r *sharedCase) expiring() {
 	abort := []string{"mirror", "restore", "standby", "--to-source", "--abort", "--yes"}
 	r.before(kmsg.Produce, func(request kmsg.Request) kmsg.Response {
 		denied := []kmsg.ProduceResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}
-		return &kmsg.ProduceResponse{Version: request.GetVersion(), Topics: []kmsg.ProduceResponseTopic{{Topic: topic, Partitions: denied}}}
+		return &kmsg.ProduceResponse{
+			Version: request.GetVersion(), Topics: []kmsg.ProduceResponseTopic{{Topic: topic, Partitions: denied}},
+		}
 	})
 	r.expect(1, "TOPIC_AUTHORIZATION_FAILED", abort...)
 	r.awaitCommitted(r.kafka, group, topic, 11)

@@ -68,7 +68,8 @@ func (r *distantReturn) commitSmall(n int) {
 
 func (r *distantReturn) commitTwo(cl *kgo.Client, size int) error {
 	record := func() *kgo.Record { return kgo.KeySliceRecord([]byte(rand.Text()), bytes.Repeat([]byte("v"), size)) }
-	return cmp.Or(cl.BeginTransaction(), cl.ProduceSync(r.ctx, record(), record()).FirstErr(), cl.EndTransaction(r.ctx, kgo.TryCommit))
+	return cmp.Or(cl.BeginTransaction(), cl.ProduceSync(r.ctx, record(), record()).FirstErr(),
+		cl.EndTransaction(r.ctx, kgo.TryCommit))
 }
 
 var quickCompaction = []string{"cleanup.policy", "compact", "segment.ms", "600000", "min.cleanable.dirty.ratio", "0"}

@@ -120,7 +120,8 @@ func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 	// run starts the applications and returns once they have produced output. Nothing is purged, so that all can be compared.
 	run := func(bootstrap string) (stopFeed, killCount func()) {
 		before := committedTotal(r.ctx, t, bootstrap, count.ID)
-		killCount = count.Start(t, bootstrap, "repartition.purge.interval.ms=9000000000000", "session.timeout.ms=10000", "transaction.timeout.ms=20000", "commit.interval.ms=500")
+		killCount = count.Start(t, bootstrap, "repartition.purge.interval.ms=9000000000000", "session.timeout.ms=10000",
+			"transaction.timeout.ms=20000", "commit.interval.ms=500")
 		stopFeed = streams.FeedWords(t, bootstrap, "words", 20)
 		adm := r.admin(bootstrap)
 		pace := time.NewTicker(500 * time.Millisecond)

@@ -23,7 +23,8 @@ import (
 
 func TestReturnReportsWhatItChanges(t *testing.T) {
 	runReturnCases(t, safetyCase{"tails", 3, returnCase.tails}, safetyCase{"permissions", 1, returnCase.permissions},
-		safetyCase{"skipped", 1, returnCase.skipped}, safetyCase{"moved", 1, returnCase.moved}, safetyCase{"arrivals", 3, returnCase.arrivals})
+		safetyCase{"skipped", 1, returnCase.skipped}, safetyCase{"moved", 1, returnCase.moved},
+		safetyCase{"arrivals", 3, returnCase.arrivals})
 }
 
 // entries lists the vault entries of all nodes, as topic and cause by whether they are replayed.
@@ -55,7 +56,8 @@ func (r returnCase) tails() {
 	r.commit(r.here, "audit", appended, 8)
 	r.commit(r.kafka, "forgotten", rebuilt, 3)
 	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt}
-	for _, text := range []string{`Group "billing" skips 7 records of tails.appended`, `Group "billing" skips 7 records of tails.rebuilt`,
+	for _, text := range []string{`Group "billing" skips 7 records of tails.appended`,
+		`Group "billing" skips 7 records of tails.rebuilt`,
 		`Group "audit" will read 6 records of tails.appended again`, "start these groups at once: billing."} {
 		r.goBack(0, text, append(args, "--dry-run")...)
 	}
@@ -131,7 +133,8 @@ func (r returnCase) permissions() {
 	} {
 		r.grant(kadm.NewACLs().Allow("User:writer").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(step.grant))
 		eventually(r.t, time.Minute, step.text, func() error {
-			if _, _, said := r.nodes[0].tidemark("mirror", "return", "standby", r.as("writer"), "--dry-run", "-o", "wide"); !strings.Contains(strings.Join(strings.Fields(said), " "), step.text) {
+			if _, _, said := r.nodes[0].tidemark("mirror", "return", "standby", r.as("writer"), "--dry-run", "-o",
+				"wide"); !strings.Contains(strings.Join(strings.Fields(said), " "), step.text) {
 				return fmt.Errorf("%s", said)
 			}
 			return nil

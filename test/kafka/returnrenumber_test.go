@@ -80,7 +80,9 @@ func (r returnCase) renumbered() {
 	member := client(r.t, r.here, kgo.ConsumerGroup(app), kgo.ConsumeTopics(orders), kgo.DisableAutoCommit())
 	member.PollRecords(r.ctx, 1)
 	r.start(status.ReturnRequest{MoveClients: true})
-	r.awaitReturn("it waits for the consumer", func(st status.ReturnStatus) bool { return strings.Contains(st.Waiting, "renumbered: "+app) })
+	r.awaitReturn("it waits for the consumer", func(st status.ReturnStatus) bool {
+		return strings.Contains(st.Waiting, "renumbered: "+app)
+	})
 	member.Close()
 	st := r.awaitReturn("it is done", isDone)
 	if len(st.Unrecovered) != 1 || st.Unrecovered[0].Records != 1 || len(st.ToReview) > 0 {
@@ -162,7 +164,9 @@ func (r returnCase) unequalReplicas() {
 	r.write(r.here, table, partition, 1, "later")
 	now := r.read(r.here, table)[key]
 	before[key] = append(before[key], now[len(now)-1])
-	r.awaitReturn("it waits for that node", func(st status.ReturnStatus) bool { return strings.Contains(st.Waiting, "start broker 3") })
+	r.awaitReturn("it waits for that node", func(st status.ReturnStatus) bool {
+		return strings.Contains(st.Waiting, "start broker 3")
+	})
 	compacting.start()
 	compacting.waitReady()
 	r.goBack(0, "NEW OFFSETS")

@@ -18,7 +18,8 @@ import (
 func (r *harmCase) forbidden() {
 	const thirtyDays = "2592000000"
 	table, limited := r.seed(r.kafka, ".fixedpolicy", "cleanup.policy", "compact"), r.seed(r.kafka, ".createlimited-alterlimited")
-	capped, legacy := r.seed(r.kafka, ".capped", "retention.ms", "3600000"), r.seed(r.kafka, ".weekatmost", "retention.ms", thirtyDays)
+	capped, legacy := r.seed(r.kafka, ".capped", "retention.ms", "3600000"), r.seed(r.kafka, ".weekatmost",
+		"retention.ms", thirtyDays)
 	zipped, recent := r.seed(r.kafka, ".nogzip", "compression.type", "gzip"), r.seed(r.kafka, ".recent")
 	all := []string{table, limited, capped, legacy, zipped, recent}
 	r.follow(table)
@@ -99,7 +100,9 @@ func (r *harmCase) operator() {
 	r.goBack(0, "caught up", "--keep-broker-settings", "--copy-only")
 	r.alter(topic, "retention.ms", "3600000")
 	const named = "Somebody else changed retention.ms of operator.orders"
-	r.awaitReturn("the key is named", func(st status.ReturnStatus) bool { return strings.Contains(fmt.Sprint(st.Message), named) })
+	r.awaitReturn("the key is named", func(st status.ReturnStatus) bool {
+		return strings.Contains(fmt.Sprint(st.Message), named)
+	})
 	r.goBack(0, named, "--keep-broker-settings")
 	r.requireSettings(topic, "retention.ms=3600000")
 }

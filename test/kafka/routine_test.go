@@ -22,9 +22,12 @@ import (
 // TestRoutineEvents uses a Kafka with Amazon MSK's default authorization.
 func TestRoutineEvents(t *testing.T) {
 	kafka := startRealSource(t, cluster.Options{Authorizer: true, Users: map[string]string{"mirror": "pw", "app": "pw"},
-		Props: map[string]string{"allow.everyone.if.no.acl.found": "true", "log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0"}})
-	for name, run := range map[string]func(*realSource){"grants": printedGrantsLockNobodyOut, "first copy": retentionOvertakesTheFirstCopy,
-		"check": checkFindsWhatOnlyKafkaAllows} {
+		Props: map[string]string{
+			"allow.everyone.if.no.acl.found": "true", "log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0",
+		}})
+	for name, run := range map[string]func(*realSource){"grants": printedGrantsLockNobodyOut,
+		"first copy": retentionOvertakesTheFirstCopy,
+		"check":      checkFindsWhatOnlyKafkaAllows} {
 		t.Run(name, func(t *testing.T) {
 			s := *kafka
 			s.t = t
@@ -100,7 +103,8 @@ func (r *shareCase) grows() {
 	r.must(err, added.Error())
 	partition := int32(len(before[r.topic].Partitions))
 	eventually(r.t, time.Minute, "the new partition takes a record", func() error {
-		return client(r.t, r.kafka, partitioned()).ProduceSync(r.ctx, &kgo.Record{Topic: r.topic, Partition: partition}).FirstErr()
+		return client(r.t, r.kafka, partitioned()).ProduceSync(r.ctx, &kgo.Record{Topic: r.topic, Partition: partition}).
+			FirstErr()
 	})
 	r.awaitStandby(r.kafka, r.topic)
 	r.mirror("failover", "--yes")

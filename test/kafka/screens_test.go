@@ -90,8 +90,10 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	}
 	s.grant(reader().Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs))
 	s.grant(reader().Clusters().Groups("*").TransactionalIDs("*").Operations(kadm.OpDescribe, kadm.OpDescribeConfigs))
-	s.grant(kadm.NewACLs().Allow("User:writer").Topics("*").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpDescribeConfigs))
-	topics := []string{s.seed(s.kafka, "orders"), s.seed(s.kafka, "payments"), s.seed(s.kafka, "profiles", "cleanup.policy", "compact"), s.create(s.kafka, "settled")}
+	s.grant(kadm.NewACLs().Allow("User:writer").Topics("*").ResourcePatternType(kadm.ACLPatternLiteral).
+		Operations(kadm.OpRead, kadm.OpDescribeConfigs))
+	topics := []string{s.seed(s.kafka, "orders"), s.seed(s.kafka, "payments"),
+		s.seed(s.kafka, "profiles", "cleanup.policy", "compact"), s.create(s.kafka, "settled")}
 	settler := copier.Copier{Group: "settler", Input: "payments", Output: "settled", PerTransaction: 4}
 	work := func(bootstrap string) {
 		for _, topic := range topics[:3] {

@@ -41,7 +41,8 @@ func shareKafka(t *testing.T, o cluster.Options) *cluster.Cluster {
 
 func TestShareGroupsAreCarried(t *testing.T) {
 	kafka := shareKafka(t, cluster.Options{Authorizer: true, Users: map[string]string{"admin": "admin-pw", "mirror": "mirror-pw"}})
-	for name, run := range map[string]func(*shareCase){"check": (*shareCase).check, "restore": (*shareCase).restores, "return": (*shareCase).returns, "create": (*shareCase).recreates,
+	for name, run := range map[string]func(*shareCase){"check": (*shareCase).check, "restore": (*shareCase).restores,
+		"return": (*shareCase).returns, "create": (*shareCase).recreates,
 		"grow": (*shareCase).grows} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

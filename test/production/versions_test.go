@@ -39,7 +39,8 @@ func TestReturnWithOlderAPIs(t *testing.T) {
 	start.AddOffset("trimmed", 0, 1, -1)
 	deleted, err := kadm.NewClient(here).DeleteRecords(ctx, start)
 	authtest.Check(t, errors.Join(err, deleted.Error()))
-	if code, output := o.run("tidemark mirror return standby --dry-run"); code != 1 || !strings.Contains(output, "DeleteRecords") {
+	if code, output := o.run("tidemark mirror return standby --dry-run"); code != 1 ||
+		!strings.Contains(output, "DeleteRecords") {
 		t.Error("the preview accepts a plan that needs DeleteRecords")
 	}
 

@@ -37,7 +37,10 @@ func wrongSetting(name string, area verdict.Area, fix, key, wrong, right string)
 
 func widerAtSource(key, value string, uses ...kgo.Opt) fault {
 	return fault{name: key, area: verdict.Features, fix: key + "=" + value,
-		cause: func(s *site) { s.options = uses; s.source.restart(key, value) }, cure: func(s *site) { s.standby.restart(key, value) }}
+		cause: func(s *site) {
+			s.options = uses
+			s.source.restart(key, value)
+		}, cure: func(s *site) { s.standby.restart(key, value) }}
 }
 
 func deniedHere(name string, entry *kadm.ACLBuilder) fault {
@@ -103,7 +106,8 @@ var faults = []fault{
 		cause: adminCertificate(-time.Minute), cure: adminCertificate(year)},
 	wrongSetting("no TLS", verdict.Listeners, "listeners=SASL_SSL", protocols, "APP:SASL_PLAINTEXT", "APP:SASL_SSL"),
 	wrongSetting("no SASL", verdict.Listeners, "listeners=SASL_SSL", protocols, "APP:SSL", "APP:SASL_SSL"),
-	wrongSetting("another mechanism", verdict.Listeners, "SCRAM-SHA-256", "sasl.enabled.mechanisms", "SCRAM-SHA-512", "SCRAM-SHA-256,SCRAM-SHA-512"),
+	wrongSetting("another mechanism", verdict.Listeners, "SCRAM-SHA-256", "sasl.enabled.mechanisms", "SCRAM-SHA-512",
+		"SCRAM-SHA-256,SCRAM-SHA-512"),
 	wrongSetting("no authorizer", verdict.ACLs, "authorizer=acl", "authorizer", "off", "acl").notSeenByClients(),
 	wrongSetting("limit below the source's default", verdict.Features, "=900000", "transaction.max.timeout.ms", "1000", "900000"),
 	widerAtSource("transaction.max.timeout.ms", "3600000", kgo.TransactionTimeout(time.Hour)).alwaysRun(),
@@ -113,7 +117,8 @@ var faults = []fault{
 	openAtSource("the source allows everyone", allowEveryone, "true").alwaysRun(),
 	openAtSource("the source has no authorizer", "authorizer", "off"),
 	deniedHere("topic denied here", deny("app").Topics("orders").Operations(kadm.OpWrite)).alwaysRun(),
-	deniedHere("group prefix denied here", deny("*").Groups("bill").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead)),
+	deniedHere("group prefix denied here",
+		deny("*").Groups("bill").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead)),
 	deniedHere("transactional id denied here", deny("app").TransactionalIDs("writer").Operations(kadm.OpAll)),
 	grantNotCopied("mirror.acl.exclude", "GROUP;shipping"),
 	grantNotCopied("mirror.acl.sync.ms", "-1"),
@@ -130,8 +135,10 @@ var faults = []fault{
 		cause: func(s *site) { s.source.setPassword("mirror", "new") },
 		cure:  func(s *site) { s.alter(mirror.Alteration{ClientConfig: s.mirrorProperties("new")}) }},
 	revoked("the mirror may not read", verdict.Data, "mirror status", allow("mirror").Topics("*").Operations(kadm.OpRead)),
-	revoked("the mirror may not list ACLs", verdict.Permissions, "Describe --cluster", allow("mirror").Clusters().Operations(kadm.OpDescribe)),
-	revoked("the mirror may not read settings", verdict.Settings, "", allow("mirror").Topics("*").Operations(kadm.OpDescribeConfigs)),
+	revoked("the mirror may not list ACLs", verdict.Permissions, "Describe --cluster",
+		allow("mirror").Clusters().Operations(kadm.OpDescribe)),
+	revoked("the mirror may not read settings", verdict.Settings, "",
+		allow("mirror").Topics("*").Operations(kadm.OpDescribeConfigs)),
 	unreadable("__consumer_offsets", verdict.ExactlyOnce),
 	unreadable("__transaction_state", verdict.Producers),
 	{name: "paused", area: verdict.Data, fix: "mirror status",

@@ -31,7 +31,8 @@ func TestRoutineEventsAreSilent(t *testing.T) {
 		func() {
 			_, err := s.source.admin().CreatePartitions(t.Context(), 2, "new-0")
 			s.must(err)
-			_, err = s.source.admin().AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "new-1")
+			_, err = s.source.admin().AlterTopicConfigs(t.Context(),
+				[]kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "new-1")
 			s.must(err)
 		},
 		func() { s.source.restart() },
@@ -83,7 +84,8 @@ func TestRejectedCredentialsDoNotPromptAFailover(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
 	m := s.standby.Mirrors()
-	if _, err := m.Alter(t.Context(), "m", mirror.Alteration{ClientConfig: s.mirrorProperties("typo")}); !errors.Is(err, mirrorconfig.ErrSpec) {
+	if _, err := m.Alter(t.Context(), "m", mirror.Alteration{ClientConfig: s.mirrorProperties("typo")}); !errors.Is(err,
+		mirrorconfig.ErrSpec) {
 		t.Fatalf("a wrong password: %v", err)
 	}
 	awaitSituation := func(state, command string) {

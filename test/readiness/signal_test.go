@@ -36,7 +36,8 @@ func (s *site) awaitNoFinding() {
 	since := s.standby.Now()
 	s.await("the check has no finding", func() error {
 		check := s.check()
-		if found := findings(check.Items); len(found) > 0 || check.Verdict.State != verdict.Complete || check.Verdict.AsOf <= since {
+		if found := findings(check.Items); len(found) > 0 || check.Verdict.State != verdict.Complete ||
+			check.Verdict.AsOf <= since {
 			return fmt.Errorf("%+v, %+v", found, check.Verdict)
 		}
 		return nil

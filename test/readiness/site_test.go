@@ -57,7 +57,8 @@ func newCA(t *testing.T, validity time.Duration) *authtest.Identity {
 }
 
 func login(user, password string) string {
-	return fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;`, user, password)
+	return fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;`, user,
+		password)
 }
 
 // startSite returns once the check has no finding.
@@ -72,7 +73,8 @@ func startSite(t *testing.T) *site {
 	address := ports.Address(t)
 	s.standby = s.startNode(map[string]string{
 		"listeners": "APP://" + address, "mirror.route.hook": hook, "mirror.route.addresses": address,
-		"mirror.metadata.refresh.ms": "100", "mirror.config.sync.ms": "100", "mirror.group.sync.ms": "100", "mirror.acl.sync.ms": "100",
+		"mirror.metadata.refresh.ms": "100", "mirror.config.sync.ms": "100", "mirror.group.sync.ms": "100",
+		"mirror.acl.sync.ms":   "100",
 		"mirror.scram.sync.ms": "100", "mirror.fetch.max.wait.ms": "50", "mirror.retry.backoff.max.ms": "200",
 		"mirror.check.accept": "one-replica,disk", // the machine's free space is not the subject
 	})
@@ -83,7 +85,9 @@ func startSite(t *testing.T) *site {
 	s.source.addACLs(allow("mirror").TransactionalIDs("*").Operations(kadm.OpDescribe))
 	s.must(s.runApplication(s.source, "first", "first", harness.Patience))
 	m := s.standby.Mirrors()
-	s.must(m.Create(t.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: []string{s.source.Addr}, ClientConfig: s.mirrorProperties("secret")}))
+	s.must(m.Create(t.Context(), mirrorconfig.Spec{
+		Name: "m", Bootstrap: []string{s.source.Addr}, ClientConfig: s.mirrorProperties("secret"),
+	}))
 	s.must(m.Start(t.Context(), "m"))
 	s.awaitNoFinding()
 	return s
@@ -93,7 +97,8 @@ func (s *site) setHook(script string) { s.must(os.WriteFile(s.hookFault, []byte(
 
 func (s *site) mirrorProperties(password string) map[string]string {
 	return map[string]string{"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-256",
-		"sasl.jaas.config": login("mirror", password), "ssl.truststore.certificates": s.ca.CertPEM(), "ssl.truststore.type": "PEM"}
+		"sasl.jaas.config": login("mirror", password), "ssl.truststore.certificates": s.ca.CertPEM(),
+		"ssl.truststore.type": "PEM"}
 }
 
 func (s *site) alter(a mirror.Alteration) {
@@ -108,8 +113,9 @@ func (s *site) setMirror(key, value string) {
 func (s *site) startNode(settings map[string]string) *node {
 	n := &node{site: s, dir: s.t.TempDir(), keys: authtest.File(s.t, "")}
 	n.settings = map[string]string{
-		"listeners": "APP://" + ports.Address(s.t), "listener.security.protocol.map": "APP:SASL_SSL", "inter.broker.listener.name": "APP",
-		"ssl.keystore.location": n.keys, "ssl.truststore.location": authtest.File(s.t, s.ca.CertPEM()),
+		"listeners": "APP://" + ports.Address(s.t), "listener.security.protocol.map": "APP:SASL_SSL",
+		"inter.broker.listener.name": "APP",
+		"ssl.keystore.location":      n.keys, "ssl.truststore.location": authtest.File(s.t, s.ca.CertPEM()),
 		"sasl.enabled.mechanisms": "SCRAM-SHA-256,SCRAM-SHA-512", "sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512",
 		"sasl.jaas.config": login("admin", "secret"), "authorizer": "acl", "super.users": "User:admin",
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1", "log.dir.reserve.bytes": "0",
@@ -171,7 +177,8 @@ func (n *node) setPassword(user, password string) {
 }
 
 func (n *node) removeUser(user string) {
-	results, err := n.admin().AlterUserSCRAMs(n.site.t.Context(), []kadm.DeleteSCRAM{{User: user, Mechanism: kadm.ScramSha256}}, nil)
+	results, err := n.admin().AlterUserSCRAMs(n.site.t.Context(),
+		[]kadm.DeleteSCRAM{{User: user, Mechanism: kadm.ScramSha256}}, nil)
 	n.site.must(err, results.Error())
 }
 
@@ -202,7 +209,8 @@ func (s *site) runApplication(n *node, write, want string, timeout time.Duration
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	defer cancel()
 	cl := n.connect(append([]kgo.Opt{kgo.SASL(scram.Auth{User: s.user, Pass: "secret"}.AsSha256Mechanism()), kgo.WithContext(ctx),
-		kgo.TransactionalID("writer"), kgo.ConsumerGroup(s.group), kgo.ConsumeTopics(s.topic), kgo.DisableAutoCommit()}, s.options...)...)
+		kgo.TransactionalID("writer"), kgo.ConsumerGroup(s.group), kgo.ConsumeTopics(s.topic), kgo.DisableAutoCommit()},
+		s.options...)...)
 	defer cl.Close()
 	if err := cl.BeginTransaction(); err != nil {
 		return err

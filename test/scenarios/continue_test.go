@@ -59,7 +59,8 @@ func (c *continuation) run(v cluster.Version) {
 		}
 	}
 	standby := c.start("--node-id", "1")
-	c.nodes = []*process.Node{standby, c.start("--node-id", "2", "--join", standby.HTTP), c.start("--node-id", "3", "--join", standby.HTTP)}
+	c.nodes = []*process.Node{standby, c.start("--node-id", "2", "--join", standby.HTTP),
+		c.start("--node-id", "3", "--join", standby.HTTP)}
 	standby.Run("mirror", "create", "standby", "--source", c.apps.Seeds[0])
 	mirrored := c.work(func() {})
 	standby.Run("mirror", "failover", "standby", "--consistent", "--yes")
@@ -86,8 +87,10 @@ func (c *continuation) admin() *kadm.Client {
 }
 
 func (c *continuation) start(args ...string) *process.Node {
-	n := process.NewNode(c.t, c.bin).SetCommand("serve", args...).Set(archiveSetting(c.dir), "archive.interval.ms=1000", `archive.exclude=copy.*`,
-		"mirror.history.interval.ms=500", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0")
+	n := process.NewNode(c.t, c.bin).SetCommand("serve", args...).Set(archiveSetting(c.dir), "archive.interval.ms=1000",
+		`archive.exclude=copy.*`,
+		"mirror.history.interval.ms=500", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
+		"group.initial.rebalance.delay.ms=0")
 	n.StartReady()
 	return n
 }
@@ -104,7 +107,9 @@ func (c *continuation) work(last func()) (randomTime func() string) {
 	}
 	advance := func(offsets int64) {
 		want := position() + offsets
-		await.NoError(c.t, waitLimit, "the applications run", func() error { return errorUnless(position() > want, "not at %d", want) })
+		await.NoError(c.t, waitLimit, "the applications run", func() error {
+			return errorUnless(position() > want, "not at %d", want)
+		})
 	}
 	advance(100)
 	running := time.Now().UnixMilli()
@@ -113,7 +118,8 @@ func (c *continuation) work(last func()) (randomTime func() string) {
 			Reached int64
 			Caveats []string
 		}
-		_, out, _ := c.nodes[0].Command("archive", "verify", strings.TrimPrefix(archiveSetting(c.dir), "archive.url="), "-o", "json")
+		_, out, _ := c.nodes[0].Command("archive", "verify", strings.TrimPrefix(archiveSetting(c.dir), "archive.url="),
+			"-o", "json")
 		err := json.Unmarshal([]byte(out), &v)
 		return errors.Join(err, errorUnless(v.Reached > running+1000 && len(v.Caveats) == 0, "%s", out))
 	})

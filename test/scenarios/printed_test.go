@@ -199,7 +199,8 @@ func (a *application) returnToKafka() {
 	preview := a.awaitAdvice("return")
 	consent := a.renumberFlags("return", a.topics...)
 	a.coverIf(len(consent) > 0, renumberedExact)
-	start := a.runPrinted(strings.Replace(preview, "admin.properties", a.properties(admin), 1), consent...).printed("mirror return")
+	start := a.runPrinted(strings.Replace(preview, "admin.properties", a.properties(admin), 1), consent...).
+		printed("mirror return")
 	if start == "" {
 		a.t.Fatal("the preview prints no command that starts the return")
 	}

@@ -36,7 +36,8 @@ func (s Count) Start(t testing.TB, bootstrap string, props ...string) (kill func
 	t.Helper()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "streams.properties")
-	lines := append([]string{"bootstrap.servers=" + bootstrap, "application.id=" + s.ID, "state.dir=" + dir, "transaction.timeout.ms=60000"}, props...)
+	lines := append([]string{"bootstrap.servers=" + bootstrap, "application.id=" + s.ID, "state.dir=" + dir,
+		"transaction.timeout.ms=60000"}, props...)
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -57,19 +57,27 @@ var modes = []mode{
 	{name: "continue", leastSteps: 14, prepare: prepareContinue(true), changes: continued, keepsCopy: true},
 	{name: "merged", leastSteps: 25, prepare: prepareMerged, keepsCopy: true, pipelines: true,
 		changes: continued.with(state{"t": "log: 1=b 2=c 4=d 6=d 8=d 10=d 12=d 14=d"})},
-	{name: "append", leastSteps: 14, prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "7"}, keepsCopy: true},
-	{name: "abort-cutover", leastSteps: 4, prepare: prepareContinue(true), changes: continued, keepsCopy: true, holdAt: meta.ReturnRestoring},
+	{name: "append", leastSteps: 14, prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d",
+		"g on t": "7"}, keepsCopy: true},
+	{name: "abort-cutover", leastSteps: 4, prepare: prepareContinue(true), changes: continued, keepsCopy: true,
+		holdAt: meta.ReturnRestoring},
 	{name: "renumber", leastSteps: 8, renumbers: true, prepare: prepareAppend, keepsCopy: true,
 		changes: state{"t": "log: 1=b 2=c 4=tail 5=d", "g on t": "6"}},
-	{name: "prefix", leastSteps: 16, prepare: preparePrefix, changes: state{"copy.t": "log: 1=b 2=c", "copy.t settings": restoredSettings, "copy.g on copy.t": "2"}},
+	{name: "prefix", leastSteps: 16, prepare: preparePrefix, changes: state{
+		"copy.t": "log: 1=b 2=c", "copy.t settings": restoredSettings, "copy.g on copy.t": "2",
+	}},
 	{name: "group", leastSteps: 5, prepare: prepareGroup, changes: state{"g on t": "2"}},
 	{name: "finish", leastSteps: 5, prepare: prepareFinish, changes: state{"t settings": originalSettings}},
-	{name: "acls", leastSteps: 5, prepare: prepareACLs, changes: state{"acl ALLOW User:reader READ": "yes", "acl DENY User:writer WRITE": ""}, alone: true},
+	{name: "acls", leastSteps: 5, prepare: prepareACLs, changes: state{"acl ALLOW User:reader READ": "yes",
+		"acl DENY User:writer WRITE": ""}, alone: true},
 	{name: "carry", leastSteps: 15, prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true, alone: true},
-	{name: "abort-carry", leastSteps: 5, prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true, alone: true, holdAt: meta.ReturnRestoring},
+	{name: "abort-carry", leastSteps: 5, prepare: prepareCarry, changes: continued.with(carried), keepsCopy: true,
+		alone: true, holdAt: meta.ReturnRestoring},
 	{name: "broker-settings", leastSteps: 11, prepare: prepareContinue(false), changes: continued, keepsCopy: true, alone: true},
-	{name: "create", leastSteps: 20, prepare: prepareCreate, changes: continued.with(state{"t settings": originalSettings}), keepsCopy: true, recreates: true},
-	{name: "rebuild", leastSteps: 34, twoTopics: true, prepare: prepareRebuild, changes: rebuilt, keepsCopy: true, recreates: true},
+	{name: "create", leastSteps: 20, prepare: prepareCreate,
+		changes: continued.with(state{"t settings": originalSettings}), keepsCopy: true, recreates: true},
+	{name: "rebuild", leastSteps: 34, twoTopics: true, prepare: prepareRebuild, changes: rebuilt, keepsCopy: true,
+		recreates: true},
 	{name: "renumber-rebuild", leastSteps: 18, renumbers: true, prepare: prepareRebuild, keepsCopy: true, recreates: true,
 		changes: rebuilt.with(state{"t": "log: 0=b 1=c 2=d", "g on t": "3", "other on t": "1"})},
 	{name: "renumber-replace", leastSteps: 20, renumbers: true, prepare: prepareReplace(false), recreates: true,
@@ -77,9 +85,11 @@ var modes = []mode{
 	{name: "undelete", leastSteps: 18, prepare: prepareUndelete, changes: restored, recreates: true},
 	{name: "replace", leastSteps: 40, twoTopics: true, prepare: prepareReplace(true),
 		changes: restored.with(state{"u settings": "retention.ms=-1"}), recreates: true},
-	{name: "abort-replace", leastSteps: 20, prepare: prepareReplace(false), changes: restored, recreates: true, holdAt: meta.ReturnMirroring},
-	{name: "abort-pad", leastSteps: 22, prepare: prepareReplace(false), recreates: true, holdAt: meta.ReturnMirroring, limitsRetention: true,
-		changes: restored.with(state{"t settings": "cleanup.policy=compact min.compaction.lag.ms=9223372036854775807 " + originalSettings})},
+	{name: "abort-replace", leastSteps: 20, prepare: prepareReplace(false), changes: restored, recreates: true,
+		holdAt: meta.ReturnMirroring},
+	{name: "abort-pad", leastSteps: 22, prepare: prepareReplace(false), recreates: true, holdAt: meta.ReturnMirroring,
+		limitsRetention: true,
+		changes:         restored.with(state{"t settings": "cleanup.policy=compact min.compaction.lag.ms=9223372036854775807 " + originalSettings})},
 }
 
 // failOver promotes the standby, where a transaction is then written and read.
@@ -174,7 +184,9 @@ func preparePrefix(r *run) operation {
 func prepareReplace(fence bool) func(*run) operation {
 	return func(r *run) operation {
 		r.saved = "bad"
-		return r.restoring(status.SourceRestoreRequest{At: r.spoil(), Replace: r.seeded, FenceACL: fence, KeepBrokerSettings: true})
+		return r.restoring(status.SourceRestoreRequest{
+			At: r.spoil(), Replace: r.seeded, FenceACL: fence, KeepBrokerSettings: true,
+		})
 	}
 }
 

@@ -103,7 +103,8 @@ func (d Directory) Scan(_ context.Context, prefix, after string, take func([]Obj
 	var list []Object
 	for _, e := range entries {
 		name := dir + e.Name()
-		if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), begin) || strings.HasSuffix(name, partialSuffix) || name <= after {
+		if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), begin) || strings.HasSuffix(name, partialSuffix) ||
+			name <= after {
 			continue
 		}
 		switch info, err := e.Info(); {

@@ -67,10 +67,14 @@ func (b *s3Bucket) versionsPage(ctx context.Context, client *s3.Client, q query)
 		return p, err
 	}
 	for _, v := range slices.Backward(out.Versions) { // S3 lists the newest version first
-		p.objects = append(p.objects, bucket.Object{Name: b.name(v.Key), VersionID: aws.ToString(v.VersionId), Size: aws.ToInt64(v.Size)})
+		p.objects = append(p.objects, bucket.Object{
+			Name: b.name(v.Key), VersionID: aws.ToString(v.VersionId), Size: aws.ToInt64(v.Size),
+		})
 	}
 	for _, m := range out.DeleteMarkers {
-		p.objects = append(p.objects, bucket.Object{Name: b.name(m.Key), VersionID: aws.ToString(m.VersionId), DeleteMarker: true})
+		p.objects = append(p.objects, bucket.Object{
+			Name: b.name(m.Key), VersionID: aws.ToString(m.VersionId), DeleteMarker: true,
+		})
 	}
 	p.dirs = out.CommonPrefixes
 	if aws.ToBool(out.IsTruncated) {
@@ -107,7 +111,8 @@ func (b *s3Bucket) Scan(ctx context.Context, prefix, after string, take func([]b
 		q.after = *b.key(after)
 	}
 	return b.pages(ctx, q, func(p page) bool {
-		objects := slices.DeleteFunc(p.objects, func(o bucket.Object) bool { return o.Name <= after }) // a store may ignore the marker
+		// a store may ignore the marker
+		objects := slices.DeleteFunc(p.objects, func(o bucket.Object) bool { return o.Name <= after })
 		slices.SortStableFunc(objects, func(a, b bucket.Object) int { return cmp.Compare(a.Name, b.Name) })
 		return take(objects, p.next == nil)
 	})

@@ -86,7 +86,9 @@ func optional(text string) *string {
 
 func (b *s3Bucket) Put(ctx context.Context, name string, data []byte) (versionID string, err error) {
 	sum := md5.Sum(data)
-	in := s3.PutObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:]))}
+	in := s3.PutObjectInput{
+		Bucket: &b.at.Bucket, Key: b.key(name), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
+	}
 	if b.at.KMSKey != "" {
 		in.ServerSideEncryption, in.SSEKMSKeyId = types.ServerSideEncryptionAwsKms, &b.at.KMSKey
 	}
@@ -113,8 +115,10 @@ func (b *s3Bucket) Get(ctx context.Context, name, versionID string, position, si
 	var data []byte
 	err := b.do(ctx, readPatience, func(ctx context.Context, client *s3.Client, progress func()) error {
 		have := int64(len(data))
-		out, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID),
-			Range: aws.String(fmt.Sprintf("bytes=%d-%d", position+have, position+size-1))})
+		out, err := client.GetObject(ctx, &s3.GetObjectInput{
+			Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID),
+			Range: aws.String(fmt.Sprintf("bytes=%d-%d", position+have, position+size-1)),
+		})
 		if isAbsent(err) {
 			return bucket.ErrNotFound
 		} else if err != nil {
@@ -140,12 +144,15 @@ func isAbsent(err error) bool {
 	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "InvalidArgument" {
 		return true
 	}
-	return slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusRequestedRangeNotSatisfiable}, statusOf(err))
+	return slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed,
+		http.StatusRequestedRangeNotSatisfiable}, statusOf(err))
 }
 
 func (b *s3Bucket) Delete(ctx context.Context, name, versionID string) error {
 	return b.do(ctx, writePatience, func(ctx context.Context, client *s3.Client, _ func()) error {
-		_, err := client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID)})
+		_, err := client.DeleteObject(ctx, &s3.DeleteObjectInput{
+			Bucket: &b.at.Bucket, Key: b.key(name), VersionId: optional(versionID),
+		})
 		return err
 	})
 }

@@ -277,7 +277,9 @@ func (c *Controller) settle(ctx context.Context) error {
 		if !ok {
 			return nil
 		}
-		policy := control.Policy{Unclean: c.uncleanByTopic(), Impatient: func(id meta.PartitionID) bool { return c.impatient(clock.Now(ctx), id) }}
+		policy := control.Policy{Unclean: c.uncleanByTopic(), Impatient: func(id meta.PartitionID) bool {
+			return c.impatient(clock.Now(ctx), id)
+		}}
 		changes, plans := control.SettleAll(image, partitionsOf(image, ids, all), policy, me, limits)
 		refused := false
 		for _, plan := range plans {

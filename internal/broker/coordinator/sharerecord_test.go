@@ -39,7 +39,9 @@ func TestShareRecordsKeepTheirBytes(t *testing.T) {
 }
 
 func TestTheFirstAddedPartitionIsStored(t *testing.T) {
-	want := group.OffsetRecord{Group: "g", Value: &group.Committed{ExpiresAt: types.NoTimestamp, Delivery: &group.Delivery{FirstAdded: 3}}}
+	want := group.OffsetRecord{
+		Group: "g", Value: &group.Committed{ExpiresAt: types.NoTimestamp, Delivery: &group.Delivery{FirstAdded: 3}},
+	}
 	key, value := encodeRecord(want)
 	if got, err := decodeRecord(key, value, 0); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)

@@ -65,6 +65,8 @@ func (d *Disk) notes(node types.BrokerID) []verdict.Note {
 	if left >= fullNotice.Seconds() {
 		return nil
 	}
-	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "disk-filling", Fix: "grow the volume, or shorten the retention",
-		Detail: fmt.Sprintf("at its present rate, %s of node %d is full in %s", d.Path, node, verdict.Span(types.Millis(left*1000)))}}
+	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "disk-filling",
+		Fix: "grow the volume, or shorten the retention",
+		Detail: fmt.Sprintf("at its present rate, %s of node %d is full in %s", d.Path, node,
+			verdict.Span(types.Millis(left*1000)))}}
 }

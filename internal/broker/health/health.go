@@ -34,22 +34,27 @@ func (n *Node) Notes(now time.Time) []verdict.Note {
 
 // Covers reports whether a TLS listener's certificate is valid for a host.
 func (n *Node) Covers(listener, host string) bool {
-	return slices.ContainsFunc(n.Interfaces, func(i Interface) bool { return i.Name == listenerPrefix+listener && i.Stores.Covers(host) })
+	return slices.ContainsFunc(n.Interfaces, func(i Interface) bool {
+		return i.Name == listenerPrefix+listener && i.Stores.Covers(host)
+	})
 }
 
 const listenerPrefix = "listener-"
 
 // Listener returns the interface of a Kafka listener. clientAuth is its ssl.client.auth.
 func Listener(name string, stores *tlsconfig.Config, clientAuth string) Interface {
-	return Interface{Name: listenerPrefix + name, Stores: stores, VerifiesClients: clientAuth == "required" || clientAuth == "requested",
-		Fix: "renew it in the listener's key store or trust store, which the node reloads, or remove a CA that is no longer used"}
+	return Interface{
+		Name: listenerPrefix + name, Stores: stores, VerifiesClients: clientAuth == "required" || clientAuth == "requested",
+		Fix: "renew it in the listener's key store or trust store, which the node reloads, or remove a CA that is no longer used",
+	}
 }
 
 // Stat returns the readings for the metrics.
 func (n *Node) Stat() telemetry.HealthStat {
 	q := n.Quorum()
 	s := telemetry.HealthStat{Expiries: map[string]time.Time{}, Quorum: telemetry.QuorumStat{
-		Registered: !q.Lapsed, HasLeader: q.HasLeader, Voters: q.Voters, VotersDown: len(q.Down), Bytes: q.Bytes, MaxBytes: q.MaxBytes,
+		Registered: !q.Lapsed, HasLeader: q.HasLeader, Voters: q.Voters, VotersDown: len(q.Down), Bytes: q.Bytes,
+		MaxBytes: q.MaxBytes,
 	}}
 	for _, i := range n.Interfaces {
 		if first := i.Stores.FirstToExpire(i.VerifiesClients); first != nil {

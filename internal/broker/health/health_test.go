@@ -64,8 +64,10 @@ func TestOnlyAuthoritiesInUseCount(t *testing.T) {
 		"its own CA has expired": {expired, "none", verdict.Fail},
 	} {
 		own := c.issuer.Issue("node", 90*day)
-		stores, err := tlsconfig.NewServer(map[string]string{"ssl.keystore.location": authtest.File(t, own.CertPEM()+own.KeyPEM()),
-			"ssl.truststore.certificates": good.CertPEM() + soon.CertPEM() + expired.CertPEM()})
+		stores, err := tlsconfig.NewServer(map[string]string{
+			"ssl.keystore.location":       authtest.File(t, own.CertPEM()+own.KeyPEM()),
+			"ssl.truststore.certificates": good.CertPEM() + soon.CertPEM() + expired.CertPEM(),
+		})
 		authtest.Check(t, err)
 		if got := Listener("SSL", stores, c.clientAuth).Notes(1, time.Now()); got[0].Level != c.want {
 			t.Errorf("%s: %+v", name, got)

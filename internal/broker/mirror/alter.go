@@ -95,7 +95,8 @@ func (a *Alteration) tryCredentials(ctx context.Context, m *Mirrors, name string
 	ctx, cancel := clock.WithTimeout(ctx, credentialsTimeout)
 	defer cancel()
 	if _, err := client.Metadata(ctx, []string{}); source.IsRejection(err) {
-		return fmt.Errorf("mirror %s: %w: the new client properties do not work, so nothing was changed: %w", name, mirrorconfig.ErrSpec, err)
+		return fmt.Errorf("mirror %s: %w: the new client properties do not work, so nothing was changed: %w", name,
+			mirrorconfig.ErrSpec, err)
 	}
 	return nil
 }

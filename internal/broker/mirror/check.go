@@ -43,7 +43,8 @@ func Readiness(m *Mirrors) func() []telemetry.ReadinessStat {
 			if err != nil {
 				continue // deleted meanwhile
 			}
-			stat.DrilledAt, stat.VerifiedAt = m.env.Journal.LastRun(e.ID, eventlog.Drill), m.env.Journal.LastRun(e.ID, eventlog.VerifyDone)
+			stat.DrilledAt, stat.VerifiedAt = m.env.Journal.LastRun(e.ID, eventlog.Drill), m.env.Journal.LastRun(e.ID,
+				eventlog.VerifyDone)
 			stats = append(stats, stat)
 		}
 		return stats

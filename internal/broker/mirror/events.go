@@ -106,6 +106,7 @@ func (m *Mirrors) RecordRequest(kind, mirror, caller, message string) {
 		mirror = ""
 	}
 	m.env.Journal.Add(slog.New(slog.DiscardHandler), status.Event{
-		At: m.env.Node.Now(), Kind: kind, Mirror: mirror, Caller: caller, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: message,
+		At: m.env.Node.Now(), Kind: kind, Mirror: mirror, Caller: caller, Partition: -1, From: types.NoOffset,
+		To: types.NoOffset, Message: message,
 	})
 }

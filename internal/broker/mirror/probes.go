@@ -77,7 +77,8 @@ func (r *run) probeRouting(ctx context.Context) []verdict.Note {
 	if found := r.metadata.Inspection(); found != nil {
 		brokers = found.Brokers
 	}
-	return append(routes.CheckMirror(ctx, r.newestRecord(), brokers), routes.CheckNode(ctx, link.Config, link.NodeHealth, link.Name)...)
+	return append(routes.CheckMirror(ctx, r.newestRecord(), brokers), routes.CheckNode(ctx, link.Config, link.NodeHealth,
+		link.Name)...)
 }
 
 // probeAccess compares who may use the mirrored topics, and the groups that this node coordinates, on both clusters.
@@ -91,7 +92,8 @@ func (r *run) probeAccess(context.Context) []verdict.Note {
 	here := inspect.Standby{Mirror: link.Name, Config: link.Config, Image: image, Names: map[acl.ResourceType][]string{},
 		Copies: func(b acl.Binding) bool { return s.ACLSyncMs >= 0 && filter.Copies(b) }}
 	for t := range image.TopicsByName() {
-		if p, _ := image.Partition(t.ID, 0); p != nil && p.IsMirror() && p.Mirror.Name == link.Name && !r.m.isKept(t.Record.Name, p) {
+		if p, _ := image.Partition(t.ID, 0); p != nil && p.IsMirror() && p.Mirror.Name == link.Name &&
+			!r.m.isKept(t.Record.Name, p) {
 			here.Names[acl.Topic] = append(here.Names[acl.Topic], t.Record.Name)
 		}
 	}

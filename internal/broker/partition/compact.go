@@ -38,7 +38,10 @@ type CompactionTime func(id meta.PartitionID, now types.Millis) types.Millis
 
 // StartCompaction starts log.cleaner.threads workers, which stop when ctx ends.
 func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup, timeOf CompactionTime) {
-	c := &compactor{set: set, timeOf: timeOf, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time), changed: make(chan struct{})}
+	c := &compactor{
+		set: set, timeOf: timeOf, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time),
+		changed: make(chan struct{}),
+	}
 	c.spawn = func() { clock.TryGo(ctx, work, func() { c.run(ctx) }) }
 	set.compactor.Store(c)
 	c.reconfigure()

@@ -105,7 +105,8 @@ func (p *Partition) reportCheck(r repair.Result, err error) {
 		p.env.logger.Info("replaced a log that had copied compaction gaps with the leader's", "partition", p.tp.String(), "from", r.From, "to", r.To, "bytes", r.Bytes)
 	case err != nil && err.Error() != p.checkFailure:
 		p.checkFailure = err.Error()
-		p.env.logger.Warn("cannot yet compare or repair a log with the leader's; retrying", "partition", p.tp.String(), "err", err)
+		p.env.logger.Warn("cannot yet compare or repair a log with the leader's; retrying", "partition", p.tp.String(),
+			"err", err)
 	}
 }
 

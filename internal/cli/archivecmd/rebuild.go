@@ -71,10 +71,12 @@ func (c *rebuildCmd) print(s cmdenv.Streams, r status.Rebuild) error {
 		return err
 	}
 	if len(r.LeftOut) > 0 {
-		return fmt.Errorf("the archive lacks a partition of %s at that time; repeat the command with the --at of a complete state", verdict.Names(r.LeftOut))
+		return fmt.Errorf("the archive lacks a partition of %s at that time; "+
+			"repeat the command with the --at of a complete state", verdict.Names(r.LeftOut))
 	}
 	if len(r.Holes) > 0 && !c.AcceptHoles {
-		return fmt.Errorf("the rebuild would fail for lack of object %s; --accept-holes restores the other records", r.Holes[0].Object)
+		return fmt.Errorf("the rebuild would fail for lack of object %s; --accept-holes restores the other records",
+			r.Holes[0].Object)
 	}
 	return nil
 }
@@ -87,10 +89,12 @@ func rebuildNotes(r status.Rebuild) []note.Note {
 	}
 	notes = append(notes, note.Detail.Of("change").For(outcome.Summary(r.Difference.Changes)...)...)
 	if bytes := r.Difference.Cost.DiskBytes; bytes > 0 {
-		notes = append(notes, note.Outcome.Of("disk").Says("All replicas together need %s of disk space.", cmdenv.BytesText(bytes)))
+		notes = append(notes, note.Outcome.Of("disk").Says("All replicas together need %s of disk space.",
+			cmdenv.BytesText(bytes)))
 	}
 	if r.ExpiringBytes > 0 {
-		notes = append(notes, note.Loss.Of("expiring-bytes").Says("Retention deletes up to %s of records.", cmdenv.BytesText(r.ExpiringBytes)))
+		notes = append(notes, note.Loss.Of("expiring-bytes").Says("Retention deletes up to %s of records.",
+			cmdenv.BytesText(r.ExpiringBytes)))
 	}
 	return notes
 }

@@ -63,7 +63,8 @@ func printVerification(w io.Writer, v archive.Verification) {
 		say("Archive %s reaches from %s to %s.", v.Archive, status.TimeText(v.From), status.TimeText(v.To))
 	}
 	if v.OldestComplete > 0 && v.NewestComplete > 0 && (v.OldestComplete != v.From || v.NewestComplete != v.To) {
-		say("Its oldest complete state is that of %s, and its newest that of %s.", status.TimeText(v.OldestComplete), status.TimeText(v.NewestComplete))
+		say("Its oldest complete state is that of %s, and its newest that of %s.", status.TimeText(v.OldestComplete),
+			status.TimeText(v.NewestComplete))
 	}
 	if hidden := len(v.Gaps) - gapsShown; hidden > 0 {
 		say("Not shown: %s. --output json lists all.", verdict.Count(hidden, "earlier gap"))

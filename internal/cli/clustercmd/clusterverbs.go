@@ -153,7 +153,8 @@ func (c *clusterReplaceCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	fmt.Fprintf(s.Out, "node %d may be replaced; %d partitions will be copied to the new one\n", c.Node, r.Replicas)
-	fmt.Fprintln(s.Out, "The history of mirrored topics is not copied. To keep it, wait for mirror.history.ms before you replace a partition's last old replica.")
+	fmt.Fprintln(s.Out, "The history of mirrored topics is not copied. To keep it, "+
+		"wait for mirror.history.ms before you replace a partition's last old replica.")
 	st, err := cl.Cluster(ctx)
 	if err != nil {
 		return err

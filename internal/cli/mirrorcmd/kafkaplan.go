@@ -33,7 +33,8 @@ func startStep(action string, c command) note.Note {
 func withAdminStep(notes []note.Note, preview command) []note.Note {
 	for i, n := range notes {
 		if n.Code == briefing.UseAdmin {
-			notes[i].Commands = []string{preview.toggle("--dry-run", true).flag("--admin-config", mirrorconfig.AdminFile).String()}
+			notes[i].Commands = []string{preview.toggle("--dry-run", true).flag("--admin-config", mirrorconfig.AdminFile).
+				String()}
 		}
 	}
 	return notes

@@ -48,7 +48,8 @@ func failbackNotes(p status.Preview, rollback bool, topics []string, dryRun bool
 	if !dryRun || p.Plan == "" {
 		return notes
 	}
-	start := commandLine("mirror", "failback", p.Mirror).flag("--plan", p.Plan).toggle("--rollback", rollback).flag("--topic", topics...)
+	start := commandLine("mirror", "failback", p.Mirror).flag("--plan", p.Plan).toggle("--rollback", rollback).
+		flag("--topic", topics...)
 	return append(notes, startStep("Stop the producers here, and start it.", start))
 }
 
@@ -179,7 +180,9 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	notes := c.withAdminFiles(cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note { return briefing.Switchover(st, c.DryRun) }))
+	notes := c.withAdminFiles(cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note {
+		return briefing.Switchover(st, c.DryRun)
+	}))
 	if c.DryRun {
 		return c.Report(s, notes, st, nil)
 	}

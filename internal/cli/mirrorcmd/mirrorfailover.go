@@ -63,7 +63,9 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	notes := cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note { return briefing.Promotion(st, false) })
-	if err := c.Report(s, append(notes, openTransactions(ctx, cl, c.Name, c.Topic)...), st, func() cmdenv.Table { return promotionTable(st) }); err != nil {
+	if err := c.Report(s, append(notes, openTransactions(ctx, cl, c.Name, c.Topic)...), st, func() cmdenv.Table {
+		return promotionTable(st)
+	}); err != nil {
 		return err
 	}
 	if n := unpromoted(st, c.Topic); n > 0 {
@@ -109,11 +111,13 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 		notes = append(notes, note.Warning.Of("consistent").
 			Says("These groups commit offsets in transactions and need a consistent failover").About(c.groupsAtRisk(st)...))
 	}
-	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent", c.Consistent || propose).toggle("--no-consistent", c.NoConsistent)
+	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent",
+		c.Consistent || propose).toggle("--no-consistent", c.NoConsistent)
 	if c.Consistent || propose && !c.DryRun {
 		p, err := cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true})
 		if err == nil {
-			if p.PlanNeeded && (propose || c.DryRun) { // a live source moves the point, so the plan is quoted only where it is required
+			if p.PlanNeeded && (propose || c.DryRun) {
+				// a live source moves the point, so the plan is quoted only where it is required
 				c.Plan = p.Plan
 			}
 			c.Consistent = true
@@ -124,7 +128,8 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 		}
 		notes = append(notes, note.Warning.Of("no-point").Says("A consistent failover is not possible now: %v", err))
 	} else if propose {
-		notes = append(notes, note.Notice.Of("plain").Says("Add --consistent to preview it. The prompt proposes it, but --yes without --consistent is a plain failover."))
+		notes = append(notes, note.Notice.Of("plain").Says("Add --consistent to preview it. The prompt proposes it, "+
+			"but --yes without --consistent is a plain failover."))
 	}
 	notes = append(c.withStart(notes, start), openTransactions(ctx, cl, c.Name, c.Topic)...)
 	return c.Report(s, notes, resultIf(c.DryRun, st), func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) })

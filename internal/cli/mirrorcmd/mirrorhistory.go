@@ -110,7 +110,8 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 		}
 		replace := commandLine("mirror", "restore", c.Name).flag("--at", status.TimeText(change.Before)).toggle("--to-source", true).flag("--replace", change.Topic)
 		text.WriteString("  To read a copy on this cluster:\n    " + cmdenv.Escape(c.Runnable(change.Command)) + "\n")
-		text.WriteString("  To put it back at the source, after a preview:\n    " + cmdenv.Escape(c.Runnable(replace.String()+admin)) + "\n")
+		text.WriteString("  To put it back at the source, after a preview:\n    " +
+			cmdenv.Escape(c.Runnable(replace.String()+admin)) + "\n")
 	}
 	if older > 0 {
 		fmt.Fprintf(&text, "Add -o json for the commands of the %s.\n", verdict.Count(older, "older change"))

@@ -50,7 +50,9 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	err = c.Report(s, cmdenv.Findings(done.Findings, done, briefing.Restore), done, func() cmdenv.Table { return restoreTable(done) })
+	err = c.Report(s, cmdenv.Findings(done.Findings, done, briefing.Restore), done, func() cmdenv.Table {
+		return restoreTable(done)
+	})
 	for _, g := range done.Groups {
 		if g.Fault != "" && err == nil {
 			err = fmt.Errorf("the topics were restored, but not the offsets of group %q: %s", g.Group, g.Fault)

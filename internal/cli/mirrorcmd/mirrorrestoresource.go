@@ -40,7 +40,8 @@ type toSourceFlags struct {
 
 func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err error) {
 	r = status.SourceRestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, Replace: c.Replace, Groups: c.Group, ACLs: c.ACLs, KeepNewACLs: c.KeepNewACLs,
-		Renumber: c.Renumber, FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor, KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
+		Renumber: c.Renumber, FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor,
+		KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
 	r.Archive, r.AcceptHoles = c.Archive, c.AcceptHoles
 	switch {
 	case c.Discard:
@@ -124,7 +125,8 @@ func sourcePlanTables(p status.SourceRestorePlan) (tables []cmdenv.Table) {
 	topics := cmdenv.Table{Columns: []string{"TOPIC", "OF", "MODE", "PARTITIONS", "REPLICAS", "OFFSETS", "TO-VAULT"}}
 	settings := status.ReturnPlan{Settings: p.Settings}
 	for _, t := range p.Topics {
-		topics.Rows = append(topics.Rows, []string{t.Topic, t.Of, modeText(t.Mode, t.Renumber), fmt.Sprint(t.Partitions), fmt.Sprint(t.Replicas), fmt.Sprint(t.Offsets), fmt.Sprint(t.Newer)})
+		topics.Rows = append(topics.Rows, []string{t.Topic, t.Of, modeText(t.Mode, t.Renumber), fmt.Sprint(t.Partitions),
+			fmt.Sprint(t.Replicas), fmt.Sprint(t.Offsets), fmt.Sprint(t.Newer)})
 		settings.Topics = append(settings.Topics, status.ReturnTopicPlan{Topic: t.Topic, Settings: t.Settings})
 	}
 	offsets := cmdenv.Table{Columns: []string{"GROUP", "TOPIC", "PARTITION", "NOW", "AFTER"}}
@@ -165,7 +167,8 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 	if len(p.Proposed) > 0 {
 		whole := *c
 		whole.Replace, whole.Topic, whole.Group = p.Proposed, nil, nil
-		notes = append(notes, note.Fix.Of("whole").Asks("Restore the applications whole.", whole.confirmation("", at).toggle("--dry-run", true).String()))
+		notes = append(notes, note.Fix.Of("whole").Asks("Restore the applications whole.",
+			whole.confirmation("", at).toggle("--dry-run", true).String()))
 	}
 	if p.Plan != "" && c.DryRun && !p.Resumes {
 		notes = append(notes, startStep("Start it.", c.confirmation(p.Plan, at)))
@@ -246,12 +249,14 @@ func (c *mirrorRestoreCmd) printSourceRestore(s cmdenv.Streams, st status.Return
 		notes = append(note.Outcome.Of("progress").For(sourceRestoreHeadline(st)), notes...)
 	case len(st.Unfinished) > 0:
 		notes = append(notes, note.Later.Of("finish").About(st.Unfinished...).
-			Asks("Once the applications have read the restored records, turn retention and compaction back on for", c.command("--finish")))
+			Asks("Once the applications have read the restored records, turn retention and compaction back on for",
+				c.command("--finish")))
 	}
 	return c.Report(s, notes, st, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "COPIED", "VERIFIED", "END", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
-			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), modeText(p.Mode, p.Renumber), fmt.Sprint(p.Copied), fmt.Sprint(p.Verified), fmt.Sprint(p.End), errorCell(st, p)})
+			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), modeText(p.Mode, p.Renumber),
+				fmt.Sprint(p.Copied), fmt.Sprint(p.Verified), fmt.Sprint(p.End), errorCell(st, p)})
 		}
 		return out
 	})

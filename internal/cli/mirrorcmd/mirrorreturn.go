@@ -70,7 +70,8 @@ type mirrorReturnCmd struct {
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
-		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
+		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}

@@ -53,9 +53,12 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 
 // options returns this command without its action and its --admin-config.
 func (c *mirrorReturnCmd) options() command {
-	line := commandLine("mirror", "return", c.Name).flag("--topic", c.Topic...).flag("--append", c.Append...).flag("--rebuild", c.Rebuild...).
-		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).flag("--to", c.To...).
-		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients", c.MoveClients).flag("--plan", c.Plan)
+	line := commandLine("mirror", "return", c.Name).flag("--topic", c.Topic...).flag("--append", c.Append...).
+		flag("--rebuild", c.Rebuild...).
+		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).
+		flag("--to", c.To...).
+		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients",
+		c.MoveClients).flag("--plan", c.Plan)
 	if c.ReplicationFactor != 0 {
 		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))
 	}
@@ -80,9 +83,11 @@ func returnTables(p status.ReturnPlan) []cmdenv.Table {
 	for _, d := range p.Differences {
 		differences.Rows = append(differences.Rows, []string{d.Kind, d.OnlyAt, d.Name, d.Effect})
 	}
-	hanging := cmdenv.Table{Columns: []string{"HANGING-IN", "PARTITION", "FIRST-OFFSET", "PRODUCER-ID", "TRANSACTIONAL-ID", "AT-COORDINATOR", "ACTION"}}
+	hanging := cmdenv.Table{Columns: []string{"HANGING-IN", "PARTITION", "FIRST-OFFSET", "PRODUCER-ID",
+		"TRANSACTIONAL-ID", "AT-COORDINATOR", "ACTION"}}
 	for _, t := range p.Hanging {
-		hanging.Rows = append(hanging.Rows, []string{t.Topic, fmt.Sprint(t.Partition), fmt.Sprint(t.FirstOffset), fmt.Sprint(t.Producer),
+		hanging.Rows = append(hanging.Rows, []string{t.Topic, fmt.Sprint(t.Partition), fmt.Sprint(t.FirstOffset),
+			fmt.Sprint(t.Producer),
 			cmdenv.OrDash(t.TransactionalID), cmdenv.OrDash(t.State), t.Action})
 	}
 	return []cmdenv.Table{returnSettingsTable(p), differences, restarts, hanging}
@@ -96,7 +101,8 @@ func returnTopicsTable(p status.ReturnPlan) cmdenv.Table {
 	}
 	var routine [][]string
 	for _, t := range p.Topics {
-		row := []string{t.Topic, modeText(cmp.Or(t.Mode, "CHOOSE"), t.Renumber), fmt.Sprint(t.Partitions), fmt.Sprint(t.Records), cmdenv.BytesText(t.Bytes), fmt.Sprint(t.TailRecords),
+		row := []string{t.Topic, modeText(cmp.Or(t.Mode, "CHOOSE"), t.Renumber), fmt.Sprint(t.Partitions),
+			fmt.Sprint(t.Records), cmdenv.BytesText(t.Bytes), fmt.Sprint(t.TailRecords),
 			fmt.Sprint(t.Gaps), fmt.Sprint(t.DueRecords), "-"}
 		if t.Recommended != "" {
 			row[len(row)-1] = t.Recommended + ", because " + t.Why
@@ -167,7 +173,9 @@ func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note 
 }
 
 // printReturn prints the situation, what is left to do, and on request each partition's progress.
-func (c *mirrorReturnCmd) printReturn(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus) (err error) {
+func (c *mirrorReturnCmd) printReturn(
+	ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus,
+) (err error) {
 	var m status.Status
 	if !isStructured(c.Target) {
 		m, err = cl.Status(ctx, c.Name)

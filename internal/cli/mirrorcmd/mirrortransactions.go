@@ -78,7 +78,8 @@ func (c *mirrorTransactionsReplayCmd) Run(ctx context.Context, s cmdenv.Streams)
 		return err
 	}
 	if c.DryRun {
-		printLines(s, "", "Exactly-once applications repeat their aborted transactions by themselves, so a replay would double their output.")
+		printLines(s, "",
+			"Exactly-once applications repeat their aborted transactions by themselves, so a replay would double their output.")
 	}
 	connect, err := c.ClientOptions()
 	if err != nil {

@@ -36,10 +36,12 @@ func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {
 			return out.String()
 		}
 		got := text("table")
-		if strings.Count(got, "\n") > 30 || strings.Count(got, "connection refused") != 1 || name != "status" && strings.Count(got, "\n") > 10 {
+		if strings.Count(got, "\n") > 30 || strings.Count(got, "connection refused") != 1 ||
+			name != "status" && strings.Count(got, "\n") > 10 {
 			t.Errorf("%s:\n%s", name, got)
 		}
-		if name == "status" && (!strings.HasPrefix(got, "Now:     The source has been unavailable for 47 s.") || !strings.Contains(got, "10000 partitions") ||
+		if name == "status" && (!strings.HasPrefix(got, "Now:     The source has been unavailable for 47 s.") ||
+			!strings.Contains(got, "10000 partitions") ||
 			!strings.Contains(got, " 7777 ") || !strings.Contains(got, " 8888 ")) {
 			t.Errorf("%s does not lead with the situation and the worst partitions:\n%s", name, got)
 		}

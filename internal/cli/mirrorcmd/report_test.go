@@ -64,11 +64,15 @@ func planAfterCrash(topics int, blocked bool) status.ReturnPlan {
 		t := status.ReturnTopicPlan{Topic: topicName(i), Mode: meta.ModeAppend, TailRecords: 21, Compacted: i == topics-1}
 		if i%2 == 0 {
 			t.Mode = meta.ModeRebuild
-			p.Difference.Changes = append(p.Difference.Changes, outcome.Change{Kind: outcome.KindNewerLeave, Topic: t.Topic, Offsets: 2})
+			p.Difference.Changes = append(p.Difference.Changes, outcome.Change{
+				Kind: outcome.KindNewerLeave, Topic: t.Topic, Offsets: 2,
+			})
 			notes.As(findings.Replay).About("Replay", t.Topic)
 		}
 		p.Topics = append(p.Topics, t)
-		p.GroupEffects = append(p.GroupEffects, meta.GroupEffect{Group: fmt.Sprint("group-", i), Topic: t.Topic, Skips: 21, Repeats: 1})
+		p.GroupEffects = append(p.GroupEffects, meta.GroupEffect{
+			Group: fmt.Sprint("group-", i), Topic: t.Topic, Skips: 21, Repeats: 1,
+		})
 		notes.As(findings.Restart).About(fmt.Sprint("Reason ", i%3), fmt.Sprint("client-", i))
 		notes.As(findings.PauseOperator).About("Pause it for", t.Topic)
 		if blocked {
@@ -84,12 +88,15 @@ func planAfterCrash(topics int, blocked bool) status.ReturnPlan {
 func TestAReturnsPreviewFitsOneScreen(t *testing.T) {
 	for _, n := range []int{4, 4000} {
 		never := fmt.Sprintf("LOSS: These groups will never read 21 records of %s: group-%d.", topicName(n-1), n-1)
-		recommended := returnPreview(status.ReturnPlan{Blockers: []string{"Choose."}, Recommendation: new(planAfterCrash(n, false))})
+		recommended := returnPreview(status.ReturnPlan{
+			Blockers: []string{"Choose."}, Recommendation: new(planAfterCrash(n, false)),
+		})
 		recommended.requireScreen(t, "The plan abc", "DELETES", never, fmt.Sprintf("LOSS: Kafka loses %d offsets", n), "WARNING:",
 			"Step 1:", "tidemark mirror return dr --plan abc", "restart these clients at Kafka: client-0")
 		blocked := returnPreview(planAfterCrash(n, true))
 		blocked.requireScreen(t, "BLOCKED: Kafka rejects "+topicName(0), fmt.Sprintf("BLOCKED: There are %d more", n-1), never)
-		if !strings.Contains(recommended.text(t, "wide"), fmt.Sprint("client-", n-1)) || strings.Count(blocked.text(t, "wide"), "Kafka rejects") != n {
+		if !strings.Contains(recommended.text(t, "wide"), fmt.Sprint("client-", n-1)) ||
+			strings.Count(blocked.text(t, "wide"), "Kafka rejects") != n {
 			t.Errorf("-o wide does not have all %d clients and blockers", n)
 		}
 	}
@@ -105,10 +112,15 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 		for i := range n {
 			name := topicName(i)
 			atSource.Topics = append(atSource.Topics, status.SourceRestoreTopic{Topic: name, Mode: "replace"})
-			atSource.Difference.Changes = append(atSource.Difference.Changes, outcome.Change{Kind: outcome.KindNewerLeave, Topic: name, Offsets: 1},
+			atSource.Difference.Changes = append(atSource.Difference.Changes, outcome.Change{
+				Kind: outcome.KindNewerLeave, Topic: name, Offsets: 1,
+			},
 				outcome.Change{Kind: outcome.KindSetting, Topic: name, Text: fmt.Sprint("segment.ms: 1 -> ", i)})
-			here.Topics, rebuild.Topics = append(here.Topics, status.RestoredTopic{Topic: name}), append(rebuild.Topics, status.RebuiltTopic{Topic: name})
-			rebuild.Difference.Changes = append(rebuild.Difference.Changes, outcome.Change{Kind: outcome.KindExpire, Topic: name, Offsets: 1})
+			here.Topics, rebuild.Topics = append(here.Topics, status.RestoredTopic{Topic: name}), append(rebuild.Topics,
+				status.RebuiltTopic{Topic: name})
+			rebuild.Difference.Changes = append(rebuild.Difference.Changes, outcome.Change{
+				Kind: outcome.KindExpire, Topic: name, Offsets: 1,
+			})
 			done.Unrecovered = append(done.Unrecovered, status.SavedTail{Topic: name, Records: 1})
 			findings.Record(&stored, findings.Restart.About(fmt.Sprint("client-", i)))
 		}
@@ -116,7 +128,8 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 		report(briefing.SourceRestorePlan(atSource)).requireScreen(t, "DELETES", fmt.Sprintf("LOSS: Kafka loses %d offsets", n))
 		report(briefing.Restore(here)).requireScreen(t, topicName(0))
 		report(briefing.Rebuild(rebuild)).requireScreen(t, "LOSS:", fmt.Sprintf("up to %d offsets", n))
-		report(briefing.Return(done)).requireScreen(t, fmt.Sprintf("LOSS: %d records", n), "Step 1:", "client-0", "Step 2:", "tidemark vault replay")
+		report(briefing.Return(done)).requireScreen(t, fmt.Sprintf("LOSS: %d records", n), "Step 1:", "client-0",
+			"Step 2:", "tidemark vault replay")
 	}
 }
 

@@ -85,7 +85,8 @@ func (f adminFlag) withAdminFiles(notes []note.Note) []note.Note {
 	}
 	for i := range notes {
 		n := &notes[i]
-		n.Text, n.Action, n.Commands, n.Details = f.withAdminFile(n.Text), f.withAdminFile(n.Action), each(n.Commands), each(n.Details)
+		n.Text, n.Action, n.Commands, n.Details = f.withAdminFile(n.Text), f.withAdminFile(n.Action), each(n.Commands),
+			each(n.Details)
 	}
 	return notes
 }

@@ -130,7 +130,8 @@ func briefVaultTable(entries []nodeEntry) cmdenv.Table {
 	for _, e := range slices.Backward(entries) {
 		row := rows[e.ID]
 		if row == nil {
-			row = []string{e.ID, fmt.Sprintf("%s-%d", e.Topic, e.Partition), string(e.Cause), fmt.Sprint(e.Records), cmdenv.MillisText(int64(e.At)), "", "-"}
+			row = []string{e.ID, fmt.Sprintf("%s-%d", e.Topic, e.Partition), string(e.Cause), fmt.Sprint(e.Records),
+				cmdenv.MillisText(int64(e.At)), "", "-"}
 			rows[e.ID], out.Rows = row, append(out.Rows, row)
 		}
 		row[nodes] = strings.TrimSuffix(fmt.Sprintf("%d,%s", e.Node, row[nodes]), ",")

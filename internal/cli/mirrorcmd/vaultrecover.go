@@ -96,8 +96,9 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 		}
 	}
 	if len(compacted) > 0 {
-		printLines(s, "", "These compacted topics are left out unless --only names them, because old values would replace newer ones: "+
-			verdict.Names(compacted)+".")
+		printLines(s, "",
+			"These compacted topics are left out unless --only names them, because old values would replace newer ones: "+
+				verdict.Names(compacted)+".")
 	}
 	return tails
 }
@@ -146,7 +147,8 @@ func (c *vaultReplayCmd) checkCluster(ctx context.Context, st status.ReturnStatu
 		if c.Restore != "" {
 			went = "were restored at"
 		}
-		return fmt.Errorf("%s is not the cluster that the topics %s; pass --bootstrap %s", c.Bootstrap, went, strings.Join(st.Bootstrap, ","))
+		return fmt.Errorf("%s is not the cluster that the topics %s; pass --bootstrap %s", c.Bootstrap, went,
+			strings.Join(st.Bootstrap, ","))
 	}
 	return nil
 }

@@ -56,7 +56,8 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	case c.Return != "":
 		return c.recover(ctx, s)
 	case c.ID == "" || len(c.Only) > 0 || c.Skipped:
-		return fmt.Errorf("%w: name an entry, or a mirror with --return or --restore; --only and --skipped do not apply to an entry", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: name an entry, or a mirror with --return or --restore; "+
+			"--only and --skipped do not apply to an entry", cmdenv.ErrUsage)
 	}
 	e, err := entryArg{c.Target, c.ID}.entry(ctx, s)
 	if err != nil {
@@ -122,7 +123,8 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	out, err = replay.Run(ctx, replay.Request{
 		Entry: e.Entry, Open: e.open, Connect: opts, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
 		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, DryRun: c.DryRun,
-		CommittedFrom: c.committedFrom, Exclude: c.exclude, Deliver: c.Skipped || c.Restore != "", // a restore leaves none in place
+		// a restore leaves none in place
+		CommittedFrom: c.committedFrom, Exclude: c.exclude, Deliver: c.Skipped || c.Restore != "",
 	})
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
@@ -145,8 +147,10 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if c.DryRun || partial && c.Restore == "" {
 		return nil
 	}
-	done := vault.Replay{Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped,
-		Partial: partial}
+	done := vault.Replay{
+		Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped,
+		Partial: partial,
+	}
 	if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
 		return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
 	}

@@ -28,12 +28,16 @@ type removedRecords struct {
 }
 
 func (r removedRecords) request() replay.Request {
-	return replay.Request{Entry: r.entry.Entry, Open: r.entry.open, Rewritten: r.tail.RewrittenProducers, CommittedFrom: r.tail.From}
+	return replay.Request{
+		Entry: r.entry.Entry, Open: r.entry.open, Rewritten: r.tail.RewrittenProducers, CommittedFrom: r.tail.From,
+	}
 }
 
 // removedBy returns the entries of a mirror's newest replacement of topics, in the order of their replay.
 // It explains those that it leaves out.
-func removedBy(ctx context.Context, t cmdenv.Target, s cmdenv.Streams, mirror string, only []string) (st status.ReturnStatus, list []removedRecords, err error) {
+func removedBy(
+	ctx context.Context, t cmdenv.Target, s cmdenv.Streams, mirror string, only []string,
+) (st status.ReturnStatus, list []removedRecords, err error) {
 	cl, err := t.Client()
 	if err == nil {
 		st, err = cl.SourceRestoreStatus(ctx, mirror)
@@ -45,13 +49,17 @@ func removedBy(ctx context.Context, t cmdenv.Target, s cmdenv.Streams, mirror st
 	case st.Phase != meta.ReturnDone && st.Phase != meta.ReturnAborted:
 		return st, nil, fmt.Errorf("the restore of mirror %s is in the phase %s; wait until it has ended", mirror, st.Phase)
 	case st.Unsearched != "":
-		return st, nil, fmt.Errorf("some of the restore's entries cannot be found: %s; repeat the command when all nodes are up", st.Unsearched)
+		return st, nil, fmt.Errorf("some of the restore's entries cannot be found: %s; "+
+			"repeat the command when all nodes are up", st.Unsearched)
 	case len(tails)+len(st.Withheld)+len(st.Rewritten)+len(st.ToReview) == 0:
-		return st, nil, errors.New("no vault entry is known to belong to the last restore: it removed no record, was aborted or ran " +
-			"below feature level 8, or its entries have been purged (see tidemark vault list)")
+		return st, nil,
+			errors.New("no vault entry is known to belong to the last restore: it removed no record, was aborted or ran " +
+				"below feature level 8, or its entries have been purged (see tidemark vault list)")
 	}
 	if len(only) > 0 { // naming a topic accepts the doubt about it
-		tails = slices.DeleteFunc(append(tails, st.Withheld...), func(t status.SavedTail) bool { return !slices.Contains(only, t.Topic) })
+		tails = slices.DeleteFunc(append(tails, st.Withheld...), func(t status.SavedTail) bool {
+			return !slices.Contains(only, t.Topic)
+		})
 		st.Withheld = nil
 	}
 	printLines(s, "", situation.RestoreLeftOut(&st)...)
@@ -92,7 +100,8 @@ func (c *vaultExportCmd) exportRestore(ctx context.Context, s cmdenv.Streams) er
 func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (err error) {
 	namesEntry := c.ID != "" || c.Return != "" || c.Skipped || c.FromOffset != nil || c.ToOffset != nil
 	if namesEntry || c.Topic != "" || c.Partition >= 0 || c.Create {
-		return fmt.Errorf("%w: --restore chooses the entries and their destinations; select records with --only and the --exclude options", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: --restore chooses the entries and their destinations; "+
+			"select records with --only and the --exclude options", cmdenv.ErrUsage)
 	}
 	c.exclude, err = c.exclusions()
 	if err != nil {
@@ -113,8 +122,9 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 			return slices.ContainsFunc(st.Replayed, func(t status.SavedTail) bool { return t.Entry == r.tail.Entry })
 		})
 		if len(list) < before {
-			fmt.Fprintf(s.Err, "%d of %d entries have been replayed already. With --again, the replay adds what their topics lack, "+
-				"including records that were excluded earlier.\n", before-len(list), before)
+			fmt.Fprintf(s.Err,
+				"%d of %d entries have been replayed already. With --again, the replay adds what their topics lack, "+
+					"including records that were excluded earlier.\n", before-len(list), before)
 		}
 	}
 	if err := c.confirmRestoreReplay(s, list); err != nil {
@@ -136,8 +146,10 @@ func (c *vaultReplayCmd) checkExclusions(ctx context.Context, list []removedReco
 		}
 	}
 	if unmatched := c.exclude.Unmatched(); len(unmatched) > 0 {
-		return fmt.Errorf("nothing was written, because these exclusions match no record of the replay: %s; compare them with `%s`",
-			verdict.Names(unmatched), c.Runnable(commandLine("vault", "export").flag("--restore", c.Restore).flag("--only", c.Only...).String()))
+		return fmt.Errorf("nothing was written, because these exclusions match no record of the replay: %s; "+
+			"compare them with `%s`",
+			verdict.Names(unmatched),
+			c.Runnable(commandLine("vault", "export").flag("--restore", c.Restore).flag("--only", c.Only...).String()))
 	}
 	return nil
 }
@@ -161,7 +173,8 @@ func (c *vaultReplayCmd) replayPartitions(ctx context.Context, s cmdenv.Streams,
 	s.Err = io.Discard // the summary replaces the notes about single entries
 	results, failures := make([]replay.Result, len(list)), make([]string, len(list))
 	continues := func(i int) bool {
-		return i > 0 && i < len(list) && list[i].tail.Topic == list[i-1].tail.Topic && list[i].tail.Partition == list[i-1].tail.Partition
+		return i > 0 && i < len(list) && list[i].tail.Topic == list[i-1].tail.Topic &&
+			list[i].tail.Partition == list[i-1].tail.Partition
 	}
 	var lanes errgroup.Group
 	lanes.SetLimit(replayLanes)
@@ -184,7 +197,8 @@ func (c *vaultReplayCmd) replayPartitions(ctx context.Context, s cmdenv.Streams,
 	}
 	err := lanes.Wait()
 	if err != nil {
-		err = fmt.Errorf("the replay is incomplete for %s: %w", verdict.Names(slices.DeleteFunc(failures, func(name string) bool { return name == "" })), err)
+		err = fmt.Errorf("the replay is incomplete for %s: %w",
+			verdict.Names(slices.DeleteFunc(failures, func(name string) bool { return name == "" })), err)
 	}
 	return slices.DeleteFunc(results, func(r replay.Result) bool { return r.Entry == "" }), err
 }

@@ -40,7 +40,9 @@ func (p *Point) StoredTopics() map[string][]restorepoint.Stored {
 		for n := range t.Partitions {
 			part := p.Partitions[PartitionID{t.ID, n}]
 			stored.Transactional = stored.Transactional || part.Transactional
-			stored.Partitions = append(stored.Partitions, restorepoint.Range{Start: part.Start, End: part.End, Cleaned: part.Cleaned})
+			stored.Partitions = append(stored.Partitions, restorepoint.Range{
+				Start: part.Start, End: part.End, Cleaned: part.Cleaned,
+			})
 		}
 		all[t.Origin()] = append(all[t.Origin()], stored)
 	}

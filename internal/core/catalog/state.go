@@ -30,7 +30,8 @@ func (s State) Changes(next State) State {
 	changes := State{
 		Topics: diff(s.Topics, next.Topics), Positions: diff(s.Positions, next.Positions), Chains: diff(s.Chains, next.Chains),
 		Coordinators: diff(s.Coordinators, next.Coordinators), Groups: diff(s.Groups, next.Groups),
-		GroupsChanged: next.GroupsChanged, Points: diff(s.Points, next.Points), PointTopics: diff(s.PointTopics, next.PointTopics),
+		GroupsChanged: next.GroupsChanged, Points: diff(s.Points, next.Points),
+		PointTopics: diff(s.PointTopics, next.PointTopics),
 	}
 	if !same(s.Cluster, next.Cluster) {
 		changes.Cluster = next.Cluster

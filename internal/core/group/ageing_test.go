@@ -40,7 +40,8 @@ func TestAReusedNameDoesNotInheritMirroredOffsets(t *testing.T) {
 	r.mirror(1, 10, "")
 	r.mirror(1, 11, ShareStart)
 	r.reload()
-	r.expect(r.table.StartOffsets("g"), []StartOffset{{TopicPartition: types.TopicPartition{Topic: "jobs", Partition: 1}, Offset: 11}})
+	r.expect(r.table.StartOffsets("g"),
+		[]StartOffset{{TopicPartition: types.TopicPartition{Topic: "jobs", Partition: 1}, Offset: 11}})
 }
 
 func TestTheLogEndIsStoredWhileAnOffsetWaits(t *testing.T) {

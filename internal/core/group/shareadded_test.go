@@ -9,7 +9,8 @@ import (
 // starts claims partitions whose latest offset is 20, and returns where the group begins in them.
 func (r *shareRig) starts(partitions ...int32) (offsets []types.Offset) {
 	for _, n := range partitions {
-		offsets = append(offsets, r.store(DeliveryEntry{Partition: n, Claim: true, Start: 20, Delivery: Delivery{Owner: 1}}).Start)
+		offsets = append(offsets,
+			r.store(DeliveryEntry{Partition: n, Claim: true, Start: 20, Delivery: Delivery{Owner: 1}}).Start)
 	}
 	return offsets
 }

@@ -101,7 +101,9 @@ func Cover(notes []Note, s Severity, messages ...string) []Note {
 	for _, message := range Messages(notes) {
 		covered[message] = true
 	}
-	return slices.Concat(notes, s.Of("").For(slices.DeleteFunc(slices.Clone(messages), func(m string) bool { return covered[m] })...))
+	return slices.Concat(notes, s.Of("").For(slices.DeleteFunc(slices.Clone(messages), func(m string) bool {
+		return covered[m]
+	})...))
 }
 
 // Has reports whether one of the notes has a code.

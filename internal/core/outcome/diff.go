@@ -139,7 +139,8 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 	add(KindOlderLeave, OlderRecords, older, "loses %s of older records, which this cluster does not have; they go to the vault")
 	add(KindExpire, OlderRecords, irreplaceable,
 		"its new retention or cleanup.policy deletes up to %s of older records, which neither this cluster nor the vault has")
-	add(KindStandby, StandbyRecords, standby[true], "the standby loses %s of older records that only it has; they do NOT go to the vault")
+	add(KindStandby, StandbyRecords, standby[true],
+		"the standby loses %s of older records that only it has; they do NOT go to the vault")
 	add(KindStandby, "", standby[false], "the standby loses %s of older records that only it has; they go to the vault")
 	add(KindErased, ErasedRecords, erased, "gets back %s of records that the source had deleted")
 	add(KindNewerLeave, "", newer, "loses %s of newer records; they go to the vault")

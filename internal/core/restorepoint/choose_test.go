@@ -29,14 +29,16 @@ func TestChoose(t *testing.T) {
 		flaw            Flaw
 		groupsBefore    types.Millis
 	}{
-		"the newest that is stored": {points: []Point{copied(40, 200), copied(50, 100), copied(70, 0)}, end: 50, offset: 50, groupsBefore: 120},
-		"offsets before recency":    {points: []Point{hidden, copied(40, 200)}, end: 40, offset: 40, groupsBefore: 220},
-		"hidden offsets":            {points: []Point{hidden}, end: 50, offset: 50, flaw: OffsetsUnknown, groupsBefore: 20 + Margin},
-		"consumed input is purged":  {points: []Point{copied(50, 0)}, purged: 50, end: 50, offset: 50, groupsBefore: 20},
-		"needed input is purged":    {points: []Point{copied(50, 0)}, purged: 51, flaw: NoPoint, groupsBefore: 10 + Margin},
-		"compacted past the point":  {points: []Point{copied(50, 0)}, cleaned: 51, flaw: NoPoint, groupsBefore: 10 + Margin},
-		"too old":                   {points: []Point{copied(50, MaxAge+1)}, flaw: NoPoint, groupsBefore: MaxAge + 11 + Margin},
-		"an earlier release":        {flaw: NoPoint, groupsBefore: 2 * Margin},
+		"the newest that is stored": {points: []Point{copied(40, 200), copied(50, 100), copied(70, 0)}, end: 50,
+			offset: 50, groupsBefore: 120},
+		"offsets before recency": {points: []Point{hidden, copied(40, 200)}, end: 40, offset: 40, groupsBefore: 220},
+		"hidden offsets": {points: []Point{hidden}, end: 50, offset: 50, flaw: OffsetsUnknown,
+			groupsBefore: 20 + Margin},
+		"consumed input is purged": {points: []Point{copied(50, 0)}, purged: 50, end: 50, offset: 50, groupsBefore: 20},
+		"needed input is purged":   {points: []Point{copied(50, 0)}, purged: 51, flaw: NoPoint, groupsBefore: 10 + Margin},
+		"compacted past the point": {points: []Point{copied(50, 0)}, cleaned: 51, flaw: NoPoint, groupsBefore: 10 + Margin},
+		"too old":                  {points: []Point{copied(50, MaxAge+1)}, flaw: NoPoint, groupsBefore: MaxAge + 11 + Margin},
+		"an earlier release":       {flaw: NoPoint, groupsBefore: 2 * Margin},
 	} {
 		got := Choose(c.points, []Stored{
 			{ID: input, Name: "app-repartition", Partitions: []Range{{Start: c.purged, End: 120}}},

@@ -87,7 +87,9 @@ func TestEndWithinKnowsWhoHasRunSeveralTransactions(t *testing.T) {
 		if moved {
 			b.load()
 		}
-		b.step(EndWithin{Request: b.request(), Partitions: parts("m-0"), TwoPhase: func(_ string, reused bool) bool { return !reused }})
+		b.step(EndWithin{Request: b.request(), Partitions: parts("m-0"), TwoPhase: func(_ string, reused bool) bool {
+			return !reused
+		}})
 		want(t, "ordinary", b.state("ordinary"), PrepareAbort)
 		want(t, "sink", b.state("sink"), Ongoing)
 	}

@@ -47,7 +47,8 @@ func TestPlanIDFollowsKafkaOnly(t *testing.T) {
 }
 
 func TestNoAbortOnceKafkaIsPrimary(t *testing.T) {
-	for phase, want := range map[meta.ReturnPhase]bool{meta.ReturnDraining: true, meta.ReturnRestoring: false, meta.ReturnMirroring: false, meta.ReturnDone: false} {
+	for phase, want := range map[meta.ReturnPhase]bool{meta.ReturnDraining: true, meta.ReturnRestoring: false,
+		meta.ReturnMirroring: false, meta.ReturnDone: false} {
 		if err := RequestAbort(&meta.Return{Phase: phase}, false); (err == nil) != want {
 			t.Errorf("%s: %v", phase, err)
 		}

@@ -3,7 +3,9 @@ package writeback
 import "tidemark/internal/core/meta"
 
 // PlaceRenumbered is Place for a renumbered topic. earlier is the aborted return that the survey was made with, or nil.
-func PlaceRenumbered(t *meta.ReturnTopic, s Survey, earlier *meta.ReturnTopic, partition int) (p meta.ReturnPartition, recopy bool) {
+func PlaceRenumbered(
+	t *meta.ReturnTopic, s Survey, earlier *meta.ReturnTopic, partition int,
+) (p meta.ReturnPartition, recopy bool) {
 	if t.Recreates() {
 		return Place(t.Mode, s)
 	}

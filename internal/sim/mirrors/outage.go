@@ -94,7 +94,8 @@ func (a *arbiter) checkOffsetsKept(c *site, name string, offsets []group.OffsetE
 	for _, before := range o.offsets[name] {
 		a.w.k.Probe(probeOffsetsKept)
 		if !slices.ContainsFunc(offsets, func(e group.OffsetEntry) bool { return e.TopicPartition == before.TopicPartition }) {
-			a.fail("OutageKeepsOffsets", "%s: group %s has lost its offset %d of %s", c.ID, name, before.Offset, before.TopicPartition)
+			a.fail("OutageKeepsOffsets", "%s: group %s has lost its offset %d of %s", c.ID, name, before.Offset,
+				before.TopicPartition)
 		}
 	}
 }

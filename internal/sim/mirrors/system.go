@@ -18,7 +18,8 @@ func (System) Profiles() []string {
 
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
-	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(), outageMutation()}, drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations())
+	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(),
+		outageMutation()}, drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations())
 }
 
 // Build draws a run's options and plan and creates its world.

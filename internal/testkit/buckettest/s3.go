@@ -95,7 +95,8 @@ func (s *S3) respond(r *http.Request) (code int, body []byte) {
 		s.Store(name, data)
 		return http.StatusOK, nil
 	case query.Has("list-type"):
-		return s.list(query.Get("prefix"), query.Get("start-after")+query.Get("continuation-token"), "Contents", "NextContinuationToken")
+		return s.list(query.Get("prefix"), query.Get("start-after")+query.Get("continuation-token"), "Contents",
+			"NextContinuationToken")
 	case query.Has("versions") && s.Listing == NoVersions:
 		return http.StatusNotImplemented, nil
 	case query.Has("versions") && s.Listing == OtherMarkers:

@@ -156,7 +156,8 @@ func (p *Partition) required(start int64) (records []Record) {
 	last := p.lastWrites(min(p.compacted, stable))
 	for _, e := range p.entries {
 		compactable := e.Offset < p.compacted && (e.Key == nil || e.Value == nil || last[string(e.Key)].Offset > e.Offset)
-		if e.outcome == Committed && e.Offset < stable && !e.omitted && !compactable && !(e.expired && e.Offset < max(start, p.filled)) {
+		if e.outcome == Committed && e.Offset < stable && !e.omitted && !compactable &&
+			!(e.expired && e.Offset < max(start, p.filled)) {
 			records = append(records, e.Record)
 		}
 	}

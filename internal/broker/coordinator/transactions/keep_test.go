@@ -58,7 +58,8 @@ func TestInheritedAbortLeavesAKeptTransactionToItsLeader(t *testing.T) {
 			})
 			coordinator, told := office(t, w)
 			asked := 0
-			coordinator.o.Reexamine = func(context.Context, types.BrokerID, types.TopicPartition, types.ProducerID) (bool, error) {
+			coordinator.o.Reexamine = func(context.Context, types.BrokerID, types.TopicPartition, types.ProducerID) (bool,
+				error) {
 				asked++
 				if asked == 1 {
 					return false, errors.New("the leader is not serving yet")

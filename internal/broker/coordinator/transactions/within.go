@@ -18,7 +18,9 @@ type Within struct {
 // EndWithin has the transactions end that touch any of the partitions (docs/internals/adr/0028), of
 // those that are coordinated here. A partition of the state topic that isn't
 // loaded yet, or is lost meanwhile, is missing in the answer. twoPhase is as in transaction.EndWithin.
-func (c *Coordinator) EndWithin(ctx context.Context, tps []types.TopicPartition, twoPhase func(id string, reused bool) bool) []Within {
+func (c *Coordinator) EndWithin(
+	ctx context.Context, tps []types.TopicPartition, twoPhase func(id string, reused bool) bool,
+) []Within {
 	tps = transaction.SortedPartitions(tps)
 	var all []Within
 	for _, l := range c.All() {

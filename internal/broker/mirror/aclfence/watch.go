@@ -31,7 +31,8 @@ type Watch struct {
 	fault                           atomic.Pointer[string]
 }
 
-// Observe follows a poll of the source's end offsets that began at now. written says that clients have written since the poll before.
+// Observe follows a poll of the source's end offsets that began at now. written says that clients have written since
+// the poll before.
 func (w *Watch) Observe(ctx context.Context, kafka Lister, f *meta.SourceFence, now types.Millis, written bool) {
 	if f == nil || !f.Kept || f.ID != w.id {
 		w.Reset()
@@ -53,7 +54,8 @@ func (w *Watch) Observe(ctx context.Context, kafka Lister, f *meta.SourceFence, 
 	switch open := unfenced(f, listed); {
 	case err == nil && len(open) > 0:
 		w.intactSince = 0
-		w.fault.Store(new("the source no longer has the fence's ACLs on " + verdict.Names(open) + "; an operator that manages ACLs may have removed them"))
+		w.fault.Store(new("the source no longer has the fence's ACLs on " + verdict.Names(open) +
+			"; an operator that manages ACLs may have removed them"))
 	case w.intactSince == 0:
 		w.intactSince = now
 		w.fault.Store(nil)

@@ -321,9 +321,11 @@ func (g *generation) coverage() verdict.Note {
 	case g.checkpointErr != nil:
 		n.Detail, n.Fix = fmt.Sprintf("the checkpoint of the source's transactional ids is unusable: %v", g.checkpointErr), "check the node's first log directory"
 	case counts.Skipped > 0:
-		n.Detail = fmt.Sprintf("%d records of the source's %s were unreadable or beyond the limit of ids; older instances of those ids may not stay fenced", counts.Skipped, transactions.StateTopic)
+		n.Detail = fmt.Sprintf("%d records of the source's %s were unreadable or beyond the limit of ids; "+
+			"older instances of those ids may not stay fenced", counts.Skipped, transactions.StateTopic)
 	default:
-		n.Level, n.Detail = verdict.Pass, fmt.Sprintf("running producers can continue after a failover; %d transactional ids are known", counts.IDs)
+		n.Level, n.Detail = verdict.Pass,
+			fmt.Sprintf("running producers can continue after a failover; %d transactional ids are known", counts.IDs)
 		if counts.Evicted > 0 {
 			n.Detail += fmt.Sprintf(", and the %d oldest finished ones were evicted at the limit", counts.Evicted)
 		}

@@ -48,7 +48,9 @@ func groupState(g status.GroupArrival, atSource, promoted bool, since types.Mill
 
 // producers combines the writes of each producer id. A transactional producer may have got a new
 // id here, so it has also arrived if its transactional id is connected.
-func producers(sc scope, writes []write, names func(types.ProducerID) string, connected []clients.Client) []status.ProducerArrival {
+func producers(
+	sc scope, writes []write, names func(types.ProducerID) string, connected []clients.Client,
+) []status.ProducerArrival {
 	byID, after, present := map[types.ProducerID]status.ProducerArrival{}, map[types.ProducerID]types.Millis{}, map[string]bool{}
 	for _, c := range connected {
 		present[c.TransactionalID] = c.TransactionalID != ""
@@ -126,7 +128,8 @@ func advise(r status.Arrivals, there atSource) []string {
 	case there.tidemark:
 		return append(lines, "Stop them with a failback on that cluster, which saves them in its vault.")
 	case r.Fenced:
-		lines = append(lines, fmt.Sprintf("An ACL fence has been set. `tidemark mirror status %s` shows whether it still holds.", r.Mirror))
+		lines = append(lines,
+			fmt.Sprintf("An ACL fence has been set. `tidemark mirror status %s` shows whether it still holds.", r.Mirror))
 	default:
 		lines = append(lines, fmt.Sprintf("To stop them, run `tidemark mirror fence %s`.", r.Mirror))
 	}

@@ -47,7 +47,8 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 	if p.Resumes || len(p.Topics) == 0 {
 		what = "returns the topics to Kafka"
 	}
-	notes = slices.Concat(headline(p.Plan, what, p.Difference), notes, groupEffects(p), changes(p.Difference, p.Findings, 1), p.Findings, oneSided(p))
+	notes = slices.Concat(headline(p.Plan, what, p.Difference), notes, groupEffects(p),
+		changes(p.Difference, p.Findings, 1), p.Findings, oneSided(p))
 	for _, t := range p.Hanging {
 		if t.Command != "" {
 			notes = append(notes, note.Fix.Of("abort-hanging").
@@ -75,7 +76,8 @@ func SourceRestorePlan(p status.SourceRestorePlan) []note.Note {
 	what, shown := "restores the state of "+status.TimeText(p.At), changesShown
 	switch {
 	case len(p.Topics) > 0:
-		what, shown = fmt.Sprintf("restores %s of %s as of %s", verdict.Count(offsets, "offset"), verdict.Count(len(p.Topics), "topic"), status.TimeText(p.At)), 1
+		what, shown = fmt.Sprintf("restores %s of %s as of %s", verdict.Count(offsets, "offset"),
+			verdict.Count(len(p.Topics), "topic"), status.TimeText(p.At)), 1
 	case p.At == 0:
 		what = "turns retention and compaction back on"
 	}
@@ -143,7 +145,8 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 		case c.Harm != "":
 			notes = append(notes, note.Loss.Of(string(c.Harm)).For(line...)...)
 		case c.Unread:
-			notes = append(notes, note.Loss.Of("unread").Says("These groups have not read records that retention deletes").About(c.Group))
+			notes = append(notes,
+				note.Loss.Of("unread").Says("These groups have not read records that retention deletes").About(c.Group))
 		case lossTexts[c.Kind] != "":
 			offsets[c.Kind], topics[c.Kind] = offsets[c.Kind]+c.Offsets, append(topics[c.Kind], c.Topic)
 		case c.Kind == outcome.KindReaders:
@@ -153,7 +156,8 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(topics)) {
-		notes = append(notes, note.Loss.Of(kind).Says(lossTexts[kind], verdict.Count(offsets[kind], "offset")).About(topics[kind]...))
+		notes = append(notes,
+			note.Loss.Of(kind).Says(lossTexts[kind], verdict.Count(offsets[kind], "offset")).About(topics[kind]...))
 	}
 	lines := outcome.Summary(others)
 	if more := len(lines) - shown; more > 0 {
@@ -193,7 +197,8 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 			topics = []string{verdict.Count(len(topics), "topic")}
 		}
 		if s.records > 0 {
-			notes = append(notes, n.Says("These groups %s %s of %s", verb, verdict.Count(s.records, "record"), verdict.Names(topics)).About(s.groups...))
+			notes = append(notes, n.Says("These groups %s %s of %s", verb, verdict.Count(s.records, "record"),
+				verdict.Names(topics)).About(s.groups...))
 		}
 	}
 	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay deliver them."), "will never read")
@@ -219,7 +224,8 @@ func oneSided(p status.ReturnPlan) (notes []note.Note) {
 	for _, u := range p.Users {
 		step := note.Before.Of("create-users").Asks("Create these users at Kafka, with their present passwords", u.Commands...)
 		if len(u.Commands) == 0 {
-			step = note.Before.Of("check-users").Asks("Make sure that these users, whom ACLs or quotas name, can authenticate at Kafka")
+			step = note.Before.Of("check-users").Asks("Make sure that these users, whom ACLs or quotas name, " +
+				"can authenticate at Kafka")
 		}
 		notes = append(notes, step.About(u.Name))
 	}

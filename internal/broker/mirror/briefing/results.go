@@ -51,12 +51,14 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 	}
 	if s := st.Situation; s != nil && s.Primary != nil {
 		for _, a := range s.Primary.Addresses {
-			notes = append(notes, note.Outcome.Of("").Says("Clients connect to %s (listener %s, protocol %s).", a.Bootstrap, a.Listener, a.Protocol))
+			notes = append(notes, note.Outcome.Of("").Says("Clients connect to %s (listener %s, protocol %s).",
+				a.Bootstrap, a.Listener, a.Protocol))
 		}
 	}
 	if !lossless {
 		notes = append(notes, note.After.Of("positions").
-			Asks("If consumers store their own offsets (Flink, Spark), check that they skip no new records.", "tidemark mirror positions "+st.Mirror))
+			Asks("If consumers store their own offsets (Flink, Spark), check that they skip no new records.",
+				"tidemark mirror positions "+st.Mirror))
 	}
 	return note.Arrange(note.Cover(append(notes, st.Findings...), note.Notice, st.Message...))
 }
@@ -72,16 +74,19 @@ func Return(st status.ReturnStatus) []note.Note {
 	}
 	switch left, command := situation.Recovery(&st); {
 	case command != "":
-		notes = append(notes, note.Loss.Of("in-vault").Says("%s", left), note.After.Of("replay").Asks("Replay the vault's records to Kafka.", command))
+		notes = append(notes, note.Loss.Of("in-vault").Says("%s", left),
+			note.After.Of("replay").Asks("Replay the vault's records to Kafka.", command))
 	case st.Unsearched != "":
 		notes = append(notes, note.Warning.Of("unsearched").For(left)...)
 	case !note.Has(notes, Superseded): // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
 	if skipped, command := situation.Skipped(&st); skipped != "" {
-		notes = append(notes, note.Loss.Of("skipped").Says("%s", skipped), note.After.Of("deliver").Asks("Deliver the skipped records, if the other consumers may get them twice.", command))
+		notes = append(notes, note.Loss.Of("skipped").Says("%s", skipped),
+			note.After.Of("deliver").Asks("Deliver the skipped records, if the other consumers may get them twice.", command))
 	}
-	return note.Arrange(slices.Concat(notes, note.Warning.Of("not-replayed").For(situation.NotReplayed(&st)), note.Loss.Of("review").For(situation.Review(&st))))
+	return note.Arrange(slices.Concat(notes, note.Warning.Of("not-replayed").For(situation.NotReplayed(&st)),
+		note.Loss.Of("review").For(situation.Review(&st))))
 }
 
 // Superseded is the outcome of a return that another failover has followed.
@@ -119,7 +124,8 @@ func Rebuild(r status.Rebuild) []note.Note {
 		topics, offsets = append(topics, t.Topic), offsets+t.Offsets
 	}
 	if len(topics) > 0 {
-		notes = append(notes, note.Outcome.Of("topics").Says("The topics have %s", verdict.Count(offsets, "offset")).About(topics...))
+		notes = append(notes,
+			note.Outcome.Of("topics").Says("The topics have %s", verdict.Count(offsets, "offset")).About(topics...))
 	}
 	for _, n := range changes(r.Difference, nil, 1) {
 		n.Text = "Once retention is on: " + n.Text

@@ -12,7 +12,8 @@ import (
 func TestADeletionIsNoFailureWhileItIsBeingRecorded(t *testing.T) {
 	var c Copier
 	c.status.Store(&shown{Status: core.Status{Reason: core.SourceTopicGone, Facts: core.Facts{SeenAt: types.NoTimestamp}}})
-	for state, want := range map[string]core.Reason{meta.MirrorMirroring: core.SourceLeaderMoved, meta.MirrorFailed: core.SourceTopicGone} {
+	for state, want := range map[string]core.Reason{meta.MirrorMirroring: core.SourceLeaderMoved,
+		meta.MirrorFailed: core.SourceTopicGone} {
 		p := status.PartitionStatus{State: state}
 		c.Describe(&p)
 		if p.State != state || p.Reason != string(want) {

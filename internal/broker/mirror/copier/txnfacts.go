@@ -65,7 +65,9 @@ const (
 // TxnFacts are one partition's, in the start that is to end: a log that doesn't follow
 // it yet, or owes its first cut, will hold something else when it is promoted.
 // A negative since leaves out the markers. The set may be nil.
-func (set *Set) TxnFacts(ctx context.Context, l host.LedPartition, startID string, since types.Millis, depth core.TxnDepth) (*core.TxnFacts, error) {
+func (set *Set) TxnFacts(
+	ctx context.Context, l host.LedPartition, startID string, since types.Millis, depth core.TxnDepth,
+) (*core.TxnFacts, error) {
 	var seen core.Sightings
 	c := &Copier{}
 	if set != nil {

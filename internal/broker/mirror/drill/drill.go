@@ -415,5 +415,7 @@ func (d *drill) tell() {
 	}
 	lines = append(lines, fmt.Sprintf("`tidemark mirror drill delete %s` removes the fork.", d.req.Drill))
 	d.report.Message = append(lines, d.report.Message...)
-	d.svc.env.Emit(status.Event{At: d.report.At, Mirror: d.mirror, Kind: eventlog.Drill, From: types.NoOffset, To: types.NoOffset, Message: head})
+	d.svc.env.Emit(status.Event{
+		At: d.report.At, Mirror: d.mirror, Kind: eventlog.Drill, From: types.NoOffset, To: types.NoOffset, Message: head,
+	})
 }

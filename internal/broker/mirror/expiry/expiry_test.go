@@ -50,7 +50,9 @@ func TestAnOutageDoesNotAgeProducersOrRecords(t *testing.T) {
 		r := rulesOf(t, c.mirror)
 		rec, _ := r.Image().Partition(partition.Topic, 0)
 		if c.promotedAt > 0 {
-			rec = &meta.PartitionRecord{Writable: true, Promotions: []meta.PromotionRecord{{SourceSeenAt: written, At: c.promotedAt}}}
+			rec = &meta.PartitionRecord{
+				Writable: true, Promotions: []meta.PromotionRecord{{SourceSeenAt: written, At: c.promotedAt}},
+			}
 		}
 		marker := batch.NewMarker(batch.Commit, 7, 0, 0, written)
 		batch.Stamp(marker, 0, 0)

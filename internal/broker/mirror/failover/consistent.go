@@ -411,10 +411,13 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 			len(list), cut, out.Amount())
 	}
 	out.Findings = slices.Concat(severity.Of("truncation").For(head),
-		svc.openTxns.Preview(ctx, opentxns.Scope{Mirror: name, Topics: topics, Point: at}, opentxns.Failover), groupsMessage(c.groups))
+		svc.openTxns.Preview(ctx, opentxns.Scope{Mirror: name, Topics: topics, Point: at}, opentxns.Failover),
+		groupsMessage(c.groups))
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
-		out.Findings = append(out.Findings, note.Warning.Of("plan-needed").For(fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. Confirm with --plan, leave the topic out, or fail over without --consistent.",
-			len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))...)
+		out.Findings = append(out.Findings,
+			note.Warning.Of("plan-needed").For(fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. "+
+				"Confirm with --plan, leave the topic out, or fail over without --consistent.",
+				len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))...)
 	}
 	out.Message = note.Messages(out.Findings)
 	return out, nil

@@ -119,5 +119,6 @@ func groupsMessage(g meta.CutGroups) []note.Note {
 		verb = "were"
 	}
 	return append(note.Outcome.Of("offsets").For(fmt.Sprintf("The offsets of %s %s set to the consistent point: %s.",
-		verdict.Count(len(g.Offsets), "transactional group"), verb, verdict.Names(slices.Collect(maps.Keys(g.Offsets))))), warnings...)
+		verdict.Count(len(g.Offsets), "transactional group"), verb, verdict.Names(slices.Collect(maps.Keys(g.Offsets))))),
+		warnings...)
 }

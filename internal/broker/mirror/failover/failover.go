@@ -72,7 +72,8 @@ func (svc *Service) Promote(ctx context.Context, p peer.Request, usable func()) 
 		}
 	}
 	st.Message = failoverMessage(name, st.Partitions, took, len(p.Topics) > 0)
-	st.Findings = slices.Concat(note.Outcome.Of("promoted").For(st.Message[0]), partitionFindings(st.Partitions), note.Detail.Of("partition").For(st.Message[1:]...))
+	st.Findings = slices.Concat(note.Outcome.Of("promoted").For(st.Message[0]), partitionFindings(st.Partitions),
+		note.Detail.Of("partition").For(st.Message[1:]...))
 	st.Add(note.Warning.Of("source-reopened").For(svc.returningWords(name, p.StartID)...))
 	svc.env.Logger.Info("failed over", "mirror", name, "partitions", len(st.Partitions), "incomplete", len(faults), "says", strings.Join(st.Message, " "))
 	return st, nil
@@ -204,9 +205,12 @@ func partitionFindings(list []status.PartitionStatus) (notes []note.Note) {
 	for _, p := range list {
 		name := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 		if !p.IsWritable() {
-			notes = append(notes, note.Blocker.Of("not-writable").Says("These partitions are not writable").About(name.String()).Asks(cmp.Or(p.NotWritable, p.Reason)))
+			notes = append(notes, note.Blocker.Of("not-writable").Says("These partitions are not writable").
+				About(name.String()).Asks(cmp.Or(p.NotWritable, p.Reason)))
 		} else if status.LossLine(name, p.Promotion.LastMirroredOffset, p.Loss) != "" {
-			notes = append(notes, note.Loss.Of("partitions").Says("These partitions may lack records, or differ from the source's").About(name.String()))
+			notes = append(notes,
+				note.Loss.Of("partitions").Says("These partitions may lack records, or differ from the source's").
+					About(name.String()))
 		}
 	}
 	return notes

@@ -29,7 +29,8 @@ func TestOnlyOffsetsThatTheSourceWasSeenWithoutAreDropped(t *testing.T) {
 		"moved on":   {source: groupOffsets{{Topic: "other"}: {}}},
 		"emptied":    {source: groupOffsets{tp: {}}, emptied: true},
 	}}
-	for name, want := range map[string]bool{"unreadable": false, "present": false, "moved on": true, "emptied": true, "deleted": true} {
+	for name, want := range map[string]bool{"unreadable": false, "present": false, "moved on": true, "emptied": true,
+		"deleted": true} {
 		if g.Dropped(name, tp) != want {
 			t.Errorf("%s: dropped is %t", name, !want)
 		}

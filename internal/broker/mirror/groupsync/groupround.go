@@ -154,7 +154,8 @@ func (r *groupRound) report() []verdict.Note {
 		}
 	}
 	add(r.filtered, verdict.Groups, verdict.Warn, "the mirror's group filter leaves out", "tidemark mirror alter "+r.link.Name+" --groups '.*'")
-	add(r.denied, verdict.Groups, verdict.Fail, "the mirror's user may not read the offsets of", r.link.Client.Config().GrantCommand("Describe", source.Denied("group", r.denied)))
+	add(r.denied, verdict.Groups, verdict.Fail, "the mirror's user may not read the offsets of",
+		r.link.Client.Config().GrantCommand("Describe", source.Denied("group", r.denied)))
 	add(r.withheld, verdict.Groups, verdict.Fail, "offsets are not copied where the source's log may no longer be the mirrored one", "tidemark mirror describe "+r.link.Name)
 	r.reportShareGroups(add)
 	add(r.streams, verdict.Features, verdict.Warn, "the streams group protocol is not served, though its offsets are copied", "start these applications with group.protocol=classic after a failover")

@@ -39,7 +39,9 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 
 // storedWaiting returns the source's offsets that the coordinator has stored as waiting on the promoted partitions,
 // by group. Unlike the syncer's own, they survive a restart and a change of coordinator.
-func (g *Syncer) storedWaiting(ctx context.Context, promoted map[types.TopicPartition]coordinator.Cut) (map[string]groupOffsets, error) {
+func (g *Syncer) storedWaiting(
+	ctx context.Context, promoted map[types.TopicPartition]coordinator.Cut,
+) (map[string]groupOffsets, error) {
 	stored, err := g.link.Groups.Awaiting(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the offsets that wait for their records: %w", err)

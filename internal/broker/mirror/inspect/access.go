@@ -39,8 +39,11 @@ func accessOf(cfg *source.Config, entries []source.ACL, listErr error, broker br
 	value, isSet := broker.set[allowEveryone]
 	a.mayBeOpen = isSet && !strings.EqualFold(value, "false") || isDenied(broker.err)
 	for _, e := range entries {
-		a.bindings = append(a.bindings, acl.Binding{Resource: acl.ResourceType(e.Resource), Pattern: acl.PatternType(e.Pattern), Name: e.Name,
-			Principal: e.Principal, Host: e.Host, Operation: acl.Operation(e.Operation), Permission: acl.Permission(e.Permission)})
+		a.bindings = append(a.bindings, acl.Binding{
+			Resource: acl.ResourceType(e.Resource), Pattern: acl.PatternType(e.Pattern), Name: e.Name,
+			Principal: e.Principal, Host: e.Host, Operation: acl.Operation(e.Operation),
+			Permission: acl.Permission(e.Permission),
+		})
 	}
 	slices.SortFunc(a.bindings, acl.Compare)
 	return a
@@ -80,21 +83,26 @@ func (a Access) Compare(here Standby) (notes []verdict.Note) {
 	}
 	fail := func(id string, subjects []string, detail, fix string) {
 		if len(subjects) > 0 {
-			notes = append(notes, verdict.Note{Area: verdict.ACLs, Level: verdict.Fail, ID: id, Detail: detail + verdict.Names(subjects), Fix: fix})
+			notes = append(notes, verdict.Note{
+				Area: verdict.ACLs, Level: verdict.Fail, ID: id, Detail: detail + verdict.Names(subjects), Fix: fix,
+			})
 		}
 	}
-	fail("open-at-source", a.closedHere(here, rules), "these need no ACL at the source, and only super users could use them here: ",
+	fail("open-at-source", a.closedHere(here, rules),
+		"these need no ACL at the source, and only super users could use them here: ",
 		"set "+allowEveryone+"=true on every node, or grant the applications ACLs")
 	denied := a.deniedHere(here, rules)
 	fail(verdict.IDAbout("denied-here", denied...), denied, "allowed at the source and denied here: ",
-		"remove the DENY entries that were added here, or let mirror.acl.include, mirror.acl.exclude and mirror.acl.sync.ms copy the grants")
+		"remove the DENY entries that were added here, or let mirror.acl.include, "+
+			"mirror.acl.exclude and mirror.acl.sync.ms copy the grants")
 	var foreign []string
 	for _, b := range a.bindings {
 		if _, used := here.firstMatch(b); used && b.Permission == acl.Allow && !strings.HasPrefix(b.Principal, "User:") {
 			foreign = append(foreign, b.Principal)
 		}
 	}
-	fail(verdict.IDAbout("principal-types", foreign...), foreign, "the source's ACLs name principals that nobody can authenticate as here: ",
+	fail(verdict.IDAbout("principal-types", foreign...), foreign,
+		"the source's ACLs name principals that nobody can authenticate as here: ",
 		"grant their members ACLs as User:NAME here, and then accept this finding")
 	return notes
 }
@@ -131,7 +139,8 @@ func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
 		who := acl.Who{Principal: grant.Principal, Hosts: []string{grant.Host}}
 		for _, op := range []acl.Operation{acl.Read, acl.Write} {
 			granted := grant.Operation == op || grant.Operation == acl.All
-			if granted && atSource.May(a.bindings, who, op, grant.Resource, name) && !rules.May(local, who, op, grant.Resource, name) {
+			if granted && atSource.May(a.bindings, who, op, grant.Resource, name) &&
+				!rules.May(local, who, op, grant.Resource, name) {
 				denied = append(denied, grant.Principal+" on "+resourceText(grant.Resource, name))
 			}
 		}

@@ -50,8 +50,9 @@ func closedTopics(ctx context.Context, c Client, entries []source.ACL, scope Sco
 			what, on = "topic prefixes", "--resource-pattern-type prefixed "+on
 		}
 		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden,
-			Detail: "other users' ACLs hide these " + what + " from " + c.Config().Principal() + ": " + verdict.Names(denied[pattern]),
-			Fix:    c.Config().GrantCommand("Read --operation DescribeConfigs", on)})
+			Detail: "other users' ACLs hide these " + what + " from " + c.Config().Principal() + ": " +
+				verdict.Names(denied[pattern]),
+			Fix: c.Config().GrantCommand("Read --operation DescribeConfigs", on)})
 	}
 	return notes, nil
 }

@@ -29,15 +29,21 @@ func Listeners(node *config.Broker, src *source.Config) (notes []verdict.Note) {
 	}
 	switch {
 	case !serves(func(string) bool { return true }):
-		say(verdict.Fail, "listener-protocol", "restart it with --set listeners="+protocol+"://HOST:PORT", "has no %s listener, which the source's clients use", protocol)
+		say(verdict.Fail, "listener-protocol", "restart it with --set listeners="+protocol+"://HOST:PORT",
+			"has no %s listener, which the source's clients use", protocol)
 	case src.SASL != nil && src.SASL.Mechanism == "AWS_MSK_IAM":
-		say(verdict.Warn, "iam", "give applications other credentials and ACLs here", "cannot authenticate clients with AWS IAM, and IAM policies are not copied")
+		say(verdict.Warn, "iam", "give applications other credentials and ACLs here",
+			"cannot authenticate clients with AWS IAM, and IAM policies are not copied")
 	case src.SASL != nil && !serves(func(l string) bool { return slices.Contains(node.Mechanisms(l), src.SASL.Mechanism) }):
-		say(verdict.Fail, "sasl-mechanism", "restart it with --set sasl.enabled.mechanisms="+src.SASL.Mechanism, "does not offer SASL/%s, which the source's clients use", src.SASL.Mechanism)
+		say(verdict.Fail, "sasl-mechanism", "restart it with --set sasl.enabled.mechanisms="+src.SASL.Mechanism,
+			"does not offer SASL/%s, which the source's clients use", src.SASL.Mechanism)
 	case src.SASL != nil && src.SASL.Mechanism == "PLAIN" && !serves(func(l string) bool { e, _ := node.Login(l, "PLAIN"); return len(e.Prefixed("user_")) > 0 }):
-		say(verdict.Warn, "plain-users", "give the listener the source's JAAS entry, or compare tidemark user list with it", "has no PLAIN users in its JAAS configuration, and the source's cannot be listed")
+		say(verdict.Warn, "plain-users",
+			"give the listener the source's JAAS entry, or compare tidemark user list with it",
+			"has no PLAIN users in its JAAS configuration, and the source's cannot be listed")
 	case protocol == "SSL" && src.TLS.HasCertificate() && !serves(func(l string) bool { return node.ClientAuth(l) != "none" }):
-		say(verdict.Fail, "client-certificates", "restart it with --set ssl.client.auth=required", "does not ask for the certificates that the source's clients present")
+		say(verdict.Fail, "client-certificates", "restart it with --set ssl.client.auth=required",
+			"does not ask for the certificates that the source's clients present")
 	}
 	for _, l := range node.Listeners {
 		if protocol == "PLAINTEXT" || node.Protocol(l.Name) != "PLAINTEXT" {
@@ -47,10 +53,12 @@ func Listeners(node *config.Broker, src *source.Config) (notes []verdict.Note) {
 		if l.Host == "localhost" || net.ParseIP(l.Host).IsLoopback() {
 			level = verdict.Warn
 		}
-		say(level, verdict.IDAbout("plaintext", l.Name, string(level)), "remove that listener, or make it "+protocol, "serves a %s source's data without security on %s", protocol, l)
+		say(level, verdict.IDAbout("plaintext", l.Name, string(level)), "remove that listener, or make it "+protocol,
+			"serves a %s source's data without security on %s", protocol, l)
 	}
 	if host, _, err := net.SplitHostPort(node.HTTPListener); err == nil && node.HTTPTokenFile == "" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-		say(verdict.Fail, "admin-token", "restart it with --set http.token.file=FILE", "serves its admin API on %s without a token", node.HTTPListener)
+		say(verdict.Fail, "admin-token", "restart it with --set http.token.file=FILE",
+			"serves its admin API on %s without a token", node.HTTPListener)
 	}
 	if len(notes) == 0 {
 		notes = []verdict.Note{{Area: verdict.Listeners, Level: verdict.Pass, Detail: protocol + " is served, as at the source"}}

@@ -43,7 +43,8 @@ func Rights(node *config.Broker, image *meta.Image, mirrorUser string) []verdict
 		return nil
 	}
 	names := slices.Collect(maps.Keys(without))
-	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, Fix: superUsersFix, ID: verdict.IDAbout("no-rights", names...),
+	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, Fix: superUsersFix,
+		ID:     verdict.IDAbout("no-rights", names...),
 		Detail: "no ACL allows these users anything, and they are not super users here: " + verdict.Names(names)}}
 }
 

@@ -12,8 +12,10 @@ import (
 // A limit that rejects a client fails, because somebody has widened it at the source for an application.
 func brokerSettings(inForce map[string]string, node *config.Broker) (notes []verdict.Note) {
 	report := func(level verdict.Level, key string, there, here any, effect string) {
-		notes = append(notes, verdict.Note{Area: verdict.Features, Level: level, ID: key, Fix: fmt.Sprintf("set %s=%v on every node", key, there),
-			Detail: fmt.Sprintf("%s is %v at the source and %v here, so %s after a failover", key, there, here, effect)})
+		notes = append(notes, verdict.Note{
+			Area: verdict.Features, Level: level, ID: key, Fix: fmt.Sprintf("set %s=%v on every node", key, there),
+			Detail: fmt.Sprintf("%s is %v at the source and %v here, so %s after a failover", key, there, here, effect),
+		})
 	}
 	atLeast := func(level verdict.Level, key string, here int64, effect string) {
 		if there, err := strconv.ParseInt(inForce[key], 10, 64); err == nil && there > here {
@@ -26,16 +28,23 @@ func brokerSettings(inForce map[string]string, node *config.Broker) (notes []ver
 		}
 	}
 	const minSession = "group.min.session.timeout.ms"
-	if there, err := strconv.ParseInt(inForce[minSession], 10, 64); err == nil && max(there, 1) < int64(node.Group.MinSessionTimeoutMs) {
-		report(verdict.Fail, minSession, max(there, 1), node.Group.MinSessionTimeoutMs, "consumers with a shorter session cannot join")
+	if there, err := strconv.ParseInt(inForce[minSession], 10, 64); err == nil &&
+		max(there, 1) < int64(node.Group.MinSessionTimeoutMs) {
+		report(verdict.Fail, minSession, max(there, 1), node.Group.MinSessionTimeoutMs,
+			"consumers with a shorter session cannot join")
 	}
-	atLeast(verdict.Fail, "group.max.session.timeout.ms", int64(node.Group.MaxSessionTimeoutMs), "consumers with a longer session cannot join")
-	atLeast(verdict.Fail, "transaction.max.timeout.ms", int64(node.Transactions.MaxTimeoutMs), "producers with a longer timeout cannot start")
-	atLeast(verdict.Fail, "offset.metadata.max.bytes", int64(node.Offsets.MetadataMaxBytes), "commits with more metadata are rejected")
+	atLeast(verdict.Fail, "group.max.session.timeout.ms", int64(node.Group.MaxSessionTimeoutMs),
+		"consumers with a longer session cannot join")
+	atLeast(verdict.Fail, "transaction.max.timeout.ms", int64(node.Transactions.MaxTimeoutMs),
+		"producers with a longer timeout cannot start")
+	atLeast(verdict.Fail, "offset.metadata.max.bytes", int64(node.Offsets.MetadataMaxBytes),
+		"commits with more metadata are rejected")
 	atLeast(verdict.Warn, "group.max.size", int64(node.Group.MaxSize), "larger groups reject members")
 	atLeast(verdict.Warn, "socket.request.max.bytes", int64(node.SocketRequestMaxBytes), "larger requests are rejected")
-	atLeast(verdict.Warn, "offsets.retention.minutes", int64(node.Offsets.RetentionMinutes), "idle groups lose their offsets sooner")
-	atLeast(verdict.Warn, "transactional.id.expiration.ms", int64(node.Transactions.IDExpirationMs), "idle transactional ids expire sooner")
+	atLeast(verdict.Warn, "offsets.retention.minutes", int64(node.Offsets.RetentionMinutes),
+		"idle groups lose their offsets sooner")
+	atLeast(verdict.Warn, "transactional.id.expiration.ms", int64(node.Transactions.IDExpirationMs),
+		"idle transactional ids expire sooner")
 	atLeast(verdict.Warn, "producer.id.expiration.ms", int64(node.ProducerIDExpirationMs), "idle producers are forgotten sooner")
 	atLeast(verdict.Warn, "message.max.bytes", int64(node.MessageMaxBytes), "new topics reject larger records")
 	atLeast(verdict.Warn, "num.partitions", int64(node.NumPartitions), "new topics get fewer partitions")

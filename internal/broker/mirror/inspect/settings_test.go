@@ -35,7 +35,8 @@ func TestRolesOfTheSourceFail(t *testing.T) {
 	here := Standby{Config: config.Default(), Image: meta.Empty("c"), Names: map[acl.ResourceType][]string{acl.Topic: {"orders"}},
 		Copies: func(acl.Binding) bool { return true }}
 	for topic, want := range map[string]int{"orders": 1, "not-mirrored": 0} {
-		a := Access{bindings: bindings{{Resource: acl.Topic, Pattern: acl.Literal, Name: topic, Principal: "Role:x", Permission: acl.Allow}}}
+		a := Access{bindings: bindings{{Resource: acl.Topic, Pattern: acl.Literal, Name: topic, Principal: "Role:x",
+			Permission: acl.Allow}}}
 		if got := a.Compare(here); len(got) != want {
 			t.Errorf("%s: %+v", topic, got)
 		}

@@ -156,11 +156,14 @@ func features(c Client, broker brokerConfig, node *config.Broker) (notes []verdi
 	notes = append(notes, brokerSettings(broker.inForce, node.Current())...)
 	switch err := broker.err; {
 	case isDenied(err):
-		warn("settings-unknown", "broker settings, delegation tokens and authentication mechanisms were not checked: "+c.Config().Principal()+" may not read the cluster's configs", c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
+		warn("settings-unknown", "broker settings, delegation tokens and authentication mechanisms were not checked: "+
+			c.Config().Principal()+" may not read the cluster's configs",
+			c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
 	case err != nil:
 		warn("settings-unknown", "not fully checked: "+verdict.Brief(err.Error()), "")
 	case len(notes) == 0:
-		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass, Detail: "no delegation tokens, other SASL mechanisms or higher limits at the source"}}
+		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass,
+			Detail: "no delegation tokens, other SASL mechanisms or higher limits at the source"}}
 	}
 	return append(notes, superUsers(broker.set, node)...)
 }

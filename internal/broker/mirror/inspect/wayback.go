@@ -18,10 +18,12 @@ func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[str
 		source.CreatesTopics, source.DeletesTopics, source.ChangesSettings, source.CommitsOffsets)
 	switch {
 	case len(missing) > 0:
-		n.Level, n.ID, n.Fix = verdict.Warn, "return-versions", "upgrade the source to Kafka 3.0 or later, or plan to return to a new cluster"
+		n.Level, n.ID, n.Fix = verdict.Warn, "return-versions",
+			"upgrade the source to Kafka 3.0 or later, or plan to return to a new cluster"
 		n.Detail = "the source lacks the API versions that a return or a restore needs to " + strings.Join(missing, ", ")
 	case inForce["delete.topic.enable"] == "false":
-		n.Level, n.ID, n.Fix = verdict.Warn, "return-deletions", "set delete.topic.enable=true at the source before such an operation"
+		n.Level, n.ID, n.Fix = verdict.Warn, "return-deletions",
+			"set delete.topic.enable=true at the source before such an operation"
 		n.Detail = "the source does not delete topics, so a return cannot rebuild one and a restore cannot replace one"
 	default:
 		n.Detail = "the source offers the requests that a return needs. Unproven, because the mirror only reads: " +

@@ -62,7 +62,9 @@ func alter(ctx context.Context, kafka source.Writer, values source.ConfigValues,
 		if step, differs := viaCompact(chunk); differs && IsForbidden(err) {
 			err = kafka.AlterConfigs(ctx, step, validateOnly)
 			if err == nil && !validateOnly {
-				err = Await(ctx, func(err error) bool { return !IsForbidden(err) }, func() error { return kafka.AlterConfigs(ctx, chunk, false) })
+				err = Await(ctx, func(err error) bool {
+					return !IsForbidden(err)
+				}, func() error { return kafka.AlterConfigs(ctx, chunk, false) })
 			}
 		}
 		if err != nil {
@@ -77,7 +79,8 @@ func alter(ctx context.Context, kafka source.Writer, values source.ConfigValues,
 func viaCompact(values source.ConfigValues) (step source.ConfigValues, differs bool) {
 	step = maps.Clone(values)
 	for name, configs := range values {
-		if policy := configs[writeback.CleanupPolicy]; policy != nil && strings.Contains(*policy, "compact") && strings.Contains(*policy, "delete") {
+		if policy := configs[writeback.CleanupPolicy]; policy != nil && strings.Contains(*policy, "compact") &&
+			strings.Contains(*policy, "delete") {
 			step[name], differs = maps.Clone(configs), true
 			step[name][writeback.CleanupPolicy] = new("compact")
 		}
@@ -227,7 +230,9 @@ func ApplyFinal(ctx context.Context, kafka source.Writer, brokers []source.Broke
 
 // ApplyAllowed is ApplyFinal without the values that Kafka forbids, which it returns. A topic that cannot get
 // its cleanup.policy keeps all of its temporary settings, because its retention must not apply under another policy.
-func ApplyAllowed(ctx context.Context, kafka source.Writer, brokers []source.Broker, values source.ConfigValues) (left []string, err error) {
+func ApplyAllowed(
+	ctx context.Context, kafka source.Writer, brokers []source.Broker, values source.ConfigValues,
+) (left []string, err error) {
 	if err := ApplyFinal(ctx, kafka, brokers, values); !IsForbidden(err) {
 		return nil, err
 	}

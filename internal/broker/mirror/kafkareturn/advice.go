@@ -20,7 +20,9 @@ import (
 
 func finishAdvice(to *meta.ToSource) (lines []string) {
 	waiting := writeback.Waiting(to.Unfinished)
-	deferred := slices.DeleteFunc(planrecord.UnfinishedNames(to.Finish), func(name string) bool { return !namelist.Has(waiting, name) })
+	deferred := slices.DeleteFunc(planrecord.UnfinishedNames(to.Finish), func(name string) bool {
+		return !namelist.Has(waiting, name)
+	})
 	if finished := len(to.Finish) - len(deferred); finished > 0 {
 		lines = append(lines, fmt.Sprintf("Finished the restore of %s.", verdict.Count(finished, "topic")))
 	}
@@ -39,7 +41,8 @@ func restoreAdvice(ret *meta.Return) []string {
 	case ret.IsUndoing() && ret.Active():
 		return []string{"The restore is being aborted, and the earlier topics are being put back. Keep clients away from them. If that halts, fix the cause and repeat --abort, or add --force to leave them incomplete."}
 	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0:
-		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s.", status.TimeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
+		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s.",
+			status.TimeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && len(to.Offsets) > 0:
 		return []string{fmt.Sprintf("Restored to %s: %s of %s. Start the consumers.", status.TimeText(to.At), verdict.Count(len(to.Offsets), "offset"), verdict.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && to.At == 0:
@@ -73,8 +76,10 @@ func advice(name string, ret *meta.Return) []note.Note {
 	switch ret.Phase {
 	case meta.ReturnDone:
 		wait := "tidemark mirror wait " + name
-		return slices.Concat(note.Outcome.Of("copied").For(fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.",
-			verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))), clientAdvice(ret),
+		return slices.Concat(note.Outcome.Of("copied").
+			For(fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.",
+				verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))),
+			clientAdvice(ret),
 			note.Later.Of("wait").Asks("Wait until the standby is complete again.", wait).
 				For("This cluster is the standby again, and is complete once `"+wait+"` returns."))
 	case meta.ReturnMirroring:
@@ -90,15 +95,19 @@ func outcomeFirst(lines []string) []note.Note {
 
 func clientAdvice(ret *meta.Return) []note.Note {
 	if ret.HandoverAt == 0 {
-		return findings.MoveClients.For("Kafka is the primary. Point producers at it, and restart every consumer there: one that keeps running loses its position.")
+		return findings.MoveClients.For("Kafka is the primary. Point producers at it, and restart every consumer there: " +
+			"one that keeps running loses its position.")
 	}
 	kind := note.Outcome.Of("clients").Says("Running clients continue there once their broker addresses lead to Kafka.")
-	text := "Kafka is the primary. Running clients continue there once their broker addresses lead to it; restart those that the preview listed. " +
+	text := "Kafka is the primary. Running clients continue there once their broker addresses lead to it; " +
+		"restart those that the preview listed. " +
 		"They need longer than the pause to get there, and franz-go needs about 40 seconds."
 	if ret.HeldUntil > 0 {
 		hold := mirrorconfig.Duration(driving.HoldMs)
-		text += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. Unless a hook has moved the addresses, move them in that time.", hold)
-		kind = note.After.Of("clients").Asks(fmt.Sprintf("Unless a hook has done so, lead the broker addresses to Kafka within %s. Running clients continue there.", hold))
+		text += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. "+
+			"Unless a hook has moved the addresses, move them in that time.", hold)
+		kind = note.After.Of("clients").Asks(fmt.Sprintf("Unless a hook has done so, "+
+			"lead the broker addresses to Kafka within %s. Running clients continue there.", hold))
 	}
 	if len(ret.Findings) == 0 { // below feature level 8, only the preview names the clients
 		kind = note.After.Of("clients")
@@ -177,7 +186,8 @@ func stepsAfterRestore(ret *meta.Return, st *status.ReturnStatus) []note.Note {
 	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0 && !ret.ToSource.Replace:
 		return start.For("Start the clients.")
 	case ret.Phase == meta.ReturnDone && ret.ToSource.Replace && len(st.Unrecovered)+len(st.Withheld) > 0:
-		return append(situation.RestoreSteps(st), start.Asks("Start the clients after the replay").For("Start the clients after the replay.")...)
+		return append(situation.RestoreSteps(st),
+			start.Asks("Start the clients after the replay").For("Start the clients after the replay.")...)
 	case ret.Phase == meta.ReturnDone && ret.ToSource.Replace:
 		return append(situation.RestoreSteps(st), start.For("Start the clients.")...)
 	case len(st.Unrecovered) > 0:

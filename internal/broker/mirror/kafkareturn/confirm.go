@@ -141,7 +141,8 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 		}
 		for i, c := range list[:min(len(list), len(proofs))] {
 			if proofs[i] == proofHeld {
-				if err := svc.env.VaultWriter.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID, Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()}); err != nil {
+				if err := svc.env.VaultWriter.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID,
+					Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()}); err != nil {
 					failed = err
 					continue
 				}

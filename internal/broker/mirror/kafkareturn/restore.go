@@ -125,7 +125,8 @@ func (r *Restorer) Preview(ctx context.Context, name string, q status.SourceRest
 func begunRestore(rec *meta.MirrorRecord) status.SourceRestorePlan {
 	ret := rec.SourceRestore
 	plan := planning.DescribeRestore(rec.Name, ret)
-	plan.Resumes, plan.Message = true, []string{"This restore is already in the phase " + string(ret.Phase) + "; no new one would be started."}
+	plan.Resumes, plan.Message = true, []string{"This restore is already in the phase " + string(ret.Phase) +
+		"; no new one would be started."}
 	if driving.StartsOver(ret) {
 		plan.Message = append(plan.Message, "Resuming starts the copy over: what other clients wrote is saved in the vault, and the topics are deleted and created again. Stop those clients first.")
 	}

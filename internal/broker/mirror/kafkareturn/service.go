@@ -36,8 +36,13 @@ type Service struct {
 }
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
-func New(env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History) *Service {
-	svc := &Service{env: env, peers: peers, leaders: tasks.NewDispatcher(env, peers), worker: tasks.NewWorker(env), wake: make(chan struct{}, 1)}
+func New(
+	env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History,
+) *Service {
+	svc := &Service{
+		env: env, peers: peers, leaders: tasks.NewDispatcher(env, peers), worker: tasks.NewWorker(env),
+		wake: make(chan struct{}, 1),
+	}
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = driving.New(env, peers, failback, routes, history)
 	svc.restorer = newRestorer(svc)
@@ -96,7 +101,8 @@ func (svc *Service) Start(ctx context.Context, name string, r status.ReturnReque
 // isFinished reports whether a request repeats a return that has completed.
 func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
 	writable, partly, err := localstate.Returnable(svc.env.Node.Image(), rec)
-	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning && planning.CheckResume(rec, r) == nil &&
+	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning &&
+		planning.CheckResume(rec, r) == nil &&
 		!slices.ContainsFunc(writable, func(t string) bool { return host.Selects(r.Topics, t) }) &&
 		!slices.ContainsFunc(partly, func(t string) bool { return rec.Return.Topic(t) != nil })
 }

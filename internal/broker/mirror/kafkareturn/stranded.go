@@ -48,13 +48,16 @@ func (svc *Service) serveStranded(_ context.Context, r peer.Request) ([]peer.Out
 	if err != nil || rec.Return == nil {
 		return nil, err
 	}
-	return tasks.EncodeOutcome(stranded(svc.env.Clients.Connected(), rec.Return, svc.env.Config.Route.SendsClientsOn(), svc.env.Node.Now()))
+	return tasks.EncodeOutcome(stranded(svc.env.Clients.Connected(), rec.Return, svc.env.Config.Route.SendsClientsOn(),
+		svc.env.Node.Now()))
 }
 
 // addStranded reports the clients that have not followed a finished return to Kafka.
 func (svc *Service) addStranded(ctx context.Context, st *status.ReturnStatus) error {
 	rec, err := svc.mirror(st.Mirror)
-	if err != nil || rec.Return == nil || rec.Want == meta.WantStopped || localstate.AnyWritable(svc.env.Node.Image(), rec.Return) { // it has failed over again
+	if err != nil || rec.Return == nil || rec.Want == meta.WantStopped ||
+		localstate.AnyWritable(svc.env.Node.Image(), rec.Return) {
+		// it has failed over again
 		return err
 	}
 	st.MovedClients = rec.Return.HandoverAt > 0

@@ -102,7 +102,9 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 	}
 	for e := range image.Mirrors() {
 		if ret := e.Record.Writing(); ret != nil {
-			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) { svc.drivers.Drive(ctx, e) }}
+			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
+				svc.drivers.Drive(ctx, e)
+			}}
 		}
 		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
 			due["fence/"+e.ID] = routine{version: f.ID, revision: e.ModRevision, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}

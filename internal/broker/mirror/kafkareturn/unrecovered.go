@@ -61,7 +61,9 @@ func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcom
 func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil || !slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
-		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return planrecord.Deletes(t.Mode, p) })
+		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
+			return planrecord.Deletes(t.Mode, p)
+		})
 	}) {
 		return err
 	}

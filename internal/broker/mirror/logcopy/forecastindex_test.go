@@ -13,7 +13,9 @@ import (
 
 func TestForecastReadsOnlyTheEndsOfAnIndexedLog(t *testing.T) {
 	const records = 4000
-	l, _, err := log.Open(log.Options{FS: vfs.NewMem(), Dir: "t-0", Config: log.Config{SegmentBytes: 1 << 20, IndexIntervalBytes: 4096}})
+	l, _, err := log.Open(log.Options{
+		FS: vfs.NewMem(), Dir: "t-0", Config: log.Config{SegmentBytes: 1 << 20, IndexIntervalBytes: 4096},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +39,8 @@ func TestForecastReadsOnlyTheEndsOfAnIndexedLog(t *testing.T) {
 	}}
 	indexed := plain
 	indexed.Index = l
-	for _, r := range []writeback.Retention{{Ms: -1, Bytes: 1 << 30}, {Ms: -1, Bytes: 2 << 20}, {Ms: 1000, Bytes: 2 << 20}, {Ms: 2500, Bytes: -1}} {
+	for _, r := range []writeback.Retention{{Ms: -1, Bytes: 1 << 30}, {Ms: -1, Bytes: 2 << 20},
+		{Ms: 1000, Bytes: 2 << 20}, {Ms: 2500, Bytes: -1}} {
 		o := Outlook{Here: r, Kafka: r, Now: records, From: records - 10, Identical: records - 10, BatchBytes: 1 << 20}
 		kafka := plain.below(records - 5) // with a tail
 		want, err := Forecast(kafka, plain, o)

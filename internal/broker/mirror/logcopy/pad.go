@@ -53,7 +53,8 @@ func (c *Copy) writePadding(k Kafka, end types.Offset, timestamp types.Millis) (
 			}
 			built = n
 		}
-		if err := pipe.produce(at, raw, batch.Producer{ID: c.Producers.Padding(), BaseSequence: int32((at - c.Plan.Begin) & math.MaxInt32)}); err != nil {
+		if err := pipe.produce(at, raw,
+			batch.Producer{ID: c.Producers.Padding(), BaseSequence: int32((at - c.Plan.Begin) & math.MaxInt32)}); err != nil {
 			return err
 		}
 		c.Written.Next = at + built

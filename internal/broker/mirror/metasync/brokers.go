@@ -87,8 +87,10 @@ func (syncer *Syncer) bootstrapNotes(err error) []verdict.Note {
 		return nil
 	}
 	if source.IsRejection(err) {
-		return []verdict.Note{{Area: verdict.Permissions, Level: verdict.Fail, Fix: "tidemark mirror alter " + syncer.link.Name + " --source-config FILE",
-			Detail: "new connections to the source are rejected, so mirroring stops when the open ones end: " + verdict.Brief(err.Error())}}
+		return []verdict.Note{{Area: verdict.Permissions, Level: verdict.Fail,
+			Fix: "tidemark mirror alter " + syncer.link.Name + " --source-config FILE",
+			Detail: "new connections to the source are rejected, so mirroring stops when the open ones end: " +
+				verdict.Brief(err.Error())}}
 	}
 	return []verdict.Note{{Area: verdict.Listeners, Level: verdict.Warn, Fix: "tidemark mirror alter " + syncer.link.Name + " --source HOST:PORT",
 		Detail: "no configured address of the source responds, so the mirror relies on brokers that it has learned: " + verdict.Brief(err.Error())}}

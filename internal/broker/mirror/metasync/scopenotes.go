@@ -30,7 +30,8 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			wait = securityPatience
 			continue
 		}
-		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics, Includes: syncer.link.Filter().Topic}, syncer.link.Config)
+		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics,
+			Includes: syncer.link.Filter().Topic}, syncer.link.Config)
 		if err != nil {
 			fails++
 			wait = syncer.link.Backoff(fails) + securityPatience

@@ -70,7 +70,8 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 		note.Fix = "tidemark user add USER, with the password it has at the source, or tidemark user import"
 		note.ID = verdict.IDAbout("missing-users", missing...)
 	case credentials == 0 && usesScram(cfg):
-		note.Level, note.ID, note.Fix = verdict.Warn, "users-unknown", "add each application's user with `tidemark user add`, and then accept this finding"
+		note.Level, note.ID, note.Fix = verdict.Warn, "users-unknown",
+			"add each application's user with `tidemark user add`, and then accept this finding"
 		note.Detail = "the source uses SCRAM but lists no users, so missing ones cannot be found"
 	case credentials == 0:
 		note.Detail = "the source has no SCRAM users"

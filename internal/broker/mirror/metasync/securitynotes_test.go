@@ -13,10 +13,13 @@ import (
 func TestUsersThatTheSourceHasDeletedAreNamed(t *testing.T) {
 	n, key := mirrortest.NewNode(t, 0), make([]byte, 32)
 	for _, user := range []string{"current", "former", "broker"} {
-		rec := meta.ScramRecord{User: user, Mechanism: meta.ScramSHA256, Salt: key, StoredKey: key, ServerKey: key, Iterations: 4096}
+		rec := meta.ScramRecord{
+			User: user, Mechanism: meta.ScramSHA256, Salt: key, StoredKey: key, ServerKey: key, Iterations: 4096,
+		}
 		n.Put(t, n.Image().Keys().Scram(rec.ID()), rec.Encode())
 	}
-	notes := userNotes(&source.Config{}, 1, nil, usersOnlyHere(n.Image(), []source.ScramUser{{User: "current"}}, []string{"User:broker"}))
+	notes := userNotes(&source.Config{}, 1, nil, usersOnlyHere(n.Image(), []source.ScramUser{{User: "current"}},
+		[]string{"User:broker"}))
 	if len(notes) != 2 || notes[1].Level != verdict.Warn || !strings.HasSuffix(notes[1].Detail, "here: former") {
 		t.Error(notes)
 	}

@@ -20,7 +20,8 @@ type Filter struct {
 
 // Topic reports whether a topic is mirrored; those of a cluster's own never are.
 func (f *Filter) Topic(name string) bool {
-	return f.topics != nil && !IsBrokersOwn(name) && !f.IsPlatforms(name) && f.topics.MatchString(name) && !f.exclude.MatchString(name)
+	return f.topics != nil && !IsBrokersOwn(name) && !f.IsPlatforms(name) && f.topics.MatchString(name) &&
+		!f.exclude.MatchString(name)
 }
 
 // platformTopics begin the names of the topics in which providers and operators track a cluster's health. They

@@ -26,7 +26,8 @@ func TestSettingsOf(t *testing.T) {
 		}
 	}
 	for key := range settingFields {
-		if _, err := SettingsOf(node, map[string]string{key: "\x00("}); err == nil && key != "mirror.config.exclude" && key != "mirror.check.accept" {
+		if _, err := SettingsOf(node, map[string]string{key: "\x00("}); err == nil && key != "mirror.config.exclude" &&
+			key != "mirror.check.accept" {
 			t.Errorf("%s takes any value: is it a key at all?", key)
 		}
 	}

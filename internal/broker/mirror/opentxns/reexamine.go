@@ -15,7 +15,9 @@ const opReexamine = "reexamine-transaction"
 
 // Reexamine reports whether a producer's kept transaction is still open in a partition, whose leader then
 // passes it on again. No later transaction of that producer can have records there while it is open.
-func (s *Service) Reexamine(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID) (bool, error) {
+func (s *Service) Reexamine(
+	ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID,
+) (bool, error) {
 	if s.d.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
 		return false, nil // the leader may not know the operation
 	}

@@ -100,7 +100,9 @@ func (router *Router) Ask(ctx context.Context, brokers []types.BrokerID, what st
 func (router *Router) askPart(ctx context.Context, id types.BrokerID, what string, body []byte, patience time.Duration) ([]Outcome, error) {
 	waiting := ctx
 	if patience >= QueryTimeout {
-		waiting = source.WithExtension(ctx, func() bool { return router.isProgressing(ctx, id, ProgressQuery{what, patience / 2}) })
+		waiting = source.WithExtension(ctx, func() bool {
+			return router.isProgressing(ctx, id, ProgressQuery{what, patience / 2})
+		})
 	}
 	raw, err := router.exchange(waiting, id, what, body, patience)
 	if err != nil {

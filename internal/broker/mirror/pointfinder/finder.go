@@ -117,7 +117,9 @@ func (f *Finder) Run(ctx context.Context) {
 
 // refresh searches once. The caller holds mu.
 func (f *Finder) refresh(ctx context.Context, mirror string) progress {
-	s := search{Finder: f, mirror: mirror, image: f.d.Node.Image(), reader: f.own.Load(), hasGroup: func(string) bool { return true }}
+	s := search{Finder: f, mirror: mirror, image: f.d.Node.Image(), reader: f.own.Load(), hasGroup: func(string) bool {
+		return true
+	}}
 	at, began := f.mirrors[mirror], clock.Now(ctx)
 	if mirror != restorepoint.Own {
 		s.reader, s.hasGroup = f.d.Source(mirror)
@@ -135,7 +137,8 @@ func (f *Finder) refresh(ctx context.Context, mirror string) progress {
 	for range s.image.Brokers() {
 		nodes++
 	}
-	intervals := max(nodes*len(s.partitions)/partitionsPerInterval, int(time.Duration(nodes)*clock.Since(ctx, began)/workPerInterval))
+	intervals := max(nodes*len(s.partitions)/partitionsPerInterval,
+		int(time.Duration(nodes)*clock.Since(ctx, began)/workPerInterval))
 	at.due = clock.Now(ctx).Add(time.Duration(min(intervals, maxIntervals)) * f.interval())
 	f.mirrors[mirror] = at
 	f.d.History.SeePoint(mirror, at.point)

@@ -73,7 +73,9 @@ func (f *Finder) ask(ctx context.Context, mirror string, partitions int, q quest
 		if err := json.Unmarshal(o.Restore, &a); err != nil {
 			return all, err
 		}
-		all = answer{Partitions: all.Partitions + a.Partitions, LagMs: max(all.LagMs, a.LagMs), Facts: append(all.Facts, a.Facts...)}
+		all = answer{
+			Partitions: all.Partitions + a.Partitions, LagMs: max(all.LagMs, a.LagMs), Facts: append(all.Facts, a.Facts...),
+		}
 	}
 	if all.Partitions != partitions {
 		return all, errors.Join(fmt.Errorf("the leaders reported %d of %d partitions", all.Partitions, partitions), err)

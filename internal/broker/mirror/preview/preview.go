@@ -154,19 +154,29 @@ func previewMessage(p *status.Preview) []note.Note {
 	case len(p.Partitions) == 0:
 		notes = append(notes, note.Outcome.Of("mirrored").For("No partition here would become a mirror.")...)
 	case cut == 0:
-		notes = append(notes, note.Outcome.Of("mirrored").For(fmt.Sprintf("%s would be mirrored; nothing would be truncated from the leaders' logs.", verdict.Count(len(p.Partitions), "partition")))...)
+		notes = append(notes,
+			note.Outcome.Of("mirrored").For(fmt.Sprintf("%s would be mirrored; "+
+				"nothing would be truncated from the leaders' logs.", verdict.Count(len(p.Partitions), "partition")))...)
 	default:
-		notes = append(notes, note.Loss.Of("truncation").For(fmt.Sprintf("%s would be mirrored; %s in %d of them would be truncated and saved in the vault.", verdict.Count(len(p.Partitions), "partition"), p.Amount(), cut))...)
+		notes = append(notes,
+			note.Loss.Of("truncation").For(fmt.Sprintf("%s would be mirrored; %s in %d of them would be truncated and "+
+				"saved in the vault.", verdict.Count(len(p.Partitions), "partition"), p.Amount(), cut))...)
 	}
 	if len(groups) > 0 {
-		lowered := note.Warning.Of("offsets").Says("These groups have read past the truncation points, and move back").About(slices.Collect(maps.Keys(groups))...)
-		notes = append(notes, lowered.For(fmt.Sprintf("%d groups have read past the truncation points: their offsets would be lowered.", len(groups)))...)
+		lowered := note.Warning.Of("offsets").Says("These groups have read past the truncation points, and move back").
+			About(slices.Collect(maps.Keys(groups))...)
+		notes = append(notes,
+			lowered.For(fmt.Sprintf("%d groups have read past the truncation points: their offsets would be lowered.",
+				len(groups)))...)
 	}
 	if refused > 0 {
-		notes = append(notes, note.Detail.Of("rejected").For(fmt.Sprintf("%d partitions would be rejected; see the REJECTED column.", refused))...)
+		notes = append(notes,
+			note.Detail.Of("rejected").For(fmt.Sprintf("%d partitions would be rejected; see the REJECTED column.", refused))...)
 	}
 	if len(p.NewTopics) > 0 {
-		notes = append(notes, note.Outcome.Of("new-topics").For(fmt.Sprintf("%d source topics do not exist here: they would be created and copied in full.", len(p.NewTopics)))...)
+		notes = append(notes,
+			note.Outcome.Of("new-topics").For(fmt.Sprintf("%d source topics do not exist here: "+
+				"they would be created and copied in full.", len(p.NewTopics)))...)
 	}
 	return append(notes, note.Detail.Of("replicas").For("Replicas that are down truncate when they return.")...)
 }

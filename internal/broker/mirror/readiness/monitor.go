@@ -82,7 +82,8 @@ func (m *Monitor) nodeNotes(routed bool) []verdict.Note {
 	access, _ := m.Access.last()
 	routing, state := m.Routing.last()
 	if routed && state != m.State() {
-		routing = []verdict.Note{{Area: verdict.Routing, Level: verdict.Warn, Detail: "not tested yet in the mirror's present state"}}
+		routing = []verdict.Note{{Area: verdict.Routing, Level: verdict.Warn,
+			Detail: "not tested yet in the mirror's present state"}}
 	}
 	return slices.Concat(access, routing)
 }

@@ -35,12 +35,16 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 	}
 	say := func(topics []string, level verdict.Level, id, detail, fix string) {
 		if len(topics) > 0 {
-			notes = append(notes, verdict.Note{Area: verdict.Replication, Level: level, ID: id, Detail: verdict.Names(topics) + ": " + detail, Fix: fix})
+			notes = append(notes, verdict.Note{
+				Area: verdict.Replication, Level: level, ID: id, Detail: verdict.Names(topics) + ": " + detail, Fix: fix,
+			})
 		}
 	}
 	say(rejecting, verdict.Fail, "", "too few in-sync replicas to accept writes with acks=all", "tidemark cluster status")
-	say(few, verdict.Warn, "few-replicas", fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible), "tidemark cluster rebalance")
-	say(single, verdict.Warn, "one-replica", "only one replica", "add nodes with tidemark serve --join, then run tidemark cluster rebalance")
+	say(few, verdict.Warn, "few-replicas", fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible),
+		"tidemark cluster rebalance")
+	say(single, verdict.Warn, "one-replica", "only one replica",
+		"add nodes with tidemark serve --join, then run tidemark cluster rebalance")
 	say(lagging, verdict.Warn, "out-of-sync", "some replicas are out of sync"+stoppedNodes(image), "tidemark cluster status")
 	if least > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})

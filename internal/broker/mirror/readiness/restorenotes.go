@@ -45,7 +45,8 @@ func restoreNotes(image *meta.Image, st *status.Status) (notes []verdict.Note) {
 	reverted, keys := revertedSettings(image, unfinished)
 	if len(reverted) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
-			Detail: fmt.Sprintf("%s: somebody, perhaps a topic operator, has changed %s since a restore, so the source may delete restored records",
+			Detail: fmt.Sprintf("%s: somebody, perhaps a topic operator, has changed %s since a restore, "+
+				"so the source may delete restored records",
 				verdict.Names(reverted), verdict.Names(keys))})
 	}
 	waiting := slices.DeleteFunc(writeback.Waiting(unfinished), func(name string) bool { return slices.Contains(reverted, name) })

@@ -222,10 +222,14 @@ func TestVerificationFindsChanges(t *testing.T) {
 	}{
 		"stray record":                 {stray, false, logcopy.Interference},
 		"stray record after a restore": {stray, true, ""},
-		"removed at Kafka":             {func(k *fakeKafka, _ *history) { k.batches = k.batches[1:] }, false, logcopy.Interference},
-		"damaged at Kafka":             {func(k *fakeKafka, _ *history) { k.batches[1][70]++ }, false, logcopy.Unreadable},
-		"another replica's gaps":       {func(_ *fakeKafka, h *history) { h.batches = h.batches[9:] }, false, logcopy.Mismatch},
-		"doubled batch":                {func(k *fakeKafka, _ *history) { k.append(slices.Clone(k.batches[0])) }, true, logcopy.Mismatch},
+		"removed at Kafka": {func(k *fakeKafka, _ *history) {
+			k.batches = k.batches[1:]
+		}, false, logcopy.Interference},
+		"damaged at Kafka":       {func(k *fakeKafka, _ *history) { k.batches[1][70]++ }, false, logcopy.Unreadable},
+		"another replica's gaps": {func(_ *fakeKafka, h *history) { h.batches = h.batches[9:] }, false, logcopy.Mismatch},
+		"doubled batch": {func(k *fakeKafka, _ *history) {
+			k.append(slices.Clone(k.batches[0]))
+		}, true, logcopy.Mismatch},
 	} {
 		h, k := generate(rand.New(rand.NewPCG(1, 0)), 40), &fakeKafka{}
 		must(0, run(open(vfs.NewMem(), meta.ReturnPartition{}), k, h.local()))

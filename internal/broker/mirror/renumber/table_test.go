@@ -69,7 +69,8 @@ func TestStoredOffsetsAreTranslatedAfterLaterOperations(t *testing.T) {
 			t.Errorf("%d becomes %d, want %d", offset, got[0].KafkaOffset, want)
 		}
 	}
-	for _, o := range []status.StoredOffset{{Topic: "u"}, {Topic: "t", Partition: 1}, {Topic: "t", Offset: -1}, {Topic: "t", Offset: 18}} {
+	for _, o := range []status.StoredOffset{{Topic: "u"}, {Topic: "t", Partition: 1}, {Topic: "t", Offset: -1},
+		{Topic: "t", Offset: 18}} {
 		if _, err := store.Translate(rec, []status.StoredOffset{o}); !errors.Is(err, mirrorconfig.ErrSpec) {
 			t.Errorf("%+v: %v", o, err)
 		}

@@ -30,7 +30,8 @@ func lastCopy(rec *meta.MirrorRecord, topic string) (last meta.RenumberedTopic, 
 		}
 	}
 	if last.Name == "" {
-		err = fmt.Errorf("%w: mirror %s knows of no finished return or restore of topic %q", mirrorconfig.ErrSpec, rec.Name, topic)
+		err = fmt.Errorf("%w: mirror %s knows of no finished return or restore of topic %q", mirrorconfig.ErrSpec,
+			rec.Name, topic)
 	}
 	return last, err
 }

@@ -87,7 +87,8 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 	note.Detail = "the archive has no complete state yet"
 	if reached > 0 && newest.From > 0 {
 		age := (time.Duration(now-reached) * time.Millisecond).Round(time.Second)
-		note.Detail = fmt.Sprintf("the archive reaches from %s to %s (%s ago)", status.TimeText(newest.From), status.TimeText(max(newest.From, reached)), age)
+		note.Detail = fmt.Sprintf("the archive reaches from %s to %s (%s ago)", status.TimeText(newest.From),
+			status.TimeText(max(newest.From, reached)), age)
 		if reached < newest.From {
 			problems = append(problems, "Not every node has uploaded that first state yet")
 		}

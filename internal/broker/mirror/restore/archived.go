@@ -38,7 +38,8 @@ func (s *Service) pointAt(ctx context.Context, ix *archive.Index, at types.Milli
 		return nil, fmt.Errorf("%w: the archive is empty", status.ErrState)
 	}
 	if at < times[0] {
-		return nil, fmt.Errorf("%w: the archive reaches from %s to %s", mirrorconfig.ErrSpec, status.TimeText(ix.Listing.Beginning()), status.TimeText(times[len(times)-1]))
+		return nil, fmt.Errorf("%w: the archive reaches from %s to %s", mirrorconfig.ErrSpec,
+			status.TimeText(ix.Listing.Beginning()), status.TimeText(times[len(times)-1]))
 	}
 	point, err := ix.PointAt(ctx, at)
 	switch {
@@ -99,7 +100,9 @@ func withoutLocalGroups(point *archive.Point, topics []catalog.Topic) (_ *archiv
 }
 
 // subjectAt returns the source's group offsets or ACLs from the history, or else from the archive.
-func (s *Service) subjectAt(ctx context.Context, mirror string, r status.RestoreRequest, subject history.Subject) (types.Millis, sourceState, error) {
+func (s *Service) subjectAt(
+	ctx context.Context, mirror string, r status.RestoreRequest, subject history.Subject,
+) (types.Millis, sourceState, error) {
 	if r.Archive != "" {
 		return s.archivedSubject(ctx, mirror, r, subject, outOfReach{})
 	}
@@ -198,12 +201,14 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	}
 	var local []string
 	point, local = withoutLocalGroups(point, topics)
-	p.warnOf(note.Loss.Of("local-groups"), local, "These groups are left out, because they had members on the standby and so did not have the source's offsets: %s.")
+	p.warnOf(note.Loss.Of("local-groups"), local,
+		"These groups are left out, because they had members on the standby and so did not have the source's offsets: %s.")
 	subject := "The history does not have that time, so the records"
 	if r.Archive != "" {
 		subject = "The records"
 	}
-	p.Warnings = append(p.Warnings, fmt.Sprintf("%s are downloaded from the archive, as they were at %s.", subject, status.TimeText(point.Time)))
+	p.Warnings = append(p.Warnings, fmt.Sprintf("%s are downloaded from the archive, as they were at %s.", subject,
+		status.TimeText(point.Time)))
 	incomplete, err := s.addArchived(p, point, topics)
 	switch {
 	case err != nil:
@@ -256,9 +261,11 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 		p.setTransactionalOffsets(point.Choices[origin], offsets)
 	}
 	p.addGroups(offsets)
-	p.warnOf(note.Loss.Of("incomplete"), incomplete, "These topics are left out, because the archive lacks one of their partitions at that time: %s.")
+	p.warnOf(note.Loss.Of("incomplete"), incomplete,
+		"These topics are left out, because the archive lacks one of their partitions at that time: %s.")
 	p.warnOf(note.Loss.Of("archive-behind"), behind, "The archive has only an earlier state of these partitions: %s.")
-	p.warnOf(note.Warning.Of("fewer-replicas"), fewer, "These topics get fewer replicas than they had, because too few nodes are running: %s.")
+	p.warnOf(note.Warning.Of("fewer-replicas"), fewer,
+		"These topics get fewer replicas than they had, because too few nodes are running: %s.")
 	p.warnOfArchive(point, topics)
 	p.warn()
 	return incomplete, nil
@@ -289,7 +296,9 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("Groups may be behind or missing, because mirror %s could not read the source's offsets at that time.", m.Name))
 		}
 		if mirrored && m.Gap != nil {
-			p.addWarning(note.Loss.Of("source-gap"), fmt.Sprintf("Mirror %s can lack records that its source had at that time (%s), because %s.", m.Name, m.Gap.Cause, sourceGapText(*m.Gap)))
+			p.addWarning(note.Loss.Of("source-gap"),
+				fmt.Sprintf("Mirror %s can lack records that its source had at that time (%s), because %s.", m.Name,
+					m.Gap.Cause, sourceGapText(*m.Gap)))
 		}
 	}
 	if point.RewoundTo > 0 {

@@ -30,7 +30,9 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 	for _, h := range holes {
 		t := topics[h.Partition.Topic]
 		name := types.TopicPartition{Topic: t.Name, Partition: h.Partition.Number}.String()
-		p.Holes = append(p.Holes, status.Hole{Topic: t.Name, Partition: h.Partition.Number, From: h.From, To: h.To, Object: h.Damage.Object})
+		p.Holes = append(p.Holes, status.Hole{
+			Topic: t.Name, Partition: h.Partition.Number, From: h.From, To: h.To, Object: h.Damage.Object,
+		})
 		ranges, offsets = append(ranges, fmt.Sprintf("%s (%d to %d)", name, h.From, h.To-1)), offsets+int64(h.To-h.From)
 		if s.isCompacted(t.Topic) {
 			compacted = append(compacted, t.Name)
@@ -46,10 +48,15 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 		}
 	}
 	first := len(p.Warnings)
-	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost "+verdict.Count(offsets, "offset")+", which consumers skip: %s.")
-	p.warnOf(note.Loss.Of("hole-keys"), compacted, "Keys that were changed or deleted in a hole have an older value, or none, in: %s.")
-	p.warnOf(note.Loss.Of("hole-transactions"), transactional, "Transactions with records in a hole are not whole, and the rest of them can be committed, in: %s.")
-	p.warnOf(note.Loss.Of("hole-aborts"), aborted, "Transactions that were open where a hole begins are aborted, because their outcome is unknown, in: %s.")
-	p.warnOf(note.Loss.Of("hole-undecided"), undecided, "A hole is too short to abort all open transactions, so aborted records may be visible in: %s.")
+	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost "+verdict.Count(offsets, "offset")+
+		", which consumers skip: %s.")
+	p.warnOf(note.Loss.Of("hole-keys"), compacted,
+		"Keys that were changed or deleted in a hole have an older value, or none, in: %s.")
+	p.warnOf(note.Loss.Of("hole-transactions"), transactional,
+		"Transactions with records in a hole are not whole, and the rest of them can be committed, in: %s.")
+	p.warnOf(note.Loss.Of("hole-aborts"), aborted,
+		"Transactions that were open where a hole begins are aborted, because their outcome is unknown, in: %s.")
+	p.warnOf(note.Loss.Of("hole-undecided"), undecided,
+		"A hole is too short to abort all open transactions, so aborted records may be visible in: %s.")
 	p.HoleWarnings = slices.Clone(p.Warnings[first:])
 }

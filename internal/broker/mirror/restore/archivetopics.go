@@ -16,7 +16,9 @@ import (
 
 // archivedAt returns the state that a request names, and the mirror's topics in it. Without r.Archive, it reads
 // this cluster's archive, and cause says why the history does not serve.
-func (s *Service) archivedAt(ctx context.Context, mirror string, r status.RestoreRequest, cause outOfReach) (*archive.Point, types.Millis, []catalog.Topic, error) {
+func (s *Service) archivedAt(
+	ctx context.Context, mirror string, r status.RestoreRequest, cause outOfReach,
+) (*archive.Point, types.Millis, []catalog.Topic, error) {
 	now := s.d.Node.Now()
 	at, fault := ParseTime(r.At, now)
 	if at > now {

@@ -90,7 +90,9 @@ func (p *plan) stored() (topics []restorepoint.Stored) {
 		stored := restorepoint.Stored{ID: t.ID, Name: t.Name}
 		for _, part := range t.partitions {
 			stored.Transactional = stored.Transactional || part.Transactional
-			stored.Partitions = append(stored.Partitions, restorepoint.Range{Start: part.Start, End: part.End, Cleaned: part.Cleaned})
+			stored.Partitions = append(stored.Partitions, restorepoint.Range{
+				Start: part.Start, End: part.End, Cleaned: part.Cleaned,
+			})
 		}
 		if !t.Deleted {
 			topics = append(topics, stored)
@@ -147,16 +149,19 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 		}
 	}
 	if leftOut > 0 {
-		p.addWarning(note.Loss.Of("consistent-point"), fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s.",
-			verdict.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
+		p.addWarning(note.Loss.Of("consistent-point"),
+			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s.",
+				verdict.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
 	}
 	switch choice.Flaw {
 	case restorepoint.NoPoint:
-		p.warnOf(note.Warning.Of("inconsistent"), names, "Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
-			"because no consistent point is stored for this state. An earlier time may have one. Transactional topics: %s.")
+		p.warnOf(note.Warning.Of("inconsistent"), names,
+			"Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
+				"because no consistent point is stored for this state. An earlier time may have one. Transactional topics: %s.")
 	case restorepoint.OffsetsUnknown:
-		p.warnOf(note.Warning.Of("offsets-unread"), names, "Exactly-once applications may repeat records, because __consumer_offsets could not be read at that time. "+
-			"Transactional topics: %s.")
+		p.warnOf(note.Warning.Of("offsets-unread"), names,
+			"Exactly-once applications may repeat records, because __consumer_offsets could not be read at that time. "+
+				"Transactional topics: %s.")
 	}
 	return leftOut > 0
 }
@@ -197,8 +202,9 @@ func (s *Service) rewindGroups(ctx context.Context, p *plan, at types.Millis, of
 }
 
 func (p *plan) warnOfRewind(at types.Millis) {
-	p.Warnings = append(p.Warnings, fmt.Sprintf("Groups are set back to before %s, so that at-least-once applications repeat records "+
-		"instead of skipping them. A group that had no offset then starts at the log start.", status.TimeText(at)))
+	p.Warnings = append(p.Warnings,
+		fmt.Sprintf("Groups are set back to before %s, so that at-least-once applications repeat records "+
+			"instead of skipping them. A group that had no offset then starts at the log start.", status.TimeText(at)))
 }
 
 func byPartition(list []status.PastOffset) map[types.TopicPartition]status.PastOffset {
@@ -223,7 +229,9 @@ func (p *plan) setTransactionalOffsets(choice restorepoint.Choice, offsets group
 			tp := types.TopicPartition{Topic: t.Name, Partition: o.Partition}
 			polled, lingers := changed[o.Group][tp]
 			if !o.Absent || lingers && t.HasOffsetsOf(polled.TopicID) {
-				changed[o.Group][tp] = status.PastOffset{Topic: t.Name, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
+				changed[o.Group][tp] = status.PastOffset{
+					Topic: t.Name, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata,
+				}
 			}
 		}
 	}

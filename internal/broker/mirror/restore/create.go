@@ -93,13 +93,15 @@ func (s *Service) Restore(ctx context.Context, mirror string, r status.RestoreRe
 	if err := s.open(ctx, p, topics); err != nil {
 		return status.Restore{}, fmt.Errorf("the topics were restored, but not their groups: %w; run `%s` and repeat the restore", err, discard)
 	}
-	p.warnOf(note.Warning.Of("copying"), s.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied, and serve no client until they are complete: %s.")
+	p.warnOf(note.Warning.Of("copying"), s.awaitReplicas(ctx, topics),
+		"Some replicas of these partitions are still being copied, and serve no client until they are complete: %s.")
 	if e, ok := s.d.Node.Image().Mirror(mirror); ok && e.Record.IsHandingOver(s.d.Node.Now()) {
 		p.Warnings = append(p.Warnings, "After the return, this cluster may send applications on to Kafka until "+
 			status.UTC(e.Record.Return.HeldUntil)+". Until then, read the copy in the console.")
 	}
 	p.Message = append(p.Message, p.summary("were"), "Retention and compaction are off for the copy. To delete it, run:", discard)
-	step := note.Later.Of("discard").Asks("Retention and compaction are off for the copy. Delete it when you no longer need it.", discard)
+	step := note.Later.Of("discard").Asks("Retention and compaction are off for the copy. "+
+		"Delete it when you no longer need it.", discard)
 	p.Findings = append(p.Findings, step.For(p.Message[len(p.Message)-2:]...)...)
 	s.d.Emit(status.Event{At: record.At, Mirror: mirror, Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset, Message: p.summary("were")})
 	return p.Restore, nil
@@ -237,7 +239,8 @@ func (s *Service) open(ctx context.Context, p *plan, topics []control.ForkedTopi
 	faults, err := s.d.Forks.Open(ctx, topics, offsets)
 	for i, g := range p.Groups {
 		if p.Groups[i].Fault = faults[g.Group]; faults[g.Group] != "" {
-			p.addWarning(note.Loss.Of("group-failed"), fmt.Sprintf("Group %q did not get its offsets: %s.", g.Group, faults[g.Group]))
+			p.addWarning(note.Loss.Of("group-failed"), fmt.Sprintf("Group %q did not get its offsets: %s.", g.Group,
+				faults[g.Group]))
 		}
 	}
 	return err

@@ -24,7 +24,8 @@ func (s *Service) includeLastRecords(ctx context.Context, p *plan, all survey, t
 		}
 	}
 	if len(deleted) < len(topics) || len(deleted) == 0 {
-		p.warnOf(note.Loss.Of("before-deletion"), deleted, "These topics may have got more records before their deletion. Restore them by themselves to include those: %s.")
+		p.warnOf(note.Loss.Of("before-deletion"), deleted,
+			"These topics may have got more records before their deletion. Restore them by themselves to include those: %s.")
 		return offers
 	}
 	at := min(noticed+all.PrecisionMs, all.Now)
@@ -33,7 +34,8 @@ func (s *Service) includeLastRecords(ctx context.Context, p *plan, all survey, t
 		before, _ := choose(earlier, true)
 		after, fault := choose(later[id], true)
 		if fault != "" || after.Start > before.Start || after.End < before.End {
-			p.warnOf(note.Loss.Of("before-deletion"), deleted, "The history lacks the state of "+status.TimeText(at)+", so the last records before the deletion may be left out of %s.")
+			p.warnOf(note.Loss.Of("before-deletion"), deleted, "The history lacks the state of "+status.TimeText(at)+
+				", so the last records before the deletion may be left out of %s.")
 			return offers
 		}
 		for i := range later[id] {

@@ -93,7 +93,12 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 }
 
 func newPlan(mirror string, at types.Millis, r status.RestoreRequest) *plan {
-	return &plan{recordsAt: at, Restore: status.Restore{Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{}, Warnings: []string{}, Message: []string{}}}
+	return &plan{
+		recordsAt: at, Restore: status.Restore{
+			Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{},
+			Warnings: []string{}, Message: []string{},
+		},
+	}
 }
 
 func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.RestoreRequest, selected selection) (*plan, error) {
@@ -141,7 +146,9 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 }
 
 // offersAt returns what the nodes can restore of topics. The error names those that did not respond.
-func (s *Service) offersAt(ctx context.Context, mirror string, at types.Millis, topics []history.Topic) (map[meta.PartitionID][]offer, error) {
+func (s *Service) offersAt(
+	ctx context.Context, mirror string, at types.Millis, topics []history.Topic,
+) (map[meta.PartitionID][]offer, error) {
 	nodes, missing := opPlan.askAll(ctx, s, mirror, planRequest{at, topics})
 	offers := map[meta.PartitionID][]offer{}
 	for _, n := range nodes {
@@ -170,7 +177,8 @@ func (p *plan) selectTopics(all survey, then []history.Topic, names []string) (t
 			topics = append(topics, t)
 		}
 	}
-	p.warnOf(note.Loss.Of("short-history"), short, "These topics are left out, because their history does not reach that far: %s.")
+	p.warnOf(note.Loss.Of("short-history"), short,
+		"These topics are left out, because their history does not reach that far: %s.")
 	return topics, nil
 }
 
@@ -271,11 +279,15 @@ func (p *plan) warn() {
 			deleted = append(deleted, t.Name)
 		}
 	}
-	p.warnOf(note.Loss.Of("truncated"), short, "These partitions end early, because their logs have been truncated since or the best replica no longer has the history: %s. Truncated records are in the vault.")
-	p.warnOf(note.Loss.Of("behind"), behind, "The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
-	p.warnOf(note.Warning.Of("unchecked"), unchecked, "These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
-	p.warnOf(note.Warning.Of("deleted"), deleted, "The source had already deleted these topics, which are restored as they were before that, "+
-		"and not at a consistent point: %s.")
+	p.warnOf(note.Loss.Of("truncated"), short, "These partitions end early, because their logs have been truncated since "+
+		"or the best replica no longer has the history: %s. Truncated records are in the vault.")
+	p.warnOf(note.Loss.Of("behind"), behind,
+		"The standby was behind the source at that time, so these partitions can lack records that the source had: %s.")
+	p.warnOf(note.Warning.Of("unchecked"), unchecked,
+		"These partitions had not been compared with the source, and may hold deleted keys or aborted records: %s.")
+	p.warnOf(note.Warning.Of("deleted"), deleted,
+		"The source had already deleted these topics, which are restored as they were before that, "+
+			"and not at a consistent point: %s.")
 }
 
 func (p *plan) warnOf(kind note.Note, names []string, format string) {

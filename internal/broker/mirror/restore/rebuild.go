@@ -228,7 +228,8 @@ func (r *rebuild) create(ctx context.Context, fresh, all *plan) error {
 			return err
 		}
 	}
-	all.warnOf(note.Warning.Of("copying"), r.awaitReplicas(ctx, topics), "Some replicas of these partitions are still being copied: %s.")
+	all.warnOf(note.Warning.Of("copying"), r.awaitReplicas(ctx, topics),
+		"Some replicas of these partitions are still being copied: %s.")
 	if len(topics) > 0 {
 		r.d.Emit(status.Event{At: r.d.Node.Now(), Kind: "RESTORED", From: types.NoOffset, To: types.NoOffset,
 			Message: strings.Join(append([]string{r.summary(all, "Rebuilt")}, all.HoleWarnings...), " ")})
@@ -261,7 +262,8 @@ func (r *rebuild) summary(p *plan, verb string) string {
 func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) status.Rebuild {
 	out := status.Rebuild{
 		Archive: r.point.Archive, At: p.At, DryRun: r.DryRun, Done: progress.Done, Bytes: progress.Bytes, Groups: len(p.Groups),
-		Topics: []status.RebuiltTopic{}, LeftOut: append([]string{}, leftOut...), Warnings: p.Warnings, Message: p.Message, Holes: p.Holes,
+		Topics: []status.RebuiltTopic{}, LeftOut: append([]string{}, leftOut...), Warnings: p.Warnings,
+		Message: p.Message, Holes: p.Holes,
 		Findings: p.Findings,
 	}
 	if len(p.topics) > 0 || !r.RestoreRetention {
@@ -291,7 +293,8 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 		out.Message = append(out.Message, "This turns retention back on for "+topics+", which deletes the records that have expired.")
 	case len(p.topics) > 0:
 		const advice = "Retention is off, so that old records do not expire. Once the applications have caught up, "
-		command := fmt.Sprintf("tidemark archive rebuild --restore-retention --at %s --archive %s", status.TimeText(p.At), r.point.Archive)
+		command := fmt.Sprintf("tidemark archive rebuild --restore-retention --at %s --archive %s", status.TimeText(p.At),
+			r.point.Archive)
 		step := note.Later.Of("retention").Asks(advice+"turn it on.", command).For(advice + "run `" + command + "`.")
 		out.Message, out.Findings = append(out.Message, note.Messages(step)...), append(out.Findings, step...)
 	}
@@ -305,7 +308,8 @@ func (r *rebuild) warnings() (list []string) {
 			shortfalls[0], status.TimeText(r.point.Complete)))
 	}
 	if len(r.point.Cluster.ACLs) > 0 && !r.d.Config.Security.Authorizes() {
-		list = append(list, "The lost cluster had ACLs, but this one does not enforce them, so every client can read the records. Set authorizer=acl.")
+		list = append(list, "The lost cluster had ACLs, but this one does not enforce them, "+
+			"so every client can read the records. Set authorizer=acl.")
 	}
 	return list
 }

@@ -56,7 +56,9 @@ func (s *Service) expiryHere(ctx context.Context, _ string, limits map[string]re
 		code = cmp.Or(code, failed)
 		for _, e := range entries {
 			if _, asked := limits[e.Topic]; asked {
-				found.Offsets = append(found.Offsets, meta.RestoredOffset{Group: g.Group, Topic: e.Topic, Partition: e.Partition, Offset: e.Offset})
+				found.Offsets = append(found.Offsets, meta.RestoredOffset{
+					Group: g.Group, Topic: e.Topic, Partition: e.Partition, Offset: e.Offset,
+				})
 			}
 		}
 	}

@@ -38,7 +38,8 @@ func (r *rebuild) preview(ctx context.Context, p *plan, leftOut []string) (statu
 	}
 	out := r.report(p, leftOut, archive.Progress{})
 	c := comparison{rebuild: r, image: r.d.Node.Image(), before: emptyState(), after: emptyState(), out: &out}
-	c.facts = outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, ExpireAnyway: true} // the command asks, and does not block
+	// the command asks, and does not block
+	c.facts = outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, ExpireAnyway: true}
 	c.addTopics(p)
 	if r.RestoreRetention {
 		c.addRetention(ctx)
@@ -77,7 +78,10 @@ func (r *rebuild) checkObjects(ctx context.Context, p *plan) error {
 }
 
 func (c *comparison) topicState(configs map[string]string, partitions int32) outcome.Topic {
-	t := outcome.Topic{Own: configs, Defaults: map[string]string{}, Starts: make([]types.Offset, partitions), Ends: make([]types.Offset, partitions)}
+	t := outcome.Topic{
+		Own: configs, Defaults: map[string]string{}, Starts: make([]types.Offset, partitions),
+		Ends: make([]types.Offset, partitions),
+	}
 	for key := range configs {
 		t.Defaults[key] = c.d.Config.TopicText(nil, key)
 	}
@@ -98,12 +102,14 @@ func (c *comparison) addTopics(p *plan) {
 	}
 	for _, g := range p.Groups {
 		for _, o := range g.Offsets {
-			c.after.Offsets[outcome.Position{Group: g.Group, TopicPartition: types.TopicPartition{Topic: o.Topic, Partition: o.Partition}}] = o.Offset
+			c.after.Offsets[outcome.Position{Group: g.Group, TopicPartition: types.TopicPartition{Topic: o.Topic,
+				Partition: o.Partition}}] = o.Offset
 		}
 	}
 	if c.RestoreRetention && len(p.topics) > 0 {
 		c.out.Warnings = append(c.out.Warnings,
-			"What retention deletes of a topic is known only after its download. To see it first, rebuild without --restore-retention.")
+			"What retention deletes of a topic is known only after its download. To see it first, "+
+				"rebuild without --restore-retention.")
 	}
 }
 
@@ -141,7 +147,8 @@ func (c *comparison) addMetadata() {
 		}
 	}
 	if len(kept) > 0 {
-		c.out.Warnings = append(c.out.Warnings, "This cluster keeps what it has, although the lost one differed: "+verdict.Names(kept)+".")
+		c.out.Warnings = append(c.out.Warnings, "This cluster keeps what it has, although the lost one differed: "+
+			verdict.Names(kept)+".")
 	}
 }
 

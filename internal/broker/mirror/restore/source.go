@@ -118,7 +118,9 @@ func (s *Service) stateAt(ctx context.Context, mirror, text string, topics []str
 }
 
 // OffsetsAt returns the time that text names, and each group's offsets at the source then.
-func (s *Service) OffsetsAt(ctx context.Context, mirror, text, archive string) (types.Millis, map[string][]status.PastOffset, error) {
+func (s *Service) OffsetsAt(
+	ctx context.Context, mirror, text, archive string,
+) (types.Millis, map[string][]status.PastOffset, error) {
 	at, state, err := s.subjectAt(ctx, mirror, status.RestoreRequest{At: text, Archive: archive}, history.Groups)
 	if err == nil && state.Stale {
 		err = fmt.Errorf("%s: %w", state.staleness("group offsets"), status.ErrState)

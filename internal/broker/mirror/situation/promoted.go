@@ -104,7 +104,8 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
 	} else if l != nil {
-		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing, counting any transaction markers.", counted(l.Records, "record", "is", "are")),
+		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing, counting any transaction markers.",
+			counted(l.Records, "record", "is", "are")),
 			when(l.Unknown > 0, "The loss is not known for %s.", verdict.Count(l.Unknown, "partition")),
 			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", verdict.Count(l.Unchecked, "partition")),
 			when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)))
@@ -116,7 +117,8 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	}
 	if s.Primary.Producers+s.Primary.Consumers > 0 {
 		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +
-			"If it is lost, preview a return to a new Kafka with `" + f.adminCommand("return", "--to", "HOST:PORT", "--dry-run") + "`."
+			"If it is lost, preview a return to a new Kafka with `" +
+			f.adminCommand("return", "--to", "HOST:PORT", "--dry-run") + "`."
 	}
 }
 
@@ -134,7 +136,8 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
 	}
 	if kind == status.SourceKafka {
-		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")
+		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. "+
+			"To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")
 		s.Next += when(f.Secured, " --admin-config names the client properties of a Kafka user who may write.")
 		s.Operations, s.Suggested = []string{opReturn, opRollback}, opReturn
 		if !f.isFenceIntact() {
@@ -152,7 +155,8 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, verdict.Count(n, "partition"))
 		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
 		if kind == status.SourceKafka {
-			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.", f.adminCommand("fence"), opFence
+			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.",
+				f.adminCommand("fence"), opFence
 		} else {
 			s.Next = "Stop the producers that still use the old source. " + s.Next
 		}

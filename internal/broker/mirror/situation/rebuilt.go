@@ -11,7 +11,8 @@ func (f Facts) rebuilt() status.Situation {
 		State: status.SituationFailedOver, Level: verdict.Warn, Causes: []status.Cause{}, Primary: f.primary(), Operations: []string{opReturn},
 		Happening: "Rebuilt from the archive: " + counted(f.Rebuilt, "topic", "is", "are") + " writable here",
 		Risk:      "Anything that was not archived is missing.",
-		Next:      "Point the clients at this cluster, or return to a new Kafka.", Command: f.adminCommand("return", "--to", "HOST:PORT", "--dry-run"),
+		Next:      "Point the clients at this cluster, or return to a new Kafka.",
+		Command:   f.adminCommand("return", "--to", "HOST:PORT", "--dry-run"),
 	}
 	if f.IgnoresACLs {
 		s.Risk += " The ACLs are not enforced, so every client can read the records: set authorizer=acl."

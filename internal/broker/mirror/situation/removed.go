@@ -28,7 +28,8 @@ func RestoreSteps(r *status.ReturnStatus) (notes []note.Note) {
 				For(fmt.Sprintf("Before the producers start, replay them with `%s`. %s", command, exclude)))
 	}
 	unsearched := when(r.Unsearched != "", "Some of the restore's vault entries cannot be found now: %s.", r.Unsearched)
-	return slices.Concat(notes, note.Warning.Of("unsearched").For(unsearched), note.Warning.Of("not-replayed").For(RestoreLeftOut(r)...))
+	return slices.Concat(notes, note.Warning.Of("unsearched").For(unsearched),
+		note.Warning.Of("not-replayed").For(RestoreLeftOut(r)...))
 }
 
 // RestoreLeftOut names what the replay of a restore leaves out by itself.
@@ -39,8 +40,9 @@ func RestoreLeftOut(r *status.ReturnStatus) (lines []string) {
 		}
 	}
 	add(r.Rewritten, "Do not replay the vault entries of %s: exactly-once applications write that output again.")
-	add(r.Withheld, "The newer records of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
-		"The command vault replay --restore leaves them out, unless --only names their topic.")
+	add(r.Withheld,
+		"The newer records of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
+			"The command vault replay --restore leaves them out, unless --only names their topic.")
 	add(r.ToReview, "The vault also has records of %s from before the restored time or offsets, which the replay leaves out. "+
 		"`tidemark vault list` shows their entries.")
 	return lines

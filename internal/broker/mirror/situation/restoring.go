@@ -27,8 +27,11 @@ func (f Facts) withRestores(s *status.Situation) {
 	}
 	switch change := f.newestChange(); {
 	case inProgress(r) && s.State == status.SituationSourceDown:
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: "a restore at the source is unfinished, in the phase " + string(r.Phase),
-			Fix: f.command("restore", "--to-source", "--status")})
+		s.Causes = append(s.Causes, status.Cause{
+			Level: verdict.Warn, Subject: "restore", Detail: "a restore at the source is unfinished, in the phase " +
+				string(r.Phase),
+			Fix: f.command("restore", "--to-source", "--status"),
+		})
 	case inProgress(r):
 		f.restoringAtSource(s)
 	case len(f.Copying) > 0 && calm:
@@ -57,7 +60,8 @@ func (f Facts) restoringAtSource(s *status.Situation) {
 		Risk:      "What is being restored is incomplete at the source until the restore ends.",
 		Next:      "Wait, and keep its clients stopped.", Command: f.command("restore", "--to-source", "--status")}
 	if r.Halted != "" {
-		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The restore at the source has halted in the phase "+string(r.Phase)
+		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail,
+			"The restore at the source has halted in the phase "+string(r.Phase)
 		s.Next, s.Suggested = "Fix the cause below and repeat the restore's command, or abort it with --abort.", opRestore
 		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "restore", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
 	} else if r.Waiting != "" {

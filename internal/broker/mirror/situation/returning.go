@@ -44,7 +44,8 @@ func (f Facts) returning() status.Situation {
 	}
 	switch {
 	case r.Halted != "":
-		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The return to "+kafka+" has halted in the phase "+string(r.Phase)
+		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The return to "+kafka+
+			" has halted in the phase "+string(r.Phase)
 		s.Next, s.Command = "Fix the cause below and resume the return"+when(len(s.Operations) > 0, ", or abort it with --abort")+".", f.command("return")
 		if r.CopyOnly {
 			s.Command += " --copy-only"
@@ -230,5 +231,6 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 		return "", ""
 	}
 	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
-		"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r, "--return", " --skipped")
+			"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
+			"--return", " --skipped")
 }

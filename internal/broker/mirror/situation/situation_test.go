@@ -112,7 +112,9 @@ func TestSituations(t *testing.T) {
 		{[]change{outage, func(f *Facts) { f.Status.TransactionalGroups = []status.TransactionalGroup{{Group: "eos"}} }}, "source-down", "", "failover dr --consistent", verdict.Fail, "failover drill", 1},
 		{[]change{failedOver}, "failed-over", "3 partitions are writable", "clients dr", verdict.Warn, "return", 0},
 		{[]change{failedOver, func(f *Facts) { f.Status.Partitions[1].NotWritable = "DISK_FULL: a" }}, "failing-over", "Only 2 of 3", "failover dr", verdict.Fail, "failover", 1},
-		{[]change{tail, func(f *Facts) { f.Secured = true }}, "source-back", "", "--dry-run --admin-config admin.properties", verdict.Warn, "return rollback fence", 0},
+		{[]change{tail, func(f *Facts) {
+			f.Secured = true
+		}}, "source-back", "", "--dry-run --admin-config admin.properties", verdict.Warn, "return rollback fence", 0},
 		{[]change{tail}, "source-back", "up to 78 records exist only at Kafka", "return dr --dry-run", verdict.Warn, "return rollback fence", 0},
 		{[]change{back(status.SourceTidemark, status.OldSource{})}, "source-back", "the old source is available", "--source west:9093 --no-start && tidemark mirror failback dr-back", verdict.Warn, "rollback", 0},
 		{[]change{back(status.SourceTidemark, status.OldSource{Mirror: true})}, "failed-over", "the old source mirrors it", "", verdict.Pass, "", 0},
@@ -239,7 +241,9 @@ func TestTheFixForADeletedTopicBeginsWithTheNextStep(t *testing.T) {
 
 func TestAReturnLeadsWithThePrimaryWhateverTheSyncsHaveFound(t *testing.T) {
 	unenforced := verdict.Note{Area: verdict.ACLs, Level: verdict.Fail, Detail: "not enforced"}
-	s := describe(returning(status.ReturnStatus{Phase: meta.ReturnDone}), syncsFail, notes(unenforced), func(f *Facts) { f.Status.Partitions = nil })
+	s := describe(returning(status.ReturnStatus{Phase: meta.ReturnDone}), syncsFail, notes(unenforced), func(f *Facts) {
+		f.Status.Partitions = nil
+	})
 	if !strings.HasPrefix(s.Happening, "Kafka at kafka:9092 is the primary, ") || s.State != status.SituationNotReady {
 		t.Errorf("%+v", s)
 	}
@@ -252,8 +256,10 @@ func TestAReturnLeadsWithThePrimaryWhateverTheSyncsHaveFound(t *testing.T) {
 
 func TestALeaderChangeAtTheSourceIsNoProblemUntilItLasts(t *testing.T) {
 	moved := each(func(p *status.PartitionStatus) { p.Reason = "SOURCE_LEADER_MOVED: fenced" })
-	for level, want := range map[verdict.Level]string{verdict.Warn: status.SituationHealthy, verdict.Fail: status.SituationNotReady} {
-		if s := describe(moved, notes(verdict.Note{Area: verdict.Data, Level: level, Kind: verdict.Unproven, Summary: true})); s.State != want {
+	for level, want := range map[verdict.Level]string{verdict.Warn: status.SituationHealthy,
+		verdict.Fail: status.SituationNotReady} {
+		if s := describe(moved,
+			notes(verdict.Note{Area: verdict.Data, Level: level, Kind: verdict.Unproven, Summary: true})); s.State != want {
 			t.Errorf("%s: %+v", level, s)
 		}
 	}

@@ -200,7 +200,8 @@ func LossLine(name types.TopicPartition, end types.Offset, l *Loss) string {
 		if l.Ms != UnknownMs {
 			age = "the oldest written up to " + SpanText(l.Ms) + " before the failover"
 		}
-		return fmt.Sprintf("%s: mirrored up to offset %d; the source had records up to %d (epoch %d) at %s: at most %d records are missing, %s",
+		return fmt.Sprintf("%s: mirrored up to offset %d; the source had records up to %d (epoch %d) at %s: "+
+			"at most %d records are missing, %s",
 			name, end-1, l.SrcEnd-1, l.SrcEpoch, UTC(l.SeenAt), l.Records, age)
 	}
 	return ""

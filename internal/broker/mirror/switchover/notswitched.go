@@ -32,13 +32,15 @@ func reportNotSwitched(st *status.Status, left *meta.NotSwitched) {
 	}
 	st.NotSwitched = &status.NotSwitched{Partitions: left.PartitionCount, Groups: left.GroupCount}
 	if left.PartitionCount > 0 {
-		st.Add(note.Loss.Of("not-switched").For(fmt.Sprintf("NOT_SWITCHED: the switchover skips %s that the mirror selects but has not copied (%s). Their records are only at the source.",
+		st.Add(note.Loss.Of("not-switched").For(fmt.Sprintf("NOT_SWITCHED: the switchover skips %s that the mirror selects "+
+			"but has not copied (%s). Their records are only at the source.",
 			verdict.Count(left.PartitionCount, "partition"), firstNames(left.Partitions, left.PartitionCount))))
 	}
 	if left.GroupCount > 0 {
-		st.Add(note.Loss.Of("not-switched").For(fmt.Sprintf("NOT_SWITCHED: the source's offsets were not written for %s with members in this cluster (%s). "+
-			"They continue from their own offsets; to change those, stop the members and run `tidemark group reset-offsets`.",
-			verdict.Count(left.GroupCount, "group"), firstNames(left.Groups, left.GroupCount))))
+		st.Add(note.Loss.Of("not-switched").
+			For(fmt.Sprintf("NOT_SWITCHED: the source's offsets were not written for %s with members in this cluster (%s). "+
+				"They continue from their own offsets; to change those, stop the members and run `tidemark group reset-offsets`.",
+				verdict.Count(left.GroupCount, "group"), firstNames(left.Groups, left.GroupCount))))
 	}
 }
 

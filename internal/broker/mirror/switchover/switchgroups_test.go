@@ -17,7 +17,9 @@ type grownKafka struct{ *scriptedSource }
 
 func (grownKafka) Close() {}
 
-func (grownKafka) ListOffsets(_ context.Context, _ types.BrokerID, q []source.OffsetQuery) (map[types.TopicPartition]source.OffsetAnswer, error) {
+func (grownKafka) ListOffsets(
+	_ context.Context, _ types.BrokerID, q []source.OffsetQuery,
+) (map[types.TopicPartition]source.OffsetAnswer, error) {
 	return map[types.TopicPartition]source.OffsetAnswer{q[0].TopicPartition: {Offset: 6}}, nil
 }
 

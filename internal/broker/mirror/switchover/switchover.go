@@ -102,7 +102,8 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
-		st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...), note.Warning.Of("kept-copies").For(s.keptPlan()...),
+		st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
+			note.Warning.Of("kept-copies").For(s.keptPlan()...),
 			s.openAsKnown(ctx), note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
 		reportNotSwitched(&st, s.notSwitched())
 		return st, err

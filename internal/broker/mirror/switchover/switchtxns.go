@@ -175,7 +175,8 @@ func (s *sides) openAsKnown(ctx context.Context) []note.Note {
 	default:
 		return kind.For(head + "the switchover waits until these end or time out.")
 	}
-	return append(kind.For(head), s.svc.deps.OpenTransactions.Preview(ctx, opentxns.Scope{Mirror: s.name}, opentxns.Switchover)...)
+	return append(kind.For(head), s.svc.deps.OpenTransactions.Preview(ctx, opentxns.Scope{Mirror: s.name},
+		opentxns.Switchover)...)
 }
 
 // abortedWords says which transactions were taken from their producers.

@@ -90,7 +90,9 @@ type session struct {
 
 // NewReader returns a reader that knows nothing yet.
 func NewReader(from Source, charge func(ctx context.Context, bytes int64)) *Reader {
-	return &Reader{source: from, charge: charge, limit: maxIDs, ids: newTable(0), progress: progress{Positions: map[int32]position{}}}
+	return &Reader{
+		source: from, charge: charge, limit: maxIDs, ids: newTable(0), progress: progress{Positions: map[int32]position{}},
+	}
 }
 
 // Instance returns the newest instance of a transactional id or nil, and whether the state is final.

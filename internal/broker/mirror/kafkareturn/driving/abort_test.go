@@ -38,7 +38,8 @@ func TestAnAbortThatLeavesBrokenTopicsSaysSo(t *testing.T) {
 }
 
 func TestTheCopyThatAnUndoNeedsKeepsItsRecords(t *testing.T) {
-	for phase, want := range map[meta.ReturnPhase]bool{meta.RestoreStaging: true, meta.ReturnAborting: true, meta.ReturnCopying: true, meta.ReturnDone: false, meta.ReturnAborted: false} {
+	for phase, want := range map[meta.ReturnPhase]bool{meta.RestoreStaging: true, meta.ReturnAborting: true,
+		meta.ReturnCopying: true, meta.ReturnDone: false, meta.ReturnAborted: false} {
 		rec := meta.MirrorRecord{SourceRestore: replacement(phase)}
 		if rec.NeedsRecordsOf("t") != want || rec.NeedsRecordsOf("other") {
 			t.Errorf("in the phase %s, the replaced topic's protection is not %v", phase, want)
@@ -138,7 +139,8 @@ func TestAnAbortLeavesStartOffsetsThatTheCutoverDidNotWrite(t *testing.T) {
 	moved := []meta.RestoredOffset{at("consumer", 9), at("share-acknowledged", 9), at("share-moved", 9), at("share-untouched", 9)}
 	old := []meta.RestoredOffset{at("share-untouched", 3)}
 	committed, uncertain := cutoverOffsets(atKafka, moved, old, []string{"share-acknowledged", "share-moved", "share-untouched"})
-	if !slices.Equal(planrecord.GroupsOf(committed), []string{"consumer", "share-moved"}) || !slices.Equal(uncertain, []string{"share-acknowledged"}) {
+	if !slices.Equal(planrecord.GroupsOf(committed), []string{"consumer", "share-moved"}) ||
+		!slices.Equal(uncertain, []string{"share-acknowledged"}) {
 		t.Errorf("undoes %v, and reports %q", committed, uncertain)
 	}
 }

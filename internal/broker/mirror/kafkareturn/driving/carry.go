@@ -28,7 +28,8 @@ func (d *driver) revokedACLs() []string {
 	here := d.env.Node.Image().ACLs()
 	for _, b := range d.ret.ACLs {
 		if !here.Has(b) {
-			notes.About("These ACLs were deleted here during the return, but are IN FORCE at Kafka. Delete them there", b.String())
+			notes.About("These ACLs were deleted here during the return, but are IN FORCE at Kafka. Delete them there",
+				b.String())
 		}
 	}
 	return notes.Lines()

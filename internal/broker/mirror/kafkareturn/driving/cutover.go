@@ -72,7 +72,8 @@ func (d *driver) cutOver(ctx context.Context) error {
 			findings.Record(r, d.expiryKind(groups.Expiring), findings.NoteOffsetExpiry+": "+verdict.Names(groups.Expiring)+".")
 		}
 		if len(d.aborted) > 0 {
-			findings.Record(r, findings.Aborted, "Transactions that were open at the fence were aborted: "+verdict.Names(d.aborted)+".")
+			findings.Record(r, findings.Aborted, "Transactions that were open at the fence were aborted: "+
+				verdict.Names(d.aborted)+".")
 		}
 	})
 }

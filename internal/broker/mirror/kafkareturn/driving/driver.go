@@ -92,7 +92,8 @@ func (svc *Service) Drive(ctx context.Context, e *meta.Mirror) {
 			return
 		}
 		if phase.Err() != nil {
-			err = halts.Errorf(meta.HaltTimeout, "the cutover did not finish within %s: %w", limit, cmp.Or(d.awaited, previous, err))
+			err = halts.Errorf(meta.HaltTimeout, "the cutover did not finish within %s: %w", limit,
+				cmp.Or(d.awaited, previous, err))
 		}
 		if running && halts.IsPermanent(err) && d.update(ctx, func(r *meta.Return) { halt(r, err) }) == nil {
 			return
@@ -143,9 +144,11 @@ func (d *driver) attempt(ctx context.Context) (err error) {
 	case d.ret.Halted != "":
 		return nil
 	case restored && d.ret.ToSource != nil:
-		return halts.Outdatedf("the metadata was restored from a backup, so this restore may have finished since; check the source, and abort it with --force")
+		return halts.Outdatedf("the metadata was restored from a backup, so this restore may have finished since; " +
+			"check the source, and abort it with --force")
 	case restored:
-		return halts.Outdatedf("the metadata was restored from a backup, so this return may have finished since; find out which cluster is the primary before you abort it")
+		return halts.Outdatedf("the metadata was restored from a backup, so this return may have finished since; " +
+			"find out which cluster is the primary before you abort it")
 	}
 	if d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID); err != nil {
 		return err
@@ -171,7 +174,8 @@ func (d *driver) run(ctx context.Context, kind string, parts []tasks.Part) (task
 		return tasks.Report{}, err
 	}
 	d.sequence++
-	r, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Revision: d.revision, Driver: d.id, Sequence: d.sequence, Parts: parts}, d.shown.observe)
+	r, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Revision: d.revision, Driver: d.id,
+		Sequence: d.sequence, Parts: parts}, d.shown.observe)
 	d.retryOnOtherReplicas(r.Results)
 	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
 		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", clock.Since(ctx, began).Round(time.Millisecond))
@@ -237,9 +241,11 @@ func (d *driver) checkTopics() error {
 	for _, t := range d.ret.Topics {
 		if now, ok := image.Topic(t.ID); !ok || int(now.Record.Partitions) != len(t.Partitions) {
 			if t.Past != nil {
-				return halts.Outdatedf("the staged copy of topic %s has been deleted or changed here; abort the restore and start a new one", t.Name)
+				return halts.Outdatedf("the staged copy of topic %s has been deleted or changed here; "+
+					"abort the restore and start a new one", t.Name)
 			}
-			return halts.Outdatedf("topic %s has been deleted or given more partitions here; abort the return and start a new one, which keeps what was copied", t.Name)
+			return halts.Outdatedf("topic %s has been deleted or given more partitions here; "+
+				"abort the return and start a new one, which keeps what was copied", t.Name)
 		}
 	}
 	d.checked = image
@@ -355,6 +361,7 @@ func checkRoom(ret *meta.Return, verified tasks.Report) error {
 	if len(full) == 0 {
 		return nil
 	}
-	return halts.Outdatedf("Kafka would delete live keys of %s: the logs outgrew retention.bytes while compaction was suspended; raise it on the topics here, "+
+	return halts.Outdatedf("Kafka would delete live keys of %s: the logs outgrew retention.bytes while compaction was "+
+		"suspended; raise it on the topics here, "+
 		"abort the return and start a new one, or accept the loss with --allow-expiry", verdict.Names(full))
 }

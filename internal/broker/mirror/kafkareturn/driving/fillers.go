@@ -60,7 +60,8 @@ func (d *driver) removeFillers(ctx context.Context, parts []tasks.Part) error {
 	cleaning, suspended := source.ConfigValues{}, source.ConfigValues{}
 	for _, name := range tasks.TopicsOf(parts) {
 		if at := view.Topics[name]; at != nil && at.ID == d.ret.Topic(name).KafkaID { // the task reports any other
-			cleaning[name], suspended[name] = writeback.CleaningValues(), writeback.Values(d.ret.Topic(name).Settings, writeback.During)
+			cleaning[name], suspended[name] = writeback.CleaningValues(), writeback.Values(d.ret.Topic(name).Settings,
+				writeback.During)
 		}
 	}
 	if err := d.configure(ctx, view, cleaning); err != nil {
@@ -86,7 +87,8 @@ func (d *driver) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 			return err
 		}
 		waited := clock.Since(ctx, began)
-		reason := fmt.Errorf("the cleaner at Kafka has yet to remove the filler records of %s", verdict.Count(len(left), "partition"))
+		reason := fmt.Errorf("the cleaner at Kafka has yet to remove the filler records of %s",
+			verdict.Count(len(left), "partition"))
 		if waited > cleanerPatience {
 			reason = fmt.Errorf("%w, such as %s; if it does not, abort and use --renumber", reason, left[0].TopicPartition)
 		}

@@ -54,11 +54,15 @@ func (d *driver) checkOnce(ctx context.Context) (err error) {
 // checkOutcome reads Kafka again and compares it with the state that the preview promised. A
 // return has read its group offsets back before it made Kafka the primary.
 func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
-	what := kafkastate.Scope{Topics: tasks.TopicsOf(d.parts), Configs: true, Acls: len(d.ret.ACLs) > 0, Quotas: len(d.ret.Quotas) > 0, GroupSettings: d.ret.GroupSettings}
+	what := kafkastate.Scope{
+		Topics: tasks.TopicsOf(d.parts), Configs: true, Acls: len(d.ret.ACLs) > 0, Quotas: len(d.ret.Quotas) > 0,
+		GroupSettings: d.ret.GroupSettings,
+	}
 	var commits []meta.RestoredOffset
 	if to := d.ret.ToSource; to != nil {
 		commits, what.Acls = to.Offsets, len(to.AddACLs)+len(to.RemoveACLs) > 0
-		what.Topics = slices.Compact(namelist.Sorted(slices.Concat(what.Topics, planrecord.OffsetTopics(commits), planrecord.UnfinishedNames(to.Finish))))
+		what.Topics = slices.Compact(namelist.Sorted(slices.Concat(what.Topics, planrecord.OffsetTopics(commits),
+			planrecord.UnfinishedNames(to.Finish))))
 		what.Configs = len(d.ret.Topics)+len(to.Finish) > 0
 	}
 	if groups := planrecord.GroupsOf(commits); len(groups) > 0 {
@@ -76,7 +80,8 @@ func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
 		}
 		mismatches = outcome.Compare(got.State, d.ret, commits)
 		if len(mismatches) > 0 {
-			return fmt.Errorf("at the end, Kafka differs from the plan: %s", strings.Join(findings.FirstLines(mismatches, "and %d more"), "; "))
+			return fmt.Errorf("at the end, Kafka differs from the plan: %s",
+				strings.Join(findings.FirstLines(mismatches, "and %d more"), "; "))
 		}
 		return nil
 	})
@@ -88,5 +93,6 @@ func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
 	case d.acceptsMismatch():
 		return append(notes, fmt.Sprintf("You accepted that %v.", err)), nil
 	}
-	return nil, halts.Errorf(meta.HaltOutcome, "%w. Correct that and repeat the command, or repeat it with --accept %s", err, outcome.Mismatch)
+	return nil, halts.Errorf(meta.HaltOutcome, "%w. Correct that and repeat the command, or repeat it with --accept %s",
+		err, outcome.Mismatch)
 }

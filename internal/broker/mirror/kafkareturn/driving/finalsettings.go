@@ -38,7 +38,8 @@ func explainForbidden(err error) error {
 	if !kafkaadmin.IsForbidden(err) {
 		return err
 	}
-	return fmt.Errorf("the final settings are rejected: %w. Change Kafka's policy, or add --accept %s to keep the temporary values",
+	return fmt.Errorf("the final settings are rejected: %w. Change Kafka's policy, "+
+		"or add --accept %s to keep the temporary values",
 		err, outcome.Mismatch)
 }
 
@@ -52,7 +53,8 @@ func (d *driver) applyFinal(ctx context.Context, view kafkastate.View, values so
 	}
 	left, err := kafkaadmin.ApplyAllowed(ctx, d.kafka, view.Brokers, values)
 	if len(left) > 0 {
-		d.shown.remarks.add("These settings KEEP their temporary values, because Kafka forbids the topics' own: " + verdict.Names(left) + ".")
+		d.shown.remarks.add("These settings KEEP their temporary values, because Kafka forbids the topics' own: " +
+			verdict.Names(left) + ".")
 	}
 	return err
 }

@@ -173,7 +173,8 @@ func (d *driver) enforceSettings(ctx context.Context) (differed bool, err error)
 	}
 	err = d.configure(ctx, view, again)
 	if kafkaadmin.IsRefusal(err) {
-		return true, halts.Errorf(meta.HaltSettings, "the copy needs another %s than Kafka has, and cannot set it: %w", strings.Join(keys, ", "), err)
+		return true, halts.Errorf(meta.HaltSettings, "the copy needs another %s than Kafka has, and cannot set it: %w",
+			strings.Join(keys, ", "), err)
 	}
 	if err == nil {
 		d.shown.unwritten.Store(false)

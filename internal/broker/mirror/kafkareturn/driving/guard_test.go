@@ -10,11 +10,13 @@ import (
 )
 
 func TestTheCopysSettingsAreWrittenAgain(t *testing.T) {
-	for name, halted := range map[string]bool{"after somebody has changed them": false, "when a halted return has postponed them": true} {
+	for name, halted := range map[string]bool{"after somebody has changed them": false,
+		"when a halted return has postponed them": true} {
 		d := carrying(t)
 		md, err := d.kafka.Metadata(t.Context(), []string{})
 		check(t, err)
-		created, err := d.kafka.CreateTopic(t.Context(), md.Controller, source.NewTopic{Name: "t", Partitions: 1, Replicas: 1}, false)
+		created, err := d.kafka.CreateTopic(t.Context(), md.Controller,
+			source.NewTopic{Name: "t", Partitions: 1, Replicas: 1}, false)
 		check(t, err)
 		topic := meta.ReturnTopic{Name: "t", KafkaID: created.ID, Partitions: make([]meta.ReturnPartition, 1),
 			Settings: []meta.ReturnSetting{{Key: writeback.RetentionMs, During: "-1"}}}

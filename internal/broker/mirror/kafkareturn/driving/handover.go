@@ -54,7 +54,9 @@ func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func
 		return nil, nil
 	}
 	// Kafka comes first: consumers here keep working while its groups are not free.
-	if err := d.removed.once(groups.Occupied, now, func(g source.GroupListing) error { return d.kafka.RemoveMembers(ctx, g) }); err != nil {
+	if err := d.removed.once(groups.Occupied, now, func(g source.GroupListing) error {
+		return d.kafka.RemoveMembers(ctx, g)
+	}); err != nil {
 		return nil, err
 	}
 	found, err := d.run(ctx, tasks.Prepare, nil)

@@ -180,8 +180,9 @@ func (d *driver) replaceImpostor(ctx context.Context, view kafkastate.View, t me
 			"stop it, abort the return, and return again with --rebuild", t.Name)
 	}
 	if d.impostors[t.Name] == repeatsMax {
-		return halts.Errorf(meta.HaltClients, "a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
-			"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
+		return halts.Errorf(meta.HaltClients,
+			"a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
+				"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
 	}
 	if err := d.kafka.DeleteTopic(ctx, view.Controller, spans[t.Name].ID); err != nil {
 		return err
@@ -197,7 +198,9 @@ func (d *driver) configure(ctx context.Context, view kafkastate.View, values sou
 
 // clearStale keeps a restart of Kafka from giving created topics the settings of their
 // predecessors, for the keys that they do not have at a stage. It returns a note if Kafka refuses.
-func (d *driver) clearStale(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, at writeback.Stage) ([]string, error) {
+func (d *driver) clearStale(
+	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, at writeback.Stage,
+) ([]string, error) {
 	keys := map[string][]string{}
 	for _, t := range topics {
 		if !t.Recreates() || view.Tidemark {
@@ -211,7 +214,8 @@ func (d *driver) clearStale(ctx context.Context, view kafkastate.View, topics []
 	}
 	refused, err := kafkaadmin.ClearStale(ctx, d.kafka, view.Brokers, keys)
 	var notes findings.List
-	notes.About("Kafka's next restart may give these topics settings of the deleted ones, because it refused the change that prevents that. Check their settings then", refused...)
+	notes.About("Kafka's next restart may give these topics settings of the deleted ones, "+
+		"because it refused the change that prevents that. Check their settings then", refused...)
 	return notes.Lines(), err
 }
 

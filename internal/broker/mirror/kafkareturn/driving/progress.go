@@ -103,9 +103,12 @@ func (p *progress) wait(reason error, caughtUp bool) bool {
 
 // StatusOf combines a stored operation with the progress that this node knows of.
 func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) status.ReturnStatus {
-	st := status.ReturnStatus{Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase, Halted: ret.Halted, HaltCode: halts.StoredCode(ret.HaltCode, ret.Halted), CopyOnly: ret.CopyOnly,
+	st := status.ReturnStatus{
+		Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase,
+		Halted: ret.Halted, HaltCode: halts.StoredCode(ret.HaltCode, ret.Halted), CopyOnly: ret.CopyOnly,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
-		Message: slices.Concat(note.Messages(advice), ret.Notes), Findings: slices.Concat(advice, findings.Recorded(ret))}
+		Message: slices.Concat(note.Messages(advice), ret.Notes), Findings: slices.Concat(advice, findings.Recorded(ret)),
+	}
 	p := svc.progressOf(name, ret)
 	st.Message = p.remarks.after(st.Message)
 	p.mu.Lock()

@@ -44,7 +44,9 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 
 func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 	names := planrecord.NamesOf(topics)
-	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool { return !namelist.Has(names, o.Topic) })
+	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool {
+		return !namelist.Has(names, o.Topic)
+	})
 }
 
 // undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
@@ -52,7 +54,9 @@ func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
 	if len(d.ret.Committing) == 0 {
 		return nil
 	}
-	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool { return namelist.Has(d.ret.Committing, group) })
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool {
+		return namelist.Has(d.ret.Committing, group)
+	})
 	if err != nil {
 		return err
 	}
@@ -69,7 +73,8 @@ func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
 		return err
 	}
 	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, old, present.Share)
-	notes.About("These share groups keep their start offsets at Kafka, because consumers there may have set them. Check them", uncertain...)
+	notes.About("These share groups keep their start offsets at Kafka, "+
+		"because consumers there may have set them. Check them", uncertain...)
 	return d.undoOffsets(ctx, committed, old, notes)
 }
 
@@ -100,7 +105,9 @@ func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.Restored
 		return nil
 	}
 	names := planrecord.GroupsOf(committed)
-	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(committed), func(group string) bool { return namelist.Has(names, group) })
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(committed), func(group string) bool {
+		return namelist.Has(names, group)
+	})
 	if err != nil {
 		return err
 	}
@@ -120,10 +127,12 @@ func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.Restored
 	for group, partitions := range added {
 		someStay, err := present.DeletePositions(ctx, d.kafka, group, partitions)
 		if someStay {
-			notes.About("These share groups keep start offsets at Kafka where they had none, because Kafka deletes those only for whole topics", group)
+			notes.About("These share groups keep start offsets at Kafka where they had none, "+
+				"because Kafka deletes those only for whole topics", group)
 		}
 		if kafkaadmin.IsRefusal(err) || err != nil && present.Active[group] {
-			notes.About("These groups keep offsets at Kafka where they had none, because they have members or the user lacks Delete on them", group)
+			notes.About("These groups keep offsets at Kafka where they had none, "+
+				"because they have members or the user lacks Delete on them", group)
 		} else if err != nil {
 			return err
 		}
@@ -139,7 +148,9 @@ func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 		return nil, nil
 	}
 	names := planrecord.GroupsOf(offsets)
-	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool { return namelist.Has(names, group) })
+	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
+		return namelist.Has(names, group)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +161,8 @@ func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 	skipped := append(present.Running(offsets), denied...)
 	offsets = slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return slices.Contains(skipped, o.Group) })
 	var notes findings.List
-	notes.About("These groups did not get their earlier offsets at Kafka back, because they have members or the user lacks Read on them", skipped...)
+	notes.About("These groups did not get their earlier offsets at Kafka back, "+
+		"because they have members or the user lacks Read on them", skipped...)
 	return notes.Lines(), commitOffsets(ctx, kafka, offsets)
 }
 
@@ -168,7 +180,8 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 		if t.Mode == meta.ModeRebuild && at == nil && !d.ret.Prepared {
 			err := d.createTopic(ctx, view, t, writeback.Before)
 			if kafkaadmin.IsRefusal(err) && source.CodeOf(err) != errcode.SaslAuthenticationFailed {
-				notes.Add(fmt.Sprintf("Topic %s is MISSING at Kafka, which refuses to create it: %v. Once it allows that, run the return again.", t.Name, err))
+				notes.Add(fmt.Sprintf("Topic %s is MISSING at Kafka, which refuses to create it: %v. Once it allows that, "+
+					"run the return again.", t.Name, err))
 				continue
 			}
 			if err != nil {
@@ -184,7 +197,8 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 		return notes.Lines(), nil
 	}
 	rebuilt := d.replacing(created)
-	notes.About("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. They may be INCOMPLETE there, and their tails are in the vault. "+
+	notes.About("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. "+
+		"They may be INCOMPLETE there, and their tails are in the vault. "+
 		"To complete them, run the return again", planrecord.NamesOf(rebuilt)...)
 	stale, err := d.clearUnprepared(ctx, view, created)
 	if err != nil {
@@ -204,7 +218,9 @@ func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffse
 		return nil, nil
 	}
 	names := planrecord.GroupsOf(offsets)
-	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(offsets), func(group string) bool { return namelist.Has(names, group) })
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
+		return namelist.Has(names, group)
+	})
 	if err != nil {
 		return nil, err
 	}

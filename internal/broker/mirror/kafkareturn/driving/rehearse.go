@@ -40,7 +40,9 @@ func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 	if err := d.removeRehearsal(ctx); err != nil {
 		return nil, err
 	}
-	topics = slices.DeleteFunc(planrecord.ToRehearse(topics, d.ret.Accepted), func(t meta.ReturnTopic) bool { return view.Topics[t.Name] == nil })
+	topics = slices.DeleteFunc(planrecord.ToRehearse(topics, d.ret.Accepted), func(t meta.ReturnTopic) bool {
+		return view.Topics[t.Name] == nil
+	})
 	outlook, err := d.rehearsal().Check(ctx, view.Controller, topics)
 	if err != nil {
 		return nil, err
@@ -50,7 +52,8 @@ func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 	}
 	err = d.rehearsal().Run(ctx, outlook.Possible)
 	if kafkaadmin.IsRefusal(err) {
-		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted, because Kafka rejected the rehearsal: %w. If it would accept the real topics and records, add --accept %s", err, outcome.Unrehearsed)
+		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted, because Kafka rejected the rehearsal: %w. "+
+			"If it would accept the real topics and records, add --accept %s", err, outcome.Unrehearsed)
 	}
 	var notes findings.List
 	notes.About(findings.NoteUnrehearsed, outlook.Denied...)

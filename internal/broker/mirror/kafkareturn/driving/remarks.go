@@ -36,8 +36,9 @@ func (r *remarks) noteReverted(key string, on []string) {
 	defer r.mu.Unlock()
 	if !slices.Contains(r.reverted, key) {
 		r.reverted = append(r.reverted, key)
-		r.lines = append(r.lines, fmt.Sprintf("Somebody else changed %s of %s at Kafka during the copy. If that is a topic operator, "+
-			"pause it: it will change the setting again, and Kafka may then delete records.", key, verdict.Names(on)))
+		r.lines = append(r.lines,
+			fmt.Sprintf("Somebody else changed %s of %s at Kafka during the copy. If that is a topic operator, "+
+				"pause it: it will change the setting again, and Kafka may then delete records.", key, verdict.Names(on)))
 	}
 }
 

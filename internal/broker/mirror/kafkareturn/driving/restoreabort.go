@@ -44,7 +44,9 @@ func recordOld(r *meta.Return, spans map[string]meta.SavedTopic, groups kafkasta
 			old.Span, intact = spans[t.Name], append(intact, t.Name)
 		}
 	}
-	others := slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool { return namelist.Has(intact, o.Topic) })
+	others := slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool {
+		return namelist.Has(intact, o.Topic)
+	})
 	r.OldOffsets = slices.SortedFunc(slices.Values(append(others, groups.On(intact)...)), planrecord.CompareOffsets)
 }
 
@@ -193,7 +195,9 @@ func (d *driver) closeCopy(ctx context.Context, restored bool, notes *findings.L
 
 // sortOut deletes the topics that did not exist before, plans the return of the deleted ones, and
 // lists those for which neither is possible.
-func (d *driver) sortOut(ctx context.Context, view kafkastate.View, notes *findings.List) (earlier meta.Return, left []meta.ReturnTopic, err error) {
+func (d *driver) sortOut(
+	ctx context.Context, view kafkastate.View, notes *findings.List,
+) (earlier meta.Return, left []meta.ReturnTopic, err error) {
 	var added, deleted []meta.ReturnTopic
 	for _, t := range d.ret.Topics {
 		switch at := view.Topics[t.Name]; {
@@ -210,7 +214,8 @@ func (d *driver) sortOut(ctx context.Context, view kafkastate.View, notes *findi
 	if err != nil {
 		return earlier, nil, err
 	}
-	notes.About("These topics stay at the source and may be INCOMPLETE, because other clients use them or Kafka refuses their deletion. Restore them again, or delete them", planrecord.NamesOf(inUse)...)
+	notes.About("These topics stay at the source and may be INCOMPLETE, because other clients use them or Kafka refuses "+
+		"their deletion. Restore them again, or delete them", planrecord.NamesOf(inUse)...)
 	earlier, lost, err := d.planUndo(ctx, deleted, notes)
 	return earlier, append(inUse, lost...), err
 }
@@ -222,7 +227,9 @@ func isOwn(t meta.ReturnTopic, span meta.SavedTopic) bool {
 }
 
 // removeAdded deletes the topics that hold nothing but restored records, and returns the others.
-func (d *driver) removeAdded(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) (kept []meta.ReturnTopic, err error) {
+func (d *driver) removeAdded(
+	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic,
+) (kept []meta.ReturnTopic, err error) {
 	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, planrecord.NamesOf(topics))
 	busy, isBusy := errors.AsType[kafkastate.BusyError](err)
 	if err != nil && !isBusy {
@@ -243,7 +250,9 @@ func (d *driver) removeAdded(ctx context.Context, view kafkastate.View, topics [
 	return kept, nil
 }
 
-func (d *driver) removeUnused(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, span meta.SavedTopic) (removed bool, err error) {
+func (d *driver) removeUnused(
+	ctx context.Context, view kafkastate.View, t meta.ReturnTopic, span meta.SavedTopic,
+) (removed bool, err error) {
 	parts, err := d.newerAtSource(map[string]meta.SavedTopic{t.Name: span})
 	if err != nil {
 		return false, err
@@ -268,7 +277,9 @@ func (d *driver) removeUnused(ctx context.Context, view kafkastate.View, t meta.
 }
 
 // planUndo plans the copy of the standby's old topics, and returns those that it does not have in full.
-func (d *driver) planUndo(ctx context.Context, deleted []meta.ReturnTopic, notes *findings.List) (earlier meta.Return, lost []meta.ReturnTopic, err error) {
+func (d *driver) planUndo(
+	ctx context.Context, deleted []meta.ReturnTopic, notes *findings.List,
+) (earlier meta.Return, lost []meta.ReturnTopic, err error) {
 	earlier.Direct = d.ret.Direct
 	for _, t := range deleted {
 		undo, transactional, err := d.planOldTopic(ctx, t)
@@ -284,7 +295,8 @@ func (d *driver) planUndo(ctx context.Context, deleted []meta.ReturnTopic, notes
 			return earlier, nil, err
 		}
 		if !slices.EqualFunc(undo.Partitions, t.Past.Old.Span.Starts, func(p meta.ReturnPartition, start types.Offset) bool { return p.Trim == start }) {
-			notes.About("The standby does not have the oldest records of these topics, so they do not come back at the source", t.Name)
+			notes.About("The standby does not have the oldest records of these topics, "+
+				"so they do not come back at the source", t.Name)
 			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return undo.Partitions[min(n, len(undo.Partitions)-1)].Trim }); err != nil {
 				return earlier, nil, err
 			}
@@ -299,10 +311,13 @@ func (d *driver) planUndo(ctx context.Context, deleted []meta.ReturnTopic, notes
 
 // saveStaged puts the beginning of a staged topic's partitions in the vault. The save before the
 // deletion has left those records out, and the staged topic is about to be discarded.
-func (d *driver) saveStaged(ctx context.Context, t meta.ReturnTopic, notes *findings.List, end func(partition int) types.Offset) error {
+func (d *driver) saveStaged(
+	ctx context.Context, t meta.ReturnTopic, notes *findings.List, end func(partition int) types.Offset,
+) error {
 	image := d.env.Node.Image()
 	if _, staged := image.Topic(t.ID); !staged { // an earlier attempt may have saved it first
-		notes.About("The staged copy of these topics has been deleted. What `tidemark vault list` does not show of them is only in the history", t.Name)
+		notes.About("The staged copy of these topics has been deleted. What `tidemark vault list` does not show of them is "+
+			"only in the history", t.Name)
 		return nil
 	}
 	var parts []tasks.Part
@@ -327,7 +342,8 @@ func (d *driver) saveStaged(ctx context.Context, t meta.ReturnTopic, notes *find
 func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo meta.ReturnTopic, transactional bool, err error) {
 	image, old := d.env.Node.Image(), t.Past.Old
 	local, ok := image.TopicByName(t.Name)
-	if !ok || !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) || !localstate.IsSameTopic(image, local.ID, old.Span.ID) || int(local.Record.Partitions) != len(old.Span.Ends) {
+	if !ok || !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) ||
+		!localstate.IsSameTopic(image, local.ID, old.Span.ID) || int(local.Record.Partitions) != len(old.Span.Ends) {
 		return undo, false, halts.Outdatedf("the standby has no copy of the deleted topic")
 	}
 	undo = meta.ReturnTopic{Name: t.Name, ID: local.ID, KafkaID: t.KafkaID, Mode: meta.ModeCreate, Replicas: old.Replicas,
@@ -379,13 +395,16 @@ func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.
 // undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.
 func (d *driver) undoChanges(ctx context.Context, notes *findings.List) error {
 	to := d.ret.ToSource
-	err := errors.Join(d.undoOffsets(ctx, to.Offsets, d.ret.OldOffsets, notes), kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
+	err := errors.Join(d.undoOffsets(ctx, to.Offsets, d.ret.OldOffsets, notes),
+		kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
 	if halts.IsPermanent(err) {
-		notes.Add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, run the restore again.", verdict.Brief(err.Error())))
+		notes.Add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, "+
+			"run the restore again.", verdict.Brief(err.Error())))
 		return nil
 	}
 	if len(to.Finish) > 0 {
-		notes.Add("The topics have their earlier settings. If retention was on for a moment, the records that it deleted stay deleted.")
+		notes.Add("The topics have their earlier settings. If retention was on for a moment, " +
+			"the records that it deleted stay deleted.")
 	}
 	if notes.Count() == 0 {
 		notes.Add("The source is as it was before the restore.")

@@ -61,14 +61,10 @@ func (d *driver) hasStaged() bool {
 // stage takes the topics from the history, and adapts the plan to their batches.
 func (d *driver) stage(ctx context.Context) error {
 	to, topics := d.ret.ToSource, slices.Clone(d.ret.Topics)
-	request := status.RestoreRequest{At: status.TimeText(to.At), Prefix: to.Staging, Archive: to.Archive, AcceptHoles: to.AcceptHoles}
-	for _, t := range topics {
-		request.Topics = append(request.Topics, t.Past.Of)
-	}
 	if err := d.discardStaged(ctx); err != nil { // what an earlier attempt staged may be incomplete
 		return err
 	}
-	staged, err := d.history.Restore(ctx, d.rec.Name, request)
+	staged, err := d.history.Restore(ctx, d.rec.Name, stagingRequest(d.ret))
 	if errors.Is(err, mirrorconfig.ErrSpec) {
 		return halts.Errorf(meta.HaltStale, "%w", err)
 	} else if err != nil {
@@ -93,9 +89,11 @@ func (d *driver) stage(ctx context.Context) error {
 		for n, p := range t.Partitions {
 			tp, start, end := types.TopicPartition{Topic: t.Name, Partition: int32(n)}, planned.Partitions[n].Trim, planned.Past.Ends[n]
 			if p.Trim > start || p.Goal < end || t.Past.OfID != planned.Past.OfID {
-				return halts.Outdatedf("the history has offsets %d to %d for %s, and the plan %d to %d; start any node that is down and repeat the command, or abort and preview again", p.Trim, p.Goal, tp, start, end)
+				return halts.Outdatedf("the history has offsets %d to %d for %s, and the plan %d to %d; start any node "+
+					"that is down and repeat the command, or abort and preview again", p.Trim, p.Goal, tp, start, end)
 			} else if p.Trim < start || p.Goal > end {
-				moved.About("Another replica's history has more offsets of the chosen time than the preview showed, for", tp.String())
+				moved.About("Another replica's history has more offsets of the chosen time than the preview showed, for",
+					tp.String())
 			}
 			parts = append(parts, tasks.Part{TopicPartition: tp, ID: t.ID, Final: keyCheck(t.Settings)})
 		}
@@ -105,8 +103,8 @@ func (d *driver) stage(ctx context.Context) error {
 		return err
 	}
 	if backlog.Transactional || backlog.Gaps > 0 && !d.ret.Markers {
-		if allowed, err := d.kafka.MayTransact(ctx, tasks.TransactionalPrefix+d.ret.ID); err != nil || !allowed {
-			return cmp.Or(err, halts.Errorf(meta.HaltRefused, "%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed", d.kafka.Config().Principal(), tasks.TransactionalPrefix))
+		if err := d.checkMayTransact(ctx); err != nil {
+			return err
 		}
 	}
 	unproven, err := d.rehearse(ctx, topics)
@@ -129,8 +127,31 @@ func (d *driver) stage(ctx context.Context) error {
 	})
 }
 
+func stagingRequest(ret *meta.Return) status.RestoreRequest {
+	to := ret.ToSource
+	request := status.RestoreRequest{
+		At: status.TimeText(to.At), Prefix: to.Staging, Archive: to.Archive, AcceptHoles: to.AcceptHoles,
+	}
+	for _, t := range ret.Topics {
+		request.Topics = append(request.Topics, t.Past.Of)
+	}
+	return request
+}
+
+func (d *driver) checkMayTransact(ctx context.Context) error {
+	allowed, err := d.kafka.MayTransact(ctx, tasks.TransactionalPrefix+d.ret.ID)
+	if err != nil || allowed {
+		return err
+	}
+	return halts.Errorf(meta.HaltRefused,
+		"%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed",
+		d.kafka.Config().Principal(), tasks.TransactionalPrefix)
+}
+
 // measureStaged completes the topics' plans with what only their logs show.
-func (d *driver) measureStaged(ctx context.Context, topics []meta.ReturnTopic, parts []tasks.Part) (all writeback.Backlog, err error) {
+func (d *driver) measureStaged(
+	ctx context.Context, topics []meta.ReturnTopic, parts []tasks.Part,
+) (all writeback.Backlog, err error) {
 	var found tasks.Report
 	if err = halts.Await(ctx, func() (err error) { found, err = d.inspect(ctx, tasks.Measure, parts); return err }); err != nil {
 		return all, err
@@ -228,7 +249,8 @@ func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
 	}
 	for _, t := range d.ret.Topics {
 		if frozen[t.Name] != nil {
-			if spans, err := view.Spans(ctx, d.kafka, []string{t.Name}); err != nil || !slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
+			if spans, err := view.Spans(ctx, d.kafka, []string{t.Name}); err != nil ||
+				!slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
 				return t.Name, err
 			}
 			if err := d.checkTopics(); err != nil {
@@ -325,7 +347,9 @@ func (d *driver) openRestored(ctx context.Context) error {
 		if err := commitOffsets(ctx, d.kafka, to.Offsets); err != nil {
 			return err
 		}
-		return d.update(ctx, func(r *meta.Return) { r.ToSource.OffsetsSet, r.Groups = true, len(planrecord.GroupsOf(to.Offsets)) })
+		return d.update(ctx, func(r *meta.Return) {
+			r.ToSource.OffsetsSet, r.Groups = true, len(planrecord.GroupsOf(to.Offsets))
+		})
 	}
 	if err := cmp.Or(kafkaaccess.ChangeACLs(ctx, d.kafka, to.AddACLs, to.RemoveACLs), aclfence.Remove(ctx, d.kafka, to.Fence)); err != nil {
 		return err

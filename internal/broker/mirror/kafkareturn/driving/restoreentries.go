@@ -28,7 +28,8 @@ func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
 		case listsEntries(r):
 			t.Past.Entries, added = entries, true
 		default:
-			notes.About("Some records of "+t.Name+" are only in the vault. "+d.adviceByEntry(t)+" They are in these entries", entries...)
+			notes.About("Some records of "+t.Name+" are only in the vault. "+d.adviceByEntry(t)+
+				" They are in these entries", entries...)
 		}
 	}
 	for _, line := range findings.FirstLines(notes.Lines(), "`tidemark vault list` shows the entries of %d more topics.") {

@@ -45,8 +45,10 @@ func (d *driver) checkOffsetsFit(ctx context.Context) error {
 	for _, o := range d.ret.ToSource.Offsets {
 		span := spans[o.Topic]
 		local, here := image.TopicByName(o.Topic)
-		if int(o.Partition) >= len(span.Ends) || o.Offset < span.Starts[o.Partition] || o.Offset > span.Ends[o.Partition] || here && !localstate.IsSameTopic(image, local.ID, span.ID) {
-			return halts.Outdatedf("the source no longer has offset %d of %s, which the plan has for group %q; abort the restore and preview it again", o.Offset, planrecord.PartitionOf(o), o.Group)
+		if int(o.Partition) >= len(span.Ends) || o.Offset < span.Starts[o.Partition] ||
+			o.Offset > span.Ends[o.Partition] || here && !localstate.IsSameTopic(image, local.ID, span.ID) {
+			return halts.Outdatedf("the source no longer has offset %d of %s, which the plan has for group %q; "+
+				"abort the restore and preview it again", o.Offset, planrecord.PartitionOf(o), o.Group)
 		}
 	}
 	return nil
@@ -56,7 +58,9 @@ func (d *driver) checkOffsetsFit(ctx context.Context) error {
 func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) error {
 	names, byGroup := planrecord.GroupsOf(offsets), map[string][]source.GroupPosition{}
 	for _, o := range offsets {
-		byGroup[o.Group] = append(byGroup[o.Group], source.GroupPosition{TopicPartition: planrecord.PartitionOf(o), Offset: o.Offset, Metadata: o.Metadata})
+		byGroup[o.Group] = append(byGroup[o.Group], source.GroupPosition{
+			TopicPartition: planrecord.PartitionOf(o), Offset: o.Offset, Metadata: o.Metadata,
+		})
 	}
 	errs, shares := make([]error, len(names)), planrecord.ShareGroupsOf(offsets)
 	err := clock.Each(ctx, len(names), tasks.Lanes, func(i int) {
@@ -72,7 +76,8 @@ func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.Rest
 	stored := kafkastate.FetchPositions(ctx, kafka, names, shares, planrecord.OffsetTopics(offsets))
 	for _, o := range offsets {
 		if got, ok := stored[o.Group].Offsets[planrecord.PartitionOf(o)]; !ok || got.Offset != o.Offset {
-			return cmp.Or(stored[o.Group].Err, fmt.Errorf("group %q does not have offset %d on %s after the commit; stop whatever else commits for it", o.Group, o.Offset, planrecord.PartitionOf(o)))
+			return cmp.Or(stored[o.Group].Err, fmt.Errorf("group %q does not have offset %d on %s after the commit; "+
+				"stop whatever else commits for it", o.Group, o.Offset, planrecord.PartitionOf(o)))
 		}
 	}
 	return nil

@@ -71,7 +71,8 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
 		for _, t := range r.Topics {
 			t.Past.Saved = spans[t.Name]
-			if local, ok := image.TopicByName(t.Name); ok && !t.Past.Saved.ID.IsZero() && localstate.IsSameTopic(image, local.ID, t.Past.Saved.ID) {
+			if local, ok := image.TopicByName(t.Name); ok && !t.Past.Saved.ID.IsZero() &&
+				localstate.IsSameTopic(image, local.ID, t.Past.Saved.ID) {
 				t.Past.Mirrored = t.Past.Saved
 			}
 		}
@@ -82,7 +83,8 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 func (d *driver) checkPlanned(spans map[string]meta.SavedTopic) error {
 	for _, t := range d.ret.Topics {
 		if old := t.Past.Old; old != nil && !d.ret.ToSource.Changed && old.Span.ID != spans[t.Name].ID {
-			return halts.Outdatedf("topic %s has been deleted at the source since the preview; abort the restore, and preview it again", t.Name)
+			return halts.Outdatedf("topic %s has been deleted at the source since the preview; abort the restore, "+
+				"and preview it again", t.Name)
 		}
 	}
 	return nil
@@ -94,7 +96,9 @@ func (d *driver) fenceWriters(ctx context.Context) error {
 		return nil
 	}
 	if exempt, err := aclfence.IsExempt(ctx, d.kafka, f); err != nil || !exempt {
-		return cmp.Or(err, halts.Errorf(meta.HaltRefused, "--fence-acl would also deny %s; repeat the command with a super user's --admin-config, or abort and stop the producers instead", d.kafka.Config().Principal()))
+		return cmp.Or(err,
+			halts.Errorf(meta.HaltRefused, "--fence-acl would also deny %s; repeat the command with a super user's "+
+				"--admin-config, or abort and stop the producers instead", d.kafka.Config().Principal()))
 	}
 	reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
 	if err != nil {
@@ -114,7 +118,8 @@ func (d *driver) newerAtSource(spans map[string]meta.SavedTopic) (parts []tasks.
 	for _, t := range d.ret.Topics {
 		span, before := spans[t.Name], t.Past.Saved
 		if len(span.Ends) > 0 && !d.ret.ToSource.Replace && span.ID != t.KafkaID && (!d.ret.ToSource.Changed || slices.Max(span.Ends) > 0) {
-			return nil, halts.Errorf(meta.HaltClients, "somebody else has created topic %s at the source; delete it, or abort the restore", t.Name)
+			return nil, halts.Errorf(meta.HaltClients,
+				"somebody else has created topic %s at the source; delete it, or abort the restore", t.Name)
 		}
 		for n, end := range span.Ends {
 			what := &tasks.Newer{Topic: span.ID, End: end, Own: writeback.ProducersOf(d.ret.ID)}
@@ -124,7 +129,8 @@ func (d *driver) newerAtSource(spans map[string]meta.SavedTopic) (parts []tasks.
 			if before.ID == span.ID && n < len(before.Ends) && before.Ends[n] <= end {
 				what.Saved = writeback.Range{From: before.Starts[n], To: before.Ends[n]}
 			}
-			replicas, err := savers(image, tasks.Part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.ID, Newer: what}, int32(n%len(t.Partitions)))
+			replicas, err := savers(image, tasks.Part{TopicPartition: types.TopicPartition{Topic: t.Name,
+				Partition: int32(n)}, ID: t.ID, Newer: what}, int32(n%len(t.Partitions)))
 			if parts = append(parts, replicas...); err != nil {
 				return nil, err
 			}
@@ -180,8 +186,11 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 		image := d.env.Node.Image()
 		unmirrored = findings.List{}
 		for _, t := range d.ret.Topics {
-			if local, here := image.TopicByName(t.Name); filter.Topic(t.Name) && (!here || localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) && !localstate.IsSameTopic(image, local.ID, t.KafkaID)) {
-				unmirrored.About("The standby is not mirroring these topics yet; see `tidemark mirror check "+d.rec.Name+"`", t.Name)
+			if local, here := image.TopicByName(t.Name); filter.Topic(t.Name) &&
+				(!here || localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) &&
+					!localstate.IsSameTopic(image, local.ID, t.KafkaID)) {
+				unmirrored.About("The standby is not mirroring these topics yet; see `tidemark mirror check "+d.rec.Name+
+					"`", t.Name)
 			}
 		}
 		if e, ok := image.Mirror(d.rec.Name); ok && e.Record.Want == meta.WantRunning && unmirrored.Count() > 0 {
@@ -234,7 +243,9 @@ func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.To
 		if int(n) < len(mirrored.Ends) && localstate.IsSameTopic(image, local.ID, mirrored.ID) {
 			what.Saved = writeback.Range{From: mirrored.Starts[n], To: mirrored.Ends[n]}
 		}
-		replicas, err := savers(image, tasks.Part{TopicPartition: types.TopicPartition{Topic: t.Name, Partition: n}, ID: local.ID, Newer: what}, n)
+		replicas, err := savers(image, tasks.Part{
+			TopicPartition: types.TopicPartition{Topic: t.Name, Partition: n}, ID: local.ID, Newer: what,
+		}, n)
 		if parts = append(parts, replicas...); err != nil {
 			return nil, err
 		}
@@ -246,7 +257,8 @@ func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.To
 func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *meta.Topic) error {
 	return d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		e, ok := image.Mirror(d.rec.Name)
-		if !ok || !d.isCurrent(e.Record.SourceRestore) || localstate.CheckFollows(image, d.rec.Name, []meta.ReturnTopic{t}, true) != nil {
+		if !ok || !d.isCurrent(e.Record.SourceRestore) ||
+			localstate.CheckFollows(image, d.rec.Name, []meta.ReturnTopic{t}, true) != nil {
 			return nil, fmt.Errorf("the mirror changed before topic %s was replaced here", t.Name)
 		}
 		plan, err := control.DeleteTopic(image, local.ID, d.env.Node.Me())

@@ -47,6 +47,8 @@ func checkLifetime(t *meta.ReturnTopic, firstAt, now types.Millis) error {
 	if firstAt <= 0 || !limit.IsTooOld(firstAt, now+leastLifeMs) {
 		return nil
 	}
-	return halts.Errorf(meta.HaltRefused, "nothing was changed, because Kafka allows topic %s only retention.ms=%d, under which its oldest "+
-		"records would expire within an hour; abort, and have Kafka's policy relaxed or restore a copy here", t.Name, limit.Ms)
+	return halts.Errorf(meta.HaltRefused,
+		"nothing was changed, because Kafka allows topic %s only retention.ms=%d, under which its oldest "+
+			"records would expire within an hour; abort, and have Kafka's policy relaxed or restore a copy here", t.Name,
+		limit.Ms)
 }

@@ -22,7 +22,8 @@ func TestResumingAnOldRestoreClearsOnlyUnsetKeysAndAFreeze(t *testing.T) {
 
 func TestRecordsWithoutAKeyAreRestoredWithoutRetention(t *testing.T) {
 	topic := meta.ReturnTopic{Settings: []meta.ReturnSetting{
-		{Key: writeback.CleanupPolicy, During: "compact", After: "compact"}, {Key: writeback.RetentionMs, During: "5", After: "5"}}}
+		{Key: writeback.CleanupPolicy, During: "compact", After: "compact"},
+		{Key: writeback.RetentionMs, During: "5", After: "5"}}}
 	admit(&topic, config.Topic{}, &writeback.Forecast{Keyless: 1})
 	want := []meta.ReturnSetting{{Key: writeback.CleanupPolicy, During: "delete", After: "compact"},
 		{Key: writeback.RetentionMs, During: "-1", After: "5"}, {Key: writeback.RetentionBytes, During: "-1"}}

@@ -87,7 +87,9 @@ func ClearHalt(r *meta.Return) {
 func AllowExpiry(topics []meta.ReturnTopic, allowed []string) []meta.ReturnTopic {
 	topics, allowed = slices.Clone(topics), namelist.Sorted(allowed)
 	for i, t := range topics {
-		if namelist.Covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Room > 0 }) {
+		if namelist.Covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
+			return p.Room > 0
+		}) {
 			topics[i].MayExpire = true
 		}
 	}

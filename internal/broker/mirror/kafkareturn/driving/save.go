@@ -34,7 +34,8 @@ func (d *driver) save(ctx context.Context) error {
 		t := d.ret.Topic(r.Topic)
 		live, down := tasks.Followers(image, tasks.Part{TopicPartition: r.TopicPartition, ID: t.ID})
 		if !tasks.IsMajority(live, down) && planrecord.Deletes(t.Mode, t.Partitions[r.Partition]) {
-			return fmt.Errorf("this cluster's node %d must save records of %s before they are deleted at Kafka; start it, or move its replicas", *down[0].Follower, r.TopicPartition)
+			return fmt.Errorf("this cluster's node %d must save records of %s before they are deleted at Kafka; start it, "+
+				"or move its replicas", *down[0].Follower, r.TopicPartition)
 		}
 		if rec, _ := image.Partition(t.ID, r.Partition); rec == nil || rec.Leader != r.Broker {
 			return fmt.Errorf("%s: its leader here has changed", r.TopicPartition)

@@ -34,5 +34,7 @@ type Service struct {
 
 // New returns the service.
 func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, history localstate.History) *Service {
-	return &Service{env: env, peers: peers, failback: failback, routes: routes, history: history, progress: map[string]*progress{}}
+	return &Service{
+		env: env, peers: peers, failback: failback, routes: routes, history: history, progress: map[string]*progress{},
+	}
 }

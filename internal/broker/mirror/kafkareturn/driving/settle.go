@@ -58,7 +58,8 @@ func (d *driver) awaitRebuildSeen(ctx context.Context) error {
 			return err
 		}
 		for _, t := range rebuilt {
-			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID && mayBeReplaced(t, view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t)))) {
+			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID &&
+				mayBeReplaced(t, view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t)))) {
 				return errUnsettled
 			}
 		}

@@ -75,7 +75,8 @@ func TestACutoverCarriesThePresentGroupConfigs(t *testing.T) {
 		kafka, rec := maps.Clone(original), &meta.MirrorRecord{Groups: "moving|new|idle|staying", Return: &meta.Return{GroupSettings: planned}}
 		err := kafkaaccess.SetGroupSettings(t.Context(), kafka, planned, false)
 		for step := range steps {
-			next, failed := refreshGroupSettings(t.Context(), kafka, image, rec, tasks.GroupSet{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}})
+			next, failed := refreshGroupSettings(t.Context(), kafka, image, rec,
+				tasks.GroupSet{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}})
 			if failed != nil || (next != nil) != (step == 0) {
 				t.Fatalf("step %d changes the record: %t, and fails with %v", step, next != nil, failed)
 			}
@@ -83,7 +84,8 @@ func TestACutoverCarriesThePresentGroupConfigs(t *testing.T) {
 				next(rec.Return)
 			}
 		}
-		if steps == 2 && (!maps.Equal(kafka, want) || !slices.Equal(rec.Return.Notes, []string{findings.NoteSettingsStay + ": idle."})) {
+		if steps == 2 &&
+			(!maps.Equal(kafka, want) || !slices.Equal(rec.Return.Notes, []string{findings.NoteSettingsStay + ": idle."})) {
 			t.Errorf("Kafka has %v, and the notes are %q", kafka, rec.Return.Notes)
 		}
 		if err := errors.Join(err, kafkaaccess.RevertGroupSettings(t.Context(), kafka, rec.Return.GroupSettings)); err != nil || !maps.Equal(kafka, original) {
@@ -94,7 +96,8 @@ func TestACutoverCarriesThePresentGroupConfigs(t *testing.T) {
 
 func TestARejectedConfigOfAMovingGroupHaltsTheReturn(t *testing.T) {
 	image := imageWith(t, tasks.ShareConfigs{"moving": {isolation: "rejected"}})
-	_, err := refreshGroupSettings(t.Context(), groupConfigs{}, image, &meta.MirrorRecord{Return: &meta.Return{}}, tasks.GroupSet{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}})
+	_, err := refreshGroupSettings(t.Context(), groupConfigs{}, image, &meta.MirrorRecord{Return: &meta.Return{}},
+		tasks.GroupSet{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}})
 	if halts.Code(err) != meta.HaltRefused {
 		t.Errorf("got %v", err)
 	}

@@ -15,7 +15,9 @@ import (
 
 // refreshGroupSettings gives Kafka the groups' present configs before a cutover. If the return's record has
 // others, it returns the change to the record instead, so that an abort knows of all that Kafka has got.
-func refreshGroupSettings(ctx context.Context, kafka tasks.ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups tasks.GroupSet) (next func(*meta.Return), err error) {
+func refreshGroupSettings(
+	ctx context.Context, kafka tasks.ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups tasks.GroupSet,
+) (next func(*meta.Return), err error) {
 	earlier := rec.Return.GroupSettings
 	wanted, err := tasks.ReturnedShareConfigs(ctx, kafka, image, rec, groups, earlier)
 	if err != nil {

@@ -58,7 +58,8 @@ func retryRejectedSettings(r *meta.Return) {
 	for i, t := range r.Topics {
 		if t.Rejected != nil {
 			r.Topics[i].Settings, r.Topics[i].Rejected = t.Rejected, nil
-			writeback.Advance(r, writeback.StartOver) // only a rejected creation names its topic; a rejected change simplifies them all
+			// only a rejected creation names its topic; a rejected change simplifies them all
+			writeback.Advance(r, writeback.StartOver)
 		}
 	}
 }
@@ -148,7 +149,8 @@ func checkStarts(t meta.ReturnTopic, span meta.SavedTopic) error {
 	}
 	for n, p := range t.Partitions {
 		if span.Starts[n] > p.Trim {
-			return halts.Errorf(meta.HaltInterference, "%s-%d: the source's retention has deleted offsets %d to %d of the copy; allow retention.ms=-1 and retention.bytes=-1 there, and repeat --abort",
+			return halts.Errorf(meta.HaltInterference, "%s-%d: the source's retention has deleted offsets %d to %d of the "+
+				"copy; allow retention.ms=-1 and retention.bytes=-1 there, and repeat --abort",
 				t.Name, n, p.Trim, span.Starts[n]-1)
 		}
 	}

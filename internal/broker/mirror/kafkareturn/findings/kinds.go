@@ -13,33 +13,41 @@ var (
 			Says("Transaction verification is off on ALL Kafka brokers meanwhile.").Asks("--keep-broker-settings avoids that.")
 	Coordinated = note.Warning.Of("coordinated").
 			Says("Transactions go through Kafka's coordinators, where an election can halt the copy. The details say why.")
-	DoubledOutput = note.Loss.Of("doubled-output").Says("Exactly-once output may be doubled, because Kafka keeps transactions in the tails of")
+	DoubledOutput = note.Loss.Of("doubled-output").
+			Says("Exactly-once output may be doubled, because Kafka keeps transactions in the tails of")
 	PauseOperator = note.Before.Of("pause-operator").Asks("If Strimzi or another topic operator manages these topics, pause it")
 	StopConsumers = note.Before.Of("stop-consumers").Asks("Stop these consumers, because the cutover waits for them")
-	StopGroups    = note.Before.Of("stop-groups").Asks("Once the copy has caught up, the cutover waits until you stop the consumers of")
-	Replay        = note.Later.Of("replay").Asks("Run the replay that the result prints, to bring back the vault's records of")
+	StopGroups    = note.Before.Of("stop-groups").
+			Asks("Once the copy has caught up, the cutover waits until you stop the consumers of")
+	Replay = note.Later.Of("replay").Asks("Run the replay that the result prints, to bring back the vault's records of")
 )
 
 // The findings that an operation stores for its result. Their codes must not change.
 var (
 	Restart        = note.After.Of("restart").Asks("After the cutover, restart these clients at Kafka")
-	RestartStalled = note.After.Of("restart-stalled").Asks("To avoid a stall of about 40 seconds, restart these franz-go producers")
-	MoveClients    = note.After.Of("move-clients").Asks("After the cutover, point the producers at Kafka, and restart every consumer there")
+	RestartStalled = note.After.Of("restart-stalled").
+			Asks("To avoid a stall of about 40 seconds, restart these franz-go producers")
+	MoveClients = note.After.Of("move-clients").Asks("After the cutover, point the producers at Kafka, " +
+		"and restart every consumer there")
 	StartAtOnce    = note.After.Of("offset-expiry").Asks("Start these groups at once, before Kafka expires their offsets")
 	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
-	ResumeOperator = note.Later.Of("resume-operator").Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
-	Aborted        = note.Loss.Of("aborted-transactions")
-	Holes          = note.Loss.Of("holes")
-	Routed         = note.Outcome.Of("route")
-	Routine        = note.Detail.Of("routine")
+	ResumeOperator = note.Later.Of("resume-operator").
+			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
+	Aborted = note.Loss.Of("aborted-transactions")
+	Holes   = note.Loss.Of("holes")
+	Routed  = note.Outcome.Of("route")
+	Routine = note.Detail.Of("routine")
 
-	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes, Routed, Routine}
+	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
+		Routed, Routine}
 )
 
 // Record stores one of those findings, with the messages that it stands for.
 func Record(r *meta.Return, n note.Note, messages ...string) {
 	r.Notes = append(r.Notes, messages...)
-	r.Findings = append(r.Findings, meta.ReturnFinding{Code: n.Code, Subjects: slices.Concat(n.Subjects), Notes: slices.Concat(messages)})
+	r.Findings = append(r.Findings, meta.ReturnFinding{
+		Code: n.Code, Subjects: slices.Concat(n.Subjects), Notes: slices.Concat(messages),
+	})
 }
 
 // Recorded returns an operation's findings. Steps apply only once the clients belong at Kafka.

@@ -33,7 +33,9 @@ func ReadGroups(ctx context.Context, kafka source.Writer, topics []string, selec
 	return readListed(ctx, kafka, topics, func(l source.GroupListing) bool { return selected(l.ID) })
 }
 
-func readListed(ctx context.Context, kafka source.Writer, topics []string, selected func(source.GroupListing) bool) (g Groups, err error) {
+func readListed(
+	ctx context.Context, kafka source.Writer, topics []string, selected func(source.GroupListing) bool,
+) (g Groups, err error) {
 	err = halts.Await(ctx, func() error { // rides out a coordinator's move
 		if _, err := kafka.Metadata(ctx, []string{}); err != nil {
 			return err
@@ -134,13 +136,17 @@ type PositionReader interface {
 // Kafka reports the same after an error of its share coordinator that it does not retry.
 func (g Groups) UnstartedOn(topics []string) []string {
 	return slices.DeleteFunc(slices.Clone(g.Share), func(name string) bool {
-		return !slices.ContainsFunc(g.Offsets[name].Unstarted, func(tp types.TopicPartition) bool { return namelist.Has(topics, tp.Topic) })
+		return !slices.ContainsFunc(g.Offsets[name].Unstarted, func(tp types.TopicPartition) bool {
+			return namelist.Has(topics, tp.Topic)
+		})
 	})
 }
 
 // DeletePositions removes a group's offsets on sorted partitions. Kafka removes those of a share
 // group only by topic, so it reports whether some stay, because the group has others on their topic.
-func (g Groups) DeletePositions(ctx context.Context, kafka source.Writer, name string, partitions []types.TopicPartition) (someStay bool, err error) {
+func (g Groups) DeletePositions(
+	ctx context.Context, kafka source.Writer, name string, partitions []types.TopicPartition,
+) (someStay bool, err error) {
 	if !namelist.Has(g.Share, name) {
 		return false, kafka.DeleteOffsets(ctx, name, partitions)
 	}

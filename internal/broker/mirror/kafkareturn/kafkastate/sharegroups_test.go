@@ -23,7 +23,8 @@ func (offlineTopic) ShareOffsets(_ context.Context, groups []string, _ string) m
 
 func TestOnlyOperationsOnAnOfflineTopicWaitForItsShareGroups(t *testing.T) {
 	for topic, waits := range map[string]bool{"offline": true, "online": false} {
-		if err := FetchPositions(t.Context(), offlineTopic{}, []string{"g"}, []string{"g"}, []string{topic})["g"].Err; (err != nil) != waits {
+		if err := FetchPositions(t.Context(), offlineTopic{}, []string{"g"}, []string{"g"},
+			[]string{topic})["g"].Err; (err != nil) != waits {
 			t.Errorf("%s: %v", topic, err)
 		}
 	}

@@ -30,7 +30,9 @@ func (view View) Spans(ctx context.Context, kafka source.Writer, topics []string
 }
 
 // SpansAndOpen also reports which topics have an open transaction or unreplicated records.
-func (view View) SpansAndOpen(ctx context.Context, kafka source.Writer, topics []string) (spans map[string]meta.SavedTopic, open map[string]bool, err error) {
+func (view View) SpansAndOpen(
+	ctx context.Context, kafka source.Writer, topics []string,
+) (spans map[string]meta.SavedTopic, open map[string]bool, err error) {
 	var parts []types.TopicPartition
 	for _, name := range view.Existing(topics) {
 		for n := range view.Topics[name].Partitions {
@@ -44,7 +46,9 @@ func (view View) SpansAndOpen(ctx context.Context, kafka source.Writer, topics [
 		if b.Err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", p, b.Err)
 		}
-		spans[p.Topic] = meta.SavedTopic{ID: view.Topics[p.Topic].ID, Starts: append(s.Starts, b.Start), Ends: append(s.Ends, b.End)}
+		spans[p.Topic] = meta.SavedTopic{
+			ID: view.Topics[p.Topic].ID, Starts: append(s.Starts, b.Start), Ends: append(s.Ends, b.End),
+		}
 		open[p.Topic] = open[p.Topic] || b.Stable < b.End
 	}
 	return spans, open, nil
@@ -58,7 +62,9 @@ func AwaitQuiet(ctx context.Context, kafka source.Writer, view View, topics []st
 	}
 	host.Sleep(ctx, quietPeriod)
 	after, open, err := view.SpansAndOpen(ctx, kafka, topics)
-	busy := slices.DeleteFunc(view.Existing(topics), func(name string) bool { return !open[name] && slices.Equal(before[name].Ends, after[name].Ends) })
+	busy := slices.DeleteFunc(view.Existing(topics), func(name string) bool {
+		return !open[name] && slices.Equal(before[name].Ends, after[name].Ends)
+	})
 	if err == nil && len(busy) > 0 {
 		err = BusyError(busy)
 	}
@@ -94,7 +100,9 @@ func (view View) Leader(tp types.TopicPartition) types.BrokerID {
 }
 
 // Bounds returns the offsets of the partitions that Kafka has.
-func (view View) Bounds(ctx context.Context, w source.Writer, parts []types.TopicPartition) map[types.TopicPartition]*source.Bounds {
+func (view View) Bounds(
+	ctx context.Context, w source.Writer, parts []types.TopicPartition,
+) map[types.TopicPartition]*source.Bounds {
 	out, byLeader := map[types.TopicPartition]*source.Bounds{}, map[types.BrokerID][]types.TopicPartition{}
 	for _, p := range parts {
 		if t := view.Topics[p.Topic]; t == nil || int(p.Partition) >= len(t.Partitions) {

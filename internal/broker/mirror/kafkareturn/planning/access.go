@@ -57,7 +57,8 @@ func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
 			p.needed.add(onCluster, acl.Alter)
 		}
 		if p.access[name].Allows(int8(acl.Write)) {
-			p.notes.As(note.Detail.Of("fence")).Add("The switchover's ACL fence keeps other writers out during the copy, and is removed at the end.")
+			p.notes.As(note.Detail.Of("fence")).Add("The switchover's ACL fence keeps other writers out during the copy, " +
+				"and is removed at the end.")
 		} else {
 			p.ret.LiftFence = true
 			p.notes.As(note.Warning.Of("fence-lifted")).Add(noteLiftFence)
@@ -73,7 +74,8 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	}
 	slowGaps := p.backlog.Gaps > 0 && !p.ret.Markers
 	if slowGaps {
-		p.notes.As(note.Warning.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+		p.notes.As(note.Warning.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction,
+			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
 		p.helpful.add(onCluster, acl.ClusterAction)
 	}
 	_, inUse := p.image.TopicByName(transactions.StateTopic)
@@ -159,20 +161,24 @@ func (p *planner) checkMirror(ctx context.Context) error {
 			p.blockers.As(note.Blocker.Of("other-return")).About("Wait for the return of another mirror", e.ID)
 		}
 		if other := e.Record.SourceRestore; other.Active() && (other.ClusterID == p.ret.ClusterID || e.ID == p.rec.Name) {
-			p.blockers.As(note.Blocker.Of("other-restore")).Add(fmt.Sprintf("A restore at the source is in progress. Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", e.ID))
+			p.blockers.As(note.Blocker.Of("other-restore")).Add(fmt.Sprintf("A restore at the source is in progress. "+
+				"Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", e.ID))
 		}
 	}
 	if p.rec.Want == meta.WantPaused {
 		p.blockers.As(note.Blocker.Of("paused")).Add("The mirror is paused. Resume it first.")
 	}
 	if p.rec.SourceClusterID != p.ret.ClusterID {
-		p.notes.As(note.Outcome.Of("new-source")).Add(fmt.Sprintf("Kafka cluster %s becomes the mirror's source. Its ACLs then replace the mirrored ones here.", p.ret.ClusterID))
+		p.notes.As(note.Outcome.Of("new-source")).Add(fmt.Sprintf("Kafka cluster %s becomes the mirror's source. "+
+			"Its ACLs then replace the mirrored ones here.", p.ret.ClusterID))
 		if p.rec.SourceFence != nil {
-			p.notes.As(note.Warning.Of("old-fence")).Add("The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return.")
+			p.notes.As(note.Warning.Of("old-fence")).
+				Add("The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return.")
 		}
 		for _, tp := range p.env.UnpromotedOf(p.rec.Name, nil) {
 			if !p.early {
-				p.blockers.As(note.Blocker.Of("still-mirrored")).About("Fail over the topics that still mirror the old cluster", tp.Topic)
+				p.blockers.As(note.Blocker.Of("still-mirrored")).
+					About("Fail over the topics that still mirror the old cluster", tp.Topic)
 			}
 		}
 	}
@@ -183,12 +189,14 @@ func (p *planner) checkMirror(ctx context.Context) error {
 	defer reader.Close()
 	access, err := reader.TopicAccess(ctx, p.topics)
 	if err != nil {
-		p.blockers.As(note.Blocker.Of("mirror-login")).Add(fmt.Sprintf("The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
+		p.blockers.As(note.Blocker.Of("mirror-login")).
+			Add(fmt.Sprintf("The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
 	}
 	var missing grants
 	for name, a := range access {
 		if !a.Allows(int8(acl.Read)) || !a.Allows(int8(acl.DescribeConfigs)) {
-			p.blockers.As(note.Blocker.Of("mirror-denied")).About("The mirror's own user needs Read and DescribeConfigs to mirror", name)
+			p.blockers.As(note.Blocker.Of("mirror-denied")).
+				About("The mirror's own user needs Read and DescribeConfigs to mirror", name)
 			missing.add(onTopic(name), acl.Read, acl.DescribeConfigs)
 		}
 	}

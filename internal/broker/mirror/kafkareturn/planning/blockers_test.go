@@ -52,7 +52,9 @@ func TestRecordsThatKafkaWouldNotKeepBlockAReturn(t *testing.T) {
 		"deleted keys are rebuilt":   {"compact", "compact", "1000", 5, meta.ModeRebuild, ""},
 		"an uncompacted log's start": {"delete", "delete", "1000", 5, "", ""},
 	} {
-		p := &planner{env: &host.Env{Options: host.Options{Config: config.Default()}}, image: meta.Empty("c"), ret: &meta.Return{}}
+		p := &planner{
+			env: &host.Env{Options: host.Options{Config: config.Default()}}, image: meta.Empty("c"), ret: &meta.Return{},
+		}
 		local := &meta.Topic{Record: &meta.TopicRecord{Configs: map[string]string{writeback.CleanupPolicy: c.here, writeback.CompactionLag: "1000"}}}
 		p.checkRetention(&meta.ReturnTopic{Name: "t", Mode: c.mode, Partitions: make([]meta.ReturnPartition, 1)}, local,
 			writeback.Configs{Set: map[string]string{writeback.CleanupPolicy: c.kafka, writeback.CompactionLag: c.kafkaLag}},

@@ -26,7 +26,8 @@ func check(t *testing.T, err error) {
 func planningToCarry(t *testing.T, here ...acl.Binding) *planner {
 	env, rec, kafka := mirrortest.CarryingACLs(t, here...)
 	return &planner{env: env, image: env.Node.Image(), rec: rec, ret: rec.Return, kafka: kafka, topics: []string{"t"},
-		view: kafkastate.View{Metadata: &source.Metadata{}}, cluster: 1 << acl.Alter, moving: tasks.GroupSet{Names: []string{"billing"}}}
+		view: kafkastate.View{Metadata: &source.Metadata{}}, cluster: 1 << acl.Alter,
+		moving: tasks.GroupSet{Names: []string{"billing"}}}
 }
 
 // lockouts returns what a preview says of the carried ACLs if Kafka allows everyone where it has none.
@@ -43,7 +44,8 @@ func TestTheFencesGrantsHideNoLockout(t *testing.T) {
 	grant, likeTheFence := mirrortest.ACL("t", "User:app", acl.Read, acl.Allow), mirrortest.ACL("t", acl.Everyone, acl.All, acl.Allow)
 	p := planningToCarry(t, grant, likeTheFence)
 	p.rec.SourceFence = &meta.SourceFence{ID: "f", Denied: []string{"t"}, Open: []string{"t"}}
-	check(t, p.kafka.CreateACLs(t.Context(), []source.ACL{aclfence.SourceACL(likeTheFence), aclfence.SourceACL(mirrortest.ACL("t", acl.Everyone, acl.Write, acl.Deny))}))
+	check(t, p.kafka.CreateACLs(t.Context(), []source.ACL{aclfence.SourceACL(likeTheFence),
+		aclfence.SourceACL(mirrortest.ACL("t", acl.Everyone, acl.Write, acl.Deny))}))
 	check(t, p.planCarriedACLs(t.Context()))
 	if got := lockouts(p); !slices.Equal(p.ret.ACLs, []acl.Binding{grant}) || !strings.Contains(got, "User:ANONYMOUS") {
 		t.Errorf("the plan carries %v, and reports %q", p.ret.ACLs, got)

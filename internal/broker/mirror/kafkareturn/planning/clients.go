@@ -18,11 +18,16 @@ import (
 )
 
 var restartNotes = map[string]string{
-	localstate.RestartTransactional: "Kafka does not know these transactional producers' epochs, and fails them. Restart them after the cutover",
-	localstate.RestartSequenceGap:   "librdkafka's idempotent producer can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
-	localstate.RestartNewTopicID:    "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. Restart these after the cutover",
-	localstate.RestartLowerOffsets:  "Kafka's offsets will be lower, so a running consumer could skip records. The cutover waits until you stop these",
-	localstate.RestartNotFetching:   "A consumer that does not fetch cannot be prepared, and could skip records. The cutover waits until these fetch again or are stopped",
+	localstate.RestartTransactional: "Kafka does not know these transactional producers' epochs, and fails them. " +
+		"Restart them after the cutover",
+	localstate.RestartSequenceGap: "librdkafka's idempotent producer can fail at Kafka with " +
+		"OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
+	localstate.RestartNewTopicID: "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. " +
+		"Restart these after the cutover",
+	localstate.RestartLowerOffsets: "Kafka's offsets will be lower, so a running consumer could skip records. " +
+		"The cutover waits until you stop these",
+	localstate.RestartNotFetching: "A consumer that does not fetch cannot be prepared, and could skip records. " +
+		"The cutover waits until these fetch again or are stopped",
 }
 
 const (
@@ -42,8 +47,10 @@ func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest)
 }
 
 func (p *planner) explainMemberships(groups tasks.GroupSet) {
-	p.notes.As(note.Detail.Of("memberships")).About("The cutover ends the memberships of these groups, whose consumers rejoin at Kafka with their committed offsets", groups.ActiveHere...)
-	p.notes.As(note.Warning.Of("members-removed")).About("The cutover REMOVES the members that Kafka lists for these groups. Stop any that still run there, or they read the copied records again", groups.ActiveAtKafka...)
+	p.notes.As(note.Detail.Of("memberships")).About("The cutover ends the memberships of these groups, "+
+		"whose consumers rejoin at Kafka with their committed offsets", groups.ActiveHere...)
+	p.notes.As(note.Warning.Of("members-removed")).About("The cutover REMOVES the members that Kafka lists for these "+
+		"groups. Stop any that still run there, or they read the copied records again", groups.ActiveAtKafka...)
 }
 
 // planClients states what becomes of the connected clients.
@@ -86,10 +93,13 @@ func (p *planner) checkWayToKafka(connected []clients.Client) {
 	switch {
 	case p.env.Config.Route.SendsClientsOn():
 	case p.request.MoveClients || p.shown.Resumes:
-		p.notes.As(note.After.Of("move-addresses")).About("Nothing sends clients to Kafka. When it is ready, lead this cluster's addresses there, or restart these", ids...)
+		p.notes.As(note.After.Of("move-addresses")).About("Nothing sends clients to Kafka. When it is ready, "+
+			"lead this cluster's addresses there, or restart these", ids...)
 	default:
-		p.blockers.As(note.Blocker.Of("no-way-to-kafka")).About("The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on every node, "+
-			"or pass --move-clients and move those addresses yourself, or stop these", ids...)
+		p.blockers.As(note.Blocker.Of("no-way-to-kafka")).
+			About("The route hook cannot move clients that use this cluster's own addresses. "+
+				"Set mirror.route.addresses on every node, "+
+				"or pass --move-clients and move those addresses yourself, or stop these", ids...)
 	}
 }
 
@@ -107,7 +117,9 @@ func (p *planner) checkMarkers(ctx context.Context) error {
 }
 
 // PreviewResume shows the plan in progress, with the clients as they are now.
-func (svc *Service) PreviewResume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (status.ReturnPlan, error) {
+func (svc *Service) PreviewResume(
+	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
+) (status.ReturnPlan, error) {
 	ret := *rec.Return
 	p := svc.plannerFor(rec)
 	p.ret, p.shown = &ret, PlanInProgress(rec)
@@ -164,16 +176,19 @@ func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 				continue
 			}
 			if c.ProducedAt > 0 {
-				p.notes.As(findings.RestartStalled).About("franz-go's producer stands still for about 40 seconds after the cutover, until it accepts "+
-					"Kafka's leader epochs. To avoid that, restart these at Kafka", c.ClientID)
+				p.notes.As(findings.RestartStalled).
+					About("franz-go's producer stands still for about 40 seconds after the cutover, until it accepts "+
+						"Kafka's leader epochs. To avoid that, restart these at Kafka", c.ClientID)
 			}
 			for _, plan := range t.Partitions {
 				repeats += int64(max(0, plan.Map.Shift()))
 			}
 		}
 		if c.Member && repeats > 0 {
-			p.notes.As(note.Warning.Of("member-rereads").Says("These franz-go members can reread up to %s unless you stop them", verdict.Count(repeats, "record"))).
-				About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, so its group can read up to %s "+
+			p.notes.As(note.Warning.Of("member-rereads").
+				Says("These franz-go members can reread up to %s unless you stop them", verdict.Count(repeats, "record"))).
+				About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, "+
+					"so its group can read up to %s "+
 					"again. To avoid that, stop these before the cutover", verdict.Count(repeats, "record")), c.ClientID)
 		}
 	}

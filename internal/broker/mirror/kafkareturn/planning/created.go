@@ -117,13 +117,15 @@ func (p *planner) explainLacking(local *meta.Topic, d *draft) {
 	name, original := local.Record.Name, originalOf(local)
 	if original.Replicas == 0 {
 		if p.promotions(local.ID) > 0 || p.early {
-			p.notes.As(note.Warning.Of("original-unknown")).About("The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
-				"are recorded only from feature level 8. Check them afterwards on", name)
+			p.notes.As(note.Warning.Of("original-unknown")).
+				About("The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
+					"are recorded only from feature level 8. Check them afterwards on", name)
 		}
 		return
 	}
 	if replicas := cmp.Or(d.replicas, p.access[name].Replicas); replicas != original.Replicas {
-		p.notes.As(note.Warning.Of("replicas")).About(fmt.Sprintf("The replication factor was %d at the source, and will be %d for", original.Replicas, replicas), name)
+		p.notes.As(note.Warning.Of("replicas")).About(fmt.Sprintf("The replication factor was %d at the source, "+
+			"and will be %d for", original.Replicas, replicas), name)
 	}
 	for _, key := range slices.Sorted(maps.Keys(original.Configs)) {
 		if value := original.Configs[key]; !writeback.SameValue(d.configs.Final(key), value) {
@@ -162,7 +164,8 @@ func (p *planner) planPlacement(ctx context.Context, t *meta.ReturnTopic, like s
 		t.Placement = nil
 	}
 	if len(p.view.Brokers) > int(t.Replicas) && p.ret.ClusterID == p.rec.SourceClusterID {
-		p.notes.As(note.Detail.Of("placement")).About("Kafka chooses the brokers of these topics. Reassign them afterwards if they belong on particular ones", t.Name)
+		p.notes.As(note.Detail.Of("placement")).About("Kafka chooses the brokers of these topics. "+
+			"Reassign them afterwards if they belong on particular ones", t.Name)
 	}
 	return nil
 }

@@ -34,9 +34,11 @@ func (p *planner) difference(before kafkastate.Snapshot, commits []meta.Restored
 	}
 	if deleted := planrecord.NamesOf(p.deleted(p.ret.Topics)); len(deleted) > 0 {
 		p.notes.As(note.Warning.Of("unstarted")).About(noteUnstarted, before.Groups.UnstartedOn(deleted)...)
-		p.notes.As(note.Loss.Of("hidden-groups")).About(p.lacks(acl.Describe, "these groups. If they read the deleted topics, they lose their positions"), before.Groups.Denied...)
+		p.notes.As(note.Loss.Of("hidden-groups")).About(p.lacks(acl.Describe,
+			"these groups. If they read the deleted topics, they lose their positions"), before.Groups.Denied...)
 		if !p.cluster.Allows(int8(acl.Describe)) {
-			p.notes.As(note.Loss.Of("hidden-groups")).Add(p.lacks(acl.Describe, "the cluster. Groups that it cannot see lose their positions on the deleted topics."))
+			p.notes.As(note.Loss.Of("hidden-groups")).Add(p.lacks(acl.Describe,
+				"the cluster. Groups that it cannot see lose their positions on the deleted topics."))
 		}
 	}
 	return &d
@@ -78,5 +80,7 @@ func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
 
 // deleted returns those of the topics that the plan deletes at Kafka.
 func (p *planner) deleted(topics []meta.ReturnTopic) []meta.ReturnTopic {
-	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool { return !t.Recreates() || p.view.Topics[t.Name] == nil })
+	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
+		return !t.Recreates() || p.view.Topics[t.Name] == nil
+	})
 }

@@ -62,7 +62,8 @@ func (p *planner) measureLink(ctx context.Context, sizes []int64) (writeback.Lin
 	atOnce := min(writeback.Lanes, int(bytes/slices.Max(sizes)))
 	link.BytesPerSecond, err = pace.MeasureSpeed(ctx, p.kafka, p.view, atOnce)
 	if err != nil {
-		p.notes.As(note.Warning.Of("estimate")).Add(fmt.Sprintf("The estimated time assumes a fast network, because its speed could not be measured: %v.", err))
+		p.notes.As(note.Warning.Of("estimate")).
+			Add(fmt.Sprintf("The estimated time assumes a fast network, because its speed could not be measured: %v.", err))
 	}
 	return link, nil
 }
@@ -90,7 +91,8 @@ func (p *planner) planDuration(ctx context.Context) error {
 			}
 		}
 		if writeback.HasFillerRecords(*t) {
-			p.notes.As(note.Detail.Of("fillers")).About("Compacted offsets get aborted records, and the return changes both compaction lags until Kafka's cleaner has removed them, in", t.Name)
+			p.notes.As(note.Detail.Of("fillers")).About("Compacted offsets get aborted records, "+
+				"and the return changes both compaction lags until Kafka's cleaner has removed them, in", t.Name)
 		}
 		parts = append(parts, timeBacklogs(link, *t, forecasts[t.Name])...)
 	}
@@ -152,7 +154,8 @@ func (p *planner) sampleWrites(ctx context.Context, link writeback.Link, parts [
 	host.Sleep(ctx, writeSample)
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, task, nil)
 	if err = cmp.Or(err, found.Failure()); err != nil {
-		p.notes.As(note.Warning.Of("estimate")).Add(fmt.Sprintf("The estimated time leaves out new writes, because they could not be measured: %v.", err))
+		p.notes.As(note.Warning.Of("estimate")).
+			Add(fmt.Sprintf("The estimated time leaves out new writes, because they could not be measured: %v.", err))
 		return ctx.Err()
 	}
 	for _, r := range found.Results {
@@ -201,7 +204,8 @@ func (p *planner) setDuration(link writeback.Link, parts []timed) {
 		p.duration.renumber = slices.Compact(topics)
 		p.notes.As(note.Warning.Of("too-slow")).About(p.duration.why()+" Use --renumber for", p.duration.renumber...)
 	} else if !finishes {
-		p.notes.As(note.Warning.Of("too-slow")).Add("The applications write faster than this return can copy. Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka.")
+		p.notes.As(note.Warning.Of("too-slow")).Add("The applications write faster than this return can copy. " +
+			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka.")
 	}
 }
 
@@ -210,5 +214,6 @@ func (d duration) why() string {
 	if d.endless {
 		return "With equal offsets, the copy would never catch up with the applications."
 	}
-	return fmt.Sprintf("With equal offsets, the copy would take about %s.", (time.Duration(d.ms) * time.Millisecond).Round(time.Minute))
+	return fmt.Sprintf("With equal offsets, the copy would take about %s.",
+		(time.Duration(d.ms) * time.Millisecond).Round(time.Minute))
 }

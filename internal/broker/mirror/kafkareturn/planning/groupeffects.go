@@ -51,7 +51,8 @@ func skipLine(group string, skips int64, t status.ReturnTopicPlan) string {
 		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
 	}
 	if t.IsDeliverable() {
-		return fmt.Sprintf("Group %q skips %s; `vault replay --return --skipped` delivers them afterwards, to every group.", group, records)
+		return fmt.Sprintf("Group %q skips %s; `vault replay --return --skipped` delivers them afterwards, "+
+			"to every group.", group, records)
 	}
 	line := fmt.Sprintf("Group %q will never read %s. To deliver them, pass --rebuild %s", group, records, t.Topic)
 	if t.TailRecords > 0 {

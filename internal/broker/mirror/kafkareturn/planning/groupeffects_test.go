@@ -47,7 +47,8 @@ func TestARecommendationNamesTheGroupsThatSkipRecords(t *testing.T) {
 
 func TestTheLongestSkipOfAnAppendedPartitionIsAlwaysStored(t *testing.T) {
 	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeAppend}}}
-	effects := []meta.GroupEffect{{Group: "a", Topic: "t", Repeats: 1}, {Group: "b", Topic: "t", Skips: 5}, {Group: "c", Topic: "t", Skips: 2}}
+	effects := []meta.GroupEffect{{Group: "a", Topic: "t", Repeats: 1}, {Group: "b", Topic: "t", Skips: 5},
+		{Group: "c", Topic: "t", Skips: 2}}
 	if got := effectsToStore(ret, effects, 1); !slices.Equal(got, effects[:2]) {
 		t.Errorf("%+v", got)
 	}

@@ -55,9 +55,11 @@ func (p *planner) planGroups(ctx context.Context) error {
 		p.explainMemberships(groups)
 	} else {
 		p.waitForMembers(groups.ActiveAtKafka)
-		p.notes.As(findings.StopGroups).About("The copy starts now, but without --move-clients the cutover waits until you stop the consumers of", groups.ActiveHere...)
+		p.notes.As(findings.StopGroups).About("The copy starts now, but without --move-clients the cutover waits until you "+
+			"stop the consumers of", groups.ActiveHere...)
 	}
-	p.notes.As(note.Warning.Of("groups-stay")).About("These groups are outside the mirror's filter, so their offsets stay here", groups.Filtered...)
+	p.notes.As(note.Warning.Of("groups-stay")).About("These groups are outside the mirror's filter, "+
+		"so their offsets stay here", groups.Filtered...)
 	p.notes.As(note.Detail.Of("offset-expiry")).About(findings.NoteOffsetExpiry, groups.Expiring...)
 	if err := p.checkPendingOffsets(ctx, groups); err != nil {
 		return err
@@ -91,7 +93,9 @@ func (t *tally) sum(tp types.TopicPartition, ranges ...writeback.Range) (sum wri
 func (p *planner) runTally(ctx context.Context, t *tally) error {
 	counting := tasks.Task{Kind: tasks.Count, Kafka: p.connection()}
 	for _, tp := range slices.SortedFunc(maps.Keys(t.ranges), host.ComparePartitions) {
-		counting.Parts = append(counting.Parts, tasks.Part{TopicPartition: tp, ID: p.ret.Topic(tp.Topic).ID, Ranges: t.ranges[tp]})
+		counting.Parts = append(counting.Parts, tasks.Part{
+			TopicPartition: tp, ID: p.ret.Topic(tp.Topic).ID, Ranges: t.ranges[tp],
+		})
 	}
 	return halts.Await(ctx, func() error {
 		found, err := p.leaders.Dispatch(ctx, p.rec.Name, counting, nil)
@@ -165,7 +169,8 @@ func (p *planner) storeEffects() {
 		p.ret.GroupEffects = effectsToStore(p.ret, effects, effectsStored)
 	}
 	if len(p.ret.GroupEffects) < len(effects) {
-		p.notes.As(note.Detail.Of("effects-unstored")).Add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")
+		p.notes.As(note.Detail.Of("effects-unstored")).
+			Add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")
 	}
 }
 
@@ -174,7 +179,10 @@ func (p *planner) storeEffects() {
 func (p *planner) findMoves(ctx context.Context, groups tasks.GroupSet) (moves []move, err error) {
 	asked := groups.AtKafka // asking for any other group could create Kafka's offsets topic
 	if len(p.request.Rebuild) == 0 {
-		asked = slices.DeleteFunc(slices.Clone(asked), func(g string) bool { _, moving := slices.BinarySearch(groups.Names, g); return !moving })
+		asked = slices.DeleteFunc(slices.Clone(asked), func(g string) bool {
+			_, moving := slices.BinarySearch(groups.Names, g)
+			return !moving
+		})
 	}
 	old := kafkastate.FetchPositions(ctx, p.kafka, asked, groups.SharesAtKafka, p.topics)
 	for _, g := range groups.Moving {

@@ -20,12 +20,14 @@ import (
 const (
 	noteAppend = "Append deletes nothing. Kafka's tail stays, and the records written here follow it at shifted offsets. Groups move by the offset map: " +
 		"those past the failover point skip the tail, and the others read it. Offsets stored outside Kafka need the map, and exactly-once applications may miss the tail or count it twice"
-	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, and a key whose last write or tombstone has expired here comes back"
-	noteRebuild         = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
+	noteAppendCompacted = "With append, a compacted key keeps the tail's value unless it was written here later, " +
+		"and a key whose last write or tombstone has expired here comes back"
+	noteRebuild = "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, keys and offsets held here. Kafka's tail is then only in the vault. " +
 		"The topic gets a new id, and an abort does not bring the old topic back"
-	noteOlderHere       = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
-	noteOlderAtKafka    = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
-	notePostponed       = "The records are recent, so retention.ms and message.timestamp.after.max.ms are lifted only if the return takes more than a day, for"
+	noteOlderHere    = "This cluster has records below Kafka's log start. Only --rebuild copies them to Kafka, and a standby without its own retention deletes them too"
+	noteOlderAtKafka = "Kafka keeps records below this cluster's log start, and consumers can read them there. Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`"
+	notePostponed    = "The records are recent, so retention.ms and message.timestamp.after.max.ms are lifted only if " +
+		"the return takes more than a day, for"
 	noteRecopy          = "Afterwards the local logs move to the vault and are mirrored again in full"
 	noteGaps            = "Offsets that compaction has emptied get fillers at Kafka, which consumers do not see"
 	noteAppendTime      = "Returned records keep their append time, but its type becomes CreateTime"
@@ -41,7 +43,8 @@ const (
 
 // isRoutine reports whether a note explains what every such return does, or what the difference shows.
 func isRoutine(note string) bool {
-	return slices.Contains([]string{noteAppend, noteRebuild, notePostponed, noteRecopy, noteGaps, noteAppendTime, noteHandover, noteUncompared}, note)
+	return slices.Contains([]string{noteAppend, noteRebuild, notePostponed, noteRecopy, noteGaps, noteAppendTime,
+		noteHandover, noteUncompared}, note)
 }
 
 // explain states what a topic's mode means. Until one is chosen, it states both.
@@ -55,7 +58,8 @@ func (p *planner) explain(t meta.ReturnTopic, shown status.ReturnTopicPlan) {
 	appends := t.Mode == "" || t.Mode == meta.ModeAppend
 	add(appends, noteAppend)
 	if appends && shown.Compacted {
-		p.notes.As(note.Warning.Of("append-compacted").Says("Keys can keep the values of Kafka's tail, and deleted ones can come back, in")).
+		p.notes.As(note.Warning.Of("append-compacted").Says("Keys can keep the values of Kafka's tail, "+
+			"and deleted ones can come back, in")).
 			About(noteAppendCompacted, t.Name)
 	}
 	add(t.Mode == "" || t.Mode == meta.ModeRebuild, noteRebuild)
@@ -64,14 +68,16 @@ func (p *planner) explain(t meta.ReturnTopic, shown status.ReturnTopicPlan) {
 	add(shown.Gaps > 0 && !t.Renumber, noteGaps)
 	for _, s := range t.Settings {
 		add(s.Key == writeback.TimestampType && s.During != s.After, noteAppendTime)
-		add(s.Key == writeback.MaxBytes && s.During != s.After, "Batches here can exceed Kafka's max.message.bytes, which is raised to "+s.During+" for the copy")
+		add(s.Key == writeback.MaxBytes && s.During != s.After,
+			"Batches here can exceed Kafka's max.message.bytes, which is raised to "+s.During+" for the copy")
 	}
 }
 
 var uncompared = note.Warning.Of("uncompared").Says("These could not be compared with Kafka's")
 
 func (p *planner) denied(operation acl.Operation) note.Note {
-	return note.Blocker.Of(briefing.Denied).Says("%s lacks permissions at Kafka", p.kafka.Config().Principal()).About(kafkaOperations[operation])
+	return note.Blocker.Of(briefing.Denied).Says("%s lacks permissions at Kafka", p.kafka.Config().Principal()).
+		About(kafkaOperations[operation])
 }
 
 func (p *restorePlanner) stopClients() note.Note {
@@ -104,12 +110,14 @@ func replayKind(scope string) note.Note {
 func (p *planner) findings() []note.Note {
 	notes, commands := slices.Concat(p.blockers.Notes(), p.notes.Notes(), p.inherited), p.required
 	if note.Has(notes, briefing.Denied) && maps.Equal(p.ret.ClientConfig, p.mirrorConfig()) {
-		notes = append(notes, note.Fix.Of(briefing.UseAdmin).Asks("Preview again with the client properties of a Kafka user who may write. The mirror's user should only read."))
+		notes = append(notes, note.Fix.Of(briefing.UseAdmin).
+			Asks("Preview again with the client properties of a Kafka user who may write. The mirror's user should only read."))
 	} else {
 		commands = append(p.needed.commands(p.kafka.Config()), commands...)
 	}
 	if len(commands) > 0 {
-		notes = append(notes, note.Fix.Of("grants").Asks("Have a Kafka administrator run these commands, and preview again.", commands...))
+		notes = append(notes,
+			note.Fix.Of("grants").Asks("Have a Kafka administrator run these commands, and preview again.", commands...))
 	}
 	return notes
 }

@@ -57,7 +57,9 @@ func (p *planner) addOlderAtKafka(ctx context.Context, facts outcome.Facts) erro
 func isLowerLimit(a, b int64) bool { return a >= 0 && (b < 0 || a < b) }
 
 // firstWithin returns the offset of each partition's first record at Kafka that a retention.ms keeps, up to an end.
-func (p *planner) firstWithin(ctx context.Context, ends map[types.TopicPartition]types.Offset, retention types.Millis) (map[types.TopicPartition]types.Offset, error) {
+func (p *planner) firstWithin(
+	ctx context.Context, ends map[types.TopicPartition]types.Offset, retention types.Millis,
+) (map[types.TopicPartition]types.Offset, error) {
 	first := map[types.TopicPartition]types.Offset{}
 	if retention < 0 {
 		return first, nil
@@ -65,7 +67,9 @@ func (p *planner) firstWithin(ctx context.Context, ends map[types.TopicPartition
 	byLeader, since := map[types.BrokerID][]source.OffsetQuery{}, max(0, p.env.Node.Now()-retention)
 	for tp := range ends {
 		leader := p.view.Leader(tp)
-		byLeader[leader] = append(byLeader[leader], source.OffsetQuery{TopicPartition: tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: since})
+		byLeader[leader] = append(byLeader[leader], source.OffsetQuery{
+			TopicPartition: tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: since,
+		})
 	}
 	for leader, queries := range byLeader {
 		found, err := p.kafka.ListOffsets(ctx, leader, queries)
@@ -104,7 +108,8 @@ func (p *restorePlanner) addOlderAtStandby(ctx context.Context, facts outcome.Fa
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, measuring, nil)
 	for _, r := range found.Results {
 		if r.Survey == nil {
-			p.notes.As(note.Warning.Of("older-unknown")).About("Cannot tell whether the standby has older records than the restore. Any go to the vault, for", r.Topic)
+			p.notes.As(note.Warning.Of("older-unknown")).
+				About("Cannot tell whether the standby has older records than the restore. Any go to the vault, for", r.Topic)
 			continue
 		}
 		t, log := p.ret.Topic(r.Topic), facts.Logs[r.TopicPartition]

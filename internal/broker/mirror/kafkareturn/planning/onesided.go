@@ -38,7 +38,8 @@ func (p *planner) planOneSided(ctx context.Context) error {
 			err = c.compare(ctx, p.kafka)
 		}
 		if err != nil {
-			p.notes.As(uncompared.About(c.what)).Add(fmt.Sprintf("Kafka's %s could not be compared with those here: %s.", c.what, verdict.Brief(err.Error())))
+			p.notes.As(uncompared.About(c.what)).Add(fmt.Sprintf("Kafka's %s could not be compared with those here: %s.",
+				c.what, verdict.Brief(err.Error())))
 		}
 	}
 	p.notes.As(note.Detail.Of("passwords")).Add(noteUncompared)

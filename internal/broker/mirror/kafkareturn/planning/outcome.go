@@ -29,7 +29,9 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	p.shown.Grants = append(p.shown.Grants, grants...)
 	rebuilt := planrecord.NamesOf(p.deleted(p.ret.Topics))
 	affected := func(share string) bool { return len(rebuilt) > 0 || namelist.Has(p.moving.Names, share) }
-	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected})
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
+		Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected,
+	})
 	if err != nil {
 		return err
 	}
@@ -54,7 +56,9 @@ func (p *planner) planOutcome(ctx context.Context) error {
 
 // planOldOffsets records the positions that the return overwrites, and those that Kafka deletes
 // with rebuilt topics. It returns those of the latter that the return can give back.
-func (p *planner) planOldOffsets(ctx context.Context, groups kafkastate.Groups, rebuilt []string) (kept []meta.RestoredOffset, err error) {
+func (p *planner) planOldOffsets(
+	ctx context.Context, groups kafkastate.Groups, rebuilt []string,
+) (kept []meta.RestoredOffset, err error) {
 	if localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans {
 		return nil, nil
 	}
@@ -81,7 +85,9 @@ func (p *planner) planOldOffsets(ctx context.Context, groups kafkastate.Groups, 
 		}
 	}
 	p.waitForMembers(slices.Compact(active))
-	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool { return namelist.Has(rebuilt, o.Topic) })
+	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool {
+		return namelist.Has(rebuilt, o.Topic)
+	})
 	p.ret.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
 	return kept, nil
 }
@@ -100,7 +106,9 @@ func (p *planner) relateSurveys() outcome.Facts {
 	facts.Needs, facts.MayAllowEveryone = p.carried.needs, p.carried.mayAllowEveryone
 	for _, t := range p.ret.Topics {
 		for n, s := range p.surveys[t.Name] {
-			log := outcome.Log{Shared: s.Tail, Deleted: p.deletedBelow(t, int32(n), s), Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps}
+			log := outcome.Log{
+				Shared: s.Tail, Deleted: p.deletedBelow(t, int32(n), s), Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps,
+			}
 			if t.Partitions[n].Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0
 			}
@@ -128,7 +136,8 @@ func (p *planner) deletedBelow(t meta.ReturnTopic, partition int32, s writeback.
 	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
 	policy := topicconfig.Policy{Node: p.env.Config, Mirror: settings}
 	ownRetention := len(local.Record.SourceRetention) > 0 || // even if it has been changed since the failover
-		policy.IsStandbyLimit(writeback.RetentionMs, local.Record) || policy.IsStandbyLimit(writeback.RetentionBytes, local.Record)
+		policy.IsStandbyLimit(writeback.RetentionMs, local.Record) || policy.IsStandbyLimit(writeback.RetentionBytes,
+		local.Record)
 	if !ownRetention && promotion.Coverage.Omitted+promotion.Coverage.BelowStart == 0 {
 		return s.Start
 	}

@@ -74,13 +74,15 @@ type planner struct {
 // newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
 func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*planner, error) {
 	r.Renumber = namelist.Sorted(r.Renumber)
-	r.Topics, r.Append, r.Rebuild, r.AllowExpiry = namelist.Sorted(r.Topics), namelist.Sorted(r.Append), namelist.Sorted(r.Rebuild), namelist.Sorted(r.AllowExpiry)
+	r.Topics, r.Append, r.Rebuild, r.AllowExpiry = namelist.Sorted(r.Topics), namelist.Sorted(r.Append),
+		namelist.Sorted(r.Rebuild), namelist.Sorted(r.AllowExpiry)
 	p := svc.plannerFor(rec)
 	p.request = r
 	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
 		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelSourceState, status.ErrState)
 	}
-	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept), svc.checkCarry(r.Carry), checkRenumber(svc.env, r.Renumber),
+	err := cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept), svc.checkCarry(r.Carry),
+		checkRenumber(svc.env, r.Renumber),
 		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig))
 	if err == nil {
 		err = p.selectTopics()
@@ -194,7 +196,10 @@ func (p *planner) survey(ctx context.Context, kind string) (found tasks.Report, 
 		local, _ := p.image.TopicByName(name)
 		earlier := p.earlier(name)
 		for n := range local.Record.Partitions {
-			next := tasks.Part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID, Rebuild: namelist.Has(p.request.Rebuild, name)}
+			next := tasks.Part{
+				TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID,
+				Rebuild: namelist.Has(p.request.Rebuild, name),
+			}
 			if d := p.drafts[name]; d != nil {
 				next.Final = new(d.configs.Retention())
 			}
@@ -223,7 +228,8 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 		err = p.anticipateGrants(ctx)
 	}
 	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror,
-		p.planRenumberedClients, p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planDuration, p.planOutcome, p.checkVersions} {
+		p.planRenumberedClients, p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planDuration, p.planOutcome,
+		p.checkVersions} {
 		if err == nil && readable {
 			err = step(ctx)
 		}
@@ -253,7 +259,8 @@ func (p *planner) checkSize() {
 		return
 	}
 	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
-		p.blockers.As(note.Blocker.Of("plan-size")).Add("The plan is too large to store. Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic.")
+		p.blockers.As(note.Blocker.Of("plan-size")).Add("The plan is too large to store. Run `tidemark cluster upgrade`, " +
+			"or return fewer topics at a time with --topic.")
 	}
 }
 
@@ -263,7 +270,9 @@ func PlanInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects, MoveClients: ret.MoveClients,
 		Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
 	for _, t := range ret.Topics {
-		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: t.Settings})
+		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{
+			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: t.Settings,
+		})
 	}
 	return plan
 }

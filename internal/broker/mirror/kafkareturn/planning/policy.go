@@ -16,7 +16,8 @@ import (
 	"tidemark/internal/source"
 )
 
-const noteOperator = "If Strimzi or another topic operator manages these topics, pause it until the %s, and give it their final settings. " +
+const noteOperator = "If Strimzi or another topic operator manages these topics, pause it until the %s, " +
+	"and give it their final settings. " +
 	"It would revert the settings that protect the records of"
 
 // validateSettings has Kafka check a topic's settings, and replaces the unlimited values that its policy forbids.
@@ -76,7 +77,8 @@ func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validat
 		}
 		if value := *values[s.Key]; value != s.During {
 			writeback.Substitute(t, s.Key, value)
-			p.notes.As(note.Detail.Of("substitute")).About(fmt.Sprintf("Kafka forbids %s=%s, so the temporary value is %s for", s.Key, s.During, value), t.Name)
+			p.notes.As(note.Detail.Of("substitute")).
+				About(fmt.Sprintf("Kafka forbids %s=%s, so the temporary value is %s for", s.Key, s.During, value), t.Name)
 		}
 	}
 	return nil
@@ -106,7 +108,8 @@ func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, lea
 	}
 	if i >= 0 && !t.Recreates() && leastMs > 0 && forbids(leastMs-1) && forbids(leastMs+1) {
 		t.Settings = slices.Delete(t.Settings, i, i+1)
-		p.notes.As(note.Warning.Of("retention-stays")).About("Kafka's policy would not allow their retention.ms again, so it stays in force during the copy of", t.Name)
+		p.notes.As(note.Warning.Of("retention-stays")).About("Kafka's policy would not allow their retention.ms again, "+
+			"so it stays in force during the copy of", t.Name)
 	}
 }
 

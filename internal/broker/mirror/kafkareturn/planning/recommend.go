@@ -76,7 +76,9 @@ func withRecommended(r status.ReturnRequest, topics []status.ReturnTopicPlan) st
 }
 
 // planRenumbered plans a request that renumbers what is too slow in another plan, and says why first.
-func (svc *Service) planRenumbered(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest, slow *planner) (*planner, error) {
+func (svc *Service) planRenumbered(
+	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest, slow *planner,
+) (*planner, error) {
 	p, err := svc.plan(ctx, rec, r)
 	if err != nil {
 		return nil, err

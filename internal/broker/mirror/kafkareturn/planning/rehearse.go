@@ -23,7 +23,9 @@ func (p *planner) planRehearsal(ctx context.Context) (grants []string, err error
 	if len(deleted) == 0 {
 		return nil, nil
 	}
-	p.blockers.As(note.Blocker.Of("offline-replicas")).About("Start Kafka's brokers first, because replicas of these partitions are offline and their topics cannot be replaced safely", kafkastate.OfflineReplicas(planrecord.NamesOf(deleted), p.access)...)
+	p.blockers.As(note.Blocker.Of("offline-replicas")).
+		About("Start Kafka's brokers first, because replicas of these partitions are offline and their topics cannot be "+
+			"replaced safely", kafkastate.OfflineReplicas(planrecord.NamesOf(deleted), p.access)...)
 	if p.blockers.Count() > 0 { // the settings may be incomplete
 		return nil, nil
 	}

@@ -53,14 +53,18 @@ func (p *planner) chooseNumbering(t *meta.ReturnTopic, surveys []writeback.Surve
 		return
 	}
 	// A rebuild has given Kafka's groups renumbered offsets even if it has copied nothing.
-	begun := earlier.Mode == meta.ModeRebuild || slices.ContainsFunc(surveys, func(s writeback.Survey) bool { return s.Renumbered })
+	begun := earlier.Mode == meta.ModeRebuild || slices.ContainsFunc(surveys, func(s writeback.Survey) bool {
+		return s.Renumbered
+	})
 	switch {
 	case !begun:
 		return
 	case slices.ContainsFunc(surveys, func(s writeback.Survey) bool { return s.Spoiled }):
-		p.blockers.As(note.Blocker.Of("renumber-spoiled")).About("The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for", t.Name)
+		p.blockers.As(note.Blocker.Of("renumber-spoiled")).
+			About("The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for", t.Name)
 	case !t.Renumber:
-		p.blockers.As(note.Blocker.Of("renumber-begun")).About("An aborted return has renumbered records at Kafka. Continue with --renumber, or choose --rebuild, for", t.Name)
+		p.blockers.As(note.Blocker.Of("renumber-begun")).About("An aborted return has renumbered records at Kafka. "+
+			"Continue with --renumber, or choose --rebuild, for", t.Name)
 	}
 	t.Series = earlier.Series
 	if t.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend && !namelist.Covers(p.request.Append, t.Name) {
@@ -78,10 +82,12 @@ func (p *restorePlanner) selectRenumbered() error {
 	for i, t := range p.ret.Topics {
 		p.ret.Topics[i].Renumber = namelist.Covers(p.query.Renumber, t.Name) || namelist.Has(p.query.Renumber, t.Past.Of)
 	}
-	p.notes.As(note.Detail.Of("untranslated")).About("The preview shows the groups' offsets before their translation, in", planrecord.Renumbered(p.ret)...)
+	p.notes.As(note.Detail.Of("untranslated")).About("The preview shows the groups' offsets before their translation, in",
+		planrecord.Renumbered(p.ret)...)
 	if p.to.Replace {
-		p.notes.As(note.Detail.Of("slow-abort")).About("After the deletion, --abort needs the time and the permissions for equal offsets to put back",
-			planrecord.Renumbered(p.ret)...)
+		p.notes.As(note.Detail.Of("slow-abort")).
+			About("After the deletion, --abort needs the time and the permissions for equal offsets to put back",
+				planrecord.Renumbered(p.ret)...)
 	}
 	return checkRenumber(p.env, p.query.Renumber)
 }
@@ -95,13 +101,18 @@ func (p *planner) adviseRenumbered(offsets []meta.RestoredOffset, ungrouped, fli
 	}
 	var advice findings.List
 	readers, streams := planrecord.RenumberedReaders(p.ret, offsets)
-	advice.About(fmt.Sprintf("The committed records get NEW OFFSETS, and groups' offsets are translated. Afterwards, translate any "+
-		"stored outside Kafka with `tidemark mirror translate %s TOPIC:PARTITION:OFFSET`, and delete Kafka Streams state built from",
+	advice.About(fmt.Sprintf("The committed records get NEW OFFSETS, and groups' offsets are translated. "+
+		"Afterwards, translate any "+
+		"stored outside Kafka with `tidemark mirror translate %s TOPIC:PARTITION:OFFSET`, "+
+		"and delete Kafka Streams state built from",
 		source.ShellWord(p.rec.Name)), topics...)
-	advice.About("DELETE the local state (state.dir) of these Kafka Streams applications on every instance, before they start at Kafka",
+	advice.About("DELETE the local state (state.dir) of these Kafka Streams applications on every instance, "+
+		"before they start at Kafka",
 		streams...)
-	advice.About("These consumers have no group. Stop them before the cutover, and translate any offsets that they store", ungrouped...)
-	advice.About("A Flink savepoint has the old offsets. If these jobs read renumbered topics, give their Kafka sources a new uid, "+
+	advice.About("These consumers have no group. Stop them before the cutover, and translate any offsets that they store",
+		ungrouped...)
+	advice.About("A Flink savepoint has the old offsets. If these jobs read renumbered topics, "+
+		"give their Kafka sources a new uid, "+
 		"and start them from the committed offsets", flink...)
 	findings.Record(p.ret, findings.Renumbered, advice.Lines()...)
 	return readers
@@ -124,7 +135,8 @@ func (p *planner) planRenumberedClients(ctx context.Context) error {
 	flink, _ := opentxns.TwoPhaseIDs(ctx, p.peers, p.rec.Name) // planTwoPhase reports a failure
 	readers := p.adviseRenumbered(p.moving.Translated(p.ret), ungrouped, flink)
 	p.notes.As(findings.Renumbered).Add(p.ret.Notes...)
-	p.notes.As(findings.StopGroups).About("Consumers of renumbered topics cannot move while they run. Stop these groups for the cutover, and RESTART them at Kafka",
+	p.notes.As(findings.StopGroups).About("Consumers of renumbered topics cannot move while they run. "+
+		"Stop these groups for the cutover, and RESTART them at Kafka",
 		readers...)
 	return err
 }

@@ -42,7 +42,8 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 		}
 		shown.Replay = a.Replay
 		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
-			p.notes.As(note.Loss.Of("not-exactly-once")).About("These exactly-once applications may miss or repeat records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
+			p.notes.As(note.Loss.Of("not-exactly-once")).About("These exactly-once applications may miss or repeat "+
+				"records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
 		}
 		planned := &p.ret.Topics[i]
 		if p.twoPhase && isShifted(planned) {
@@ -85,10 +86,12 @@ func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
 
 func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
 	if cut := p.rec.Cut; cut == nil || cut.StartID != p.rec.StartID || !cut.Groups.Covered {
-		p.notes.As(note.Loss.Of("inconsistent-failover")).About("No consistent failover covered the offsets of these applications, so they may have missed or repeated records at the failover point", a.Groups...)
+		p.notes.As(note.Loss.Of("inconsistent-failover")).About("No consistent failover covered the offsets of these "+
+			"applications, so they may have missed or repeated records at the failover point", a.Groups...)
 	}
 	if !localstate.StoresAdvice(p.image) && a.Replay != meta.ReplayAll {
-		p.notes.As(note.Before.Of("upgrade")).About("Run `tidemark cluster upgrade` first. Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
+		p.notes.As(note.Before.Of("upgrade")).About("Run `tidemark cluster upgrade` first. "+
+			"Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
 		return
 	}
 	p.notes.As(replayKind(a.Replay)).About(replayNotes[a.Replay], t.Name)
@@ -143,7 +146,8 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
 	commits, err := p.readCommits(ctx, known, since)
 	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
-		p.notes.As(note.Warning.Of("applications-unknown")).Add(fmt.Sprintf("Cannot read Kafka's %s, so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
+		p.notes.As(note.Warning.Of("applications-unknown")).Add(fmt.Sprintf("Cannot read Kafka's %s, "+
+			"so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
 		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
 			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
 		}

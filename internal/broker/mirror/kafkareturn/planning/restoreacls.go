@@ -75,15 +75,19 @@ func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
 	}
 	slices.SortFunc(p.to.RemoveACLs, acl.Compare)
 	if uncopied > 0 {
-		p.notes.As(note.Detail.Of("acls-uncopied")).Add(fmt.Sprintf("%d ACLs that the mirror does not copy stay as they are.", uncopied))
+		p.notes.As(note.Detail.Of("acls-uncopied")).
+			Add(fmt.Sprintf("%d ACLs that the mirror does not copy stay as they are.", uncopied))
 	}
 	if kept > 0 {
-		p.notes.As(note.Outcome.Of("acls-kept")).Add(fmt.Sprintf("%d ACLs that were added since stay, because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
+		p.notes.As(note.Outcome.Of("acls-kept")).Add(fmt.Sprintf("%d ACLs that were added since stay, "+
+			"because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
 	}
 	if len(p.to.RemoveACLs) > 0 {
-		p.notes.As(note.Loss.Of("acls-removed")).Add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
+		p.notes.As(note.Loss.Of("acls-removed")).
+			Add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
 		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
-			p.notes.As(note.Warning.Of("principal-unknown")).Add("The source derives the mirror's or this restore's principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
+			p.notes.As(note.Warning.Of("principal-unknown")).Add("The source derives the mirror's or this restore's " +
+				"principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
 		}
 	}
 	return nil

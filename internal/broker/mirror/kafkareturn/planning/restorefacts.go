@@ -128,7 +128,9 @@ func (p *restorePlanner) isUnchanged(ctx context.Context, past status.RestoredTo
 	state, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: []string{past.Of}})
 	now := state.Topics[past.Of]
 	return err == nil && localstate.IsSameTopic(p.image, past.TopicID, now.ID) &&
-		slices.EqualFunc(past.Partitions, now.Ends, func(part status.RestoredPartition, end types.Offset) bool { return part.End == end })
+		slices.EqualFunc(past.Partitions, now.Ends, func(part status.RestoredPartition, end types.Offset) bool {
+			return part.End == end
+		})
 }
 
 // movedGroups returns, for each topic, the groups that have different offsets in two lists.
@@ -175,7 +177,9 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 				Positions: []types.Offset{p.sharedWith(t, n, here), p.sharedWith(t, n, atSource)}})
 		}
 	}
-	report, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{Kind: tasks.Writers, Kafka: tasks.ConnectionOf(p.ret), Parts: parts}, nil)
+	report, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{
+		Kind: tasks.Writers, Kafka: tasks.ConnectionOf(p.ret), Parts: parts,
+	}, nil)
 	topics := map[string]newerRecords{}
 	for _, r := range report.Results {
 		t := topics[r.Topic]

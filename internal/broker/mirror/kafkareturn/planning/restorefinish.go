@@ -93,7 +93,8 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	case !exists && t.KafkaID.IsZero() && len(p.query.Topics) > 0:
 		return fmt.Errorf("%w: the source has no topic %s", mirrorconfig.ErrSpec, t.Name)
 	case !exists || !t.KafkaID.IsZero() && at.ID != t.KafkaID:
-		p.notes.As(note.Outcome.Of("already-deleted")).About("These topics have been deleted since their restore, and need nothing more", t.Name)
+		p.notes.As(note.Outcome.Of("already-deleted")).About("These topics have been deleted since their restore, "+
+			"and need nothing more", t.Name)
 		p.to.Unfinished = slices.DeleteFunc(slices.Clone(p.to.Unfinished), func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
 		return nil
 	}
@@ -101,7 +102,8 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	t.KafkaID = at.ID
 	t.Settings, changed = writeback.StillPending(t.Settings, at.Own)
 	p.to.Unfinished = writeback.Narrow(p.to.Unfinished, t)
-	p.notes.As(note.Warning.Of("settings-changed")).About("These settings of "+t.Name+" have been changed since its restore, by hand or by a restart of Kafka, and stay. Check them", changed...)
+	p.notes.As(note.Warning.Of("settings-changed")).About("These settings of "+t.Name+
+		" have been changed since its restore, by hand or by a restart of Kafka, and stay. Check them", changed...)
 	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
 	p.to.Finish = append(p.to.Finish, t)
 	if len(t.Settings) == 0 {
@@ -129,7 +131,8 @@ func (p *restorePlanner) findExpiring(ctx context.Context, before outcome.State)
 			switch tp := (types.TopicPartition{Topic: t.Name, Partition: int32(n)}); {
 			case !knowsAge || !knowsSize:
 				facts.Logs[tp] = outcome.Log{Expired: end}
-				p.notes.As(note.Warning.Of("retention-unknown")).About("The source does not tell this user its default retention, so the preview assumes that it deletes every record of", t.Name)
+				p.notes.As(note.Warning.Of("retention-unknown")).About("The source does not tell this user its default "+
+					"retention, so the preview assumes that it deletes every record of", t.Name)
 			case final.Limited():
 				expiry.Parts = append(expiry.Parts, tasks.Part{TopicPartition: tp, Final: &final})
 			}

@@ -25,7 +25,9 @@ import (
 )
 
 // planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
-func (p *restorePlanner) planRestoredGroups(ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups) (err error) {
+func (p *restorePlanner) planRestoredGroups(
+	ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups,
+) (err error) {
 	p.to.Offsets = planrecord.PastOffsets(p.ret, p.query.Prefix, groups)
 	p.keepUnmirroredGroups(present)
 	var later []string
@@ -55,7 +57,8 @@ func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
 			o.Metadata = "" // it describes the later position
 		}
 		p.to.Offsets = append(p.to.Offsets, o)
-		p.notes.As(note.Warning.Of("unmirrored-groups")).About("These groups are outside the mirror's --groups, so they keep their offsets, or move back to the first record that changes", o.Group)
+		p.notes.As(note.Warning.Of("unmirrored-groups")).About("These groups are outside the mirror's --groups, "+
+			"so they keep their offsets, or move back to the first record that changes", o.Group)
 	}
 	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
 }
@@ -68,7 +71,8 @@ func (p *restorePlanner) checkGroups(ctx context.Context, present kafkastate.Gro
 		}
 	}
 	p.ret.OldOffsets = present.On(p.topics)
-	p.blockers.As(note.Blocker.Of("running-groups")).About("Stop the consumers of these groups at the source, or wait for their sessions to time out", present.Running(p.to.Offsets)...)
+	p.blockers.As(note.Blocker.Of("running-groups")).About("Stop the consumers of these groups at the source, "+
+		"or wait for their sessions to time out", present.Running(p.to.Offsets)...)
 	groups, shares := planrecord.GroupsOf(p.to.Offsets), planrecord.ShareGroupsOf(p.to.Offsets)
 	served, err := p.checkGroupTypes(ctx, groups, shares, present.All, present.Share)
 	if served && p.query.Prefix != "" { // any other group keeps its settings at the source
@@ -112,7 +116,9 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	if p.blockers.Count() > 0 {
 		return nil
 	}
-	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool { return namelist.Has(p.query.Groups, name) }})
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool {
+		return namelist.Has(p.query.Groups, name)
+	}})
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
@@ -122,7 +128,8 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	present := before.Groups
 	for _, group := range p.query.Groups {
 		if len(p.query.Topics) == 0 && len(present.Offsets[group].Offsets) > len(past[group]) {
-			p.notes.As(note.Warning.Of("offsets-kept")).About("These groups keep their present offsets on the partitions for which the history has none", group)
+			p.notes.As(note.Warning.Of("offsets-kept")).
+				About("These groups keep their present offsets on the partitions for which the history has none", group)
 		}
 	}
 	if err := p.checkGroups(ctx, present); err != nil {
@@ -148,7 +155,8 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 		}
 		past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), []string{name})
 		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
-			p.notes.As(note.Warning.Of("topic-unknown")).About("Cannot tell whether the source has recreated these topics, because they have no history at that time", name)
+			p.notes.As(note.Warning.Of("topic-unknown")).About("Cannot tell whether the source has recreated these topics, "+
+				"because they have no history at that time", name)
 		} else if err != nil {
 			return err
 		} else if !localstate.IsSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID) {
@@ -161,7 +169,9 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 			others = append(others, o.Topic)
 		case o.Offset < span.Starts[o.Partition]:
 			p.to.Offsets[i].Offset = span.Starts[o.Partition]
-			p.notes.As(note.Loss.Of("offsets-expired")).About("The source has deleted records that were unread then, so these start at the log start. To read them, restore the topic", fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
+			p.notes.As(note.Loss.Of("offsets-expired")).About("The source has deleted records that were unread then, "+
+				"so these start at the log start. To read them, restore the topic",
+				fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
 		}
 	}
 	p.blockers.As(note.Blocker.Of("other-log")).About(otherLog, slices.Compact(slices.Sorted(slices.Values(others)))...)

@@ -43,7 +43,9 @@ type restorePlanner struct {
 	preview  status.SourceRestorePlan
 }
 
-func (svc *Service) restorePlan(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) (*restorePlanner, error) {
+func (svc *Service) restorePlan(
+	ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest,
+) (*restorePlanner, error) {
 	p, err := svc.newRestorePlanner(rec, q)
 	if err != nil {
 		return nil, err
@@ -76,7 +78,8 @@ func (svc *Service) restorePlan(ctx context.Context, rec *meta.MirrorRecord, q s
 		p.ret.Plan = p.planID()
 	}
 	p.preview = DescribeRestore(rec.Name, p.ret)
-	p.preview.Difference, p.preview.Grants = p.compared, slices.Concat(p.needed.commands(p.kafka.Config()), p.required, p.commands)
+	p.preview.Difference, p.preview.Grants = p.compared, slices.Concat(p.needed.commands(p.kafka.Config()), p.required,
+		p.commands)
 	for _, command := range p.proving.commands(p.kafka.Config()) {
 		p.preview.Grants = append(p.preview.Grants, command+"  # optional: lets the preview recognize exactly-once applications")
 	}
@@ -111,18 +114,22 @@ func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRes
 	if err := localstate.CheckFollows(image, rec.Name, nil, false); err != nil {
 		return nil, fmt.Errorf("%w: %w; restore a copy here, without --to-source", err, status.ErrState)
 	}
-	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig), svc.CheckAccepted(q.Accept)); err != nil {
+	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig),
+		svc.CheckAccepted(q.Accept)); err != nil {
 		return nil, err
 	}
 	first := meta.ReturnRestoring
 	if q.Prefix != "" || len(q.Replace) > 0 {
 		first = meta.RestoreStaging
 	}
-	to := &meta.ToSource{Request: Fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore)}
+	to := &meta.ToSource{
+		Request: Fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore),
+	}
 	to.Archive, to.AcceptHoles = q.Archive, q.AcceptHoles
 	if (q.Archive != "" || q.AcceptHoles) && localstate.FeatureLevel(env) < meta.LevelLongRunning {
-		return nil, fmt.Errorf("with --to-source, --archive and --accept-holes need feature level %d: %w; run `tidemark cluster upgrade`",
-			meta.LevelLongRunning, status.ErrState)
+		return nil,
+			fmt.Errorf("with --to-source, --archive and --accept-holes need feature level %d: %w; run `tidemark cluster upgrade`",
+				meta.LevelLongRunning, status.ErrState)
 	}
 	to.ListsEntries = to.Replace && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
 	if last := rec.SourceRestore; last != nil && last.ClusterID == rec.SourceClusterID {
@@ -173,7 +180,10 @@ func (p *restorePlanner) planID() string {
 func (p *restorePlanner) isRepeat() bool {
 	last := p.rec.SourceRestore
 	return p.query.Prefix != "" && last != nil && last.Phase == meta.ReturnDone && last.ToSource.Request == p.to.Request && last.ToSource.At == p.to.At &&
-		!slices.ContainsFunc(last.Topics, func(t meta.ReturnTopic) bool { at := p.view.Topics[t.Name]; return at == nil || at.ID != t.KafkaID })
+		!slices.ContainsFunc(last.Topics, func(t meta.ReturnTopic) bool {
+			at := p.view.Topics[t.Name]
+			return at == nil || at.ID != t.KafkaID
+		})
 }
 
 // DescribeRestore describes a planned or stored restore.
@@ -202,7 +212,9 @@ func DescribeRestore(mirror string, ret *meta.Return) status.SourceRestorePlan {
 func (p *restorePlanner) pastTopics(ctx context.Context, at string, topics []string) (status.Restore, string, error) {
 	sum := sha256.Sum256([]byte(p.ret.ID))
 	staging := core.ForkPrefix(fmt.Sprintf("restore-%x", sum[:4]))
-	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{At: at, Topics: topics, Prefix: staging, DryRun: true, Archive: p.query.Archive})
+	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{
+		At: at, Topics: topics, Prefix: staging, DryRun: true, Archive: p.query.Archive,
+	})
 	slices.SortFunc(past.Topics, func(a, b status.RestoredTopic) int { return strings.Compare(a.Of, b.Of) })
 	return past, staging, err
 }
@@ -250,11 +262,13 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		return err
 	}
 	if existing := p.view.Existing(p.topics); len(existing) > 0 && !p.to.Replace {
-		p.blockers.As(note.Blocker.Of("topic-exists")).About("Choose another --prefix, or delete these topics at the source", existing...)
+		p.blockers.As(note.Blocker.Of("topic-exists")).
+			About("Choose another --prefix, or delete these topics at the source", existing...)
 		return nil
 	}
 	if p.to.AcceptHoles {
-		p.blockers.As(note.Blocker.Of("holes")).About("The source may have the records that the archive has lost. Use --prefix with --accept-holes, or first delete",
+		p.blockers.As(note.Blocker.Of("holes")).About("The source may have the records that the archive has lost. "+
+			"Use --prefix with --accept-holes, or first delete",
 			p.view.Existing(p.topics)...)
 	}
 	return p.planCopy(ctx, past)
@@ -274,7 +288,9 @@ func (p *restorePlanner) checkArchived(past status.Restore) error {
 
 // planCopy plans topics whose names are free or may be taken.
 func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) error {
-	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Configs: true, Groups: p.affects(past.Groups), Acls: !p.to.Replace})
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
+		Topics: p.topics, Configs: true, Groups: p.affects(past.Groups), Acls: !p.to.Replace,
+	})
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
@@ -304,7 +320,9 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	grants, err := p.planRehearsal(ctx)
 	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
-		p.notes.As(note.Later.Of("finish").Asks("Later, finish the restore as its result says, to turn retention and compaction back on.")).Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
+		p.notes.As(note.Later.Of("finish").Asks("Later, finish the restore as its result says, " +
+			"to turn retention and compaction back on.")).
+			Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
 	}
 	return err
 }
@@ -331,7 +349,8 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			facts.CopyOf[t.Name] = t.Past.Of
 		}
 		for n, plan := range t.Partitions {
-			log, present := outcome.Log{Deleted: planrecord.SourceStart(past.Topics[i], n), Bytes: past.Topics[i].Partitions[n].Bytes}, same && n < len(at.Ends)
+			log, present := outcome.Log{Deleted: planrecord.SourceStart(past.Topics[i], n),
+				Bytes: past.Topics[i].Partitions[n].Bytes}, same && n < len(at.Ends)
 			if n < len(at.Ends) {
 				log.Shared = p.sharedWith(t, n, at.ID)
 			}
@@ -342,9 +361,11 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			case log.Deleted < 0 && keepsLonger && present:
 				log.Deleted = at.Starts[n]
 			case log.Deleted < 0 && keepsLonger:
-				p.notes.As(note.Warning.Of("erased-may-return")).About("The standby has its own retention, and the history lacks the source's log start, so records that the source had deleted may come back in", t.Name)
+				p.notes.As(note.Warning.Of("erased-may-return")).About("The standby has its own retention, and the history "+
+					"lacks the source's log start, so records that the source had deleted may come back in", t.Name)
 			case log.Deleted >= 0 && log.Deleted < plan.Trim && (!present || at.Starts[n] > log.Deleted):
-				p.notes.As(note.Loss.Of("older-missing")).About("The source had older records than the standby at that time, and they do not come back, in", t.Name)
+				p.notes.As(note.Loss.Of("older-missing")).
+					About("The source had older records than the standby at that time, and they do not come back, in", t.Name)
 			}
 			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
 		}
@@ -375,16 +396,19 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 		return nil
 	}
 	if !p.ret.Markers {
-		p.notes.As(note.Detail.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction, "the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+		p.notes.As(note.Detail.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction,
+			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
 	}
 	direct := *p.planner
 	direct.notes = findings.List{}
 	obstacle, err := direct.planDirect(ctx)
 	p.ret.Direct = obstacle == ""
 	if !p.ret.Direct {
-		p.notes.As(findings.Coordinated).Add("Any transactions are replayed through Kafka's coordinators, which is slower, and an election there can make the copy start over. The reason is that " + obstacle + ".")
+		p.notes.As(findings.Coordinated).Add("Any transactions are replayed through Kafka's coordinators, which is slower, " +
+			"and an election there can make the copy start over. The reason is that " + obstacle + ".")
 	} else if len(p.ret.Settings) > 0 {
-		p.notes.As(findings.Verification).Add("If the records have transactions, " + p.ret.Settings[0].Key + " is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
+		p.notes.As(findings.Verification).Add("If the records have transactions, " + p.ret.Settings[0].Key +
+			" is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
 	}
 	return err
 }
@@ -394,10 +418,14 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if !p.to.Replace {
 		return nil
 	}
-	p.notes.As(note.Detail.Of("replace")).About("The restore DELETES and recreates these topics at the source", p.view.Existing(p.topics)...)
-	p.notes.As(p.stopClients()).Add("Stop every consumer of the topics, also those without a group: one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
-	p.notes.As(note.Before.Of("streams-state").Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.")).
-		Add("Delete the local state of Kafka Streams applications that use the topics, on every instance. They would otherwise continue from it.")
+	p.notes.As(note.Detail.Of("replace")).About("The restore DELETES and recreates these topics at the source",
+		p.view.Existing(p.topics)...)
+	p.notes.As(p.stopClients()).Add("Stop every consumer of the topics, also those without a group: " +
+		"one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
+	p.notes.As(note.Before.Of("streams-state").
+		Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.")).
+		Add("Delete the local state of Kafka Streams applications that use the topics, on every instance. " +
+			"They would otherwise continue from it.")
 	if err := p.blockOnHanging(ctx); err != nil {
 		return err
 	}
@@ -406,10 +434,12 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	}
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
 	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
-		p.blockers.As(note.Blocker.Of("running-producers")).Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: records are arriving, or a transaction is open.", verdict.Names(busy)))
+		p.blockers.As(note.Blocker.Of("running-producers")).Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: "+
+			"records are arriving, or a transaction is open.", verdict.Names(busy)))
 		return nil
 	}
-	p.notes.As(p.stopClients()).Add("Keep the producers stopped. A stray record halts the restore, but a record of ten bytes or less can be lost if it arrives just before the deletion.")
+	p.notes.As(p.stopClients()).Add("Keep the producers stopped. A stray record halts the restore, " +
+		"but a record of ten bytes or less can be lost if it arrives just before the deletion.")
 	return err
 }
 
@@ -422,7 +452,8 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 	open, err := findOpen(ctx, p.kafka, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
 	for _, t := range open {
 		if t.Verdict == hanging.Hanging {
-			p.blockers.As(note.Blocker.Of("hanging")).About("Transactions are hanging at the source, and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
+			p.blockers.As(note.Blocker.Of("hanging")).About("Transactions are hanging at the source, "+
+				"and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
 			p.required = append(p.required, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
 		}
 	}
@@ -435,7 +466,8 @@ func (p *restorePlanner) planFence(ctx context.Context) (err error) {
 		return nil
 	}
 	p.to.Fence.ClientConfig = nil
-	p.notes.As(note.Warning.Of("fence")).Add("The topics get DENY Write for User:* until the restore ends, so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
+	p.notes.As(note.Warning.Of("fence")).Add("The topics get DENY Write for User:* until the restore ends, " +
+		"so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
 		p.kafka.Config().Principal() + " is a super user.")
 	return nil
 }
@@ -446,11 +478,16 @@ func (p *restorePlanner) explainMirroring() {
 		_, here := p.image.TopicByName(name)
 		switch {
 		case !p.filter.Topic(name):
-			p.notes.As(note.Warning.Of("not-mirrored")).About("These topics are outside the mirror's filter, so the standby will not copy them", name)
+			p.notes.As(note.Warning.Of("not-mirrored")).About("These topics are outside the mirror's filter, "+
+				"so the standby will not copy them", name)
 		case here && !localstate.IsReadOnlyCopy(p.image, p.rec.Name, name):
-			p.notes.As(note.Warning.Of("name-taken")).About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)", p.rec.Name, p.query.Prefix), name)
+			p.notes.As(note.Warning.Of("name-taken")).
+				About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, "+
+					"until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)",
+					p.rec.Name, p.query.Prefix), name)
 		case here:
-			p.notes.As(note.Detail.Of("recopy")).About("The standby shows TOPIC_ID_MISMATCH meanwhile, and then mirrors these topics again in full", name)
+			p.notes.As(note.Detail.Of("recopy")).About("The standby shows TOPIC_ID_MISMATCH meanwhile, "+
+				"and then mirrors these topics again in full", name)
 		}
 	}
 }

@@ -30,7 +30,9 @@ import (
 
 // planRestoredSettings decides a restored topic's settings and replicas, and has the source
 // validate them. It adds the source's defaults to the state before the restore.
-func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic, before kafkastate.Snapshot) error {
+func (p *restorePlanner) planRestoredSettings(
+	ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic, before kafkastate.Snapshot,
+) error {
 	fresh := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: -1}
 	defaults, err := p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
 	at, exists := before.Topics[t.Name]
@@ -44,7 +46,8 @@ func (p *restorePlanner) planRestoredSettings(ctx context.Context, t *meta.Retur
 	}
 	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
 	if int(t.Replicas) > len(p.view.Brokers) {
-		p.blockers.As(note.Blocker.Of("few-brokers")).About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
+		p.blockers.As(note.Blocker.Of("few-brokers")).
+			About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
 		return nil
 	}
 	if p.query.ReplicationFactor > 0 { // a provider may put its own in place of it
@@ -105,7 +108,8 @@ func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
 	local, here := p.image.TopicByName(t.Name)
 	if !here || !localstate.IsSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
-		p.notes.As(note.Warning.Of("no-undo")).About("The standby is not copying these topics, so --abort may be unable to put them back once they are deleted", t.Name)
+		p.notes.As(note.Warning.Of("no-undo")).About("The standby is not copying these topics, "+
+			"so --abort may be unable to put them back once they are deleted", t.Name)
 	}
 }
 
@@ -118,11 +122,13 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
 		c.Wanted[key] = value
 		if slices.Contains(unknown, writeback.CleanupPolicy) {
-			p.notes.As(note.Warning.Of("policy-unknown")).About("The history does not have the source's cleanup.policy, so retention and compaction stay off until you set all three yourself, on", t.Name)
+			p.notes.As(note.Warning.Of("policy-unknown")).About("The history does not have the source's cleanup.policy, "+
+				"so retention and compaction stay off until you set all three yourself, on", t.Name)
 			continue
 		}
 		if slices.Contains(unknown, key) {
-			p.notes.As(note.Warning.Of("retention-unknown")).About("The history does not have the source's "+key+", so it stays unlimited on", t.Name)
+			p.notes.As(note.Warning.Of("retention-unknown")).About("The history does not have the source's "+key+
+				", so it stays unlimited on", t.Name)
 			continue
 		}
 		var final *string
@@ -151,7 +157,8 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	}
 	var unsupported []string
 	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
-	p.notes.As(note.Warning.Of("unknown-settings")).About("The source does not know these topic settings, so they are left out", unsupported...)
+	p.notes.As(note.Warning.Of("unknown-settings")).About("The source does not know these topic settings, "+
+		"so they are left out", unsupported...)
 }
 
 // sourceID returns the id that a restored topic had at the source, if an earlier restore created it.

@@ -16,7 +16,8 @@ func TestATopicWithAnUnknownPolicyKeepsEveryRecord(t *testing.T) {
 	node := config.Default()
 	node.Mirror.ConfigExclude = []string{writeback.CleanupPolicy}
 	p := &restorePlanner{to: &meta.ToSource{}, planner: &planner{
-		env: &host.Env{Options: host.Options{Config: node}}, image: meta.Empty("c"), rec: &meta.MirrorRecord{}, ret: &meta.Return{},
+		env: &host.Env{Options: host.Options{Config: node}}, image: meta.Empty("c"), rec: &meta.MirrorRecord{},
+		ret: &meta.Return{},
 	}}
 	topic := &meta.ReturnTopic{Name: "t", Past: &meta.PastTopic{}}
 	defaults := map[string]string{writeback.CleanupPolicy: "delete", writeback.RetentionMs: "604800000", writeback.RetentionBytes: "1000"}

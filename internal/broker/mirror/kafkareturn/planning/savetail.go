@@ -69,7 +69,10 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 		if len(r.Entries) == 0 {
 			continue
 		}
-		live, down := tasks.Followers(p.image, tasks.Part{TopicPartition: r.TopicPartition, ID: local.ID, Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}}})
+		live, down := tasks.Followers(p.image, tasks.Part{
+			TopicPartition: r.TopicPartition, ID: local.ID,
+			Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}},
+		})
 		t.Parts = append(t.Parts, live...)
 		if len(down) > 0 {
 			missed = append(missed, r.String())

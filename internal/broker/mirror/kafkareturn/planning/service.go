@@ -33,8 +33,11 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 }
 
 func (svc *Service) plannerFor(rec *meta.MirrorRecord) *planner {
-	return &planner{began: svc.env.Node.Now(), env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers), image: svc.env.Node.Image(),
-		rec: rec, vaultNeed: map[types.BrokerID]int64{}}
+	return &planner{
+		began: svc.env.Node.Now(), env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers),
+		image: svc.env.Node.Image(),
+		rec:   rec, vaultNeed: map[types.BrokerID]int64{},
+	}
 }
 
 // PlanReturn returns the plan to store, or its first blocker.
@@ -51,7 +54,9 @@ func (svc *Service) PlanReturn(ctx context.Context, rec *meta.MirrorRecord, r st
 }
 
 // PlanRestore returns the plan to store, or its first blocker.
-func (svc *Service) PlanRestore(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) (*meta.Return, error) {
+func (svc *Service) PlanRestore(
+	ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest,
+) (*meta.Return, error) {
 	p, err := svc.restorePlan(ctx, rec, q)
 	if err != nil {
 		return nil, err
@@ -60,7 +65,9 @@ func (svc *Service) PlanRestore(ctx context.Context, rec *meta.MirrorRecord, q s
 }
 
 // PreviewRestore plans a restore. isRepeat is set if the last one has created exactly the requested topics.
-func (svc *Service) PreviewRestore(ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest) (plan status.SourceRestorePlan, isRepeat bool, err error) {
+func (svc *Service) PreviewRestore(
+	ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest,
+) (plan status.SourceRestorePlan, isRepeat bool, err error) {
 	p, err := svc.restorePlan(ctx, rec, q)
 	if err != nil {
 		return plan, false, err

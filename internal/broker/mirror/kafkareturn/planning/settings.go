@@ -126,7 +126,8 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 		case known && !set && !mirrored:
 			wanted[key] = last
 		case creates:
-			p.notes.As(note.Warning.Of("retention-unknown")).About("The source's last "+key+" is unknown, so Kafka gets the standby's", name)
+			p.notes.As(note.Warning.Of("retention-unknown")).About("The source's last "+key+
+				" is unknown, so Kafka gets the standby's", name)
 		default:
 			delete(wanted, key)
 		}
@@ -165,7 +166,8 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 	}
 	var unknown []string
 	t.Settings, unknown = writeback.Settings(d.configs, needs)
-	p.notes.As(note.Warning.Of("unknown-settings")).About("Kafka does not know these topic settings, so they are left out", unknown...)
+	p.notes.As(note.Warning.Of("unknown-settings")).About("Kafka does not know these topic settings, "+
+		"so they are left out", unknown...)
 	if !localstate.StoresSafeguards(p.image) {
 		p.dropEmptyValues(t)
 	}
@@ -195,7 +197,8 @@ func (p *planner) checkISR(topic string, minISR int64) (replicas int16) {
 	replicas = p.access[topic].Replicas
 	for _, c := range p.access[topic].InSync {
 		if replicas = min(replicas, int16(c.Replicas)); int64(c.InSync) < min(minISR, int64(c.Replicas)) {
-			p.blockers.As(note.Blocker.Of("min-isr")).About("Kafka has fewer in-sync replicas than min.insync.replicas and would reject the records; start its brokers or wait for them",
+			p.blockers.As(note.Blocker.Of("min-isr")).About("Kafka has fewer in-sync replicas than min.insync.replicas and "+
+				"would reject the records; start its brokers or wait for them",
 				fmt.Sprintf("%s-%d", topic, c.Partition))
 		}
 	}
@@ -208,7 +211,8 @@ func (p *planner) dropEmptyValues(t *meta.ReturnTopic) {
 	for i, s := range t.Settings {
 		t.Settings[i] = meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During, After: s.After}
 		if s.Key == writeback.CleanupPolicy && t.Settings[i] != s {
-			p.blockers.As(note.Blocker.Of("upgrade")).About("Run `tidemark cluster upgrade`; an empty cleanup.policy needs feature level 6 to be carried over", t.Name)
+			p.blockers.As(note.Blocker.Of("upgrade")).
+				About("Run `tidemark cluster upgrade`; an empty cleanup.policy needs feature level 6 to be carried over", t.Name)
 		}
 	}
 }

@@ -27,9 +27,11 @@ func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, 
 	for _, name := range groups {
 		switch {
 		case !namelist.Has(shares, name) && namelist.Has(sharesAtKafka, name):
-			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has share groups of these names, which cannot take a consumer group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out", name)
+			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has share groups of these names, which cannot take a "+
+				"consumer group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out", name)
 		case namelist.Has(shares, name) && namelist.Has(atKafka, name) && !namelist.Has(sharesAtKafka, name):
-			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has consumer groups of these names, which cannot take a share group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out", name)
+			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has consumer groups of these names, which cannot "+
+				"take a share group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out", name)
 		}
 	}
 	if len(shares) == 0 {
@@ -42,7 +44,9 @@ func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, 
 	if served {
 		p.notes.As(note.Warning.Of("share-groups")).About(noteShareGroups, shares...)
 	} else {
-		p.blockers.As(note.Blocker.Of("no-share-groups")).About("Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, or leave these groups out with `tidemark mirror alter "+p.rec.Name+" --groups RE`", shares...)
+		p.blockers.As(note.Blocker.Of("no-share-groups")).
+			About("Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, "+
+				"or leave these groups out with `tidemark mirror alter "+p.rec.Name+" --groups RE`", shares...)
 	}
 	return served, nil
 }
@@ -56,7 +60,8 @@ func (p *planner) planGroupSettings(ctx context.Context, wanted tasks.ShareConfi
 		case !namelist.Has(required, name):
 			p.notes.As(note.Warning.Of("share-settings")).About(findings.NoteSettingsStay, name)
 		case source.CodeOf(rejected[name]) == source.CodeGroupAuthorizationFailed:
-			p.blockers.As(p.denied(acl.AlterConfigs)).About(p.lacks(acl.AlterConfigs, "share groups, to compare and set their settings"), name)
+			p.blockers.As(p.denied(acl.AlterConfigs)).About(p.lacks(acl.AlterConfigs,
+				"share groups, to compare and set their settings"), name)
 			p.needed.add(onGroup(name), acl.AlterConfigs)
 		default:
 			p.blockers.As(note.Blocker.Of("share-settings")).Add(findings.RejectedSettings(rejected[name]) + ".")

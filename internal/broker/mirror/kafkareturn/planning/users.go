@@ -87,7 +87,9 @@ func (p *planner) credentialCommands(user string, mechanisms []string) (commands
 // isNodesOwn reports whether this cluster's nodes authenticate to each other with a credential. Kafka does not need it.
 func isNodesOwn(node *config.Broker, id meta.ScramID) bool {
 	shared, _ := node.Setting("sasl.jaas.config")
-	props := map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": id.Mechanism, "sasl.jaas.config": shared.Value}
+	props := map[string]string{
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": id.Mechanism, "sasl.jaas.config": shared.Value,
+	}
 	own, err := source.NewConfig([]string{"node.invalid:9092"}, props) // only parses the login
 	if err == nil && own.Principal() == "User:"+id.User {
 		return true

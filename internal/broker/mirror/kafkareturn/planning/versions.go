@@ -22,12 +22,14 @@ func (p *planner) checkVersions(ctx context.Context) error {
 	needed := p.capabilities()
 	for _, c := range slices.Sorted(maps.Keys(missing)) {
 		if needed[c] {
-			p.blockers.As(note.Blocker.Of("missing-api")).About(fmt.Sprintf("The plan has to %s%s, but Kafka does not offer", c, avoidable[c]), missing[c]...)
+			p.blockers.As(note.Blocker.Of("missing-api")).
+				About(fmt.Sprintf("The plan has to %s%s, but Kafka does not offer", c, avoidable[c]), missing[c]...)
 		}
 	}
 	for _, t := range p.ret.Topics {
 		if at := p.view.Topics[t.Name]; at != nil && at.ID == (types.TopicID{}) {
-			p.blockers.As(note.Blocker.Of("no-topic-ids")).About("Writing needs topic ids (Kafka 2.8), without which a recreated topic goes unnoticed. Kafka has none for", t.Name)
+			p.blockers.As(note.Blocker.Of("no-topic-ids")).About("Writing needs topic ids (Kafka 2.8), "+
+				"without which a recreated topic goes unnoticed. Kafka has none for", t.Name)
 		}
 	}
 	return nil

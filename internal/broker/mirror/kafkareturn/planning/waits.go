@@ -56,7 +56,8 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 	for _, b := range p.view.Brokers {
 		open, err := p.kafka.OpenTransactions(ctx, b.ID)
 		if err != nil {
-			p.notes.As(note.Warning.Of("transactions-unknown")).Add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
+			p.notes.As(note.Warning.Of("transactions-unknown")).
+				Add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
 		}
 		for _, t := range open {
 			if slices.ContainsFunc(t.Topics, func(topic string) bool { return slices.Contains(p.undecided, topic) }) {

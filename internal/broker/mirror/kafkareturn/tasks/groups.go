@@ -68,7 +68,9 @@ type GroupSet struct {
 }
 
 // FindGroups lists the groups with offsets on sorted topics here, and Kafka's groups.
-func (d *Dispatcher) FindGroups(ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string) (set GroupSet, err error) {
+func (d *Dispatcher) FindGroups(
+	ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string,
+) (set GroupSet, err error) {
 	filter, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
 		return set, err
@@ -122,7 +124,8 @@ func (set GroupSet) Idle() error {
 		return fmt.Errorf("stop the consumers of these groups on Tidemark: %s", verdict.Names(set.ActiveHere))
 	}
 	if len(set.ActiveAtKafka) > 0 {
-		return fmt.Errorf("stop the consumers of these groups on Kafka, or wait for their sessions to time out: %s", verdict.Names(set.ActiveAtKafka))
+		return fmt.Errorf("stop the consumers of these groups on Kafka, or wait for their sessions to time out: %s",
+			verdict.Names(set.ActiveAtKafka))
 	}
 	return nil
 }

@@ -28,7 +28,9 @@ func OffsetsPartition(group string, offsets *source.Topic) types.TopicPartition 
 
 // ReadCommits reads the transactional offset commits from the partitions of Kafka's offsets topic
 // that hold the groups. It reads the newest of each partition, and back to since at least.
-func ReadCommits(ctx context.Context, kafka source.Writer, groups []string, since types.Millis) (commits writeback.Commits, err error) {
+func ReadCommits(
+	ctx context.Context, kafka source.Writer, groups []string, since types.Millis,
+) (commits writeback.Commits, err error) {
 	view, err := kafkastate.ReadView(ctx, kafka, []string{txnhistory.OffsetsTopic})
 	offsets := view.Topics[txnhistory.OffsetsTopic]
 	if err != nil || offsets == nil {

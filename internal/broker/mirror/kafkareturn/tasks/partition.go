@@ -113,7 +113,8 @@ func (v *visit) presentEnd(ret *meta.Return) types.Offset {
 func (v *visit) isStale(id types.TopicID) bool {
 	for range 3 {
 		host.Sleep(v.ctx, halts.RetryPause)
-		if view, err := kafkastate.ReadView(v.ctx, v.client, []string{v.Topic}); err != nil || view.Topics[v.Topic] != nil && view.Topics[v.Topic].ID == id {
+		if view, err := kafkastate.ReadView(v.ctx, v.client, []string{v.Topic}); err != nil ||
+			view.Topics[v.Topic] != nil && view.Topics[v.Topic].ID == id {
 			return true
 		}
 	}

@@ -68,7 +68,10 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 		work.Go(func() {
 			for i := next.Add(1) - 1; int(i) < len(j.Parts) && ctx.Err() == nil; i = next.Add(1) - 1 {
 				tp := j.Parts[i].TopicPartition
-				v := &visit{ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp], result: Result{TopicPartition: tp}}
+				v := &visit{
+					ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp],
+					result: Result{TopicPartition: tp},
+				}
 				if j.Revision != 0 {
 					v.fetchBytes = int32(readBackBytes / len(j.Parts))
 				}

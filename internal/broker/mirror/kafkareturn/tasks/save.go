@@ -64,7 +64,8 @@ func (v *visit) keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) err
 	if from.Start >= from.End {
 		return "", nil
 	}
-	id, err := v.env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause, Note: "Kafka cluster " + v.view.ClusterID,
+	id, err := v.env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause,
+		Note: "Kafka cluster " + v.view.ClusterID,
 		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.env.Node.Now(),
 	}, fill)
 	if id != "" {

@@ -40,7 +40,10 @@ func ShareConfigsOf(image *meta.Image, groups []string, prefix string) ShareConf
 
 // ReturnedShareConfigs returns the configs of the moving share groups, and of those in the mirror's filter that
 // have yet to read. Any other group that Kafka has may be running there, so only its keys in the earlier changes count.
-func ReturnedShareConfigs(ctx context.Context, kafka ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups GroupSet, earlier []meta.GroupSetting) (ShareConfigs, error) {
+func ReturnedShareConfigs(
+	ctx context.Context, kafka ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups GroupSet,
+	earlier []meta.GroupSetting,
+) (ShareConfigs, error) {
 	filter, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
 		return nil, err

@@ -100,7 +100,8 @@ func retentionOf(t config.Topic) writeback.Retention {
 func (v *visit) history(s *writeback.Survey) logcopy.History {
 	image := v.env.Node.Image()
 	rec, _ := image.Partition(v.ID, v.Partition)
-	if rec != nil && len(rec.Promotions) > 0 && host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.Topics[v.Topic].ID) {
+	if rec != nil && len(rec.Promotions) > 0 &&
+		host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.Topics[v.Topic].ID) {
 		if last := rec.Promotions[len(rec.Promotions)-1]; last.SourceClusterID == v.view.ClusterID {
 			s.Mirrored = last.LogEnd
 		}

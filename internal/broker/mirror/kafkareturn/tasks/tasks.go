@@ -234,7 +234,9 @@ const (
 	progressPerPart = 200 * time.Microsecond
 )
 
-func (d *Dispatcher) runAt(ctx context.Context, broker types.BrokerID, mirror string, t *Task, observe func([]Result)) (Report, error) {
+func (d *Dispatcher) runAt(
+	ctx context.Context, broker types.BrokerID, mirror string, t *Task, observe func([]Result),
+) (Report, error) {
 	q, began := poll{ID: d.env.IDs.Fresh(), Start: t}, clock.Now(ctx)
 	interval := max(progressInterval, time.Duration(len(t.Parts))*progressPerPart)
 	for observed := began; ; q.Start = nil {

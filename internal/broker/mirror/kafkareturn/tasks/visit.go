@@ -95,8 +95,10 @@ func (v *visit) leading() (err error) {
 // kafkaLog returns a range of Kafka's log below its high watermark.
 func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
 	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) ([]byte, error) {
-		p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition), source.FetchPartition{TopicPartition: v.TopicPartition,
-			TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
+		p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition),
+			source.FetchPartition{TopicPartition: v.TopicPartition,
+				TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch,
+				LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
 		if err != nil {
 			return nil, err
 		}

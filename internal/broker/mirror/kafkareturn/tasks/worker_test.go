@@ -28,7 +28,9 @@ func TestAWorkerStartsNoOutdatedTask(t *testing.T) {
 		{"earlier driver", 4, "c", 9, false},
 		{"later driver of an older release", 6, "", 0, true},
 	} {
-		body, err := json.Marshal(poll{ID: c.id, Start: &Task{Kind: Quiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence}})
+		body, err := json.Marshal(poll{
+			ID: c.id, Start: &Task{Kind: Quiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence},
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
