@@ -104,6 +104,12 @@ func (l *Log) rollTo(old *segment, base types.Offset) error {
 		return err
 	}
 	l.schedule.sinceLasting = 0
+	if len(l.segs) == 1 && l.marks.recovery <= old.base {
+		// If a power loss kept only the new file's name, recovery would take the first segment for deleted.
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return l.fail("sync directory", err)
+		}
+	}
 	s, err := l.createSegment(base)
 	if err != nil {
 		return l.refuse("create segment", err)
