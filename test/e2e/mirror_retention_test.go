@@ -136,7 +136,7 @@ func TestLostOldestRecordsAreReportedAndRefetched(t *testing.T) {
 	run("mirror verify m", 3, "offsets 0 to 99 are at the source")
 	run("mirror wait m --timeout 1s", 3)
 	run("mirror drill m friday", 0, "At most 300 records", "Verdict: incomplete")
-	run("mirror failover m --topic c --yes", 0, "At most 100 records", "Verdict: incomplete")
+	run("mirror failover m --topic c --yes", 0, "At most 100 records", "LOSS: ", "may lack records")
 
 	run("mirror refetch m", 0, "restored")
 	run("mirror refetch m --dry-run", 0, "No replica")
