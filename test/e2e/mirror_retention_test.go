@@ -149,5 +149,5 @@ func TestLostOldestRecordsAreReportedAndRefetched(t *testing.T) {
 
 	source.Stop(t)
 	run("mirror check m", 3, "Verdict: unknown")
-	run("mirror failover m --yes", 0, "Promoted 3 partitions", "c-0: at most 100 records are missing", "Up to 100 ")
+	run("mirror failover m --yes", 0, "Promoted 3 partitions", "c-0: the source has up to 100 records", "Up to 100 ")
 }
