@@ -226,6 +226,14 @@ func TestConsistentFailoverOnReplicas(t *testing.T) {
 		}
 		return true
 	})
+	// Each search knows the leaders' clocks only to within its own round trip, and gives up the markers in that margin.
+	copied := c.Nodes[1].Now()
+	harness.Eventually(t, "the source has been seen idle for longer than a round trip", func() bool {
+		st, err := c.Nodes[1].Mirrors().StatusEverywhere(harness.Context(t), "m")
+		return err == nil && !slices.ContainsFunc(st.Partitions, func(p mirrorstatus.PartitionStatus) bool {
+			return p.Loss == nil || p.Loss.SeenAt < copied+5000
+		})
+	})
 	awaitPlannedCuts(t, c.Nodes[2], 5, 5, 5)
 	src.Stop(t)
 	st, err := c.Nodes[3].Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")

@@ -34,7 +34,7 @@ func TestFailoverOnAFullDiskIsNotReportedWritable(t *testing.T) {
 	run := commandAt(t, serveAPI(t, standby).Addr())
 
 	disk.full.Store(true)
-	run("mirror check m", 3, "FAIL disk")
+	run("mirror check m", 3, "Mirror m is NOT READY", "FAIL disk")
 	run("mirror failover m --yes", 1, "0 of 1 partition", "t-0: DISK_FULL")
 	disk.full.Store(false)
 	harness.Eventually(t, "the partition is writable", func() bool { return statusOf(t, standby, "t", 0).IsWritable() })
