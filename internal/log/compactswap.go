@@ -40,6 +40,11 @@ func (p *opening) finishSwaps(names []string) ([]string, error) {
 			return nil, err
 		}
 	}
+	if len(swaps) > 0 { // a killed process may not have synced their names, which must outlast the old segments
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return nil, err
+		}
+	}
 	for base := range swaps {
 		changed = true
 		if err := p.finishSwap(names, base); err != nil {

@@ -127,7 +127,9 @@ func (l *Log) removeHead(n int, start types.Offset) error {
 		if err := l.roll(l.marks.end); err != nil {
 			return err
 		}
-		l.headUnsynced = true // the new segment must be durable before the last old one is removed
+	}
+	if l.marks.recovery <= l.segs[n].base {
+		l.headUnsynced = true // the name of the new first segment must be durable before an old one is removed
 	}
 	if start > l.marks.start {
 		if err := l.raise(start); err != nil {
