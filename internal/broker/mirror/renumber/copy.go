@@ -45,9 +45,31 @@ type Copy struct {
 	Written, Verified types.Offset
 	// Expired counts the records that Kafka has deleted before they could be compared.
 	Expired int64
-	// Added is the size of the batches that this Copy has verified beyond the local offset Goal.
+	// Added is the size of the verified batches beyond the local offset Goal.
 	Added int64
 	Goal  types.Offset
+	// uncounted is where the table ended at Kafka when it was opened. Added leaves those records out until Recount.
+	uncounted types.Offset
+}
+
+// Recount includes in Added what was verified before the Copy was opened. It reads those batches once.
+func (c *Copy) Recount(kafka logcopy.Log) error {
+	if c.uncounted == 0 {
+		return nil
+	}
+	from, err := c.Table.Translate([]types.Offset{c.Goal})
+	if err != nil {
+		return err
+	}
+	kafka.End = min(kafka.End, c.uncounted)
+	theirs, added := newCursor(Local{Log: kafka}, from[0]), int64(0)
+	for ; theirs.peekBatch(); theirs.pos = theirs.header.NextOffset() {
+		added += int64(min(kafka.End, theirs.header.NextOffset())-theirs.pos) * theirs.recordBytes()
+	}
+	if theirs.err == nil {
+		c.Added, c.uncounted = c.Added+added, 0
+	}
+	return theirs.err
 }
 
 // Verify compares the records that Kafka has beyond the table with the local ones, and adds them to the table.
@@ -60,6 +82,9 @@ func (c *Copy) Verify(kafka logcopy.Log, local Local) error {
 		if err := t.reset(); err != nil {
 			return err
 		}
+	}
+	if t.End == t.origin {
+		c.Added, c.uncounted = 0, 0
 	}
 	c.Verified = t.End.Local
 	theirs, ours := newCursor(Local{Log: kafka}, t.End.Kafka), newCursor(local, t.End.Local)
@@ -82,7 +107,7 @@ func (c *Copy) Verify(kafka logcopy.Log, local Local) error {
 		}
 		theirs.pos, ours.pos, c.Verified = t.End.Kafka, t.End.Local, t.End.Local
 		if want.Offset >= c.Goal {
-			c.Added += 1 + int64(len(theirs.raw))/int64(theirs.header.RecordsCount)
+			c.Added += theirs.recordBytes()
 		}
 		if theirs.pos == theirs.header.NextOffset() {
 			c.Progress()

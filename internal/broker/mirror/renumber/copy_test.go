@@ -263,3 +263,17 @@ func TestOnlyDueRecordsMayExpireBeforeVerification(t *testing.T) {
 		}
 	}
 }
+
+func TestAddedBytesSurviveARestart(t *testing.T) {
+	h, disk, k := generate(rand.New(rand.NewPCG(1, 0)), 60), vfs.NewMem(), &fakeKafka{}
+	plan := meta.ReturnPartition{Goal: h.committed[len(h.committed)/2]}
+	before := open(disk, plan)
+	must(0, cmp.Or(run(before, k, h.local()), before.Table.Sync()))
+	after := open(disk, plan)
+	for range 2 {
+		must(0, cmp.Or(run(after, k, h.local()), after.Recount(k.Range(0, k.end))))
+		if after.Added != before.Added || after.Added == 0 {
+			t.Fatalf("%d bytes were added before the restart, and %d after it", before.Added, after.Added)
+		}
+	}
+}

@@ -115,6 +115,11 @@ func (c *cursor) peek() *batch.Record {
 	return nil
 }
 
+// recordBytes is one record's share of the present batch, rounded up.
+func (c *cursor) recordBytes() int64 {
+	return 1 + int64(len(c.raw))/int64(max(1, c.header.RecordsCount))
+}
+
 func (c *cursor) fail(err error) {
 	if err != nil {
 		c.err = stop(logcopy.Unreadable, "offset %d: %v", c.pos, err)

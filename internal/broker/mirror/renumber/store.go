@@ -30,8 +30,10 @@ func (s Store) Open(series string, topic types.TopicID, partition int32, plan me
 	if err != nil {
 		return nil, err
 	}
-	producer := writeback.ProducersOf(series).Plain()
-	return &Copy{Table: t, Producer: producer, Goal: plan.Goal - plan.Map.Shift(), Progress: func() {}}, nil
+	return &Copy{
+		Table: t, Producer: writeback.ProducersOf(series).Plain(), Goal: plan.Goal - plan.Map.Shift(),
+		Progress: func() {}, uncounted: t.End.Kafka,
+	}, nil
 }
 
 // Prune removes the tables that no mirror refers to.

@@ -111,6 +111,11 @@ func (v *visit) copyRenumbered(kind string, k *target, c *renumber.Copy, local r
 	case err != nil:
 		return err
 	}
+	if k.ret.Topic(v.Topic).Partitions[v.Partition].Room > 0 {
+		if err := c.Recount(kafka); err != nil {
+			return err
+		}
+	}
 	compared := local
 	compared.Read = v.reader(&v.comparedBytes)
 	k.readBack = func(stored types.Offset) error { return c.Verify(k.Range(0, max(stored, c.Table.End.Kafka)), compared) }
