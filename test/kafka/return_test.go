@@ -43,7 +43,7 @@ func TestReturn(t *testing.T) {
 			{"prefix", returnCase.prefix}, {"tail", returnCase.tail}, {"abort", returnCase.abort}, {"coordinated", returnCase.coordinated},
 			{"replaced", returnCase.replaced}, {"live", returnCase.live}, {"fence", returnCase.fence}, {"kills", returnCase.kills},
 			{"renumbered", returnCase.renumbered}, {"unequal", returnCase.unequalReplicas},
-			{"expiredupdates", returnCase.expiredUpdates},
+			{"expiredupdates", returnCase.expiredUpdates}, {"aborts", returnCase.repeatedAborts},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				nodes := 1

@@ -99,6 +99,34 @@ func (r returnCase) renumbered() {
 	r.requireNothingToReplay(orders)
 }
 
+// repeatedAborts keeps the positions of a group that only Kafka knows.
+func (r returnCase) repeatedAborts() {
+	rebuilt := r.seed(r.kafka, ".rebuilt")
+	r.transact(r.kafka, rebuilt, 12)
+	r.failOver(rebuilt)
+	// A rebuild that is aborted before its copy leaves an empty topic, and the group beyond its end.
+	continued := r.seed(r.here, ".continued")
+	createTopic(r.ctx, r.t, client(r.t, r.kafka), continued, 2, 1)
+	r.transact(r.here, continued, 12)
+	ends, group := r.ends(r.here, rebuilt, continued), r.name+".reader"
+	for _, topic := range []string{rebuilt, continued} {
+		r.commit(r.kafka, group, topic, ends[topic][0].Offset)
+		r.write(r.here, topic, 0, 30, "unread")
+	}
+	const read = 10 + 9
+	options := []string{r.as("admin"), "--renumber=*", "--rebuild", rebuilt}
+	r.goBack(0, "caught up", append(options, "--copy-only")...)
+	r.awaitCommitted(r.kafka, group, rebuilt, read)
+	r.awaitCommitted(r.kafka, group, continued, read)
+	r.commit(r.kafka, group, continued, ends[continued][0].Offset) // as it is until the first copy has ended
+	r.goBack(0, "aborted", "--abort")
+	r.awaitCommitted(r.kafka, group, continued, read)
+
+	r.goBack(0, "", options...)
+	r.awaitCommitted(r.kafka, group, rebuilt, read)
+	r.awaitCommitted(r.kafka, group, continued, read)
+}
+
 // expiredUpdates returns a compacted topic that has lost its first writes here, whose keys Kafka still has.
 func (r returnCase) expiredUpdates() {
 	table := r.seed(r.kafka, ".windows", "cleanup.policy", "compact,delete")

@@ -22,6 +22,15 @@ type RenumberedTopic struct {
 	Partitions []ReturnPartition `json:"partitions"`
 }
 
+// PlacedOffset says that a group with the offset Kafka has read up to the offset Local here. The logs do not show that,
+// because the offset may be renumbered, or beyond the end of an unfinished copy.
+type PlacedOffset struct {
+	Group     string       `json:"group"`
+	Partition int32        `json:"partition"`
+	Kafka     types.Offset `json:"kafka"`
+	Local     types.Offset `json:"local"`
+}
+
 // From returns the first local offset that the plan copies.
 func (p ReturnPartition) From() types.Offset { return max(p.Begin, p.Trim) - p.Map.Shift() }
 

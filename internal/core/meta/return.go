@@ -194,6 +194,8 @@ type ReturnTopic struct {
 	Renumber bool `json:"renumber,omitempty" level:"8"`
 	// Series is the id of the aborted return that began to renumber the topic, if there is one.
 	Series string `json:"series,omitempty" level:"8"`
+	// Placed explains the group offsets that aborted returns may have left at Kafka.
+	Placed []PlacedOffset `json:"placed,omitempty" level:"8"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`

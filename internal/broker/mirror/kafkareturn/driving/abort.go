@@ -53,8 +53,10 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 		return err
 	}
 	var kept findings.List
+	var placed map[string][]meta.PlacedOffset
 	if !restored {
-		if err := d.undoCutover(ctx, &kept); err != nil {
+		placed, err = d.putBackOffsets(ctx, &kept)
+		if err != nil {
 			return err
 		}
 	}
@@ -75,6 +77,9 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.Notes = slices.Concat(r.Notes, notes, kept.Lines())
 		recordResults(r, closed)
+		for i, t := range r.Topics {
+			r.Topics[i].Placed = slices.Concat(t.Placed, placed[t.Name])
+		}
 		if unclosed != nil {
 			r.Notes = append(r.Notes, fmt.Sprintf("Padding or an open transaction may remain at Kafka: %v.", unclosed))
 		}

@@ -19,19 +19,23 @@ import (
 	"tidemark/internal/source"
 )
 
-// keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, unless
-// the cutover sets them. It returns a note about the groups that Kafka would reject.
+// keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an
+// aborted one, unless the cutover sets them. It returns a note about the groups that Kafka would reject.
 func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
-	deleted := append(d.oldOffsetsOf(d.replacing(d.ret.Topics)), d.offsetsAhead()...)
-	slices.SortFunc(deleted, planrecord.CompareOffsets)
-	if d.ret.ToSource != nil || len(deleted) == 0 {
+	if d.ret.ToSource != nil {
 		return nil, nil
 	}
-	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	deleted, err := d.renumbered(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
 	if err != nil {
 		return nil, err
 	}
-	deleted, err = d.renumbered(ctx, deleted)
+	corrected, err := d.correctedOffsets(ctx)
+	deleted = append(deleted, corrected...)
+	if err != nil || len(deleted) == 0 {
+		return nil, err
+	}
+	slices.SortFunc(deleted, planrecord.CompareOffsets)
+	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return nil, err
 	}

@@ -122,22 +122,6 @@ func (d *driver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, err
 	return all, err
 }
 
-// offsetsAhead returns the nominal offsets of the groups that an aborted rebuild with equal offsets has left
-// beyond the end of a log, whose rest is now renumbered.
-func (d *driver) offsetsAhead() (ahead []meta.RestoredOffset) {
-	for _, o := range d.ret.OldOffsets {
-		t := d.ret.Topic(o.Topic)
-		if t == nil || !t.Renumber || t.Recreates() || t.Series != "" || int(o.Partition) >= len(t.Partitions) {
-			continue
-		}
-		if plan := t.Partitions[o.Partition]; o.Offset > plan.End {
-			o.Offset = plan.Map.Position(o.Offset)
-			ahead = append(ahead, o)
-		}
-	}
-	return ahead
-}
-
 // checkReadersStopped fails while an application runs whose positions or local state will not fit at Kafka.
 func checkReadersStopped(ret *meta.Return, groups tasks.GroupSet) error {
 	readers, _ := planrecord.RenumberedReaders(ret, groups.Translated(ret))

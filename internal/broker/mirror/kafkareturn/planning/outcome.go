@@ -42,7 +42,7 @@ func (p *planner) planOutcome(ctx context.Context) error {
 		before.Topics[name] = t
 	}
 	before.ACLs, before.Quotas = p.carried.acls, p.carried.quotas
-	kept, err := p.planOldOffsets(ctx, before.Groups, rebuilt)
+	kept, err := p.planOldOffsets(ctx, before, rebuilt)
 	if err != nil {
 		return err
 	}
@@ -57,23 +57,31 @@ func (p *planner) planOutcome(ctx context.Context) error {
 // planOldOffsets records the positions that the return overwrites, and those that Kafka deletes
 // with rebuilt topics. It returns those of the latter that the return can give back.
 func (p *planner) planOldOffsets(
-	ctx context.Context, groups kafkastate.Groups, rebuilt []string,
+	ctx context.Context, before kafkastate.Snapshot, rebuilt []string,
 ) (kept []meta.RestoredOffset, err error) {
 	if localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans {
 		return nil, nil
 	}
+	groups := before.Groups
 	denied, err := p.kafka.DeniedGroups(ctx, planrecord.GroupsOf(groups.On(rebuilt)))
 	if err != nil {
 		return nil, err
 	}
 	var active []string
+	placed := p.earlierPlacements()
 	for _, o := range groups.On(rebuilt) {
 		surveys := p.surveys[o.Topic]
 		if int(o.Partition) >= len(surveys) {
 			continue
 		}
 		s := surveys[o.Partition]
-		o.Offset = outcome.KeptOffset(o.Offset, sameOffsetsBelow(s), s.Start)
+		if local, known := placed[bare(o)]; known {
+			// The difference must compare offsets of one numbering.
+			before.Offsets[outcome.Position{Group: o.Group, TopicPartition: planrecord.PartitionOf(o)}] = local
+			o.Offset = outcome.KeptOffset(local, s.End, s.Start)
+		} else {
+			o.Offset = outcome.KeptOffset(o.Offset, sameOffsetsBelow(s), s.Start)
+		}
 		staysActive := groups.Active[o.Group] && !namelist.Has(p.moving.Names, o.Group)
 		waived := outcome.Accepted(p.ret.Accepted).Has(outcome.GroupPosition, o.Topic)
 		if slices.Contains(denied, o.Group) || staysActive && waived {
@@ -88,6 +96,7 @@ func (p *planner) planOldOffsets(
 	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool {
 		return namelist.Has(rebuilt, o.Topic)
 	})
+	p.keepPlacements(overwritten, placed)
 	p.ret.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
 	return kept, nil
 }

@@ -1,0 +1,78 @@
+package planning
+
+import (
+	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// placements maps group offsets at Kafka, without their metadata, to the local positions that they stand for.
+type placements map[meta.RestoredOffset]types.Offset
+
+func bare(o meta.RestoredOffset) meta.RestoredOffset {
+	return meta.RestoredOffset{Group: o.Group, Topic: o.Topic, Partition: o.Partition, Offset: o.Offset}
+}
+
+// add includes those of an aborted return's topic, which may be nil.
+func (placed placements) add(t *meta.ReturnTopic) {
+	if t == nil {
+		return
+	}
+	for _, o := range t.Placed {
+		placed[meta.RestoredOffset{Group: o.Group, Topic: t.Name, Partition: o.Partition, Offset: o.Kafka}] = o.Local
+	}
+}
+
+// earlierPlacements returns the group offsets that aborted returns may have left in Kafka's present topics.
+func (p *planner) earlierPlacements() placements {
+	placed, last := placements{}, p.rec.Return
+	unprepared := map[string]bool{} // rebuilds that were aborted before their copy, and have committed local positions
+	for _, t := range p.ret.Topics {
+		placed.add(p.earlier(t.Name))
+		was := last.Topic(t.Name)
+		if was == nil || last.Prepared || was.ID != t.ID || was.Promotions != t.Promotions {
+			continue
+		}
+		unprepared[t.Name] = was.Mode == meta.ModeRebuild
+		if was.KafkaID == t.KafkaID {
+			placed.add(was)
+		}
+	}
+	if last == nil {
+		return placed
+	}
+	for _, o := range last.OldOffsets {
+		surveys := p.surveys[o.Topic]
+		if unprepared[o.Topic] && int(o.Partition) < len(surveys) && surveys[o.Partition].KafkaEnd == 0 {
+			placed[bare(o)] = o.Offset
+		}
+	}
+	return placed
+}
+
+// keepPlacements stores what is known of Kafka's offsets in the topics that the plan continues.
+func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placements) {
+	if localstate.FeatureLevel(p.env) < meta.LevelLongRunning {
+		return
+	}
+	for _, o := range present {
+		t := p.ret.Topic(o.Topic)
+		if t.Recreates() || int(o.Partition) >= len(t.Partitions) {
+			continue
+		}
+		local, known := placed[bare(o)]
+		s, beginsToRenumber := p.surveys[o.Topic][o.Partition], t.Renumber && t.Series == ""
+		if !known && beginsToRenumber && o.Offset > s.KafkaEnd { // an older release's abort stores no positions
+			local, known = o.Offset, true
+			if p.wasMirrored(t.Name, t.ID) { // no rebuild has happened, so Kafka has lost what the group has read
+				local = min(local, max(s.Mirrored, s.Shared()))
+			}
+		}
+		if s.Tail < s.KafkaEnd { // the group has not read the tail
+			local = min(local, s.Shared())
+		}
+		if known {
+			t.Placed = append(t.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
+		}
+	}
+}
