@@ -28,10 +28,12 @@ func TestApplicationsKeepTheirSettings(t *testing.T) {
 	kafka.SetFetchQuota("user", "billing", 12345)
 	kafkaConfigs(t, kafka.Bootstrap(), "--alter --client slow --add-config producer_byte_rate=10000,controller_mutation_rate=5")
 	joinUnservedGroups(t, from)
-	n := startStandby(t, kafka.Bootstrap(), "--set", "offsets.topic.num.partitions=1")
+	n := startStandby(t, kafka.Bootstrap(), "--set", "offsets.topic.num.partitions=1", "--set", "mirror.scram.sync.ms=3600000")
 	n.awaitSyncNote("quotas", "2 client quotas copied")
 	_, check, _ := n.tidemark("mirror", "check", "standby")
 	mustSay(t, "mirror check", strings.Join(strings.Fields(check), " "), `not enforced here: \S*controller_mutation_rate`, "enables delegation tokens", "streams group protocol.*counter")
+	addUserAndCheck(t, n, kafka.Bootstrap(), "FAIL users")
+	addUserAndCheck(t, n, n.kafka, "PASS users")
 	want, got := topicConfigValues(t, from), topicConfigValues(t, client(t, n.kafka))
 	for name, value := range want {
 		if here, ok := got[name]; !ok || here != value {
@@ -166,4 +168,20 @@ admin.connect().then(() => admin.createTopics({topics: [{topic: 'x'}]})).then(co
 	n := startNode(t, "serve")
 	module := filepath.Join(filepath.Dir(cluster.Libs(t)), "js", "node_modules", "kafkajs")
 	mustSay(t, "kafkajs", strings.Join(runReader(t.Context(), t, "node", "-e", script, module, n.kafka), " "), `^true$`)
+}
+
+// addUserAndCheck requires the check to notice a new user without a periodic sync.
+func addUserAndCheck(t *testing.T, n *node, bootstrap, item string) {
+	user := []kadm.UpsertSCRAM{{User: "billing", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}}
+	_, err := kadm.NewClient(client(t, bootstrap)).AlterUserSCRAMs(t.Context(), nil, user)
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, time.Minute, item, func() error {
+		_, check, _ := n.tidemark("mirror", "check", "standby")
+		if !strings.Contains(strings.Join(strings.Fields(check), " "), item) {
+			return errors.New(check)
+		}
+		return nil
+	})
 }

@@ -43,6 +43,28 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 			return "", err
 		}
 	}
+	detail := syncer.compareUsers(users)
+	if refused != nil {
+		return detail, fmt.Errorf("the source does not export its SCRAM credentials: %w", refused)
+	}
+	return detail, nil
+}
+
+// RecheckUsers compares the two clusters' users now. It copies and removes nothing, and leaves errors to the sync.
+func (syncer *Syncer) RecheckUsers(ctx context.Context) {
+	src, ok := syncer.link.Client.(securitySource)
+	down, met := syncer.link.Health.Last(host.SyncMetadata)
+	if !ok || !met || down != "" || syncer.link.Settings().ScramSyncMs < 0 {
+		return
+	}
+	users, err := src.ScramUsers(ctx)
+	if err == nil {
+		syncer.compareUsers(users)
+	}
+}
+
+// compareUsers updates the readiness notes about the source's users, and returns a summary.
+func (syncer *Syncer) compareUsers(users []source.ScramUser) string {
 	image := syncer.link.Node.Image()
 	mechanisms := map[int8]string{1: meta.ScramSHA256, 2: meta.ScramSHA512}
 	var missing []string
@@ -70,10 +92,7 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 		detail += fmt.Sprintf(", %d without a password here: %s%s; set them here (kafka-configs --alter --entity-type users)",
 			len(missing), strings.Join(missing[:min(len(missing), namesTold)], ", "), more)
 	}
-	if refused != nil {
-		return detail, fmt.Errorf("the source does not export its SCRAM credentials: %w", refused)
-	}
-	return detail, nil
+	return detail
 }
 
 // copyCredentials writes the source's credentials, and removes the copied ones that it has deleted.

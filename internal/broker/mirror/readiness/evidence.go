@@ -211,6 +211,7 @@ func (c *Collector) Resync(ctx context.Context) {
 	defer cancel()
 	began := types.Millis(clock.Now(c.link.Ctx).UnixMilli())
 	c.metadata.SyncNow()
+	c.metadata.RecheckUsers(ctx)
 	for _, name := range []string{host.SyncConfigs, metasync.SyncInspect, host.SyncGroups} {
 		for host.Sleep(ctx, 10*time.Millisecond) {
 			down, _ := c.link.Health.Last(host.SyncMetadata)
