@@ -25,6 +25,7 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if c.Output == "json" || c.Output == "yaml" {
 		err = c.Print(s.Out, check, nil)
 	} else {
+		fmt.Fprintln(s.Out, readinessLine(check))
 		fmt.Fprintln(s.Out, verdictLine(&check.Verdict))
 		printItems(s.Out, c.Target, check.Items)
 	}
@@ -32,6 +33,14 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		err = fmt.Errorf("%w: mirror %s is not ready for a failover: %s failed", cmdenv.ErrUnmet, c.Name, verdict.Count(len(check.Failures()), "item"))
 	}
 	return err
+}
+
+// readinessLine answers the check's question. The verdict concerns only the copy, which can be complete while an item fails.
+func readinessLine(check verdict.Check) string {
+	if check.Ready {
+		return fmt.Sprintf("Mirror %s is ready for a failover.", cmdenv.Escape(check.Mirror))
+	}
+	return fmt.Sprintf("Mirror %s is NOT READY for a failover.", cmdenv.Escape(check.Mirror))
 }
 
 // printItems prints readiness items. A cause that several have in common is stated once.
