@@ -156,6 +156,8 @@ guest: $(BIN) $(RELEASE_BIN) jars ## the deb under systemd and the image under p
 
 ROLL ?= $(RELEASES)
 upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward under load from those in ROLL (default: all)
+	@git diff --quiet $(lastword $(RELEASES)) -- deploy/package/server.properties || \
+	  { echo "deploy/package/server.properties has changed, so dpkg would stop each upgrade with a question"; exit 1; }
 	for old in $(RELEASES); do echo "upgrading from $$old"; \
 	  case " $(ROLL) " in *" $$old "*) rolling=./test/e2e/ ;; *) rolling= ;; esac; \
 	  TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ $$rolling || exit 1; done
