@@ -143,7 +143,8 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	}
 	compared := local
 	compared.Read = v.reader(&v.comparedBytes)
-	k.readBack = func(stored types.Offset) error {
+	v.readBack.verified = func() types.Offset { return c.Verified.Next }
+	v.readBack.verify = func(stored types.Offset) error {
 		err := c.Verify(k, v.kafkaLog(kafka.Start, stored), compared)
 		if source.CodeOf(err) == errcode.OffsetOutOfRange { // skipExpired decides once the writes are complete
 			return nil
@@ -152,8 +153,11 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	}
 	decided := local
 	decided.End = v.marks.LastStable
-	if err := c.Write(k, decided); err != nil || kind == Copy {
+	if err := c.Write(k, decided); err != nil {
 		return err
+	}
+	if kind == Copy {
+		return v.readBack.finish(c.Written.Next)
 	}
 	kafka.End = c.Written.Next
 	if err := c.Verify(k, kafka, local); err != nil {

@@ -89,13 +89,18 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 
 // guarded keeps a defect from crashing the primary again each time the return resumes.
 func guarded(v *visit, f func(*visit) error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = halts.Outdatedf("internal error: %v", p)
-		}
-	}()
+	defer haltOnPanic(&err)
 	if v.bounds != nil && v.bounds.Err != nil {
 		return v.bounds.Err
 	}
+	defer v.readBack.discard()
 	return f(v)
+}
+
+// haltOnPanic must be deferred.
+func haltOnPanic(err *error) {
+	p := recover()
+	if p != nil {
+		*err = halts.Outdatedf("internal error: %v", p)
+	}
 }

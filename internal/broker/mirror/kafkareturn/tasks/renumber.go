@@ -118,7 +118,8 @@ func (v *visit) copyRenumbered(kind string, k *target, c *renumber.Copy, local r
 	}
 	compared := local
 	compared.Read = v.reader(&v.comparedBytes)
-	k.readBack = func(stored types.Offset) error { return c.Verify(k.Range(0, max(stored, c.Table.End.Kafka)), compared) }
+	v.readBack.verified = func() types.Offset { return c.Table.End.Kafka }
+	v.readBack.verify = func(end types.Offset) error { return c.Verify(k.Range(0, max(end, c.Table.End.Kafka)), compared) }
 	err = c.Extend(k, local)
 	switch final := max(v.marks.LogEnd, v.FinalEnd); {
 	case err != nil:

@@ -34,9 +34,6 @@ type target struct {
 	began    bool
 
 	stream *source.Stream
-	// readBack, if set, verifies what Kafka has stored while later batches are on their way.
-	readBack   func(stored types.Offset) error
-	unverified int
 	// markersInFlight is set if the stream has sent a marker since its last Wait.
 	markersInFlight bool
 }
@@ -68,13 +65,12 @@ func (t *target) Send(raw []byte, at types.Offset) error {
 		}
 		name = s.Name
 	}
-	if t.readBack != nil && t.unverified+len(raw) > int(max(readBytes, t.fetchBytes/2)) && !t.markersInFlight {
-		t.unverified = 0
-		if err := t.readBack(t.stream.Stored); err != nil {
+	if !t.markersInFlight {
+		if err := t.readBack.advance(t.fetch, t.stream.Stored); err != nil {
 			return err
 		}
 	}
-	t.unverified += len(raw)
+	t.readBack.unverified += len(raw)
 	return t.stream.Produce(name, raw, at)
 }
 

@@ -35,6 +35,7 @@ type visit struct {
 	publish func()
 	// fetchBytes is this lane's share of readBackBytes.
 	fetchBytes int32
+	readBack   readBack
 
 	partition host.Partition // nil until openLocal
 	marks     log.View
@@ -94,21 +95,27 @@ func (v *visit) leading() (err error) {
 
 // kafkaLog returns a range of Kafka's log below its high watermark.
 func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
-	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) ([]byte, error) {
-		p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition),
-			source.FetchPartition{TopicPartition: v.TopicPartition,
-				TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch,
-				LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
-		if err != nil {
-			return nil, err
-		}
-		defer response.Release()
-		if err = cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil)); err == nil && len(p.Records) == 0 {
-			err = fmt.Errorf("no records came from Kafka for offset %d", from)
-		}
-		v.kafkaBytes = append(v.kafkaBytes[:0], p.Records...)
+	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) (_ []byte, err error) {
+		v.kafkaBytes, err = v.readBack.read(v.fetch, v.kafkaBytes, from)
 		return v.kafkaBytes, err
 	}}
+}
+
+// fetch is a fetchFunc, which may run beside the visit's other work.
+func (v *visit) fetch(buffer []byte, from types.Offset) ([]byte, error) {
+	p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition),
+		source.FetchPartition{TopicPartition: v.TopicPartition,
+			TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch,
+			LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
+	if err != nil {
+		return nil, err
+	}
+	defer response.Release()
+	err = cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
+	if err == nil && len(p.Records) == 0 {
+		err = fmt.Errorf("no records came from Kafka for offset %d", from)
+	}
+	return append(buffer, p.Records...), err
 }
 
 // settledLog returns all of Kafka's log, unless a write is still being replicated.
