@@ -63,6 +63,11 @@ func (d *driver) putBackOffsets(ctx context.Context, notes *findings.List) (map[
 	if err != nil {
 		return nil, err
 	}
+	// If an abort cannot translate an offset, it gets the copy's first one. That must not replace a translated offset.
+	corrected = slices.DeleteFunc(corrected, func(o meta.RestoredOffset) bool {
+		t := d.ret.Topic(o.Topic)
+		return t.Series != "" && o.Offset == t.Partitions[o.Partition].Begin
+	})
 	skipped, err := commitWherePossible(ctx, d.kafka, corrected)
 	if err != nil {
 		return nil, err

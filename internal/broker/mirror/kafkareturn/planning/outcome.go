@@ -28,7 +28,10 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	}
 	p.shown.Grants = append(p.shown.Grants, grants...)
 	rebuilt := planrecord.NamesOf(p.deleted(p.ret.Topics))
-	affected := func(share string) bool { return len(rebuilt) > 0 || namelist.Has(p.moving.Names, share) }
+	placed := p.earlierPlacements()
+	affected := func(share string) bool {
+		return len(rebuilt) > 0 || len(placed) > 0 || namelist.Has(p.moving.Names, share)
+	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
 		Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected,
 	})
@@ -42,7 +45,7 @@ func (p *planner) planOutcome(ctx context.Context) error {
 		before.Topics[name] = t
 	}
 	before.ACLs, before.Quotas = p.carried.acls, p.carried.quotas
-	kept, err := p.planOldOffsets(ctx, before, rebuilt)
+	kept, err := p.planOldOffsets(ctx, before, rebuilt, placed)
 	if err != nil {
 		return err
 	}
@@ -57,7 +60,7 @@ func (p *planner) planOutcome(ctx context.Context) error {
 // planOldOffsets records the positions that the return overwrites, and those that Kafka deletes
 // with rebuilt topics. It returns those of the latter that the return can give back.
 func (p *planner) planOldOffsets(
-	ctx context.Context, before kafkastate.Snapshot, rebuilt []string,
+	ctx context.Context, before kafkastate.Snapshot, rebuilt []string, placed placements,
 ) (kept []meta.RestoredOffset, err error) {
 	if localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans {
 		return nil, nil
@@ -68,7 +71,6 @@ func (p *planner) planOldOffsets(
 		return nil, err
 	}
 	var active []string
-	placed := p.earlierPlacements()
 	for _, o := range groups.On(rebuilt) {
 		surveys := p.surveys[o.Topic]
 		if int(o.Partition) >= len(surveys) {
@@ -92,13 +94,16 @@ func (p *planner) planOldOffsets(
 			active = append(active, o.Group)
 		}
 	}
-	p.waitForMembers(slices.Compact(active))
 	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool {
 		return namelist.Has(rebuilt, o.Topic)
 	})
-	p.keepPlacements(overwritten, placed)
+	corrected := p.keepPlacements(overwritten, placed)
+	p.waitForMembers(slices.Compact(namelist.Sorted(append(active, groups.Running(corrected)...))))
 	p.ret.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
-	return kept, nil
+	if len(corrected) == 0 {
+		return kept, nil
+	}
+	return kept, p.requireGroups(ctx, planrecord.GroupsOf(corrected))
 }
 
 // sameOffsetsBelow returns the offset below which the two logs have each record at the same offset.

@@ -2,6 +2,7 @@ package planning
 
 import (
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
+	"tidemark/internal/broker/mirror/kafkareturn/namelist"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -43,7 +44,11 @@ func (p *planner) earlierPlacements() placements {
 	}
 	for _, o := range last.OldOffsets {
 		surveys := p.surveys[o.Topic]
-		if unprepared[o.Topic] && int(o.Partition) < len(surveys) && surveys[o.Partition].KafkaEnd == 0 {
+		if !unprepared[o.Topic] || int(o.Partition) >= len(surveys) {
+			continue
+		}
+		recreated := last.Topic(o.Topic).KafkaID != p.ret.Topic(o.Topic).KafkaID
+		if recreated || surveys[o.Partition].KafkaEnd == 0 {
 			placed[bare(o)] = o.Offset
 		}
 	}
@@ -51,9 +56,10 @@ func (p *planner) earlierPlacements() placements {
 }
 
 // keepPlacements stores what is known of Kafka's offsets in the topics that the plan continues.
-func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placements) {
+// It returns those that may need a correction and that the cutover does not set.
+func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placements) (corrected []meta.RestoredOffset) {
 	if localstate.FeatureLevel(p.env) < meta.LevelLongRunning {
-		return
+		return nil
 	}
 	for _, o := range present {
 		t := p.ret.Topic(o.Topic)
@@ -71,8 +77,14 @@ func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placement
 		if s.Tail < s.KafkaEnd { // the group has not read the tail
 			local = min(local, s.Shared())
 		}
-		if known {
-			t.Placed = append(t.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
+		if !known {
+			continue
+		}
+		t.Placed = append(t.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
+		mayChange := t.Renumber || t.Partitions[o.Partition].Map.Position(local) != o.Offset
+		if mayChange && !namelist.Has(p.moving.Names, o.Group) {
+			corrected = append(corrected, o)
 		}
 	}
+	return corrected
 }
