@@ -88,7 +88,7 @@ func (m *restoring) sameLog(number int32, ours, theirs judge.Log) error {
 	return errors.Join(
 		errorUnless(ours.Start == theirs.Start || trimmed, "the log starts at %d instead of %d", ours.Start, theirs.Start),
 		errorUnless(ours.End == theirs.End || trimmed, "the log ends at %d instead of %d", ours.End, theirs.End),
-		errorUnless(reflect.DeepEqual(a, b), "the records are %v instead of %v", a, b))
+		errorUnless(len(a)+len(b) == 0 || reflect.DeepEqual(a, b), "the records are %v instead of %v", a, b))
 }
 
 // archiveSetting escapes the directory, which has a "#" in every batch but the first.
