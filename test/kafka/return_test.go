@@ -44,6 +44,7 @@ func TestReturn(t *testing.T) {
 			{"replaced", returnCase.replaced}, {"live", returnCase.live}, {"fence", returnCase.fence}, {"kills", returnCase.kills},
 			{"renumbered", returnCase.renumbered}, {"unequal", returnCase.unequalReplicas},
 			{"expiredupdates", returnCase.expiredUpdates}, {"aborts", returnCase.repeatedAborts},
+			{"firsttransaction", returnCase.firstTransaction},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				nodes := 1

@@ -127,6 +127,22 @@ func (r returnCase) repeatedAborts() {
 	r.awaitCommitted(r.kafka, group, continued, read)
 }
 
+// firstTransaction previews a partly renumbered return before any transactional producer has started here.
+func (r returnCase) firstTransaction() {
+	input, output := r.seed(r.kafka, ".input"), r.seed(r.kafka, ".output")
+	r.transact(r.kafka, output, 1)
+	r.failOver(input, output)
+	request := status.ReturnRequest{Renumber: []string{output}, Rebuild: []string{output},
+		AdminConfig: new(restoreCase).adminProperties()}
+	before, err := r.api.PreviewReturn(r.ctx, "standby", request)
+	r.must(err)
+	r.transact(r.here, output, 1)
+	after, err := r.api.PreviewReturn(r.ctx, "standby", request)
+	if err != nil || before.Plan == "" || after.Plan != before.Plan {
+		r.t.Errorf("plan %q has become %q: %v %v", before.Plan, after.Plan, before.Blockers, err)
+	}
+}
+
 // expiredUpdates returns a compacted topic that has lost its first writes here, whose keys Kafka still has.
 func (r returnCase) expiredUpdates() {
 	table := r.seed(r.kafka, ".windows", "cleanup.policy", "compact,delete")

@@ -66,6 +66,8 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 	if !t.Renumber {
 		p.backlog.Add(backlog)
 	}
+	// A renumbered topic's transactional producers may start here after the preview, which must not outdate the plan.
+	p.backlog.Transactional = p.backlog.Transactional || backlog.Transactional
 	p.place(&t, surveys)
 	p.checkNewPartitions(&t)
 	if d := p.drafts[name]; d != nil {
