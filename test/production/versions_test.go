@@ -28,8 +28,8 @@ func TestReturnWithOlderAPIs(t *testing.T) {
 	}
 	s := production.Start(t, production.Profile{Platform: platform})
 	s.CreateTopic("orders", 1, nil)
-	s.AwaitCopy()
 	o, ctx := operator{t, s}, t.Context()
+	o.mustRun("tidemark mirror wait standby") // AwaitCopy would miss a topic that Kafka does not list yet
 	o.mustRun("tidemark mirror switchover standby --yes")
 
 	o.mustRun("tidemark topic create trimmed")
