@@ -158,6 +158,8 @@ func (p *memPartition) OnProgress(f func()) func() {
 
 // fakeNode is the broker around a coordinator.
 type fakeNode struct {
+	point []types.Offset // of a consistent failover in progress, by partition
+
 	api.Topics
 	image   atomic.Pointer[meta.Image]
 	mu      sync.Mutex
@@ -208,11 +210,19 @@ func (n *fakeNode) setTopics(offsets bool) {
 			if n.fenced && id != offsetsTopicID {
 				rec.Fence = &meta.Fence{ClusterID: "other", StartID: "start"}
 			}
+			if n.point != nil && id != offsetsTopicID {
+				rec.Mirror = &meta.MirrorState{Name: "m", State: meta.MirrorMirroring, StartID: "start"}
+			}
 			if n.starting && id != offsetsTopicID {
 				rec.Mirror = &meta.MirrorState{Name: "m", State: meta.MirrorStarting, StartID: "start"}
 			}
 			kvs = append(kvs, meta.KV{Key: keys.Partition(id, i), Value: rec.Encode(), CreateRevision: 1, ModRevision: 1})
 		}
+	}
+	if n.point != nil {
+		cut := &meta.ConsistentCut{ID: "c", StartID: "start", Offsets: map[string][]types.Offset{n.dataID.String(): n.point}}
+		rec := meta.MirrorRecord{Name: "m", Want: meta.WantStopped, StartID: "start", Cut: cut}
+		kvs = append(kvs, meta.KV{Key: keys.Mirror("m"), Value: rec.Encode(), CreateRevision: 1, ModRevision: 1})
 	}
 	if !n.dataID.IsZero() {
 		add(n.dataID, "data", 2)

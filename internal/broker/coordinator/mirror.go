@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
@@ -30,26 +31,35 @@ type SyncResult struct {
 	Pending []OffsetAndMeta
 }
 
-// SyncOffsets writes a source group's committed offsets into the group of the
-// same name, if it has no local members, and none beyond the high watermark of its
-// partition (DESIGN §6.3, invariant GroupNotAhead), and none into a partition that was
-// promoted meanwhile. The log ends are read when
-// the loop takes the request, so that a ClampAll that follows a cut sees
-// whatever was written before it. It waits while the groups load. The errors
-// are wire codes: NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE and so on: try again later.
-func (c *Coordinator) SyncOffsets(ctx context.Context, groupID string, offsets []OffsetAndMeta) (SyncResult, error) {
-	return c.SyncOffsetsWithin(ctx, groupID, offsets, nil)
+// Ends holds log end offsets by partition.
+type Ends = map[types.TopicPartition]types.Offset
+
+// SyncOffsets writes a source group's committed offsets into the group of the same name, if it has no local members.
+// It writes none beyond its partition's high watermark or consistent point, and none for a promoted partition
+// (invariant GroupNotAhead). reported has the leaders' high watermarks, and may be nil or old.
+// It waits while the groups load. Its errors are retriable wire codes, such as NOT_COORDINATOR.
+func (c *Coordinator) SyncOffsets(
+	ctx context.Context, groupID string, offsets []OffsetAndMeta, reported Ends,
+) (SyncResult, error) {
+	return c.syncOffsets(ctx, groupID, offsets, reported, nil)
 }
 
-// SyncOffsetsWithin is SyncOffsets for partitions of which this node may hold no
-// replica, or that were promoted: ends are log ends that their leaders have told, at
-// which these were mirrors or were promoted.
-func (c *Coordinator) SyncOffsetsWithin(ctx context.Context, groupID string, offsets []OffsetAndMeta, ends map[types.TopicPartition]types.Offset) (SyncResult, error) {
+// SyncOffsetsWithin is SyncOffsets for partitions that no longer follow the source, and ended at final.
+func (c *Coordinator) SyncOffsetsWithin(
+	ctx context.Context, groupID string, offsets []OffsetAndMeta, final Ends,
+) (SyncResult, error) {
+	return c.syncOffsets(ctx, groupID, offsets, nil, final)
+}
+
+// syncOffsets reads the partitions' state in the groups' loop, so that a later ClampAll sees what it has written.
+func (c *Coordinator) syncOffsets(
+	ctx context.Context, groupID string, offsets []OffsetAndMeta, reported, final Ends,
+) (SyncResult, error) {
 	if _, err := c.topic.Ensure(ctx); err != nil {
 		return SyncResult{}, err
 	}
 	r, code := submit[group.MirrorOffsetsResponse](ctx, c.home(groupID), true, func(id group.RequestID) group.Event {
-		return group.MirrorOffsets{Request: id, Group: groupID, Offsets: c.withLogEnds(offsets, ends)}
+		return group.MirrorOffsets{Request: id, Group: groupID, Offsets: c.withLogEnds(offsets, reported, final)}
 	})
 	switch code = oneOf(code, r.Code); code {
 	case errcode.None:
@@ -72,7 +82,7 @@ func (c *Coordinator) SyncOffsetsWithin(ctx context.Context, groupID string, off
 	return out, nil
 }
 
-func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicPartition]types.Offset) []group.MirrorOffset {
+func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, reported, final Ends) []group.MirrorOffset {
 	image := c.o.Image()
 	all := make([]group.MirrorOffset, len(offsets))
 	for i, o := range offsets {
@@ -87,13 +97,36 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, told map[types.TopicP
 			if here && m.Mirrored {
 				m.LogEnd = end
 			}
-			if end, ok := told[o.TopicPartition]; ok { // a follower's high watermark trails its leader's
+			if end, ok := reported[o.TopicPartition]; ok && m.Mirrored { // a follower's high watermark trails its leader's
+				m.LogEnd = max(m.LogEnd, end)
+			}
+			if point, ok := PendingCut(image, o.TopicPartition); ok {
+				m.LogEnd = min(m.LogEnd, point)
+			}
+			if end, ok := final[o.TopicPartition]; ok {
 				m.LogEnd = max(m.LogEnd, end)
 			}
 		}
 		all[i] = m
 	}
 	return all
+}
+
+// PendingCut returns the offset at which a consistent failover is about to promote a partition.
+func PendingCut(image *meta.Image, tp types.TopicPartition) (types.Offset, bool) {
+	t, ok := image.TopicByName(tp.Topic)
+	if !ok {
+		return 0, false
+	}
+	rec, _ := image.Partition(t.ID, tp.Partition)
+	if rec == nil || rec.Mirror == nil || !rec.IsMirror() {
+		return 0, false
+	}
+	m, ok := image.Mirror(rec.Mirror.Name)
+	if !ok {
+		return 0, false
+	}
+	return mirror.CutOf(m.Record, meta.PartitionID{Topic: t.ID, Number: tp.Partition}, rec.Mirror.StartID)
 }
 
 // isMirrored reports whether the source's offsets apply to what a partition's log held a moment ago.

@@ -20,16 +20,16 @@ func TestSyncOffsets(t *testing.T) {
 	n.lead(t, c)
 	n.setLogEnd(0, 10)
 	elsewhere := OffsetAndMeta{TopicPartition: types.TopicPartition{Topic: "unknown"}, Offset: 1}
-	r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 11), sourceOffset(1, 0), elsewhere})
+	r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 11), sourceOffset(1, 0), elsewhere}, nil)
 	if err != nil || len(r.Applied) != 0 || len(r.Pending) != 3 {
 		t.Fatalf("beyond the log end: %+v, %v", r, err)
 	}
 	n.setLogEnd(0, 11)
-	r, err = c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 11)})
+	r, err = c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 11)}, nil)
 	if err != nil || len(r.Applied) != 1 || r.Applied[0] != sourceOffset(0, 11) {
 		t.Fatalf("at the log end: %+v, %v", r, err)
 	}
-	r, err = c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 11)})
+	r, err = c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 11)}, nil)
 	if err != nil || r.Unchanged != 1 {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
@@ -38,7 +38,7 @@ func TestSyncOffsets(t *testing.T) {
 		t.Fatalf("committed: %+v, %v", all, err)
 	}
 	member(t, ctx, c, "g")
-	r, err = c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 5)})
+	r, err = c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 5)}, nil)
 	if err != nil || !r.HasMembers || len(r.Applied) != 0 || committed(t, ctx, c, "g") != 11 {
 		t.Fatalf("into a group with members: %+v, %v", r, err)
 	}
@@ -54,12 +54,12 @@ func TestSyncOffsetsWaitForAFailbacksTruncation(t *testing.T) {
 	n.setTopics(true)
 	n.setLogEnd(0, 30)
 	offsets := []OffsetAndMeta{sourceOffset(0, 25)}
-	if r, err := c.SyncOffsets(ctx, "g", offsets); err != nil || len(r.Pending) != 1 {
+	if r, err := c.SyncOffsets(ctx, "g", offsets, nil); err != nil || len(r.Pending) != 1 {
 		t.Fatalf("before the truncation: %+v, %v", r, err)
 	}
 	n.starting = false
 	n.setTopics(true)
-	if r, err := c.SyncOffsets(ctx, "g", offsets); err != nil || len(r.Applied) != 1 {
+	if r, err := c.SyncOffsets(ctx, "g", offsets, nil); err != nil || len(r.Applied) != 1 {
 		t.Fatalf("while mirroring: %+v, %v", r, err)
 	}
 }
@@ -74,8 +74,11 @@ func TestSyncOffsetsAfterAPromotion(t *testing.T) {
 	n.setTopics(true)
 	n.setLogEnd(0, 30) // promoted at 20
 	late := []OffsetAndMeta{sourceOffset(0, 25)}
-	if r, err := c.SyncOffsets(ctx, "g", late); err != nil || len(r.Pending) != 1 {
+	if r, err := c.SyncOffsets(ctx, "g", late, nil); err != nil || len(r.Pending) != 1 {
 		t.Fatalf("read before the promotion: %+v, %v", r, err)
+	}
+	if r, err := c.SyncOffsets(ctx, "g", late, Ends{late[0].TopicPartition: 28}); err != nil || len(r.Pending) != 1 {
+		t.Fatalf("with an end that the leader reported before the promotion: %+v, %v", r, err)
 	}
 	taken := map[types.TopicPartition]types.Offset{late[0].TopicPartition: 20}
 	if r, err := c.SyncOffsetsWithin(ctx, "g", late, taken); err != nil || len(r.Pending) != 1 {
@@ -92,7 +95,7 @@ func TestALaggingFollowerDoesNotHoldBackOffsets(t *testing.T) {
 	n.lead(t, c)
 	n.setLogEnd(0, 15)
 	offsets := []OffsetAndMeta{sourceOffset(0, 20)}
-	if r, err := c.SyncOffsetsWithin(ctx, "g", offsets, map[types.TopicPartition]types.Offset{offsets[0].TopicPartition: 20}); err != nil || len(r.Applied) != 1 {
+	if r, err := c.SyncOffsets(ctx, "g", offsets, Ends{offsets[0].TopicPartition: 20}); err != nil || len(r.Applied) != 1 {
 		t.Fatalf("within the leader's high watermark: %+v, %v", r, err)
 	}
 }
@@ -102,12 +105,12 @@ func TestSyncOffsetsMakesTopic(t *testing.T) {
 	n, ctx := newFakeNode(1), testContext(t)
 	c := n.start(t)
 	n.setLogEnd(0, 10)
-	if _, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 1)}); !errors.Is(err, wire.ErrNotCoordinator) {
+	if _, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 1)}, nil); !errors.Is(err, wire.ErrNotCoordinator) {
 		t.Fatalf("before the election: %v", err)
 	}
 	c.Elected(0, 1)
 	// It waits for the load.
-	if r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 1)}); err != nil || len(r.Applied) != 1 {
+	if r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 1)}, nil); err != nil || len(r.Applied) != 1 {
 		t.Fatalf("after the election: %+v, %v", r, err)
 	}
 }
@@ -132,7 +135,7 @@ func TestClampOffsets(t *testing.T) {
 	}
 	synced := make(chan error, 1)
 	go func() {
-		_, err := c.SyncOffsets(ctx, "mirrored", []OffsetAndMeta{sourceOffset(0, 100)})
+		_, err := c.SyncOffsets(ctx, "mirrored", []OffsetAndMeta{sourceOffset(0, 100)}, nil)
 		synced <- err
 	}()
 	waitFor(t, entered)
@@ -203,8 +206,24 @@ func TestSyncOffsetsLeaveAFencedPartitionAlone(t *testing.T) {
 	n.fenced = true
 	n.setTopics(true)
 	n.setLogEnd(0, 30)
-	r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 25)})
+	r, err := c.SyncOffsets(ctx, "g", []OffsetAndMeta{sourceOffset(0, 25)}, nil)
 	if err != nil || len(r.Pending) != 1 {
 		t.Fatalf("%+v, %v", r, err)
+	}
+}
+
+func TestNoOffsetIsCopiedBeyondAConsistentPoint(t *testing.T) {
+	n, ctx := newFakeNode(2), testContext(t)
+	c := n.start(t)
+	n.lead(t, c)
+	n.point = []types.Offset{20, 0}
+	n.setTopics(true)
+	n.setLogEnd(0, 30)
+	late := []OffsetAndMeta{sourceOffset(0, 25)}
+	for _, reported := range []Ends{nil, {late[0].TopicPartition: 30}} {
+		r, err := c.SyncOffsets(ctx, "g", late, reported)
+		if at := committed(t, ctx, c, "g"); err != nil || len(r.Pending) != 1 || at > 20 {
+			t.Errorf("with the ends %v, the group is at %d: %+v, %v", reported, at, r, err)
+		}
 	}
 }

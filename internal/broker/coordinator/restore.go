@@ -32,7 +32,7 @@ func (c *Coordinator) RestoreOffsets(ctx context.Context, groupID string, offset
 	if c.home(groupID) == nil { // every node is given every group
 		return errcode.NotCoordinator
 	}
-	list := c.withLogEnds(offsets, nil)
+	list := c.withLogEnds(offsets, nil, nil)
 	for i := range list {
 		list[i].LogEnd, list[i].Delete = list[i].Offset, list[i].Offset < 0
 	}

@@ -217,3 +217,15 @@ func Missing(m meta.PromotionRecord) (from, to types.Offset, known bool) {
 	}
 	return m.LogEnd, max(m.LogEnd, m.SourceEnd), true
 }
+
+// CutOf returns the offset at which a consistent failover in progress promotes a partition.
+func CutOf(rec *meta.MirrorRecord, id meta.PartitionID, startID string) (types.Offset, bool) {
+	if rec == nil || rec.Cut == nil || rec.Cut.StartID != startID {
+		return 0, false
+	}
+	list := rec.Cut.Offsets[id.Topic.String()]
+	if int(id.Number) >= len(list) || list[id.Number] < 0 {
+		return 0, false
+	}
+	return list[id.Number], true
+}

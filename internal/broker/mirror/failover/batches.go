@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/clock"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -77,7 +78,7 @@ func (pr *Promoter) freeze(ctx context.Context, todo []promoting) []frozen {
 		if mirror.Cut == nil || mirror.Cut.StartID != mirror.StartID {
 			continue
 		}
-		if at, ok := host.CutOf(mirror, p.id, mirror.StartID); !ok || at != p.end {
+		if at, ok := core.CutOf(mirror, p.id, mirror.StartID); !ok || at != p.end {
 			p.end = types.NoOffset
 		}
 	}

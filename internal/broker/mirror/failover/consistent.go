@@ -162,7 +162,7 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 				continue
 			}
 			tp := types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}
-			at, in := host.CutOf(e.Record, p.ID, p.Record.Mirror.StartID)
+			at, in := core.CutOf(e.Record, p.ID, p.Record.Mirror.StartID)
 			pending = pending || in
 			switch asked := host.Selects(topics, t.Record.Name); {
 			case in && asked:
@@ -456,7 +456,7 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 	if !ok || rec == nil || !rec.IsMirror() {
 		return nil
 	}
-	if at, ok := host.CutOf(e.Record, id, rec.Mirror.StartID); ok {
+	if at, ok := core.CutOf(e.Record, id, rec.Mirror.StartID); ok {
 		req.At, req.Compacted = &at, slices.Contains(e.Record.Cut.Compacted[id.Topic.String()], id.Number)
 		return nil
 	}
@@ -466,22 +466,18 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 	return nil
 }
 
-// followCut lowers what groups coordinated here have committed beyond the cut of
-// a consistent failover, wherever the partitions are led: before anybody reads there.
-func (pr *Promoter) followCut(ctx context.Context) error {
+// followCut moves the groups' offsets to the point of a consistent failover, at every coordinator.
+// No partition of todo may be promoted before it succeeds.
+func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
 	image := pr.link.Node.Image()
 	e, ok := image.Mirror(pr.link.Name)
 	if !ok || e.Record.Cut == nil || e.Record.Cut.StartID != e.Record.StartID {
 		return nil
 	}
 	var cuts []coordinator.Cut
-	for p := range image.Partitions() {
-		if p.Record == nil || !p.Record.IsMirror() || p.Record.Mirror.Name != pr.link.Name {
-			continue
-		}
-		t, known := image.Topic(p.ID.Topic)
-		if at, ok := host.CutOf(e.Record, p.ID, p.Record.Mirror.StartID); ok && known {
-			cuts = append(cuts, coordinator.Cut{TopicPartition: types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}, Offset: at})
+	for _, p := range todo {
+		if at, ok := coordinator.PendingCut(image, p.tp); ok {
+			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at})
 		}
 	}
 	if len(cuts) == 0 {
@@ -490,10 +486,9 @@ func (pr *Promoter) followCut(ctx context.Context) error {
 	if err := pr.groups.RestoreGroups(ctx); err != nil {
 		return err
 	}
-	lowered, err := pr.link.Groups.ClampAll(ctx, cuts)
-	pr.groups.TellLowered(lowered)
-	if err != nil {
-		return fmt.Errorf("cannot yet lower committed offsets to the consistent point: %w", err)
+	if err := pr.groups.LowerToPoint(ctx, e.Record.Cut.ID, cuts); err != nil {
+		return fmt.Errorf("cannot yet lower committed offsets to the consistent point "+
+			"(a failover without --consistent does not wait for that): %w", err)
 	}
 	return nil
 }

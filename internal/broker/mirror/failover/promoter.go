@@ -125,7 +125,7 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 	for i := range todo {
 		todo[i].start, todo[i].topicStart = start, topicStart
 	}
-	if err := pr.followCut(ctx); err != nil {
+	if err := pr.followCut(ctx, todo); err != nil {
 		return nil, err
 	}
 	faults := map[types.TopicPartition]string{}

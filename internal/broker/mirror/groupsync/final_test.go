@@ -24,11 +24,9 @@ func (replicaNode) Partition(types.TopicID, int32) (host.Partition, bool) {
 // laggingGroups is a coordinator whose local replica's high watermark is below every offset.
 type laggingGroups struct{ host.Groups }
 
-func (laggingGroups) SyncOffsets(_ context.Context, _ string, list []coordinator.OffsetAndMeta) (coordinator.SyncResult, error) {
-	return coordinator.SyncResult{Pending: list}, nil
-}
-
-func (laggingGroups) SyncOffsetsWithin(_ context.Context, _ string, list []coordinator.OffsetAndMeta, ends map[types.TopicPartition]types.Offset) (coordinator.SyncResult, error) {
+func (laggingGroups) SyncOffsets(
+	_ context.Context, _ string, list []coordinator.OffsetAndMeta, ends coordinator.Ends,
+) (coordinator.SyncResult, error) {
 	if list[0].Offset > ends[list[0].TopicPartition] {
 		return coordinator.SyncResult{Pending: list}, nil
 	}

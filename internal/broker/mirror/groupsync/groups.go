@@ -261,11 +261,6 @@ func tellLowered(env *host.Env, name string, list []coordinator.Lowered) {
 	}
 }
 
-// TellLowered emits an event for each offset that a truncation lowered.
-func (g *Syncer) TellLowered(list []coordinator.Lowered) {
-	tellLowered(g.link.Env, g.link.Name, list)
-}
-
 // writeWaiting writes the pending offsets of the groups coordinated here, up to the promoted ends.
 // It drops those that were read after the promotion, during a failback that was then undone.
 func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) error {

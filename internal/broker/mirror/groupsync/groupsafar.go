@@ -36,7 +36,7 @@ type toldEnds struct {
 // A final sync has no later round, so it asks leaders about local replicas too.
 func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.OffsetAndMeta) (coordinator.SyncResult, error) {
 	groups := g.link.Groups
-	res, err := groups.SyncOffsets(ctx, name, list)
+	res, err := groups.SyncOffsets(ctx, name, list, nil)
 	if err != nil || res.HasMembers {
 		return res, err
 	}
@@ -47,7 +47,7 @@ func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.Offs
 		return res, nil
 	}
 	ends := g.endsTold(ctx, far)
-	more, err := groups.SyncOffsetsWithin(ctx, name, far, ends)
+	more, err := groups.SyncOffsets(ctx, name, far, ends)
 	if err != nil || more.HasMembers {
 		return more, err
 	}
@@ -152,7 +152,7 @@ func (g *Syncer) settleDoubts(ctx context.Context) error {
 	}
 	if len(cuts) > 0 {
 		lowered, err := g.link.Groups.ClampAll(ctx, cuts)
-		g.TellLowered(lowered)
+		tellLowered(g.link.Env, g.link.Name, lowered)
 		if err != nil {
 			return fmt.Errorf("cannot yet lower committed offsets to the truncated log end: %w", err)
 		}

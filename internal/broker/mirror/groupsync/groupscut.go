@@ -123,8 +123,31 @@ func (g *Syncer) lowerEverywhere(ctx context.Context, cuts []coordinator.Cut) er
 	return g.peers.AtCoordinators(ctx, partGroupsCut, peer.Request{Mirror: g.link.Name, Cuts: cuts}, peer.QueryTimeout)
 }
 
+// LowerToPoint has every coordinator lower its offsets to the consistent point with the given id. Once it
+// succeeds, they all know the point, and copy no offset beyond it.
+func (g *Syncer) LowerToPoint(ctx context.Context, id string, cuts []coordinator.Cut) error {
+	for chunk := range slices.Chunk(cuts, cutsPerAsk) {
+		request := peer.Request{Mirror: g.link.Name, CutID: id, Cuts: chunk}
+		if err := g.peers.AtCoordinators(ctx, partGroupsCut, request, peer.QueryTimeout); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // groupsCutHere lowers what is committed above cuts in the groups coordinated here.
 func (h *handlers) groupsCutHere(ctx context.Context, p peer.Request) error {
+	if p.CutID != "" {
+		if err := h.env.AwaitCut(ctx, p.Mirror, p.CutID); err != nil {
+			return err
+		}
+		// A late request must not undo what applications have committed since the promotion.
+		image := h.env.Node.Image()
+		p.Cuts = slices.DeleteFunc(slices.Clone(p.Cuts), func(c coordinator.Cut) bool {
+			_, pending := coordinator.PendingCut(image, c.TopicPartition)
+			return !pending
+		})
+	}
 	lowered, err := h.env.Groups.ClampAt(ctx, p.Cuts, p.Offices)
 	tellLowered(h.env, p.Mirror, lowered)
 	if g := h.syncerOf(p.Mirror); g != nil {

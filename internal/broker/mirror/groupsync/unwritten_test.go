@@ -18,11 +18,13 @@ import (
 // usedGroups is laggingGroups, except that the group "used" has members and has committed offset 10.
 type usedGroups struct{ laggingGroups }
 
-func (g usedGroups) SyncOffsets(ctx context.Context, name string, list []coordinator.OffsetAndMeta) (coordinator.SyncResult, error) {
+func (g usedGroups) SyncOffsets(
+	ctx context.Context, name string, list []coordinator.OffsetAndMeta, ends coordinator.Ends,
+) (coordinator.SyncResult, error) {
 	if name == "used" {
 		return coordinator.SyncResult{HasMembers: true}, nil
 	}
-	return g.laggingGroups.SyncOffsets(ctx, name, list)
+	return g.laggingGroups.SyncOffsets(ctx, name, list, ends)
 }
 
 func (usedGroups) ListCommitted(_ context.Context, name string) ([]coordinator.OffsetAndMeta, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -19,21 +20,9 @@ func (env *Env) PresentCut(name string) *meta.ConsistentCut {
 	return e.Record.Cut
 }
 
-// CutOf is where a consistent failover under way promotes a partition.
-func CutOf(rec *meta.MirrorRecord, id meta.PartitionID, startID string) (types.Offset, bool) {
-	if rec == nil || rec.Cut == nil || rec.Cut.StartID != startID {
-		return 0, false
-	}
-	list := rec.Cut.Offsets[id.Topic.String()]
-	if int(id.Number) >= len(list) || list[id.Number] < 0 {
-		return 0, false
-	}
-	return list[id.Number], true
-}
-
 // InCut reports whether a consistent failover in progress includes the partition.
 func InCut(rec *meta.MirrorRecord, id meta.PartitionID, startID string) bool {
-	_, in := CutOf(rec, id, startID)
+	_, in := core.CutOf(rec, id, startID)
 	return in
 }
 

@@ -92,7 +92,9 @@ type Owned interface {
 
 // Groups is the group coordinator, as far as mirrors need it.
 type Groups interface {
-	SyncOffsets(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta) (coordinator.SyncResult, error)
+	SyncOffsets(
+		ctx context.Context, group string, offsets []coordinator.OffsetAndMeta, reported coordinator.Ends,
+	) (coordinator.SyncResult, error)
 	SyncOffsetsWithin(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta, ends map[types.TopicPartition]types.Offset) (coordinator.SyncResult, error)
 	RestoreOffsets(ctx context.Context, group string, offsets []coordinator.OffsetAndMeta) error
 	ClampAll(ctx context.Context, cuts []coordinator.Cut) ([]coordinator.Lowered, error)
