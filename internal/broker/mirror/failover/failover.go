@@ -74,6 +74,7 @@ func (svc *Service) Promote(ctx context.Context, p peer.Request, usable func()) 
 	st.Message = failoverMessage(name, st.Partitions, took, len(p.Topics) > 0)
 	st.Findings = slices.Concat(note.Outcome.Of("promoted").For(st.Message[0]), partitionFindings(st.Partitions),
 		note.Detail.Of("partition").For(st.Message[1:]...))
+	st.Add(unfinishedFindings(st.Partitions, faults))
 	st.Add(note.Warning.Of("source-reopened").For(svc.returningWords(name, p.StartID)...))
 	svc.env.Logger.Info("failed over", "mirror", name, "partitions", len(st.Partitions), "incomplete", len(faults), "says", strings.Join(st.Message, " "))
 	return st, nil
@@ -214,4 +215,21 @@ func partitionFindings(list []status.PartitionStatus) (notes []note.Note) {
 		}
 	}
 	return notes
+}
+
+// unfinishedFindings warns of partitions that are writable although a later step of their failover has failed.
+func unfinishedFindings(list []status.PartitionStatus, faults map[types.TopicPartition]string) []note.Note {
+	var names []string
+	var reason string
+	for _, p := range list {
+		name := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+		if p.IsWritable() && faults[name] != "" {
+			names, reason = append(names, name.String()), faults[name]
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return note.Warning.Of("unfinished").For(fmt.Sprintf("The failover of %s is not complete: %s. "+
+		"Repeat the command before you start their consumers.", verdict.Names(names), reason))
 }

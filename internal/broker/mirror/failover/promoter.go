@@ -113,7 +113,7 @@ func (pr *Promoter) awaitSwitchover(ctx context.Context) {
 const promotionTries = 20
 
 // promote promotes the mirror's partitions that this node leads, and returns the reason for each
-// that is not writable afterwards. It promotes nothing if start is an earlier generation (R23).
+// that is not finished afterwards. It promotes nothing if start is an earlier generation (R23).
 func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicStart string) (map[types.TopicPartition]string, error) {
 	settledBefore := pr.settled.Load()
 	unlock, err := pr.copiers.LockPromotion(ctx)
@@ -395,9 +395,7 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 	if len(due) > 0 {
 		err = pr.groups.AtFailover(ctx, due)
 	}
-	if err != nil {
-		pr.link.NoteFault(host.SyncGroups, err)
-	} else if len(topics) == 0 && len(faults) == 0 {
+	if err == nil && len(topics) == 0 && len(faults) == 0 {
 		pr.settled.Store(int64(image.Revision()))
 	}
 	for _, c := range ends {
@@ -408,6 +406,12 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 				At: pr.link.Node.Now(), Mirror: pr.link.Name, Kind: "PROMOTED", Topic: tp.Topic, Partition: tp.Partition, From: end, To: end,
 				Message: fmt.Sprintf("%s: promoted at offset %d, clients may write", tp, end),
 			})
+		}
+	}
+	if err != nil {
+		reason := "promoted, but the groups' offsets have not been adjusted yet: " + err.Error()
+		for _, c := range due {
+			faults[c.TopicPartition] = reason
 		}
 	}
 }
