@@ -118,6 +118,8 @@ type siteJudge struct {
 	kept     map[string]map[string]bool // what a machine's vault was seen to hold
 	wants    map[string]string          // what operators want of each mirror, by its name
 	consent  map[consentTo]string       // plans that starts quoted
+	// promisedIn is the lowest leader epoch of this cluster in which a batch of promised was promised.
+	promisedIn map[*grain]types.LeaderEpoch
 	// givenUp is the leader epoch in which an adoption last gave up a promised batch.
 	givenUp map[*grain]types.LeaderEpoch
 	// uncleanly are the partitions that had an unclean election here.
@@ -175,6 +177,7 @@ func newSiteJudge(a *arbiter, c *site) *siteJudge {
 		logs: map[*cluster.Held]*siteLog{}, before: map[string]*siteLog{}, promised: map[meta.PartitionID]map[*grain]bool{}, kept: map[string]map[string]bool{},
 		closed: map[meta.PartitionID]meta.Fence{}, uncleanly: map[meta.PartitionID]bool{}, timelines: map[writtenIn]string{}, adoptedAt: map[meta.PartitionID]time.Duration{}, copies: map[meta.PartitionID]time.Duration{}, wants: map[string]string{}, consent: map[consentTo]string{}, shrunk: -1,
 		givenUp: map[*grain]types.LeaderEpoch{}, leaders: map[writtenIn]types.BrokerID{},
+		promisedIn: map[*grain]types.LeaderEpoch{},
 	}
 }
 
@@ -257,7 +260,7 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 				if s.isGivenUp(g, e) {
 					continue
 				}
-				s.promise(h.ID, g)
+				s.promise(h.ID, g, e)
 			}
 		}
 	}
@@ -276,7 +279,7 @@ func (s *siteJudge) marks(m *cluster.Machine, h *cluster.Held, l *siteLog, v log
 	}
 }
 
-func (s *siteJudge) promise(id meta.PartitionID, g *grain) {
+func (s *siteJudge) promise(id meta.PartitionID, g *grain, in types.LeaderEpoch) {
 	if s.a.w.k.Exempts(kernel.AboveFailoverPoint, s.isAboveCut(id, g)) {
 		return // who leads until it hears of the promotion may show it still
 	}
@@ -284,6 +287,9 @@ func (s *siteJudge) promise(id meta.PartitionID, g *grain) {
 	if p == nil {
 		p = map[*grain]bool{}
 		s.promised[id] = p
+	}
+	if !p[g] || in < s.promisedIn[g] {
+		s.promisedIn[g] = in
 	}
 	p[g] = true
 }
@@ -297,7 +303,7 @@ func (s *siteJudge) Acked(m *cluster.Machine, id meta.PartitionID, base types.Of
 	l := s.logOf(m, h)
 	for i := len(l.seq) - 1; i >= 0 && l.seq[i].next > base; i-- {
 		if g := l.seq[i]; g.base == base && bodySum(g.raw) == bodySum(raw) {
-			s.promise(id, g)
+			s.promise(id, g, g.epoch)
 			return
 		}
 	}
@@ -517,9 +523,8 @@ func (s *siteJudge) owned(m *cluster.Machine, h *cluster.Held, l *siteLog) {
 	}
 }
 
-// keepsPromised is AckedIsKept: whoever begins to serve holds everything that this
-// cluster promised, as far as nothing released it. Who comes to serve an epoch that is
-// over already, with a lease that isn't, can't have what was written in later ones.
+// keepsPromised is AckedIsKept: a leader that begins to serve holds everything that this cluster has promised and
+// not released. One that has been replaced already cannot hold what its successors have written or mirrored.
 func (s *siteJudge) keepsPromised(m *cluster.Machine, h *cluster.Held, l *siteLog, e types.LeaderEpoch) {
 	if s.a.w.o.Compacted || len(s.promised[h.ID]) == 0 {
 		return
@@ -530,6 +535,10 @@ func (s *siteJudge) keepsPromised(m *cluster.Machine, h *cluster.Held, l *siteLo
 	}
 	var lacks *grain
 	for g := range s.promised[h.ID] {
+		replaced := s.records[h.ID] != nil && s.records[h.ID].LeaderEpoch > e
+		if replaced && s.promisedIn[g] > e {
+			continue
+		}
 		if g.next > l.start && g.epoch <= e && !have[g] && (lacks == nil || g.base < lacks.base || g.base == lacks.base && g.epoch < lacks.epoch) {
 			lacks = g
 		}

@@ -46,7 +46,7 @@ var exemptionCases = []struct {
 	passes    func(s scene, within bool) bool
 }{
 	{kernel.UncleanElection, func(s scene, within bool) bool {
-		s.promise(s.h.ID, s.g)
+		s.promise(s.h.ID, s.g, 0)
 		old := &meta.PartitionRecord{Leader: 2, ISR: []meta.ISRMember{{ID: pick[types.BrokerID](within, 2, 1), BrokerEpoch: 5}}}
 		s.elected(s.h.ID, old, &meta.PartitionRecord{Leader: 1, LeaderBrokerEpoch: 5})
 		s.keepsPromised(s.m, s.h, &siteLog{}, 1)
@@ -55,7 +55,7 @@ var exemptionCases = []struct {
 	{kernel.AboveFailoverPoint, func(s scene, within bool) bool {
 		point := meta.PromotionRecord{EndBefore: 2, LogEnd: pick[types.Offset](within, 0, 1), PromotedEpoch: 1}
 		s.records[s.h.ID] = &meta.PartitionRecord{Promotions: []meta.PromotionRecord{point}}
-		s.promise(s.h.ID, s.g)
+		s.promise(s.h.ID, s.g, 0)
 		s.keepsPromised(s.m, s.h, &siteLog{}, 1)
 		return true
 	}},
