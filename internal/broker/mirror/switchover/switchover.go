@@ -234,8 +234,12 @@ func (svc *Service) newSwitch(ctx context.Context, name string, r status.Switcho
 	if err != nil {
 		return nil, err
 	}
-	if st.State != status.StateRunning || len(st.Partitions) == 0 {
+	if st.State != status.StateRunning {
 		return nil, fmt.Errorf("mirror %s is %s: %w; a switchover needs a running mirror and its source", name, st.State, status.ErrState)
+	}
+	if len(st.Partitions) == 0 {
+		return nil, fmt.Errorf("mirror %s has no partitions to switch over: %w; wait until it has found its topics",
+			name, status.ErrState)
 	}
 	for _, p := range st.Partitions {
 		// A partition raises its epoch for a moment after each election or lifted fence at the source.
