@@ -97,7 +97,12 @@ func (r *run) acceptGaps() {
 func (r *run) confirmStandby() checkResult {
 	check := r.awaitReady()
 	r.check(r.tidemark, r.standbyLedger(), "although check passes and the verdict is complete")
-	r.must(r.mirror(nil, "check").err())
+	var printed checkResult
+	result := r.mirror(&printed, "check")
+	if slices.ContainsFunc(printed.Items, func(n note) bool { return n.Kind == "held" }) {
+		return r.confirmStandby() // another scenario has just removed its quotas or ACLs from the shared Kafka
+	}
+	r.must(result.err())
 	r.recordDecisions()
 	r.poll("the standby has Kafka's ACLs and quotas", func() error { return r.compareAccess(r.tidemark) })
 	return check
