@@ -102,8 +102,8 @@ ci: ## make test and a short form of most suites, as CI runs them
 test-tools: ## install the programs that ci and test-long need (on Debian, with micromamba)
 	tools/install-test-tools $(if $(LONG),--long)
 
-# The packages whose tests start nodes or simulate clusters.
-NOT_QUICK := /internal/(sim.*|metastore/embed|broker|cli|cli/nodecmd|demo|archive)$$
+# The packages whose tests start nodes or etcd, or simulate clusters.
+NOT_QUICK := /internal/(sim.*|metastore/(embed|etcd)|broker|cli|cli/nodecmd|demo|archive)$$
 test-quick: ## the unit tests
 	$(GO) test -short -vet=off -p 4 $$($(GO) list ./internal/... | grep -vE '$(NOT_QUICK)')
 
