@@ -36,8 +36,8 @@ contents:
   - {src: LICENSE, dst: /usr/share/doc/tidemark/copyright}
   - {src: "${LICENSES}", dst: /usr/share/doc/tidemark/THIRD-PARTY-LICENSES, expand: true}
   - {src: SECURITY.md, dst: /usr/share/doc/tidemark/SECURITY.md}
-  - {src: README.md, dst: /usr/share/doc/tidemark/README.md}
-  - {src: docs, dst: /usr/share/doc/tidemark/docs, type: tree}
+  - {src: "${MANUAL}/README.md", dst: /usr/share/doc/tidemark/README.md, expand: true}
+  - {src: "${MANUAL}/docs", dst: /usr/share/doc/tidemark/docs, type: tree, expand: true}
   - {src: deploy/prometheus/alerts.yml, dst: /usr/share/tidemark/alerts.yml}
   - {src: deploy/haproxy, dst: /usr/share/tidemark/haproxy, type: tree}
   - {src: deploy/production, dst: /usr/share/tidemark/production, type: tree}
