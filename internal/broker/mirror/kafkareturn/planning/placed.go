@@ -67,10 +67,12 @@ func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placement
 			continue
 		}
 		local, known := placed[bare(o)]
-		s, beginsToRenumber := p.surveys[o.Topic][o.Partition], t.Renumber && t.Series == ""
-		if !known && beginsToRenumber && o.Offset > s.KafkaEnd { // an older release's abort stores no positions
+		s := p.surveys[o.Topic][o.Partition]
+		if !known && t.Renumber && o.Offset > s.KafkaEnd { // a forced abort or an older release's stores no positions
 			local, known = o.Offset, true
-			if p.wasMirrored(t.Name, t.ID) { // no rebuild has happened, so Kafka has lost what the group has read
+			if t.Series != "" || len(s.Map) > 0 { // the offset may be in either numbering
+				local = s.Shared()
+			} else if p.wasMirrored(t.Name, t.ID) { // no rebuild has happened, so Kafka has lost what the group has read
 				local = min(local, max(s.Mirrored, s.Shared()))
 			}
 		}

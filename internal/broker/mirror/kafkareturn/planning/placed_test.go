@@ -59,6 +59,7 @@ func TestTheLocalPositionOfAGroupAtKafka(t *testing.T) {
 		"a consumer's own":         {topic: renumbered, survey: tail, offset: 50},
 		"left by an older release": {topic: renumbered, survey: prefix, offset: 90, want: 90, corrected: true},
 		"truncated and renumbered": {topic: renumbered, survey: truncated, offset: 90, want: 70, corrected: true},
+		"beyond a renumbered copy": {topic: resumed, survey: shifted, offset: 60, want: 80, corrected: true},
 	} {
 		if c.survey.Mirrored > 0 {
 			c.topic.KafkaID = mirrortest.TopicID
