@@ -68,7 +68,7 @@ func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placement
 		}
 		local, known := placed[bare(o)]
 		s := p.surveys[o.Topic][o.Partition]
-		if !known && t.Renumber && o.Offset > s.KafkaEnd { // a forced abort or an older release's stores no positions
+		if !known && o.Offset > s.KafkaEnd { // a forced abort or an older release's stores no positions
 			local, known = o.Offset, true
 			if t.Series != "" || len(s.Map) > 0 { // the offset may be in either numbering
 				local = s.Shared()

@@ -60,6 +60,10 @@ func TestTheLocalPositionOfAGroupAtKafka(t *testing.T) {
 		"left by an older release": {topic: renumbered, survey: prefix, offset: 90, want: 90, corrected: true},
 		"truncated and renumbered": {topic: renumbered, survey: truncated, offset: 90, want: 70, corrected: true},
 		"beyond a renumbered copy": {topic: resumed, survey: shifted, offset: 60, want: 80, corrected: true},
+		"truncated and equal":      {topic: equal, survey: truncated, offset: 90, want: 70, corrected: true},
+		"beyond an equal copy":     {topic: equal, survey: prefix, offset: 90, want: 90},
+		"beyond a tail":            {topic: appended, survey: tail, offset: 90, want: 40, corrected: true},
+		"beyond an appended copy":  {topic: appended, survey: shifted, offset: 90, want: 80, corrected: true},
 	} {
 		if c.survey.Mirrored > 0 {
 			c.topic.KafkaID = mirrortest.TopicID
