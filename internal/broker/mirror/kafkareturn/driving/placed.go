@@ -32,7 +32,7 @@ func (d *driver) translatePlaced(ctx context.Context) (needed []meta.RestoredOff
 
 // correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
 // It leaves out the offsets that somebody has changed since the plan was made.
-func (d *driver) correctedOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
+func (d *driver) correctedOffsets(ctx context.Context, notes *findings.List) ([]meta.RestoredOffset, error) {
 	needed, _, err := d.translatePlaced(ctx)
 	if err != nil || len(needed) == 0 {
 		return nil, err
@@ -48,7 +48,12 @@ func (d *driver) correctedOffsets(ctx context.Context) ([]meta.RestoredOffset, e
 	return slices.DeleteFunc(needed, func(o meta.RestoredOffset) bool {
 		i, _ := slices.BinarySearchFunc(d.ret.OldOffsets, o, planrecord.CompareOffsets)
 		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
-		return !has || now.Offset != d.ret.OldOffsets[i].Offset || now.Offset == o.Offset
+		old := d.ret.OldOffsets[i].Offset
+		if o.Offset < old && old < now.Offset {
+			notes.About("These groups may have SKIPPED records at Kafka, if they consumed there before the return "+
+				"could lower their offsets. Check them", o.Group)
+		}
+		return !has || now.Offset != old || now.Offset == o.Offset
 	}), nil
 }
 
@@ -59,7 +64,7 @@ func (d *driver) putBackOffsets(ctx context.Context, notes *findings.List) (map[
 	if err != nil || !d.ret.Prepared || localstate.FeatureLevel(d.env) < meta.LevelLongRunning {
 		return nil, err
 	}
-	corrected, err := d.correctedOffsets(ctx)
+	corrected, err := d.correctedOffsets(ctx, notes)
 	if err != nil {
 		return nil, err
 	}

@@ -33,12 +33,14 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 	for name, c := range map[string]struct {
 		now, want, begin types.Offset
 		series           string
+		warns            bool
 	}{
-		"unchanged":                     {now: planned, want: needed},
-		"corrected already":             {now: needed, want: needed},
-		"consumed after the correction": {now: 70, want: 70},
-		"the start of a new copy":       {now: planned, want: needed, begin: needed},
-		"the start of a resumed copy":   {now: planned, want: planned, begin: needed, series: "first"},
+		"unchanged":                      {now: planned, want: needed},
+		"corrected already":              {now: needed, want: needed},
+		"consumed after the correction":  {now: 70, want: 70},
+		"the start of a new copy":        {now: planned, want: needed, begin: needed},
+		"the start of a resumed copy":    {now: planned, want: planned, begin: needed, series: "first"},
+		"consumed from the wrong offset": {now: 95, want: 95, warns: true},
 	} {
 		d := abortingWithTopic(t)
 		d.ret.OldOffsets, d.ret.Topics = at(planned), []meta.ReturnTopic{{
@@ -57,6 +59,9 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 			}
 			if !slices.Equal(placed["t"], []meta.PlacedOffset{{Group: "g", Kafka: needed, Local: planned}}) {
 				t.Errorf("%s: attempt %d stores %v", name, attempt, placed)
+			}
+			if (len(notes.Lines()) > 0) != c.warns {
+				t.Errorf("%s: attempt %d has the notes %q", name, attempt, notes.Lines())
 			}
 		}
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an
-// aborted one, unless the cutover sets them. It returns a note about the groups that Kafka would reject.
+// aborted one, unless the cutover sets them. It returns notes about the groups that it leaves out.
 func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 	if d.ret.ToSource != nil {
 		return nil, nil
@@ -29,10 +29,11 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	corrected, err := d.correctedOffsets(ctx)
+	var notes findings.List
+	corrected, err := d.correctedOffsets(ctx, &notes)
 	deleted = append(deleted, corrected...)
 	if err != nil || len(deleted) == 0 {
-		return nil, err
+		return notes.Lines(), err
 	}
 	slices.SortFunc(deleted, planrecord.CompareOffsets)
 	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
@@ -40,10 +41,11 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	moving := groups.Translated(d.ret)
-	return commitWherePossible(ctx, d.kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
+	skipped, err := commitWherePossible(ctx, d.kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
 		_, moves := slices.BinarySearchFunc(moving, o, planrecord.CompareOffsets)
 		return moves
 	}))
+	return append(notes.Lines(), skipped...), err
 }
 
 func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
