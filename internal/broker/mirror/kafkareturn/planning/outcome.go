@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/mirror/topicconfig"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
@@ -30,7 +31,7 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	rebuilt := planrecord.NamesOf(p.deleted(p.ret.Topics))
 	placed := p.earlierPlacements()
 	affected := func(share string) bool {
-		return len(rebuilt) > 0 || len(placed) > 0 || namelist.Has(p.moving.Names, share)
+		return len(rebuilt) > 0 || p.followsAbort() || len(p.ret.Earlier) > 0 || namelist.Has(p.moving.Names, share)
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
 		Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected,
@@ -66,6 +67,7 @@ func (p *planner) planOldOffsets(
 		return nil, nil
 	}
 	groups := before.Groups
+	p.warnOfLostOffsets(groups)
 	denied, err := p.kafka.DeniedGroups(ctx, planrecord.GroupsOf(groups.On(rebuilt)))
 	if err != nil {
 		return nil, err
@@ -103,6 +105,8 @@ func (p *planner) planOldOffsets(
 	if len(corrected) == 0 {
 		return kept, nil
 	}
+	p.notes.As(note.Warning.Of("offsets-corrected")).About("After the copy, the return corrects offsets at Kafka that "+
+		"do not fit it. Until then, do not start these groups", planrecord.GroupsOf(corrected)...)
 	return kept, p.requireGroups(ctx, planrecord.GroupsOf(corrected))
 }
 

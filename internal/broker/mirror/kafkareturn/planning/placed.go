@@ -1,9 +1,14 @@
 package planning
 
 import (
+	"fmt"
+
+	"tidemark/internal/broker/mirror/kafkareturn/kafkastate"
 	"tidemark/internal/broker/mirror/kafkareturn/localstate"
 	"tidemark/internal/broker/mirror/kafkareturn/namelist"
+	"tidemark/internal/broker/mirror/kafkareturn/planrecord"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 )
 
@@ -89,4 +94,25 @@ func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placement
 		}
 	}
 	return corrected
+}
+
+func (p *planner) followsAbort() bool {
+	return p.rec.Return != nil && p.rec.Return.Phase == meta.ReturnAborted
+}
+
+// warnOfLostOffsets names the offsets that an aborted rebuild has not given back. The new plan replaces their record.
+func (p *planner) warnOfLostOffsets(present kafkastate.Groups) {
+	if !p.followsAbort() {
+		return
+	}
+	for _, o := range p.rec.Return.OldOffsets {
+		tp := planrecord.PartitionOf(o)
+		_, has := present.Offsets[o.Group].Offsets[tp]
+		wasDeleted := namelist.Has(p.topics, o.Topic) && p.rec.Return.Topic(o.Topic).Mode == meta.ModeRebuild
+		if wasDeleted && !has && !namelist.Has(p.moving.Names, o.Group) {
+			p.notes.As(note.Warning.Of("offsets-lost")).About("These groups have no offsets at Kafka after an aborted "+
+				"rebuild. Set them before you start the groups. Their positions in the logs here were",
+				fmt.Sprintf("%s at %s (%d)", o.Group, tp, o.Offset))
+		}
+	}
 }

@@ -3,6 +3,7 @@ package planning
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"tidemark/internal/broker/mirror/host"
@@ -107,6 +108,36 @@ func TestWhatAnAbortBeforeTheCopyLeavesAtKafka(t *testing.T) {
 		p.rec.Return = &meta.Return{Topics: []meta.ReturnTopic{c.was}, OldOffsets: []meta.RestoredOffset{groupAt(90)}}
 		if got := p.earlierPlacements(); !maps.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestThePreviewNamesTheOffsetsThatAbortsHaveAffected(t *testing.T) {
+	for name, c := range map[string]struct {
+		phase  meta.ReturnPhase
+		offset types.Offset // zero for none
+		moving []string
+		want   string
+	}{
+		"lost":               {phase: meta.ReturnAborted, want: "g at t-0 (90)"},
+		"corrected":          {phase: meta.ReturnAborted, offset: 90, want: "corrects"},
+		"given back":         {phase: meta.ReturnAborted, offset: 30},
+		"set by the cutover": {phase: meta.ReturnAborted, moving: []string{"g"}},
+		"no abort":           {phase: meta.ReturnDone},
+	} {
+		p := planningTopic(t, meta.ReturnTopic{KafkaID: rebuiltID, Renumber: true}, writeback.Survey{Tail: 50, KafkaEnd: 50})
+		p.kafka, p.topics, p.moving.Names = planningToCarry(t).kafka, []string{"t"}, c.moving
+		p.rec.Return = &meta.Return{Phase: c.phase, OldOffsets: []meta.RestoredOffset{groupAt(90)},
+			Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeRebuild}}}
+		var before kafkastate.Snapshot
+		if c.offset > 0 {
+			offsets := map[types.TopicPartition]source.CommittedOffset{{Topic: "t"}: {Offset: c.offset}}
+			before.Groups.Offsets = map[string]source.GroupOffsets{"g": {Offsets: offsets}}
+		}
+		_, err := p.planOldOffsets(t.Context(), before, nil, nil)
+		check(t, err)
+		if got := strings.Join(p.notes.Lines(), " "); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }
