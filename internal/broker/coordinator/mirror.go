@@ -16,6 +16,8 @@ type OffsetAndMeta struct {
 	Offset      types.Offset
 	LeaderEpoch types.LeaderEpoch // types.NoLeaderEpoch if the source doesn't say
 	Metadata    string
+	// Promotion is set for an offset that has waited until then. It does not replace a later commit.
+	Promotion Cut `json:"-"`
 }
 
 // SyncResult says what became of mirrored offsets.
@@ -29,6 +31,8 @@ type SyncResult struct {
 	// aren't here or are no mirrors any more: to be offered again, and to be
 	// clamped at a failover.
 	Pending []OffsetAndMeta
+	// Superseded are the partitions on which the group has committed since their promotion.
+	Superseded []types.TopicPartition
 }
 
 // Ends holds log end offsets by partition.
@@ -75,6 +79,8 @@ func (c *Coordinator) syncOffsets(
 			out.Applied = append(out.Applied, o)
 		case group.MirrorUnchanged:
 			out.Unchanged++
+		case group.MirrorSuperseded:
+			out.Superseded = append(out.Superseded, o.TopicPartition)
 		case group.MirrorPending:
 			out.Pending = append(out.Pending, o)
 		}
@@ -88,7 +94,7 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, reported, final Ends)
 	for i, o := range offsets {
 		m := group.MirrorOffset{
 			Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
-			Metadata: o.Metadata, LogEnd: types.NoOffset,
+			Metadata: o.Metadata, LogEnd: types.NoOffset, Promotion: o.Promotion,
 		}
 		if t, ok := image.TopicByName(o.Topic); ok {
 			m.TopicID = t.Record.ID

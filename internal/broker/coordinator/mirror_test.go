@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"math"
 	"testing"
 
 	"tidemark/internal/core/types"
@@ -224,6 +225,24 @@ func TestNoOffsetIsCopiedBeyondAConsistentPoint(t *testing.T) {
 		r, err := c.SyncOffsets(ctx, "g", late, reported)
 		if at := committed(t, ctx, c, "g"); err != nil || len(r.Pending) != 1 || at > 20 {
 			t.Errorf("with the ends %v, the group is at %d: %+v, %v", reported, at, r, err)
+		}
+	}
+}
+
+func TestAWaitingOffsetDoesNotReplaceACommitOnThePromotedLog(t *testing.T) {
+	n, ctx := newFakeNode(2), testContext(t)
+	c := n.start(t)
+	n.lead(t, c)
+	n.promoted = true
+	n.setTopics(true)
+	n.setLogEnd(0, 200)
+	for promotedAt, want := range map[types.Millis]types.Offset{1: 150, math.MaxInt64: 100} {
+		mustCommit(t, ctx, c, commit("g", "", -1, 150))
+		o := sourceOffset(0, 100)
+		o.Promotion = Cut{TopicPartition: o.TopicPartition, Offset: 100, OwnSince: promotedAt, OwnEpoch: 1000}
+		r, err := c.SyncOffsetsWithin(ctx, "g", []OffsetAndMeta{o}, Ends{o.TopicPartition: 100})
+		if at := committed(t, ctx, c, "g"); err != nil || at != want || len(r.Superseded)+len(r.Applied) != 1 {
+			t.Errorf("after a promotion at time %d, the group is at %d, want %d: %+v, %v", promotedAt, at, want, r, err)
 		}
 	}
 }

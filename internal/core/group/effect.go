@@ -188,11 +188,13 @@ const (
 	MirrorUnchanged
 	// MirrorPending: beyond the local log end, or the partition isn't here; to be offered again.
 	MirrorPending
+	// MirrorSuperseded: not written, because the group has committed since the promotion.
+	MirrorSuperseded
 )
 
 // String names the result.
 func (r MirrorResult) String() string {
-	return [...]string{"applied", "unchanged", "pending"}[r]
+	return [...]string{"applied", "unchanged", "pending", "superseded"}[r]
 }
 
 // ClampResponse answers Clamp: the offsets that were lowered.

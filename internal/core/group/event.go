@@ -150,6 +150,8 @@ type MirrorOffset struct {
 	LogEnd      types.Offset
 	// Mirrored is set if the partition has not been promoted.
 	Mirrored bool
+	// Promotion is set for an offset that has waited until then.
+	Promotion Cut
 	// Delete removes the group's offset instead.
 	Delete bool
 }

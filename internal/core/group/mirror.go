@@ -32,6 +32,8 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 		case m.Delete:
 			results[i] = MirrorApplied
 			writes = append(writes, offsetWrite{tp: tp})
+		case g.committedSince(m.Promotion):
+			results[i] = MirrorSuperseded
 		case m.Offset < 0 || m.Offset > m.LogEnd:
 			results[i] = MirrorPending
 			if v := g.whileWaiting(tp, m, t.wall(now)); v != nil {
@@ -195,6 +197,15 @@ func (a *clampAnswer) finish(code errcode.Code, out *Effects) {
 		out.reply(a.request, ClampResponse{Code: a.code, Lowered: a.lowered})
 		a.request = NoRequest
 	}
+}
+
+// committedSince reports whether the group, which may be nil, has committed on a promoted log.
+func (g *group) committedSince(c Cut) bool {
+	if g == nil || c.OwnSince == 0 || g.offsets[c.TopicPartition] == nil {
+		return false
+	}
+	v := g.offsets[c.TopicPartition].latest()
+	return v != nil && v.Awaited == 0 && (v.CommittedAt >= c.OwnSince || v.LeaderEpoch >= c.OwnEpoch)
 }
 
 // resumedAfter reports whether all that the group holds beyond a promotion was committed after

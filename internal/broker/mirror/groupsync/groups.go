@@ -293,32 +293,29 @@ func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) e
 	g.mu.Unlock()
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(waiting)) {
-		ends := map[types.TopicPartition]types.Offset{}
-		for tp := range waiting[name] {
-			ends[tp] = cuts[tp].Offset
-		}
-		if err := g.writeTaken(ctx, name, waiting[name], ends); err != nil {
+		if err := g.writeTaken(ctx, name, waiting[name], cuts); err != nil {
 			faults = append(faults, fmt.Errorf("group %s: %w", name, err))
 		}
 	}
 	return errors.Join(faults...)
 }
 
-// writeTaken writes what a group has committed of promoted logs, at the most up to their ends.
-func (g *Syncer) writeTaken(ctx context.Context, name string, offsets map[types.TopicPartition]source.CommittedOffset, ends map[types.TopicPartition]types.Offset) error {
+// writeTaken writes a group's waiting offsets, up to the promoted ends, unless it has committed there since.
+func (g *Syncer) writeTaken(
+	ctx context.Context, name string, offsets groupOffsets, cuts map[types.TopicPartition]coordinator.Cut,
+) error {
+	ends := coordinator.Ends{}
 	var list []coordinator.OffsetAndMeta
 	var clamped []status.Event
 	for _, tp := range host.InOrder(offsets, host.Itself) {
 		o := offsets[tp]
-		end, ok := ends[tp]
-		if !ok {
-			continue
-		}
+		end := cuts[tp].Offset
 		if g.isPinned(name, tp) {
 			g.note(name, func(s *syncedGroup) { delete(s.pending, tp) })
 			continue
 		}
 		m := coordinator.OffsetAndMeta{TopicPartition: tp, Offset: o.Offset, LeaderEpoch: o.Epoch, Metadata: o.Metadata}
+		m.Promotion, ends[tp] = cuts[tp], end
 		if m.Offset > end {
 			clamped = append(clamped, g.clampEvent(name, tp, m.Offset, end))
 			m.Offset, m.LeaderEpoch = end, types.NoLeaderEpoch
@@ -335,7 +332,9 @@ func (g *Syncer) writeTaken(ctx context.Context, name string, offsets map[types.
 		clamped = nil
 	}
 	for _, e := range clamped {
-		g.link.Emit(e)
+		if !slices.Contains(res.Superseded, types.TopicPartition{Topic: e.Topic, Partition: e.Partition}) {
+			g.link.Emit(e)
+		}
 	}
 	g.note(name, func(s *syncedGroup) {
 		for _, o := range list {
