@@ -146,6 +146,10 @@ func (g *Syncer) settleDoubts(ctx context.Context) error {
 	ends := g.AskEnds(ctx)
 	var cuts []coordinator.Cut
 	for _, tp := range host.InOrder(doubted, host.Itself) {
+		_, rec := host.PartitionByName(g.link.Node.Image(), tp)
+		if rec != nil && rec.IsOwn() {
+			continue // its promotion lowers the offsets, and the reported end may be older than the groups' own commits
+		}
 		if end, ok := ends[tp]; ok && doubted[tp] > end {
 			cuts = append(cuts, coordinator.Cut{TopicPartition: tp, Offset: end})
 		}
