@@ -24,6 +24,9 @@ const partPoint = "consistent-point"
 
 // findCut returns the best consistent point that any node can prove.
 func (svc *Service) findCut(ctx context.Context, name string, topics []string) (*consistent, error) {
+	if err := requireCoordinators(svc.env.Node.Image()); err != nil {
+		return nil, fmt.Errorf("mirror %s: %w", name, err)
+	}
 	best, err := svc.findCutHere(ctx, name, topics)
 	if r := svc.promoterOf(name); err == nil && best.groups.Covered && best.truncated() == 0 || r == nil || !r.history.Enabled() {
 		return best, err

@@ -115,3 +115,17 @@ func TestAFailoverOutlastsASlowCoordinator(t *testing.T) {
 		}
 	})
 }
+
+func TestNoPointIsChosenWhileGroupsHaveNoCoordinator(t *testing.T) {
+	n, keys, id := mirrortest.NewNode(t, 1), meta.KeysOf(mirrortest.ClusterID), types.TopicID{8}
+	n.Put(t, keys.Topic(id), meta.TopicRecord{ID: id, Name: coordinator.OffsetsTopic, Partitions: 1}.Encode())
+	n.Put(t, keys.Name(coordinator.OffsetsTopic), meta.NameRecord{ID: id}.Encode())
+	n.Put(t, keys.Partition(id, 0), meta.PartitionRecord{
+		Replicas: []types.BrokerID{2}, Leader: types.NoBroker, LeaderBrokerEpoch: types.NoBrokerEpoch,
+		MinISR: 1, Writable: true, Timelines: timeline.FreshRoot("x"),
+	}.Encode())
+	_, err := newTestFailover(t, host.Options{Node: n}).findCut(t.Context(), "m", nil)
+	if !errors.As(err, new(electionPending)) || !strings.Contains(err.Error(), "__consumer_offsets-0") {
+		t.Fatal(err)
+	}
+}
