@@ -105,6 +105,25 @@ func TestLostSectorsAreTornWritesUnlessTheSegmentIsOld(t *testing.T) {
 	}
 }
 
+func TestAClockJumpDoesNotMakeATornWriteAHole(t *testing.T) {
+	for _, left := range [][]byte{nil, make([]byte, sectorSize)} {
+		disk, _ := closedStory(t)
+		name := join(testDir, FileName(7, logSuffix))
+		written, err := disk.Stat(name)
+		mustDo(t, err)
+		put(t, disk, name, left)
+		disk.SetClock(func() time.Time { return written.ModTime.Add(time.Hour) })
+		put(t, disk, join("d", HighWatermarkFile), []byte("0\n0\n"))
+		o := options(disk)
+		o.HighWatermark, o.RecentRecoveryPoint = 40, true
+		l, _ := mustOpen(t, o)
+		if l.View().LogEnd != 7 || len(l.Damage()) > 0 {
+			t.Errorf("with %d bytes left: log end %d, damage %v", len(left), l.View().LogEnd, l.Damage())
+		}
+		l.CloseUnclean()
+	}
+}
+
 func TestDamageEndsWithItsOffsets(t *testing.T) {
 	removals := map[string]func(*Log) error{
 		"truncation": func(l *Log) error { _, err := l.Cut(5, CutReason{}); return err },

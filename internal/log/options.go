@@ -24,6 +24,9 @@ type Options struct {
 	// RecoveryPoint is the offset below which everything was synced. Above it,
 	// without CleanShutdown, each batch is checked (R2).
 	RecoveryPoint types.Offset
+	// RecentRecoveryPoint says that the node kept RecoveryPoint less than WriteBackAge behind its writes. A file
+	// above it that seems older than that only shows that the clock has jumped.
+	RecentRecoveryPoint bool
 	// ForeignFolder says that another broker than this product wrote the folder
 	// last: then a gap of offsets between two unsynced segments of a compacted
 	// log is taken for compaction's, not for lost data.

@@ -26,8 +26,8 @@ import (
 var errSalvaged = errors.New("a damaged segment was rewritten")
 
 const (
-	// writeBackAge is an age at which the operating system has written a file even without a sync.
-	writeBackAge = 5 * time.Minute
+	// WriteBackAge is an age at which the operating system has written a file even without a sync.
+	WriteBackAge = 5 * time.Minute
 	sectorSize   = 512
 )
 
@@ -195,7 +195,7 @@ func hasOnlyAWrongLength(f vfs.File, e extent) (bool, error) {
 // isWrittenBack reports whether the node ran for long after it had finished segment i.
 func (p *opening) isWrittenBack(i int) bool {
 	l := p.l
-	if i+1 == len(l.segs) {
+	if i+1 == len(l.segs) || l.o.RecentRecoveryPoint {
 		return false
 	}
 	alive, err := l.fs.Stat(join(path.Dir(l.dir), HighWatermarkFile))
@@ -204,7 +204,7 @@ func (p *opening) isWrittenBack(i int) bool {
 	}
 	return slices.ContainsFunc(l.segs[i:i+2], func(s *segment) bool {
 		written, err := l.fs.Stat(s.path(logSuffix))
-		return err == nil && written.Size > 0 && alive.ModTime.Sub(written.ModTime) > writeBackAge
+		return err == nil && written.Size > 0 && alive.ModTime.Sub(written.ModTime) > WriteBackAge
 	})
 }
 

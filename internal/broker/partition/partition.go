@@ -53,6 +53,8 @@ type environment struct {
 	damaged     sync.Map // likewise, for MindDamage
 	// openTransactionLogs counts the partitions whose inTransaction is set.
 	openTransactionLogs atomic.Int64
+	// syncsOften is set if background syncs are less than log.WriteBackAge apart.
+	syncsOften bool
 	// image returns the newest metadata.
 	image func() *meta.Image
 	// leaderThrottle and followerThrottle hold replicas back that are being moved (KIP-73).

@@ -85,6 +85,8 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 	env := set.env
 	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
 	env.image = session.Image
+	syncMs := int64(set.cfg.LogFlushBackgroundMs)
+	env.syncsOften = syncMs > 0 && syncMs < log.WriteBackAge.Milliseconds()
 	env.keeper, env.history, env.fetching = vault, past, fetching
 	env.repairs = repair.NewQueue(env.ctx, func(f func()) { clock.TryGo(env.ctx, env.background, f) })
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
