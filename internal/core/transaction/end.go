@@ -109,7 +109,10 @@ func (t *Table) sendMarkers(now types.Millis, x *entry, out *Effects) {
 }
 
 func markersOf(id string, m *Metadata) Markers {
-	return Markers{ID: id, ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.State == PrepareCommit, Bumped: m.Bumps, Partitions: m.Partitions}
+	return Markers{
+		ID: id, ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.State == PrepareCommit, Bumped: m.Bumps,
+		Partitions: m.Partitions, BeganHere: !m.IsKept(),
+	}
 }
 
 func (t *Table) markerWritten(now types.Millis, ev MarkerWritten, out *Effects) {

@@ -154,6 +154,8 @@ type Markers struct {
 	Partitions []types.TopicPartition
 	// Inherited: an earlier coordinator made the decision.
 	Inherited bool
+	// BeganHere: the coordinator has not taken the transaction over from a promotion.
+	BeganHere bool
 }
 
 // Note tells the operator's log of what no client asked for.

@@ -51,12 +51,14 @@ func (c *Coordinator) route(e *errand) (leader types.BrokerID, gone bool) {
 	return leader, gone
 }
 
-// yieldInherited does for the aborts of an earlier coordinator what route does for this one's. Whether a failback
-// held them up is not stored, so each leaves a kept transaction that is still open to the partition's leader.
+// yieldAborts leaves a kept transaction that is still open to the partition's leader, if the abort was decided without
+// knowing what the other cluster did. That holds for a transaction that began here before a failback, and may hold
+// for any decision of an earlier coordinator.
 // It returns the errands to deliver now, and those to try again.
-func (k *couriers) yieldInherited(leader types.BrokerID, errands []errand) (deliver, again []errand) {
+func (k *couriers) yieldAborts(leader types.BrokerID, errands []errand) (deliver, again []errand) {
 	for _, e := range errands {
-		if !e.m.Inherited || e.m.Commit {
+		unexamined := e.m.Inherited || e.m.BeganHere
+		if e.m.Commit || !unexamined {
 			deliver = append(deliver, e)
 			continue
 		}

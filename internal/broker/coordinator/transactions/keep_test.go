@@ -38,18 +38,20 @@ func TestCoordinatorIsBehindUntilItSeesThePromotion(t *testing.T) {
 	}
 }
 
-func TestInheritedAbortLeavesAKeptTransactionToItsLeader(t *testing.T) {
+func TestAnUnexaminedAbortLeavesAKeptTransactionToItsLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		inherited, open bool
-		markers         int
+		inherited, beganHere, open bool
+		markers                    int
 	}{
-		"still open":               {inherited: true, open: true},
-		"a later transaction":      {inherited: true, markers: 1},
-		"this coordinator's abort": {open: true, markers: 1},
+		"still open":                {inherited: true, open: true},
+		"a later transaction":       {inherited: true, markers: 1},
+		"begun before a failback":   {beganHere: true, open: true},
+		"begun after the promotion": {beganHere: true, markers: 1},
+		"this coordinator's abort":  {open: true, markers: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			abort := markersFor(part(0))
-			abort.Commit, abort.Inherited = false, c.inherited
+			abort.Commit, abort.Inherited, abort.BeganHere = false, c.inherited, c.beganHere
 			w := &town{brought: map[types.TopicPartition][]types.BrokerID{}}
 			w.change(func(rec *meta.PartitionRecord) {
 				rec.Mirror = &meta.MirrorState{Name: "m", StartID: "s", State: meta.MirrorStopped}

@@ -104,7 +104,7 @@ func (k *couriers) run(broker types.BrokerID) {
 		if !some {
 			return
 		}
-		errands, refused := k.yieldInherited(broker, errands)
+		errands, refused := k.yieldAborts(broker, errands)
 		if len(errands) > 0 {
 			refused = append(refused, k.deliver(broker, errands)...)
 		}
