@@ -34,6 +34,10 @@ type Rules struct {
 
 const forever types.Millis = math.MaxInt64
 
+// reconnectMargin is how long transactional producers are kept after an outage or a restart. However old their markers
+// are, this node has only just seen them, so a consistent failover may still have to truncate them.
+const reconnectMargin types.Millis = 15 * 60_000
+
 // stopped lets nothing expire.
 var stopped = log.Limits{Pause: log.Pause{To: forever}, TxnPause: log.Pause{To: forever}}
 
@@ -80,10 +84,14 @@ func (r Rules) mirrorLimits(image *meta.Image) map[string]mirrorLimits {
 		if m == nil || err != nil {
 			continue
 		}
-		_, contact := m.Contact()
+		since, contact := m.Contact()
 		caughtUp, tracked := m.CaughtUp()
 		if !tracked {
 			caughtUp = forever
+		}
+		caughtUp = min(caughtUp, contact)
+		if caughtUp-since < min(reconnectMargin, r.Config.ProducerIDExpirationMs) {
+			caughtUp = 0
 		}
 		all[e.ID] = mirrorLimits{topicconfig.Policy{Node: r.Config, Mirror: settings}, contact, caughtUp}
 	}

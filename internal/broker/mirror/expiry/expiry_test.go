@@ -40,6 +40,8 @@ func TestAnOutageDoesNotAgeProducersOrRecords(t *testing.T) {
 		"in contact":             {mirror: observed{until: now}, producers: 1},
 		"caught up":              {mirror: observed{until: now, caughtUp: now}, producers: 1},
 		"another partition lags": {mirror: observed{until: now, caughtUp: written}},
+		"just reconnected":       {mirror: observed{since: now - 1000, until: now, caughtUp: now}},
+		"reconnected yesterday":  {mirror: observed{since: now - day, until: now, caughtUp: now}, producers: 1},
 		"in an outage":           {mirror: observed{until: written}},
 		"restarted":              {mirror: observed{}},
 		"not running":            {},
