@@ -89,6 +89,8 @@ type writtenBatch struct {
 	workload.Batch
 	sum  uint64 // of its bytes
 	path uint64 // of everything up to it, 0 if its beginning is not known
+	// shown is what was left of it in the compacted log that first made it readable, or nil.
+	shown []byte
 	// promised is when it was first acknowledged or readable; how says which.
 	// in is the lowest leader epoch in which somebody promised it.
 	promised time.Duration
@@ -396,7 +398,11 @@ func (j *Judge) keeps(l *ledger, s *shadowLog, w *writtenBatch) bool {
 	if !l.compacted {
 		return s.Has(&w.Batch)
 	}
-	for _, key := range keysOf(w.Raw) {
+	promised := w.Raw
+	if w.shown != nil {
+		promised = w.shown
+	}
+	for _, key := range keysOf(promised) {
 		found := false
 		for i := len(s.Batches) - 1; i >= 0 && s.Batches[i].Base >= w.Base && !found; i-- {
 			found = slices.ContainsFunc(keysOf(s.Batches[i].Raw), func(k string) bool { return k == key })
@@ -427,7 +433,11 @@ func (j *Judge) exposed(m *Machine, h *Held, v log.View) {
 	if !m.Node.LeaseIsOver() {
 		for i := s.Index(0); i < len(s.Batches); i++ {
 			if b := &s.Batches[i]; b.Next <= v.HighWatermark {
-				j.promise(l, l.batchOf(b), "readable", s.serving)
+				w := l.batchOf(b)
+				if w != nil && l.compacted && l.committed[w.Base] != w {
+					w.shown = b.Raw // an unclean election may have lost the records that replaced the others
+				}
+				j.promise(l, w, "readable", s.serving)
 			}
 		}
 	}
