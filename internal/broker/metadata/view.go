@@ -77,6 +77,10 @@ func (v *viewer) run(ctx context.Context) {
 		case err == nil:
 			old := v.current()
 			image, d := old.Apply(ev)
+			if isReplaced(old, image) {
+				v.broken(errReplaced)
+				return
+			}
 			v.take(old, image, d)
 			continue
 		case ctx.Err() != nil:
@@ -98,6 +102,23 @@ func (v *viewer) run(ctx context.Context) {
 	}
 }
 
+var errReplaced = errors.New("the cluster's metadata was deleted or restored while this node was running; " +
+	"its logs are kept, so start it again once `tidemark cluster restore` has finished")
+
+// isReplaced reports whether the cluster's record has disappeared, or comes from another restore. Applying such an
+// image would look like the deletion of every topic, and remove the logs.
+func isReplaced(old, image *meta.Image) bool {
+	before, wasReadable := old.Cluster()
+	now, isReadable := image.Cluster()
+	switch {
+	case before == nil:
+		return false
+	case now == nil || now.CreateRevision != before.CreateRevision:
+		return true
+	}
+	return wasReadable && isReadable && now.Record.RestoreID() != before.Record.RestoreID()
+}
+
 // reload reads everything again after the watch has lost its place; false ends the viewer.
 func (v *viewer) reload(ctx context.Context, root string) bool {
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
@@ -105,6 +126,9 @@ func (v *viewer) reload(ctx context.Context, root string) bool {
 		if err == nil {
 			old := v.current()
 			image, d, err := old.Reload(kvs, rev)
+			if err == nil && isReplaced(old, image) {
+				err = errReplaced
+			}
 			if err != nil {
 				v.broken(err)
 				return false
