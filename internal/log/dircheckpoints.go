@@ -32,6 +32,8 @@ type Marked struct{ RecoveryPoint, HighWatermark, LogStart, Cleaned, Evidence ty
 type DirCheckpoints struct {
 	fs  vfs.FS
 	dir string
+	// HadRecoveryPoints is false if their file was absent or unreadable at the open.
+	HadRecoveryPoints bool
 
 	mu    sync.Mutex // guards the following
 	logs  map[types.TopicPartition]*Log
@@ -85,6 +87,7 @@ func OpenCheckpoints(fsys vfs.FS, dir string) (c *DirCheckpoints, problems []err
 			continue
 		}
 		c.content[i] = b
+		c.HadRecoveryPoints = c.HadRecoveryPoints || file.name == RecoveryPointFile
 		for _, l := range lines {
 			m := c.found[l.TopicPartition]
 			*file.mark(&m) = l.Offset

@@ -58,3 +58,18 @@ func TestLowerStoresOneLogAndKeepsTheOthers(t *testing.T) {
 	f([2]types.Offset{5, 6}, lowerSecond, "topic 0 3\ntopic 1 6\n")
 	f([2]types.Offset{7, 8}, dir.Write, "topic 0 7\ntopic 1 8\n")
 }
+
+func TestLostRecoveryPointsAreNoticed(t *testing.T) {
+	for content, want := range map[string]bool{"": false, "garbage": false, "0\n0\n": true} {
+		mem := memFS(t)
+		mustDo(t, mem.MkdirAll(testDir))
+		put(t, mem, "d/"+HighWatermarkFile, []byte("0\n0\n"))
+		if content != "" {
+			put(t, mem, "d/"+RecoveryPointFile, []byte(content))
+		}
+		c, _, err := OpenCheckpoints(mem, "d")
+		if err != nil || c.HadRecoveryPoints != want {
+			t.Errorf("%q does not give %t: %v", content, want, err)
+		}
+	}
+}

@@ -129,7 +129,8 @@ func (p *Partition) logOptions(topic config.Topic) log.Options {
 	m := d.Checkpoints.Get(p.tp)
 	o.RecoveryPoint, o.LogStart, o.HighWatermark, o.Cleaned, o.Evidence = m.RecoveryPoint, m.LogStart, m.HighWatermark, m.Cleaned, m.Evidence
 	// Below this level, a version without background syncs may have written the log.
-	o.RecentRecoveryPoint = p.env.syncsOften && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
+	o.RecentRecoveryPoint = p.env.syncsOften && d.Checkpoints.HadRecoveryPoints &&
+		p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
 	return o
 }
 
