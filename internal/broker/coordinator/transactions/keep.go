@@ -80,6 +80,13 @@ func (c *Coordinator) yield(leader types.BrokerID, e errand) (bool, error) {
 	if leader == types.NoBroker || rec.LastPromotion() == nil || rec.KeptTransactions[e.m.ProducerID] == "" {
 		return false, nil
 	}
+	neverMirrored := func(tp types.TopicPartition) bool {
+		other := c.recordOf(tp)
+		return other != nil && other.Mirror == nil
+	}
+	if !e.m.Inherited && slices.ContainsFunc(e.m.Partitions, neverMirrored) {
+		return false, nil // that part is aborted, so the rest must not stay open for a commit
+	}
 	return c.o.Reexamine(c.ctx, leader, e.tp, e.m.ProducerID)
 }
 

@@ -40,17 +40,21 @@ func TestCoordinatorIsBehindUntilItSeesThePromotion(t *testing.T) {
 
 func TestAnUnexaminedAbortLeavesAKeptTransactionToItsLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		inherited, beganHere, open bool
-		markers                    int
+		inherited, beganHere, open, ownPart bool
+		markers                             int
 	}{
 		"still open":                {inherited: true, open: true},
 		"a later transaction":       {inherited: true, markers: 1},
 		"begun before a failback":   {beganHere: true, open: true},
 		"begun after the promotion": {beganHere: true, markers: 1},
+		"with a part of its own":    {beganHere: true, open: true, ownPart: true, markers: 1},
 		"this coordinator's abort":  {open: true, markers: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			abort := markersFor(part(0))
+			if c.ownPart {
+				abort = markersFor(part(0), part(1))
+			}
 			abort.Commit, abort.Inherited, abort.BeganHere = false, c.inherited, c.beganHere
 			w := &town{brought: map[types.TopicPartition][]types.BrokerID{}}
 			w.change(func(rec *meta.PartitionRecord) {
@@ -71,7 +75,7 @@ func TestAnUnexaminedAbortLeavesAKeptTransactionToItsLeader(t *testing.T) {
 			l := newLoop(coordinator, 0, 7)
 			t.Cleanup(l.Stop)
 			coordinator.send(l, abort)
-			await.True(t, "the abort is complete", func() bool { return len(told()) == 1 })
+			await.True(t, "the abort is complete", func() bool { return len(told()) == len(abort.Partitions) })
 			if got := len(w.brought[part(0)]); got != c.markers {
 				t.Errorf("%d markers were written, want %d", got, c.markers)
 			}
