@@ -12,7 +12,7 @@ func (g *Syncer) noteContact(at types.Millis) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if at-g.contactUntil > contactGap || at < g.contactSince {
+	if at-g.contactUntil > max(contactGap, 2*g.link.Settings().GroupSyncMs) || at < g.contactSince {
 		g.contactSince = at
 	}
 	g.contactUntil = at
