@@ -25,23 +25,23 @@ var edges = map[string][]string{
 	"internal/broker/coordinator/...": {"internal/broker/coordinator/...", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/log", "internal/batch", "internal/telemetry", "internal/core/...", "internal/config", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/controller/...":  {"internal/metastore", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/follow/...":      {"internal/clock", "internal/source", "internal/batch", "internal/core/...", "internal/assert", "internal/probe"},
-	"internal/broker/repair":          {"internal/broker/mirror/logread", "internal/log", "internal/batch", "internal/source", "internal/clock", "internal/core/types", "internal/probe"},
+	"internal/broker/repair":          {"internal/storage/logread", "internal/log", "internal/batch", "internal/source", "internal/clock", "internal/core/types", "internal/probe"},
 	"internal/broker/clients":         {"internal/batch", "internal/net", "internal/wire", "internal/core/..."},
-	"internal/broker/handover":        {"internal/broker/clients", "internal/broker/api", "internal/broker/mirror/mirrorconfig", "internal/batch", "internal/clock", "internal/wire", "internal/core/..."},
+	"internal/broker/handover":        {"internal/broker/clients", "internal/broker/api", "internal/mirror/mirrorconfig", "internal/batch", "internal/clock", "internal/wire", "internal/core/..."},
 	"internal/broker/redirect":        {"internal/broker/api", "internal/broker/clients", "internal/clock", "internal/config", "internal/core/...", "internal/wire"},
 	"internal/broker/health":          {"internal/auth/tlsconfig", "internal/config", "internal/core/...", "internal/telemetry"},
 	"internal/broker/monitor":         {"internal/core/..."},
 	"internal/broker/listeners":       {"internal/auth/...", "internal/config", "internal/net", "internal/properties", "internal/source", "internal/wire"},
 	"internal/broker/archived":        {"internal/archive", "internal/config", "internal/core/...", "internal/history", "internal/log"},
 	"internal/broker/ids":             {"internal/core/types"},
-	"internal/broker/mirror/...": {"internal/broker/mirror/...", "internal/broker/health", "internal/archive",
+	"internal/mirror/...": {"internal/mirror/...", "internal/broker/health", "internal/archive",
 		"internal/history", "internal/broker/clients", "internal/broker/repair", "internal/broker/quota",
 		"internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log",
 		"internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config",
 		"internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
 	"internal/broker/logdir":    {"internal/broker/api", "internal/broker/ids", "internal/log", "internal/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
 	"internal/broker/metadata":  {"internal/broker/ids", "internal/metastore", "internal/telemetry", "internal/core/...", "internal/clock", "internal/probe"},
-	"internal/broker/partition": {"internal/history", "internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/repair", "internal/broker/mirror/...", "internal/broker/ids", "internal/log", "internal/batch", "internal/vfs", "internal/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
+	"internal/broker/partition": {"internal/history", "internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/repair", "internal/mirror/...", "internal/broker/ids", "internal/log", "internal/batch", "internal/vfs", "internal/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
 	"internal/broker/admin":     {"internal/broker/metadata", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/metastore", "internal/config", "internal/core/...", "internal/assert", "internal/clock"},
 	"internal/broker":           {"internal/..."},
 	"internal/sim/kernel":       {"internal/core/types", "internal/vfs", "internal/metastore/mem", "internal/telemetry", "internal/assert", "internal/clock", "internal/probe"},
@@ -86,7 +86,7 @@ var edges = map[string][]string{
 	"internal/testkit/vectors/...": {},
 	"internal/journal/...":         {"internal/vfs"},
 	"internal/replay/...":          {"internal/vault", "internal/batch", "internal/core/..."},
-	"internal/testkit/mirrortest":  {"internal/broker/mirror/host", "internal/batch", "internal/config", "internal/core/...", "internal/log", "internal/metastore/...", "internal/source", "internal/vfs"},
+	"internal/testkit/mirrortest":  {"internal/mirror/host", "internal/batch", "internal/config", "internal/core/...", "internal/log", "internal/metastore/...", "internal/source", "internal/vfs"},
 	"internal/testkit/authtest":    {"internal/testkit/await"},
 	"internal/testkit/tier":        {},
 	"internal/testkit/ports":       {},
@@ -96,7 +96,7 @@ var edges = map[string][]string{
 	"internal/clock":               {},
 	"internal/properties":          {},
 	"internal/rollout":             {"internal/core/...", "internal/metastore/member"},
-	"internal/declared":            {"internal/broker/mirror/...", "internal/config", "internal/core/meta", "internal/vfs"},
+	"internal/declared":            {"internal/mirror/...", "internal/config", "internal/core/meta", "internal/vfs"},
 	"internal/garbage":             {},
 	"internal/seeds":               {},
 	"internal/rebalance":           {"internal/core/balance"},
@@ -119,7 +119,7 @@ func commandDeps(more ...string) []string {
 		"internal/metastore/...", "internal/net", "internal/properties", "internal/replay", "internal/source", "internal/telemetry", "internal/vault", "internal/vfs/...")
 }
 
-// mirrorLayers orders the packages under internal/broker/mirror: each may import only those of
+// mirrorLayers orders the packages under internal/mirror: each may import only those of
 // earlier layers. "." is the root.
 var mirrorLayers = [][]string{
 	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
@@ -144,7 +144,7 @@ var mirrorLayers = [][]string{
 
 // breaksMirrorLayers reports an import within the mirror tree that does not lead to an earlier layer.
 func breaksMirrorLayers(from, to string) bool {
-	const root = "internal/broker/mirror"
+	const root = "internal/mirror"
 	layer := func(path string) int {
 		name, _ := filepath.Rel(root, path)
 		return slices.IndexFunc(mirrorLayers, func(names []string) bool { return slices.Contains(names, name) })
@@ -279,10 +279,10 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/broker", "go.etcd.io/etcd/server/v3/embed", true)
 	f("internal/metastore/embed", "go.etcd.io/etcd/server/v3/embed", false)
 	f("internal/nowhere", "tidemark/internal/log", true)
-	f("internal/broker/mirror", "crypto/rand", true)
-	f("internal/broker/mirror/failover", "tidemark/internal/broker/mirror/copier", false)
-	f("internal/broker/mirror/failover", "tidemark/internal/broker/mirror/drill", true)
-	f("internal/broker/mirror/failover", "tidemark/internal/broker/mirror", true)
+	f("internal/mirror", "crypto/rand", true)
+	f("internal/mirror/role/failover", "tidemark/internal/mirror/follow/copier", false)
+	f("internal/mirror/role/failover", "tidemark/internal/mirror/role/drill", true)
+	f("internal/mirror/role/failover", "tidemark/internal/mirror", true)
 	f("internal/broker/ids", "crypto/rand", false)
 }
 

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"tidemark/internal/broker/ids"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/vfs"
 	"tidemark/internal/vfs/faultfs"
 )

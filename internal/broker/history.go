@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/history"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/vfs"
 )

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"path/filepath"
 
-	"tidemark/internal/broker/mirror/inspect"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/report/inspect"
 )
 
 // mirrorStorage implements mirror.Storage.

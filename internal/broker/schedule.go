@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror/expiry"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/expiry"
 )
 
 // startChores starts what happens by the clock.

@@ -6,9 +6,9 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/source"
 )
 

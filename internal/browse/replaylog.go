@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"tidemark/internal/broker/api"
-	"tidemark/internal/broker/mirror/logread"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/storage/logread"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // worstShown is how many partitions a Summary lists.

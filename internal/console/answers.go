@@ -7,9 +7,9 @@ import (
 	"io"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 )
 
 // Kinds of errors that decide the HTTP status.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 const rebuildPath = "/api/v1/archive/rebuild"

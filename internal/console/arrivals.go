@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"tidemark/internal/broker/mirror/arrivals"
-	"tidemark/internal/broker/mirror/kafkareturn"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/arrivals"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn"
 )
 
 func (s *Server) mirrorClients(w http.ResponseWriter, r *http.Request) error {

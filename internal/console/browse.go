@@ -6,10 +6,10 @@ import (
 	"strconv"
 	"strings"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 // Session is what a console needs before it can ask for anything else. It is served from

@@ -11,9 +11,9 @@ import (
 	"net/url"
 	"strconv"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/vault"
 )
 

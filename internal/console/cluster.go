@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"time"
 
-	"tidemark/internal/broker/mirror/switchover"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/mirror/role/switchover"
 )
 
 // Membership is which nodes keep the metadata and hold replicas.

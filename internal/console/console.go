@@ -23,11 +23,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/browse"
 	"tidemark/internal/console/web"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 	tidenet "tidemark/internal/net"
 	"tidemark/internal/rollout"
 	"tidemark/internal/vault"

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // Drills are forks of a mirror that clients may write to.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 func (s *Server) historyRoutes() []route {

@@ -1,9 +1,9 @@
 package console
 
 import (
-	"tidemark/internal/broker/mirror/peer"
-	"tidemark/internal/broker/mirror/restore"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/status"
 )
 
 func (*fakeMirrors) Restores() *restore.Service {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/kafkareturn"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn"
 )
 
 func (s *Server) returnRoutes() []route {

@@ -2,13 +2,13 @@ package console
 
 import (
 	"tidemark/internal/broker/clients"
-	"tidemark/internal/broker/mirror/arrivals"
-	"tidemark/internal/broker/mirror/host"
-	"tidemark/internal/broker/mirror/kafkareturn"
-	"tidemark/internal/broker/mirror/opentxns"
-	"tidemark/internal/broker/mirror/peer"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/report/arrivals"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/txn/opentxns"
 )
 
 // withoutMirrors is a node for which every return is of an unknown mirror.

@@ -6,12 +6,12 @@ import (
 	"net/http"
 	"net/url"
 
-	"tidemark/internal/broker/mirror/arrivals"
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/kafkareturn"
-	"tidemark/internal/broker/mirror/opentxns"
-	"tidemark/internal/broker/mirror/restore"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/report/arrivals"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/txn/opentxns"
 )
 
 // Changes are the verbs that change sides.

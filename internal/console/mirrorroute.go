@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 func (s *Server) mirrorRoute(w http.ResponseWriter, r *http.Request) error {

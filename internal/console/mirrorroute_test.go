@@ -3,7 +3,7 @@ package console
 import (
 	"context"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 func (*fakeMirrors) Route(_ context.Context, _ string, req status.RouteRequest) (status.Route, error) {

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/garbage"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 // MirrorList is what GET /api/v1/mirrors tells.

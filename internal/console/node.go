@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 )
 
 //go:embed openapi.json

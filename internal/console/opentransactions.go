@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"tidemark/internal/broker/mirror/opentxns"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/txn/opentxns"
 )
 
 func (s *Server) mirrorTransactions(w http.ResponseWriter, r *http.Request) error {

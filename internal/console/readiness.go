@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/refetch"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/follow/refetch"
 )
 
 func (s *Server) mirrorCheck(w http.ResponseWriter, r *http.Request) error {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // removal handles a request that removes what the source no longer has.

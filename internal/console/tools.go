@@ -4,11 +4,11 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/preview"
-	"tidemark/internal/broker/mirror/refetch"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/follow/refetch"
+	"tidemark/internal/mirror/role/preview"
+	"tidemark/internal/mirror/status"
 )
 
 // MirrorTools are what an operator has around a mirror's life, beside its verbs.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/kafkareturn"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn"
 )
 
 func restorerHandler[In, Out any](s *Server, call func(*kafkareturn.Restorer, context.Context, string, In) (Out, error)) func(http.ResponseWriter, *http.Request) error {

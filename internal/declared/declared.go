@@ -18,11 +18,11 @@ import (
 	"path/filepath"
 	"slices"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/vfs"
 )
 

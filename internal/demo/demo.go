@@ -20,9 +20,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/compare"
 	"tidemark/internal/config"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/telemetry"
 )
 

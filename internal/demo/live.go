@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/console"
+	"tidemark/internal/mirror/status"
 )
 
 const (

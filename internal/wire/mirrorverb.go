@@ -20,7 +20,7 @@ const (
 type MirrorVerbRequest struct {
 	Version int16
 	Verb    string
-	// Body is JSON; what it holds is the verb's business (internal/broker/mirror).
+	// Body is JSON; what it holds is the verb's business (internal/mirror).
 	Body []byte
 }
 

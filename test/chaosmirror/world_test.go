@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"

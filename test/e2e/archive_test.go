@@ -15,12 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/archive"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/e2e/harness"
 )

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 )
 
 // The search begins with the last MiB of each log, which here does not reach the partly mirrored transaction.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/ports"
 	"tidemark/internal/vfs"
 	"tidemark/internal/vfs/faultfs"

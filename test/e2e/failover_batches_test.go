@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

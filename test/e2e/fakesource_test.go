@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	mirrorstatus "tidemark/internal/broker/mirror/status"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

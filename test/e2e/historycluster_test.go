@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	reports "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"testing"
 
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

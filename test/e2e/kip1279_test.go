@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/wire"
 	"tidemark/test/e2e/harness"
 	"tidemark/test/relay"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/copier"
 	"tidemark/test/e2e/harness"

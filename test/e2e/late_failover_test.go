@@ -9,9 +9,9 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

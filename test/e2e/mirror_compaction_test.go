@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/vfs"
 	"tidemark/test/e2e/harness"

@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	mirrorstatus "tidemark/internal/broker/mirror/status"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/vfs"
 	"tidemark/test/e2e/harness"
 )

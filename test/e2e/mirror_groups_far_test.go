@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

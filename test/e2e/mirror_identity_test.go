@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

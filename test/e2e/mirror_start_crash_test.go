@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/e2e/harness"
 )

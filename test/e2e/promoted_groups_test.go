@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

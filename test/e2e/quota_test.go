@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	reports "tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

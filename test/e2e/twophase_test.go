@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/opentxns"
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )

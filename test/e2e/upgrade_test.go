@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	mirrorstatus "tidemark/internal/broker/mirror/status"
 	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/internal/vfs"

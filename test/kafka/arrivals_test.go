@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tidemark/internal/broker/clients"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // arrivals follows a group and a producer that move, that stop, and that stay at Kafka, and fences the last.

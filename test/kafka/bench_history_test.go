@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // BenchmarkHistoryCatchUp reports catch-up with the history on as ratios to the history off.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/process"
 	"tidemark/test/streams"

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/kafka/cluster"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/kafka/cluster"
 )
 

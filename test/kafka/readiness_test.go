@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // loseFence removes the fence of a split brain as Strimzi's User Operator does, and sets it again.

@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/source"
 	"tidemark/test/kafka/cluster"
 )

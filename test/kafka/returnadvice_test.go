@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/copier"
 	"tidemark/test/streams"
 )

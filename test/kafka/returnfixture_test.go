@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/console"
+	"tidemark/internal/mirror/status"
 )
 
 // roundTrip is a Tidemark cluster with the mirror "standby", and the Kafka that it returns to.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/streams"

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
 	"tidemark/internal/vault"
 	"tidemark/test/kafka/cluster"

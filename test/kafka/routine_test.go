@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/kafka/cluster"
 )
 

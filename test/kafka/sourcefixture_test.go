@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/kafka/cluster"
 )
 

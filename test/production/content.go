@@ -13,8 +13,8 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator/statelog"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 )
 
 // The topics of Profile.Age and Profile.SizeMiB.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 	"tidemark/test/production"

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/kafka/cluster"

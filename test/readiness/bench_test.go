@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/readiness"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"

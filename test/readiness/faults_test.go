@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/e2e/harness"

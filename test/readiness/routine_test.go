@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 	"tidemark/test/e2e/harness"
 )
 

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/e2e/harness"

@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/e2e/harness"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 )
 
 // mode is one kind of operation. Each starts from a mirrored topic "t" with the log " 1=b 2=c",

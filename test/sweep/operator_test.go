@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 )
 
 // operation is a return or a restore, as its operator handles it.

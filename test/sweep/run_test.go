@@ -14,11 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 	"tidemark/test/relay"

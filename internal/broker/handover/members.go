@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/wire"
 )
 

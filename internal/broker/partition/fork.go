@@ -10,13 +10,13 @@ import (
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/vfs"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/history"
+	"tidemark/internal/mirror/host"
 )
 
 // attachHistory shows the history the partition's log and its new record.

@@ -7,13 +7,13 @@ import (
 
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/vfs"
 )

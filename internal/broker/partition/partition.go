@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
 	"tidemark/internal/config"
@@ -21,6 +20,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/history"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/wire"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/logread"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/storage/logread"
 )
 
 // ErrOtherRecords means that both logs hold a record at one offset and the two differ.

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/logread"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/source"
+	"tidemark/internal/storage/logread"
 	"tidemark/internal/vfs"
 )
 

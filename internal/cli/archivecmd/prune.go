@@ -9,11 +9,11 @@ import (
 
 	"tidemark/internal/archive"
 	"tidemark/internal/archive/bucket"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 type pruneCmd struct {

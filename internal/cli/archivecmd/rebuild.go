@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 type rebuildCmd struct {

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"tidemark/internal/archive"
-	"tidemark/internal/broker/mirror/restore"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/status"
 )
 
 type verifyCmd struct {

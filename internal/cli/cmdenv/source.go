@@ -5,8 +5,8 @@ import (
 	"maps"
 	"os"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/config"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/source"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 )
 
 func TestHeadlineOfAFailingMirror(t *testing.T) {

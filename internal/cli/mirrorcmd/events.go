@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 )
 
 // EventsCmd is `tidemark events`.

@@ -4,9 +4,9 @@ import (
 	"io"
 	"testing"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 )
 
 func TestTheAbortOfACopyThatHasCaughtUpIsFollowedToItsEnd(t *testing.T) {

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 // A return and a restore at the source show their plans and their progress alike.

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 // MirrorCmd is `tidemark mirror …`.

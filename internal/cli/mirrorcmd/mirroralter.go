@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/mirror"
 )
 
 type mirrorAlterCmd struct {

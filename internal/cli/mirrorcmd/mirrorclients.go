@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorClientsCmd struct {

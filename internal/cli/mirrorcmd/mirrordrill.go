@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/mirror/status"
 )
 
 // mirrorDrillCmd is `tidemark mirror drill …`.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorFailoverCmd struct {

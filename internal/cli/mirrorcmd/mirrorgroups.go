@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorGroupsCmd struct {

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/restore"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorHistoryCmd struct {

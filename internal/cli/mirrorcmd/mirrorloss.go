@@ -3,8 +3,8 @@ package mirrorcmd
 import (
 	"fmt"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/mirror/status"
 )
 
 // lossColumns are a partition's loss in a table: records, ms, when the source was seen.

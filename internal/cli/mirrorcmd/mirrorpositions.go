@@ -10,9 +10,9 @@ import (
 	"os"
 	"slices"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorPositionsCmd struct {

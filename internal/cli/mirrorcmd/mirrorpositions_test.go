@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 func TestLowerOffsets(t *testing.T) {

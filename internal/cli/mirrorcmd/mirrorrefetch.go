@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/broker/mirror/refetch"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/follow/refetch"
 )
 
 type mirrorRefetchCmd struct {

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"reflect"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorRestoreCmd struct {

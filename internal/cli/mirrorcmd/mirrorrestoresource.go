@@ -9,13 +9,13 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/source"
 )
 

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 // adminFlag names the credentials with which a command changes Kafka.

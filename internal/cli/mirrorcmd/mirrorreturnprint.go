@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
 )
 
 func printLines(s cmdenv.Streams, prefix string, lines ...string) {

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorRouteCmd struct {

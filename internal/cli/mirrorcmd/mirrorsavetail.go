@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorSaveTailCmd struct {

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strconv"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 // offsetsPerRequest keeps a request within the size that a node accepts.

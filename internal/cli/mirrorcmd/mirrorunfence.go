@@ -5,8 +5,8 @@ import (
 	"context"
 	"strings"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorUnfenceCmd struct {

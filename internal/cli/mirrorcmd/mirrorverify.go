@@ -10,11 +10,11 @@ import (
 	"os"
 	"slices"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 type mirrorVerifyCmd struct {

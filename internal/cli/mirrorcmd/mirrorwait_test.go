@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 )
 
 // TestAnInterruptedWaitIsNoTimeout also shows that the command keeps waiting during a return.

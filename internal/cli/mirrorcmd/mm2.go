@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/properties"
 	"tidemark/internal/source"
 )

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
 )
 
 const mm2Example = `# two clusters

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/mirror/status"
 )
 
 // The rows of a table, except with -o wide.

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/situation"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
 )
 
 func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {

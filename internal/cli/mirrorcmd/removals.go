@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 // removing is a command that lists what it would remove, asks, and removes exactly that.

@@ -3,7 +3,7 @@ package mirrorcmd
 import (
 	"fmt"
 
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/status"
 )
 
 // replicationText says how many replicas a mirror's new topics get, by what, and which have fewer.

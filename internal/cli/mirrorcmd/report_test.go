@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/broker/mirror/briefing"
-	"tidemark/internal/broker/mirror/kafkareturn/findings"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/outcome"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 )
 
 type printer func(named, cmdenv.Streams) error

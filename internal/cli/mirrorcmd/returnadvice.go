@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/situation"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/source"
 )
 

@@ -3,8 +3,8 @@ package mirrorcmd
 import (
 	"testing"
 
-	"tidemark/internal/broker/mirror/situation"
-	"tidemark/internal/broker/mirror/status"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
 )
 
 func TestTheAdvisedReplayHasTheReturnsFiles(t *testing.T) {

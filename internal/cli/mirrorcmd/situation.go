@@ -5,9 +5,9 @@ import (
 	"io"
 	"strings"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
 )
 
 // printSituation prints what is happening, what is at risk and what to do next.

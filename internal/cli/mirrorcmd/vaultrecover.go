@@ -10,11 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker/mirror/situation"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/replay"
 )
 

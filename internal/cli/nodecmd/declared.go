@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/broker/mirror/mirrorconfig"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
 	"tidemark/internal/declared"
+	"tidemark/internal/mirror/mirrorconfig"
 )
 
 // declaredSpecs reads and validates the mirrors that the configuration declares.

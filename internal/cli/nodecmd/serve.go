@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/config"
 	"tidemark/internal/console"
 	"tidemark/internal/garbage"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/telemetry"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/cli/cmdenv"
+	"tidemark/internal/mirror/status"
 )
 
 // Pace of what a standby says of its first copy.

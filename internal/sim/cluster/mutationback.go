@@ -3,10 +3,10 @@ package cluster
 import (
 	"time"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/kernel"
 )
 

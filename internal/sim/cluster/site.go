@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/kernel"
 	src "tidemark/internal/source"
 )

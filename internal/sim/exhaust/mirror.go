@@ -19,7 +19,7 @@ func (x *step) policy(c, i int) mirror.Policy {
 	}
 }
 
-// showMachine shows the record to the node's machine, then an event (broker/mirror/copier/copier.go, onShard).
+// showMachine shows the record to the node's machine, then an event (mirror/follow/copier/copier.go, onShard).
 func (x *step) showMachine(c, i int, ev mirror.Event) {
 	n := x.node(c, i)
 	if n.rec == nil || !n.rec.IsMirror() {
@@ -73,7 +73,7 @@ func (x *step) feed(c, i int, ev mirror.Event, data []modellog.Record) {
 	}
 }
 
-// carry carries one step's effects out (broker/mirror/copier/carry.go).
+// carry carries one step's effects out (mirror/follow/copier/carry.go).
 func (x *step) carry(c, i int, list []mirror.Effect, data []modellog.Record) mirror.Event {
 	n := x.node(c, i)
 	var group []mirror.Effect

@@ -15,7 +15,7 @@ import (
 
 type timelineEntry = timeline.Entry
 
-// dryRun plays a start at the leader (broker/mirror/preview/preview.go).
+// dryRun plays a start at the leader (mirror/role/preview/preview.go).
 func (x *step) dryRun(c, i int) (mirror.Source, mirror.Plan, error) {
 	s, ok := x.look(c)
 	if !ok {
@@ -212,7 +212,7 @@ func (x *step) restartMachine(c, i int) bool {
 	return true
 }
 
-// abandon takes a start back (broker/mirror/failback/abandon.go): a leader that has made its
+// abandon takes a start back (mirror/role/failback/abandon.go): a leader that has made its
 // first cut reads the tail back from its vault.
 func (x *step) abandon(c int) bool {
 	k := &x.s.c[c]

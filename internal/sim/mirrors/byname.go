@@ -1,8 +1,8 @@
 package mirrors
 
 import (
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/kernel"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/kernel"
 	src "tidemark/internal/source"
 )

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	src "tidemark/internal/source"

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/log"
 	"tidemark/internal/metastore"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 )

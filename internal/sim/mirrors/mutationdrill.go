@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/log"
 	"tidemark/internal/metastore"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 )

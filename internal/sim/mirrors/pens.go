@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"tidemark/internal/broker/api"
-	"tidemark/internal/broker/mirror/failover"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"

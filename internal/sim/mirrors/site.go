@@ -1,11 +1,11 @@
 package mirrors
 
 import (
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	src "tidemark/internal/source"

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/sim/kernel"
 )
 

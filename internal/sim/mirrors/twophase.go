@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/broker/mirror/eventlog"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
+	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/wire"

@@ -12,9 +12,9 @@ import (
 
 	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/broker/mirror"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"

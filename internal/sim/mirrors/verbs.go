@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker/mirror"
-	"tidemark/internal/broker/mirror/mirrorconfig"
-	"tidemark/internal/broker/mirror/status"
 	"tidemark/internal/clock"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 )

@@ -6,12 +6,12 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/api"
-	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/copier"
 )
 
 // feed gives the copier one event and keeps what it asks for next.

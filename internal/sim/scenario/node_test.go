@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"tidemark/internal/broker/follow"
-	"tidemark/internal/broker/mirror/copier"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/broker/repair"
 	"tidemark/internal/clock"
@@ -25,6 +23,8 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
 	"tidemark/internal/metastore"
+	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/vfs"
 )

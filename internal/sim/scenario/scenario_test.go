@@ -5,13 +5,13 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/testkit/await"
 )
 

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/broker/mirror/copier"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/copier"
 )
 
 type timelineEntry = timeline.Entry

@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/source"
 )
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/source"
 )
 

@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"tidemark/internal/batch"
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/vfs"
 )
 

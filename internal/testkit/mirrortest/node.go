@@ -5,13 +5,13 @@ import (
 	"sync"
 	"testing"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/mirror/host"
 )
 
 // ClusterID is the cluster of every Node.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	"tidemark/internal/broker/mirror/host"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
 )
 
 // StartedPart is a partition that its leader holds, in a start that has adopted nothing.

@@ -1,0 +1,74 @@
+package mirror
+
+import (
+	"context"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/eventlog"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/report/readiness"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/telemetry"
+)
+
+// Check reports whether applications would work here if the source died now. It first
+// has every node repeat its syncs and probes, so that the result covers what the caller just did.
+func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error) {
+	if r := m.run(name); r != nil {
+		_, _ = m.peers.Everywhere(ctx, opProbe, peer.Request{Mirror: name}, probeTimeout) // the status reports a silent node
+		r.monitor.RefreshBackups(ctx)
+	}
+	began := clock.Now(ctx)
+	st, err := m.StatusEverywhere(ctx, name)
+	for err == nil && readiness.IsTransient(&st) && clock.Since(ctx, began) < readiness.TransientWait {
+		if err := clock.Sleep(ctx, readiness.TransientPoll); err != nil {
+			return verdict.Check{}, err
+		}
+		st, err = m.StatusEverywhere(ctx, name)
+	}
+	if err != nil {
+		return verdict.Check{}, err
+	}
+	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness}
+	check.Ready = len(check.Failures()) == 0
+	return check, nil
+}
+
+// Readiness returns what the metrics report of each mirror's verdict and check.
+func Readiness(m *Mirrors) func() []telemetry.ReadinessStat {
+	return func() (stats []telemetry.ReadinessStat) {
+		for e := range m.env.Node.Image().Mirrors() {
+			stat, err := currentStat(m, e.ID)
+			if err != nil {
+				continue // deleted meanwhile
+			}
+			stat.DrilledAt, stat.VerifiedAt = m.env.Journal.LastRun(e.ID, eventlog.Drill), m.env.Journal.LastRun(e.ID,
+				eventlog.VerifyDone)
+			stats = append(stats, stat)
+		}
+		return stats
+	}
+}
+
+func currentStat(m *Mirrors, name string) (telemetry.ReadinessStat, error) {
+	if r := m.run(name); r != nil {
+		if stat := r.monitor.Result(); stat != nil {
+			return *stat, nil
+		}
+	}
+	st, err := m.StatusEverywhere(m.env.Ctx, name)
+	if err != nil {
+		return telemetry.ReadinessStat{}, err
+	}
+	return statOf(&st), nil
+}
+
+func statOf(st *status.Status) telemetry.ReadinessStat {
+	stat := telemetry.ReadinessStat{Mirror: st.Mirror, Verdict: string(st.Verdict.State), Items: map[string]int{},
+		Situation: st.Situation.State, OnlyAtSource: st.Situation.OnlyAtSource, ReturnStartedAt: st.Situation.ReturnStartedAt}
+	for _, n := range st.Readiness {
+		stat.Items[string(n.Area)] = max(stat.Items[string(n.Area)], n.Level.Severity())
+	}
+	return stat
+}

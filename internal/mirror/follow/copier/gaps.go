@@ -1,0 +1,35 @@
+package copier
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/mirror/host"
+)
+
+// AwaitGaps waits, for a while, until the records of partitions led here say that they stand
+// at a gap where their copiers do: the status has told it by then, and a verb for those
+// partitions would hear that there are none.
+func (set *Set) AwaitGaps(ctx context.Context, topics []string) {
+	ctx, cancel := clock.WithTimeout(ctx, host.RunTimeout)
+	defer cancel()
+	for slices.ContainsFunc(set.All(), func(c *Copier) bool { return host.Selects(topics, c.tp.Topic) && c.owesGap() }) {
+		if !host.Sleep(ctx, 10*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// owesGap reports whether a copier stands at a gap that its partition's record is yet to say.
+func (c *Copier) owesGap() bool {
+	s := c.status.Load()
+	rec, _ := c.link.Node.Image().Partition(c.id.Topic, c.id.Number)
+	if s == nil || s.Reason != core.SourceGap || rec == nil || rec.Leader != c.link.Node.Me().ID {
+		return false
+	}
+	return rec.IsMirror() && (rec.Mirror.State == meta.MirrorMirroring || rec.Mirror.State == meta.MirrorLogAlignment)
+}

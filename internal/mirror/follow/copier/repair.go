@@ -1,0 +1,108 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/repair"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
+)
+
+// queueCheck has an unchecked log compared with the source (R31), and a damaged one refilled from it.
+// It runs on the shard.
+func (c *Copier) queueCheck(o host.Owned) {
+	l := o.Log()
+	if !l.Unchecked() && l.Damage() == nil || c.link.Ctx == nil || c.link.Client == nil {
+		return
+	}
+	if c.awaitsConsent() && !l.AwaitsRefill() {
+		return
+	}
+	if up, copying := c.upstream(o); copying && repair.IsNeeded(l, up) {
+		c.set.repairs.Add(c, func() repair.Replica {
+			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsVersions, Report: c.reportCheck}
+		})
+	}
+}
+
+// upstream returns the source's leader while this node copies from it. It runs on the shard.
+func (c *Copier) upstream(o host.Owned) (repair.Upstream, bool) {
+	leader := c.leader.Load()
+	if leader == nil || c.machine == nil || c.halted.Load() || !o.Leading() || !c.machine.IsCopying(leader.epoch) {
+		return repair.Upstream{}, false
+	}
+	return repair.Upstream{Broker: leader.broker, Epoch: leader.epoch, TopicID: leader.topic, End: c.machine.Facts().End}, true
+}
+
+func (c *Copier) ownAsMirror(f func(*log.Log, repair.Upstream) error) error {
+	return c.part.Do(c.link.Detached(), func(o host.Owned) error {
+		up, copying := c.upstream(o)
+		if !copying {
+			return repair.ErrNoUpstream
+		}
+		return f(o.Log(), up)
+	})
+}
+
+func (c *Copier) paceCheck(ctx context.Context, bytes int) {
+	c.link.Throttle.Take(int64(bytes))
+	c.link.Throttle.Wait(ctx)
+}
+
+// keepsVersions reports whether the operator has chosen not to compact what the source compacts,
+// and has not asked for a repair.
+func (c *Copier) keepsVersions() bool {
+	return slices.Contains(c.link.Settings().ConfigExclude, "cleanup.policy") && !c.set.isCompacted(c) && !c.repairRequested.Load()
+}
+
+// awaitsConsent reports whether a comparison has found a difference that keepsVersions leaves in place.
+func (c *Copier) awaitsConsent() bool {
+	err := c.checkFailure.Load()
+	return err != nil && errors.Is(*err, repair.ErrKept) && c.keepsVersions()
+}
+
+func (c *Copier) reportCheck(r repair.Result, err error) {
+	if err != nil && !errors.Is(err, log.ErrCheckOvertaken) {
+		c.checkFailure.Store(&err)
+		return
+	}
+	c.checkFailure.Store(nil)
+	if err == nil {
+		c.repairRequested.Store(false)
+	}
+	if r.Repaired {
+		c.link.Emit(status.Event{
+			At: c.now(), Mirror: c.link.Name, Kind: "REPAIRED", Topic: c.tp.Topic, Partition: c.tp.Partition, From: r.From, To: r.To,
+			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed tombstones or transaction markers before they were mirrored", c.tp, r.From, r.To-1),
+		})
+	}
+}
+
+// isUnchecked reports whether the log waits for a comparison with the source.
+func (c *Copier) isUnchecked() bool {
+	l := c.part.Log()
+	return l != nil && l.Unchecked()
+}
+
+// awaitsRepair reports whether the log waits for a comparison or a refill.
+func (c *Copier) awaitsRepair() bool {
+	l := c.part.Log()
+	return l != nil && (l.Unchecked() || l.AwaitsRefill())
+}
+
+// uncheckedReason is the status reason of an unchecked log.
+func (c *Copier) uncheckedReason() string {
+	if c.awaitsConsent() {
+		return fmt.Sprintf("%s: cleanup.policy is excluded from mirroring, and a repair would remove what the source has compacted; to repair it anyway, run tidemark mirror refetch %s --compacted --topic %s",
+			core.UncheckedGaps, c.link.Name, c.tp.Topic)
+	}
+	if err := c.checkFailure.Load(); err != nil && !errors.Is(*err, repair.ErrKept) {
+		return fmt.Sprintf("%s: the comparison with the source failed and will be retried: %v", core.UncheckedGaps, *err)
+	}
+	return string(core.UncheckedGaps) + ": comparing the log with the source, because it has copied compaction gaps"
+}

@@ -1,0 +1,98 @@
+package groupsync
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/source"
+)
+
+// OffsetFetch names topics, not logs. After a topic is recreated at the source, its groups'
+// offsets must not be written onto the copy of the old one.
+
+type groupOffsets = map[types.TopicPartition]source.CommittedOffset
+
+// withholdForeign replaces the offsets that may refer to another log with those of the last round.
+func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]groupOffsets, topics map[string]*source.Topic) {
+	foreign := r.foreignPartitions(ctx, groups, topics)
+	for name, offsets := range groups {
+		r.note(name, func(s *syncedGroup) {
+			for tp, o := range offsets {
+				before, known := s.source[tp]
+				if !foreign[tp] || known && before == o {
+					continue
+				}
+				if _, rec := host.PartitionByName(r.link.Node.Image(), tp); !sourceloss.IsKept(r.link.SourceLoss(), tp.Topic, rec) {
+					r.withheld = append(r.withheld, tp.String())
+				}
+				if offsets[tp] = before; !known {
+					delete(offsets, tp)
+				}
+			}
+		})
+	}
+}
+
+// describeTopics asks for topic ids after the offsets were read, so that a recreation in between
+// cannot be missed. A topic that the response leaves out is nil.
+func (r *groupRound) describeTopics(ctx context.Context, groups map[string]groupOffsets) (map[string]*source.Topic, error) {
+	topics := map[string]*source.Topic{}
+	for _, offsets := range groups {
+		for tp := range offsets {
+			topics[tp.Topic] = nil
+		}
+	}
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	md, err := r.link.Client.Metadata(ctx, slices.Sorted(maps.Keys(topics)))
+	if err != nil {
+		return nil, fmt.Errorf("cannot check the topic ids of committed offsets: %w", err)
+	}
+	for i := range md.Topics {
+		topics[md.Topics[i].Name] = &md.Topics[i]
+	}
+	return topics, nil
+}
+
+// foreignPartitions compares topic ids. Without ids, a partition's leader must be fetching it without error.
+func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]groupOffsets, topics map[string]*source.Topic) map[types.TopicPartition]bool {
+	foreign := map[types.TopicPartition]bool{}
+	for _, offsets := range groups {
+		for tp := range offsets {
+			foreign[tp] = false
+		}
+	}
+	var fetching map[types.TopicPartition]bool
+	image := r.link.Node.Image()
+	for tp := range foreign {
+		id, rec := host.PartitionByName(image, tp)
+		switch t := topics[tp.Topic]; {
+		case rec == nil || !rec.IsMirror(): // the coordinator does not write these
+		case rec.Mirror.Name != r.link.Name, host.IsOtherLog(rec), t == nil, t.Code != 0, !core.SameTopic(rec.Mirror, id.Topic, t.ID):
+			foreign[tp] = true
+		case t.ID != id.Topic:
+			if fetching == nil {
+				fetching = r.fetchingPartitions(ctx)
+			}
+			foreign[tp] = !fetching[tp]
+		}
+	}
+	return foreign
+}
+
+func (r *groupRound) fetchingPartitions(ctx context.Context) map[types.TopicPartition]bool {
+	list, _ := r.peers.Everywhere(ctx, peer.OpEnds, peer.Request{Mirror: r.link.Name}, peer.QueryTimeout) // a silent leader confirms nothing
+	fetching := map[types.TopicPartition]bool{}
+	for _, o := range list {
+		fetching[o.TopicPartition] = !o.Stalled
+	}
+	return fetching
+}

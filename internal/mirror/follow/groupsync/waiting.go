@@ -1,0 +1,66 @@
+package groupsync
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/source"
+)
+
+// WaitingNotes reports the groups coordinated here with an offset that was read before its records and
+// is not stored yet. Like a lag within the RPO, that makes the copy incomplete and does not fail the check.
+func (g *Syncer) WaitingNotes() []verdict.Note {
+	image := g.link.Node.Image()
+	var names []string
+	g.mu.Lock()
+	for name, s := range g.groups {
+		for tp := range s.pending {
+			_, rec := host.PartitionByName(image, tp)
+			if rec != nil && !rec.IsOwn() && !s.emptied {
+				names = append(names, name)
+				break
+			}
+		}
+	}
+	g.mu.Unlock()
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []verdict.Note{{Area: verdict.Groups, Level: verdict.Pass, Kind: verdict.Lagging,
+		Detail: "offsets wait for their records to be mirrored: " + verdict.Names(names)}}
+}
+
+// storedWaiting returns the source's offsets that the coordinator has stored as waiting on the promoted partitions,
+// by group. Unlike the syncer's own, they survive a restart and a change of coordinator.
+func (g *Syncer) storedWaiting(
+	ctx context.Context, promoted map[types.TopicPartition]coordinator.Cut,
+) (map[string]groupOffsets, error) {
+	stored, err := g.link.Groups.Awaiting(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the offsets that wait for their records: %w", err)
+	}
+	image, waiting := g.link.Node.Image(), map[string]groupOffsets{}
+	for _, o := range stored {
+		cut, isPromoted := promoted[o.TopicPartition]
+		_, rec := host.PartitionByName(image, o.TopicPartition)
+		// After an earlier promotion, the offset may refer to other records.
+		outdates := func(p meta.PromotionRecord) bool { return p.PromotedEpoch < cut.OwnEpoch && p.At > o.Value.CommittedAt }
+		if !isPromoted || rec == nil || slices.ContainsFunc(rec.Promotions, outdates) {
+			continue
+		}
+		if waiting[o.Group] == nil {
+			waiting[o.Group] = groupOffsets{}
+		}
+		waiting[o.Group][o.TopicPartition] = source.CommittedOffset{
+			Offset: o.Value.Awaited, Epoch: types.NoLeaderEpoch, Metadata: o.Value.Metadata,
+		}
+	}
+	return waiting, nil
+}

@@ -1,0 +1,37 @@
+package metasync
+
+import (
+	"context"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/history"
+	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/source"
+)
+
+// recordOriginal gives the history a topic as the source has it. While a return or a restore
+// writes the topic, its settings are temporary and the history keeps the earlier ones.
+func (syncer *Syncer) recordOriginal(listed *source.Topic, configs source.TopicConfigs) {
+	image := syncer.link.Node.Image()
+	local, exists := image.TopicByName(listed.Name)
+	e, ok := image.Mirror(syncer.link.Name)
+	if !exists || !ok || e.Record.Writing().Topic(listed.Name) != nil {
+		return
+	}
+	syncer.link.Past.SeeOriginal(local.ID, history.Original{Configs: configs.Set, Replicas: topicconfig.ReplicasOf(listed)})
+}
+
+// rememberOriginal stores what a return needs to create the topic again. Only the controller's node writes it.
+func (syncer *Syncer) rememberOriginal(ctx context.Context, topic string, original *meta.OriginalTopic) error {
+	return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		t, ok := image.TopicByName(topic)
+		if !ok || !syncer.writesSecurity(image) || t.Record.Original.Equal(original) {
+			return nil, nil
+		}
+		if follows, promoted := syncer.follows(image, t.ID); !follows || promoted {
+			return nil, nil
+		}
+		return control.SetOriginal(image, t, original, syncer.link.Node.Me())
+	})
+}

@@ -1,0 +1,109 @@
+package metasync
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/inspect"
+	"tidemark/internal/source"
+)
+
+const (
+	SyncInspect     = "inspection"
+	inspectInterval = time.Minute
+)
+
+// inspectLoop inspects the source periodically, and when a check asks for it.
+func (syncer *Syncer) inspectLoop(client inspect.Client) {
+	var probeErr error
+	for wait, fails := securityPatience, 0; syncer.link.Ctx.Err() == nil; {
+		_, _ = clock.Wait(syncer.link.Ctx, wait, syncer.inspectDue) // the loop checks the context
+		if down, met := syncer.link.Health.Last(host.SyncMetadata); !met || down != "" || !syncer.link.IsRunning() {
+			wait = securityPatience
+			continue
+		}
+		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics,
+			Includes: syncer.link.Filter().Topic}, syncer.link.Config)
+		if err != nil {
+			fails++
+			wait = syncer.link.Backoff(fails) + securityPatience
+			syncer.link.NoteFault(SyncInspect, err)
+			continue
+		}
+		wait, fails = inspectInterval, 0
+		syncer.inspection.Store(found)
+		probeErr = probeBootstrap(syncer.link.Ctx, syncer.probe, probeErr != nil, func(err error) {
+			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, syncer.bootstrapNotes(err)))
+			syncer.link.Health.OK(SyncInspect)
+		})
+	}
+}
+
+// Inspection returns the result of the last successful inspection, or nil.
+func (syncer *Syncer) Inspection() *inspect.Findings { return syncer.inspection.Load() }
+
+// scopeNotes reports how many of the source's topics are visible, and which are left out.
+func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []verdict.Note {
+	var unlisted, platform []string
+	filtered, visible := filteredOut(md, f), 0
+	for _, t := range md.Topics {
+		if t.Internal || mirrorconfig.IsBrokersOwn(t.Name) {
+			continue
+		}
+		visible++
+		if f.IsPlatforms(t.Name) {
+			platform = append(platform, t.Name)
+		}
+		if f.Topic(t.Name) && (t.Code != 0 || len(t.Partitions) == 0) {
+			unlisted = append(unlisted, t.Name)
+		}
+	}
+	notes := []verdict.Note{{Area: verdict.Topics, Level: verdict.Pass, Detail: verdict.Count(visible, "topic") + " visible at the source"}}
+	if visible == 0 {
+		notes[0].Level = verdict.Warn
+	}
+	if len(platform) > 0 {
+		notes[0].Detail += "; left out as the platform's own: " + verdict.Names(platform)
+	}
+	if len(filtered) > 0 {
+		notes[0].Level, notes[0].Kind, notes[0].Fix = verdict.Warn, verdict.Chosen, "tidemark mirror alter "+mirror+" --topics RE --exclude RE"
+		notes[0].Detail += "; left out by the mirror's filter: " + verdict.Names(filtered)
+	}
+	notes = append(notes, inspect.StateTopics(mirror, filtered)...)
+	if len(unlisted) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "the source lists no partitions for " + verdict.Names(unlisted)})
+	}
+	return notes
+}
+
+// MissingTopics reports the topics in scope that could not be created or extended here.
+func (syncer *Syncer) MissingTopics(image *meta.Image) (notes []verdict.Note) {
+	var denied, others []string
+	var cause error
+	for _, f := range syncer.currentFaults(image) {
+		if errors.Is(f.err, configsDenied(errcode.TopicAuthorizationFailed)) {
+			denied = append(denied, f.topic)
+		} else if others = append(others, f.topic); cause == nil {
+			cause = f.err
+		}
+	}
+	if len(denied) > 0 {
+		cfg := syncer.link.Client.Config()
+		fix := cfg.GrantCommand("DescribeConfigs", source.Denied("topic", denied))
+		notes = append(notes,
+			verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: verdict.Names(denied) + ": not mirrored: the source denies reading the topic's configs", Fix: fix},
+			verdict.Note{Area: verdict.Permissions, Level: verdict.Fail, Detail: fmt.Sprintf("%s needs DESCRIBE_CONFIGS on %s", cfg.Principal(), verdict.Names(denied)), Fix: fix})
+	}
+	if len(others) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: verdict.Names(others) + ": not mirrored: " + verdict.Brief(cause.Error()), Fix: "tidemark mirror describe " + syncer.link.Name})
+	}
+	return notes
+}

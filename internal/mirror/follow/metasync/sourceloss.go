@@ -1,0 +1,178 @@
+package metasync
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/eventlog"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/source"
+)
+
+// wipeWindow is for how long all removals are held after the source's only topic has disappeared.
+// That may be a deletion or a loss, so the topic itself counts as a kept copy.
+const wipeWindow = 2 * time.Minute
+
+// topicWatch notices when all of the source's topics disappear between two listings.
+type topicWatch struct {
+	mu sync.Mutex
+	// guards the following
+	listed  sourceloss.Topics
+	wipedAt time.Time
+}
+
+// replace stores a listing. If no topic of the previous one is left, it returns that one.
+func (w *topicWatch) replace(listed sourceloss.Topics, now time.Time) (vanished sourceloss.Topics) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if sourceloss.Vanished(w.listed, listed) > 0 {
+		vanished, w.wipedAt = w.listed, now
+	}
+	w.listed = listed
+	return vanished
+}
+
+func (w *topicWatch) wiped(now time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return now.Sub(w.wipedAt) < wipeWindow
+}
+
+// mirroredTopics returns the mirror's topics that have not been failed over, and those of them
+// that the source is known to have deleted or recreated.
+func (syncer *Syncer) mirroredTopics(image *meta.Image) (all sourceloss.Topics, orphans map[string]bool) {
+	all, orphans = sourceloss.Topics{}, map[string]bool{}
+	for t := range image.TopicsByName() {
+		if rec, _ := image.Partition(t.ID, 0); rec != nil && rec.IsMirror() && rec.Mirror.Name == syncer.link.Name {
+			if all[t.Record.Name] = rec.Mirror.SourceTopicID; sourceloss.IsOrphan(rec) {
+				orphans[t.Record.Name] = true
+			}
+		}
+	}
+	return all, orphans
+}
+
+// lastListing reconstructs the source's topics from before a restart.
+func (syncer *Syncer) lastListing(image *meta.Image) sourceloss.Topics {
+	topics, orphans := syncer.mirroredTopics(image)
+	if canRecord(image) { // otherwise an earlier loss must be detected again
+		maps.DeleteFunc(topics, func(name string, _ types.TopicID) bool { return orphans[name] })
+	}
+	return topics
+}
+
+// canRecord reports whether the feature level allows the mirror's record to describe the source's state.
+func canRecord(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts
+}
+
+// ListTopics returns the source's metadata, and notes whether the source has lost its state.
+func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) {
+	md, err := syncer.refresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	link, listed := syncer.link, topicIDs(md)
+	vanished := syncer.topics.replace(listed, clock.Now(link.Ctx))
+	switch loss := link.SourceLoss(); {
+	case loss == nil && len(vanished) > 1:
+		syncer.beginLoss(vanished, listed)
+	case loss != nil && len(syncer.lostTopics(loss, listed)) == 0:
+		syncer.warnUnsaved(syncer.endLoss(ctx))
+	}
+	if loss := link.UnsavedLoss.Load(); loss != nil && canRecord(link.Node.Image()) {
+		err := link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {
+			if rec.SourceLoss == nil {
+				rec.SourceLoss = loss
+			}
+			return nil
+		})
+		if err == nil {
+			link.UnsavedLoss.Store(nil)
+		}
+		syncer.warnUnsaved(err)
+	}
+	return md, nil
+}
+
+func topicIDs(md *source.Metadata) sourceloss.Topics {
+	ids := make(sourceloss.Topics, len(md.Topics))
+	for _, t := range md.Topics {
+		if t.Code != source.CodeUnknownTopicOrPartition {
+			ids[t.Name] = t.ID
+		}
+	}
+	return ids
+}
+
+// beginLoss notes a loss of the source's state, if it took any mirrored topic.
+func (syncer *Syncer) beginLoss(vanished, listed sourceloss.Topics) {
+	link := syncer.link
+	loss := &meta.SourceLoss{At: link.Node.Now()}
+	mirrored, _ := syncer.mirroredTopics(link.Node.Image())
+	for _, name := range slices.Sorted(maps.Keys(mirrored)) {
+		if !vanished.Has(name, mirrored[name]) {
+			loss.DeletedBefore = append(loss.DeletedBefore, name)
+		}
+	}
+	if lost := syncer.lostTopics(loss, listed); len(lost) > 0 && link.UnsavedLoss.CompareAndSwap(nil, loss) {
+		syncer.emit(eventlog.SourceStateLost, "", fmt.Sprintf("all topics disappeared from the source at once (%s); nothing is removed here", verdict.Names(lost)))
+	}
+}
+
+// lostTopics lists the mirrored topics that a loss took and that are not back.
+func (syncer *Syncer) lostTopics(loss *meta.SourceLoss, listed sourceloss.Topics) (lost []string) {
+	mirrored, orphans := syncer.mirroredTopics(syncer.link.Node.Image())
+	for _, name := range slices.Sorted(maps.Keys(mirrored)) {
+		if sourceloss.Includes(loss, name) && (orphans[name] || !listed.Has(name, mirrored[name])) {
+			lost = append(lost, name)
+		}
+	}
+	return lost
+}
+
+// endLoss forgets a loss, so that the topics that are still missing become kept copies.
+func (syncer *Syncer) endLoss(ctx context.Context) error {
+	link := syncer.link
+	link.UnsavedLoss.Store(nil)
+	syncer.topics.mu.Lock()
+	syncer.topics.wipedAt = time.Time{}
+	syncer.topics.mu.Unlock()
+	if link.SourceLoss() == nil {
+		return nil
+	}
+	return link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {
+		rec.SourceLoss = nil
+		return nil
+	})
+}
+
+// IsWiped asks the source whether it has lost its topics. Call it after reading what the
+// source no longer has, so that a loss in between cannot be missed.
+func (syncer *Syncer) IsWiped(ctx context.Context) (bool, error) {
+	if _, err := syncer.ListTopics(ctx); err != nil {
+		return false, err
+	}
+	return syncer.link.SourceLoss() != nil || syncer.topics.wiped(clock.Now(syncer.link.Ctx)), nil
+}
+
+func (syncer *Syncer) emit(kind, topic, message string) {
+	link := syncer.link
+	link.Emit(status.Event{At: link.Node.Now(), Mirror: link.Name, Kind: kind, Topic: topic, Partition: -1, From: types.NoOffset, To: types.NoOffset, Message: message})
+}
+
+// warnUnsaved logs a failure to update the mirror's record. The next round tries again.
+func (syncer *Syncer) warnUnsaved(err error) {
+	if err != nil && syncer.link.Ctx.Err() == nil {
+		syncer.link.Logger.Warn("cannot record the state of the source; retrying", "mirror", syncer.link.Name, "err", err)
+	}
+}

@@ -1,0 +1,78 @@
+package metasync
+
+import (
+	"sync/atomic"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/report/inspect"
+)
+
+// Syncer copies one mirror's topics, topic configs, ACLs and SCRAM credentials.
+type Syncer struct {
+	link    *host.Link
+	copiers *copier.Set
+
+	// topicFaults are those of the last discovery, sorted by topic.
+	topicFaults atomic.Pointer[[]topicFault]
+	// woken, inspectDue and configsDue ask for a round before its interval is over.
+	woken, inspectDue chan struct{}
+	configsDue        atomic.Bool
+
+	topics topicWatch
+	// unchanged holds a topicState by name for the topics that needed nothing in the last discovery.
+	unchanged atomic.Pointer[map[string]topicState]
+	guards    guards
+	// accepting counts the AcceptRemovals calls that are writing.
+	accepting atomic.Int32
+	// settings is the outcome of the last config sync; nil before the first.
+	settings   atomic.Pointer[settingsMemory]
+	inspection atomic.Pointer[inspect.Findings]
+}
+
+// New returns a syncer that passes the source's metadata on to copiers.
+func New(link *host.Link, copiers *copier.Set) *Syncer {
+	syncer := &Syncer{link: link, copiers: copiers, woken: make(chan struct{}, 1), inspectDue: make(chan struct{}, 1)}
+	syncer.guards.byKind = map[removalKind]*sourceloss.Guard{}
+	syncer.topics.listed = syncer.lastListing(link.Node.Image())
+	return syncer
+}
+
+// StartDiscovery starts the sync of topics and their configs.
+func (syncer *Syncer) StartDiscovery() { syncer.link.Spawn(syncer.discover) }
+
+// StartSecurity starts the ACL, SCRAM and quota syncs and the inspection of the mirror user's access.
+func (syncer *Syncer) StartSecurity() {
+	syncer.link.Spawn(func() {
+		syncer.syncEvery(host.SyncACLs, func(s *config.Mirror) types.Millis { return s.ACLSyncMs }, syncer.syncACLs)
+	})
+	syncer.link.Spawn(func() {
+		syncer.syncEvery(host.SyncScram, func(s *config.Mirror) types.Millis { return s.ScramSyncMs }, syncer.syncScram)
+	})
+	if client, ok := syncer.link.Client.(quotaSource); ok {
+		syncer.startQuotas(client)
+	}
+	if client, ok := syncer.link.Client.(inspect.Client); ok {
+		syncer.link.Spawn(func() { syncer.inspectLoop(client) })
+	}
+}
+
+// Wake asks for a round of discovery now.
+func (syncer *Syncer) Wake() { signal(syncer.woken) }
+
+// SyncNow asks for discovery, a config sync and an inspection now.
+func (syncer *Syncer) SyncNow() {
+	syncer.configsDue.Store(true)
+	signal(syncer.woken)
+	signal(syncer.inspectDue)
+}
+
+func signal(wake chan struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

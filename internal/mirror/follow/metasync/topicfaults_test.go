@@ -1,0 +1,56 @@
+package metasync
+
+import (
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/source"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+// TestARefusalEndsWithItsReason: a failback that makes a topic the mirror's ends the
+// refusal that the last look at the source left, before there is another look; and
+// what is left out of a source is told.
+func TestARefusalEndsWithItsReason(t *testing.T) {
+	n := mirrortest.NewNode(t, 1)
+	n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+	r := newTestSyncer(t, host.Options{Node: n}, "back", nil)
+	r.link.Client = nil
+	r.link.SetRecord(&meta.MirrorRecord{Name: "back", Want: meta.WantRunning, StartID: "s2"})
+	r.link.Health.OK(host.SyncMetadata)
+	one := []source.Partition{{}}
+	look := &source.Metadata{Tidemark: true, Topics: []source.Topic{{Name: "t", ID: mirrortest.TopicID, Partitions: one}}}
+	for _, drilled := range []string{"d", "c", "b", "a"} {
+		look.Topics = append(look.Topics, source.Topic{Name: "drill.friday." + drilled, Partitions: one})
+	}
+	status := func() string { return r.TopicsTrouble(n.Image()) }
+	r.takeTopics(t.Context(), look)
+	if got := status(); !strings.Contains(got, "mirror failback back") {
+		t.Errorf("a topic in the way: %q", got)
+	}
+	health := r.Syncs(n.Image())
+	if len(health) != 2 || !strings.Contains(health[1].Detail, "4 drill topics at the source (drill.friday.a, drill.friday.b, drill.friday.c, …)") || health[1].Error != status() {
+		t.Errorf("describe says %+v", health)
+	}
+	key := meta.KeysOf(mirrortest.ClusterID).Partition(mirrortest.TopicID, 0)
+	now, _ := n.Image().Partition(mirrortest.TopicID, 0)
+	next := now.Clone()
+	next.Mirror = core.NewMirrored("back", "s2")
+	if _, err := n.Apply(meta.Plan{Why: "a failback", If: []meta.Compare{}, Then: []meta.Op{meta.Put(key, next.Encode())}}); err != nil {
+		t.Fatal(err)
+	}
+	if got := status(); got != "" {
+		t.Errorf("after the failback: %q", got)
+	}
+	if got := r.Syncs(n.Image())[1].Error; got != "" {
+		t.Errorf("describe says %q", got)
+	}
+	look.Topics = look.Topics[:1]
+	r.takeTopics(t.Context(), look)
+	if health := r.Syncs(n.Image())[1]; health.Detail != "" || health.Error != "" {
+		t.Errorf("nothing is left out, and %+v", health)
+	}
+}

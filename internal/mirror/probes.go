@@ -1,0 +1,102 @@
+package mirror
+
+import (
+	"context"
+	"time"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/report/inspect"
+	"tidemark/internal/mirror/report/readiness"
+	"tidemark/internal/mirror/role/route"
+)
+
+const (
+	// opProbe has a node repeat its syncs and probes now. probeTimeout is above the sum of their own limits.
+	opProbe      = "readiness-probe"
+	probeTimeout = 12 * time.Second
+	// Older nodes test this node's routing with these, without and with the need for a hook.
+	opRouteCheck = "route-check"
+	opHookCheck  = "route-check-hook"
+)
+
+func registerProbes(m *Mirrors) {
+	m.peers.Handle(opProbe, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+		r := m.run(p.Mirror)
+		if r == nil || m.env.NodeHealth == nil {
+			return nil, nil
+		}
+		if r.link.IsRunning() {
+			r.evidence.Resync(ctx)
+		}
+		r.monitor.Refresh(ctx)
+		return nil, nil
+	})
+	for _, op := range []string{opRouteCheck, opHookCheck} {
+		m.peers.Handle(op, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+			notes := m.routes.CheckNode(ctx, m.env.Config, m.env.NodeHealth, p.Mirror)
+			if op == opHookCheck && !m.routes.Enabled() {
+				notes = append(notes, route.MissingHook(m.env.Node.NodeID()))
+			}
+			return []peer.Outcome{{Evidence: &peer.NodeEvidence{Notes: notes}}}, nil
+		})
+	}
+}
+
+// newMonitor connects a mirror's background evaluation to what it tests.
+func newMonitor(r *run) *readiness.Monitor {
+	m, link := r.m, r.link
+	return &readiness.Monitor{
+		Routing:    readiness.Probe{Run: r.probeRouting},
+		Access:     readiness.Probe{Run: r.probeAccess},
+		Backups:    readiness.Probe{Run: func(ctx context.Context) []verdict.Note { return m.restores.Notes(ctx, link.Name) }},
+		State:      func() string { return route.StateOf(r.newestRecord()) },
+		Evaluate:   func(ctx context.Context) { _, _ = m.StatusEverywhere(ctx, link.Name) }, // fails only for a deleted mirror
+		Partitions: func() int { return link.Node.Image().PartitionCount() },
+	}
+}
+
+// newestRecord may be ahead of the link's.
+func (r *run) newestRecord() *meta.MirrorRecord {
+	if e, ok := r.link.Node.Image().Mirror(r.link.Name); ok {
+		return e.Record
+	}
+	return r.link.Record()
+}
+
+// probeRouting returns nothing on a node that has no route settings.
+func (r *run) probeRouting(ctx context.Context) []verdict.Note {
+	routes, link := r.m.routes, r.link
+	if !routes.IsConfigured() {
+		return nil
+	}
+	brokers := 0
+	if found := r.metadata.Inspection(); found != nil {
+		brokers = found.Brokers
+	}
+	return append(routes.CheckMirror(ctx, r.newestRecord(), brokers), routes.CheckNode(ctx, link.Config, link.NodeHealth,
+		link.Name)...)
+}
+
+// probeAccess compares who may use the mirrored topics, and the groups that this node coordinates, on both clusters.
+func (r *run) probeAccess(context.Context) []verdict.Note {
+	link, found := r.link, r.metadata.Inspection()
+	if found == nil || !link.Config.Security.Authorizes() || link.Record().Want == meta.WantStopped {
+		return nil
+	}
+	image, s := link.Node.Image(), link.Settings()
+	filter, _ := mirrorconfig.NewACLFilter(s.ACLInclude, s.ACLExclude) // the settings have been validated
+	here := inspect.Standby{Mirror: link.Name, Config: link.Config, Image: image, Names: map[acl.ResourceType][]string{},
+		Copies: func(b acl.Binding) bool { return s.ACLSyncMs >= 0 && filter.Copies(b) }}
+	for t := range image.TopicsByName() {
+		if p, _ := image.Partition(t.ID, 0); p != nil && p.IsMirror() && p.Mirror.Name == link.Name &&
+			!r.m.isKept(t.Record.Name, p) {
+			here.Names[acl.Topic] = append(here.Names[acl.Topic], t.Record.Name)
+		}
+	}
+	here.Names[acl.Group] = r.groups.Names()
+	return found.Access.Compare(here)
+}

@@ -1,0 +1,58 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/follow/keptcopies"
+	"tidemark/internal/mirror/status"
+)
+
+// DropKept deletes the copies of topics that the source has deleted. The source must confirm that.
+func (m *Mirrors) DropKept(ctx context.Context, name string, req status.RemovalRequest) (status.Removal, error) {
+	r, err := m.activeRun(name)
+	if err != nil {
+		return status.Removal{}, err
+	}
+	md, err := r.metadata.ListTopics(ctx)
+	if err != nil {
+		return status.Removal{}, m.env.NeedsSource(name, "dropping kept copies", err)
+	}
+	defer r.metadata.Wake()
+	return keptcopies.Job{Name: name, Node: m.env.Node, Mirror: r.link, Source: md}.Run(ctx, req)
+}
+
+// AcceptRemovals copies the removals that were held because the source appeared to have lost its state.
+func (m *Mirrors) AcceptRemovals(ctx context.Context, name string, req status.RemovalRequest) (status.Removal, error) {
+	r, err := m.activeRun(name)
+	if err != nil {
+		return status.Removal{}, err
+	}
+	done, err := r.metadata.AcceptRemovals(ctx, req)
+	return done, m.env.NeedsSource(name, "accepting removals", err)
+}
+
+// activeRun returns a mirror that is running or paused.
+func (m *Mirrors) activeRun(name string) (*run, error) {
+	e, ok := m.env.Node.Image().Mirror(name)
+	if !ok {
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	r := m.run(name)
+	if r == nil || e.Record.Want != meta.WantRunning && e.Record.Want != meta.WantPaused {
+		return nil, fmt.Errorf("mirror %s is not running: %w; after a failover, use `tidemark topic delete` and Kafka's admin tools", name, status.ErrState)
+	}
+	return r, nil
+}
+
+// sourceLoss returns the loss of a mirror's source, or nil.
+func (m *Mirrors) sourceLoss(name string) *meta.SourceLoss {
+	if r := m.run(name); r != nil {
+		return r.link.SourceLoss()
+	}
+	if e, ok := m.env.Node.Image().Mirror(name); ok {
+		return e.Record.SourceLoss
+	}
+	return nil
+}

@@ -1,0 +1,277 @@
+// Package briefing completes the findings of a preview or a result, from its typed notes, its other fields
+// and its plain messages. A node does that for each response, and the CLI for those of an older node.
+package briefing
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
+)
+
+// Codes that the planner and the CLI share with this package.
+const (
+	// Denied is the blocker of all missing permissions.
+	Denied = "denied"
+	// UseAdmin is the step that repeats a preview with other credentials.
+	UseAdmin = "use-admin"
+)
+
+var modeTexts = map[string]string{
+	meta.ModeRebuild: "It DELETES and rebuilds at Kafka",
+	meta.ModeAppend:  "It appends after Kafka's tail, at shifted offsets",
+	meta.ModeCreate:  "It creates at Kafka",
+	"replace":        "It DELETES and recreates at Kafka",
+}
+
+// ReturnPlan returns the findings of a return's preview.
+func ReturnPlan(p status.ReturnPlan) []note.Note {
+	var notes []note.Note
+	var records int64
+	for _, t := range p.Topics {
+		records += t.Records
+		if p.Difference == nil && t.Mode == meta.ModeRebuild && t.TailRecords > 0 { // otherwise the difference counts it
+			notes = append(notes, note.Loss.Of("tail").Says("Kafka loses its tail, which goes to the vault, in").About(t.Topic))
+		}
+		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
+	}
+	what := fmt.Sprintf("copies %s of %s to Kafka", verdict.Count(records, "record"), verdict.Count(len(p.Topics), "topic"))
+	if p.Resumes || len(p.Topics) == 0 {
+		what = "returns the topics to Kafka"
+	}
+	notes = slices.Concat(headline(p.Plan, what, p.Difference), notes, groupEffects(p),
+		changes(p.Difference, p.Findings, 1), p.Findings, oneSided(p))
+	for _, t := range p.Hanging {
+		if t.Command != "" {
+			notes = append(notes, note.Fix.Of("abort-hanging").
+				Asks("Have a Kafka administrator abort the transactions that outlast their transaction.timeout.ms.", t.Command))
+		}
+	}
+	notes = note.Cover(notes, note.Detail, p.Message[len(p.Message)-p.Routine:]...)
+	return finishPlan(notes, p.Blockers, p.Message)
+}
+
+// changesShown bounds the changes of a restore that consists of nothing else.
+const changesShown = 8
+
+// SourceRestorePlan returns the findings of the preview of a restore at the source.
+func SourceRestorePlan(p status.SourceRestorePlan) []note.Note {
+	var notes []note.Note
+	var offsets int64
+	for _, t := range p.Topics {
+		offsets += t.Offsets
+		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
+	}
+	for _, o := range p.Offsets {
+		notes = append(notes, note.Outcome.Of("offsets").Says("It sets the offsets of these groups").About(o.Group))
+	}
+	what, shown := "restores the state of "+status.TimeText(p.At), changesShown
+	switch {
+	case len(p.Topics) > 0:
+		what, shown = fmt.Sprintf("restores %s of %s as of %s", verdict.Count(offsets, "offset"),
+			verdict.Count(len(p.Topics), "topic"), status.TimeText(p.At)), 1
+	case p.At == 0:
+		what = "turns retention and compaction back on"
+	}
+	notes = slices.Concat(headline(p.Plan, what, p.Difference), notes, changes(p.Difference, p.Findings, shown), p.Findings)
+	return finishPlan(notes, p.Blockers, p.Message)
+}
+
+func headline(plan, what string, d *outcome.Difference) []note.Note {
+	if plan != "" {
+		what = plan + " " + what
+	}
+	if d != nil && d.Cost.DiskBytes+d.Cost.Padding > 0 && !d.Cost.Endless {
+		what += fmt.Sprint(", in about ", max(time.Second, (time.Duration(d.Cost.Ms)*time.Millisecond).Round(time.Second)))
+	}
+	if d != nil && d.Cost.DiskBytes >= 1<<30 {
+		what += fmt.Sprintf(", and needs %.1f GiB of disk space at Kafka", float64(d.Cost.DiskBytes)/(1<<30))
+	}
+	return []note.Note{note.Outcome.Of("plan").Says("The plan %s.", what)}
+}
+
+func modes(topic, mode string, renumber bool) (notes []note.Note) {
+	if text := modeTexts[mode]; text != "" {
+		notes = append(notes, note.Outcome.Of(mode).Says("%s", text).About(topic))
+	}
+	if renumber {
+		notes = append(notes, note.Outcome.Of("renumber").Says("It gives NEW OFFSETS to the records of").About(topic))
+	}
+	return notes
+}
+
+// finishPlan leaves a blocked plan only the steps that unblock it. If permissions are missing, its
+// warnings also wait for the next preview, because most of them have that cause.
+func finishPlan(notes []note.Note, blockers, messages []string) []note.Note {
+	notes = note.Cover(note.Cover(notes, note.Blocker, blockers...), note.Notice, messages...)
+	denied := note.Has(notes, Denied)
+	for i, n := range notes {
+		premature := len(blockers) > 0 && n.Severity.IsStep() && n.Severity != note.Fix
+		if premature || denied && n.Severity == note.Warning {
+			notes[i].Severity = note.Detail
+		}
+	}
+	return note.Arrange(notes)
+}
+
+var lossTexts = map[string]string{
+	outcome.KindNewerLeave: "Kafka loses %s of newer records, which go to the vault, in",
+	outcome.KindOlderLeave: "Kafka loses %s of records that were deleted here, which go to the vault, in",
+	outcome.KindStandby:    "The standby loses %s of older records that only it has, which go to the vault, in",
+	outcome.KindExpire:     "Retention deletes up to %s of",
+}
+
+// changes adds up each kind of loss, states the harms that no blocker does, and shows some of the other changes.
+func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.Note) {
+	if d == nil {
+		return nil
+	}
+	offsets, topics := map[string]int64{}, map[string][]string{}
+	var others []outcome.Change
+	first := map[outcome.Harm]string{} // a blocker quotes the first change of its harm
+	for _, c := range d.Changes {
+		line := outcome.Summary([]outcome.Change{c})
+		first[c.Harm] = cmp.Or(first[c.Harm], c.Text)
+		switch {
+		case c.Harm != "" && c.Text == first[c.Harm] && note.Has(known, string(c.Harm)):
+		case c.Harm != "":
+			notes = append(notes, note.Loss.Of(string(c.Harm)).For(line...)...)
+		case c.Unread:
+			notes = append(notes,
+				note.Loss.Of("unread").Says("These groups have not read records that retention deletes").About(c.Group))
+		case lossTexts[c.Kind] != "":
+			offsets[c.Kind], topics[c.Kind] = offsets[c.Kind]+c.Offsets, append(topics[c.Kind], c.Topic)
+		case c.Kind == outcome.KindReaders:
+			notes = append(notes, note.Warning.Of(c.Kind).For(line...)...)
+		case c.Kind != outcome.KindGroup || shown > 1:
+			others = append(others, c)
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(topics)) {
+		notes = append(notes,
+			note.Loss.Of(kind).Says(lossTexts[kind], verdict.Count(offsets[kind], "offset")).About(topics[kind]...))
+	}
+	lines := outcome.Summary(others)
+	if more := len(lines) - shown; more > 0 {
+		lines = lines[:shown]
+		lines[shown-1] += fmt.Sprintf(" (and %s)", verdict.Count(more, "more lasting change"))
+	}
+	return append(notes, note.Outcome.Of("").For(lines...)...)
+}
+
+// groupEffects adds up what groups skip and repeat. What they skip in a rebuilt topic is the rebuild's loss.
+func groupEffects(p status.ReturnPlan) (notes []note.Note) {
+	plans := map[string]status.ReturnTopicPlan{}
+	for _, t := range p.Topics {
+		plans[t.Topic] = t
+	}
+	type sum struct {
+		records        int64
+		groups, topics []string
+	}
+	var never, skipped, repeated sum
+	for _, e := range p.GroupEffects {
+		add := func(s *sum, records int64) {
+			if records > 0 {
+				s.records, s.groups, s.topics = s.records+records, append(s.groups, e.Group), append(s.topics, e.Topic)
+			}
+		}
+		add(&repeated, e.Repeats)
+		if t := plans[e.Topic]; t.IsDeliverable() {
+			add(&skipped, e.Skips)
+		} else if t.Mode != meta.ModeRebuild {
+			add(&never, e.Skips)
+		}
+	}
+	state := func(s sum, n note.Note, verb string) {
+		topics := slices.Compact(slices.Sorted(slices.Values(s.topics)))
+		if len(topics) > 2 {
+			topics = []string{verdict.Count(len(topics), "topic")}
+		}
+		if s.records > 0 {
+			notes = append(notes, n.Says("These groups %s %s of %s", verb, verdict.Count(s.records, "record"),
+				verdict.Names(topics)).About(s.groups...))
+		}
+	}
+	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay deliver them."), "will never read")
+	state(skipped, note.Loss.Of("skipped").Asks("A replay can deliver them afterwards."), "skip")
+	state(repeated, note.Warning.Of("repeated"), "will reread")
+	return notes
+}
+
+// oneSidedTexts are by the kind of a difference and the side that has it.
+var oneSidedTexts = map[string]string{
+	"acl-here":    "These ACLs will not apply at Kafka without --carry acls",
+	"quota-here":  "These quotas will not apply at Kafka without --carry quotas",
+	"acl-kafka":   "Only Kafka has these ACLs, which will apply on both clusters",
+	"topic-kafka": "Only Kafka has these topics, which stay and will be mirrored",
+}
+
+func oneSided(p status.ReturnPlan) (notes []note.Note) {
+	for _, d := range p.Differences {
+		if code := d.Kind + "-" + d.OnlyAt; oneSidedTexts[code] != "" {
+			notes = append(notes, note.Warning.Of(code).Says("%s", oneSidedTexts[code]).About(d.Name))
+		}
+	}
+	for _, u := range p.Users {
+		step := note.Before.Of("create-users").Asks("Create these users at Kafka, with their present passwords", u.Commands...)
+		if len(u.Commands) == 0 {
+			step = note.Before.Of("check-users").Asks("Make sure that these users, whom ACLs or quotas name, " +
+				"can authenticate at Kafka")
+		}
+		notes = append(notes, step.About(u.Name))
+	}
+	return notes
+}
+
+// Preview returns the findings of a failback, or of the preview of one or of a consistent failover.
+func Preview(p status.Preview) []note.Note {
+	notes := note.Cover(p.Findings, note.Notice, p.Message...)
+	first := map[core.Reason]string{}
+	for _, part := range p.Partitions {
+		if part.Refused != "" {
+			reason, _ := core.ReasonOf(part.Refused)
+			first[reason] = cmp.Or(first[reason], part.Refused)
+			notes = append(notes, note.Blocker.Of(string(reason)).Says("These partitions are rejected").
+				About(fmt.Sprintf("%s-%d", part.Topic, part.Partition)).Asks(first[reason]))
+		}
+	}
+	return note.Arrange(notes)
+}
+
+// FailoverPlan returns what a mirror's status says about a failover now.
+func FailoverPlan(st status.Status) []note.Note {
+	s := cmp.Or(st.Situation, &status.Situation{Happening: "The mirror is " + st.State})
+	loss := s.Risk
+	if st.Loss != nil {
+		loss = st.Loss.Statement
+	}
+	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), note.Loss.Of("unmirrored").For(loss),
+		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
+	if s.Level == verdict.Fail { // its advice may be against a failover
+		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)
+	}
+	causes := slices.Clone(s.Causes)
+	for _, n := range st.Readiness {
+		isSame := func(c status.Cause) bool { return c.Detail == n.Detail }
+		if n.Area == verdict.Topics && n.Kind == verdict.Chosen && len(st.OnlyAtSource) > 0 { // it is a loss above
+			causes = slices.DeleteFunc(causes, isSame)
+		}
+		severity := note.Detail
+		if n.Level != verdict.Pass && (n.Area == verdict.ExactlyOnce || st.Situation == nil) {
+			severity = note.Warning
+		}
+		if !slices.ContainsFunc(causes, isSame) {
+			notes = append(notes, problem(severity, string(n.Area), n.Detail, n.Fix))
+		}
+	}
+	return note.Arrange(append(notes, Causes(causes)...))
+}

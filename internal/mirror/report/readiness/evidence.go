@@ -1,0 +1,223 @@
+package readiness
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/follow/metasync"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/report/inspect"
+	"tidemark/internal/mirror/status"
+)
+
+// Collector gathers what this node knows about one running mirror's readiness.
+type Collector struct {
+	link           *host.Link
+	metadata       *metasync.Syncer
+	waitingOffsets func() []verdict.Note
+	monitor        *Monitor
+}
+
+// NewCollector returns a collector that reads link's health and may trigger metadata's syncs.
+// waitingOffsets reports the group offsets that this node has read and not stored.
+func NewCollector(link *host.Link, metadata *metasync.Syncer, monitor *Monitor, waitingOffsets func() []verdict.Note) *Collector {
+	return &Collector{link: link, metadata: metadata, monitor: monitor, waitingOffsets: waitingOffsets}
+}
+
+// evidenceSlack is how long past twice its interval a sync or a fetch still counts as current.
+const evidenceSlack = types.Millis(10_000)
+
+// NodeEvidence gathers this node's part. backlog is the lag in bytes of what it leads.
+func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
+	e, o := &peer.NodeEvidence{Syncs: []verdict.Sync{c.syncEvidence(host.SyncGroups, verdict.Groups, c.link.Settings().GroupSyncMs)}}, c.link.Env
+	for _, h := range c.link.Health.List() {
+		for _, n := range h.Notes {
+			if n.Level != verdict.Pass {
+				e.Notes = append(e.Notes, n)
+			}
+		}
+	}
+	if client, ok := c.link.Client.(inspect.Client); ok {
+		e.Notes = append(e.Notes, inspect.Listeners(o.Config, client.Config())...)
+		e.Notes = append(e.Notes, inspect.Rights(o.Config, o.Node.Image(), client.Config().Principal())...)
+	}
+	if o.CredentialProblems != nil {
+		for _, problem := range o.CredentialProblems() {
+			e.Notes = append(e.Notes, verdict.Note{Area: verdict.Listeners, Level: verdict.Warn, Detail: problem})
+		}
+	}
+	e.Notes = append(e.Notes, c.waitingOffsets()...)
+	if o.NodeHealth != nil {
+		routes := o.Config.Route
+		e.Hook = &peer.HookSetting{Node: o.Node.NodeID(), IsSet: routes.Hook != ""}
+		e.Notes = slices.Concat(e.Notes, c.healthNotes(), c.monitor.nodeNotes(routes.Hook != "" || len(routes.Addresses) > 0))
+	}
+	e.Notes = append(e.Notes, uncheckedFollowers(o.Node, c.link.Name)...)
+	if o.Storage != nil {
+		e.Notes = append(e.Notes, inspect.Disks(o.Node.NodeID(), o.Storage.Disks(), backlog)...)
+	}
+	return e
+}
+
+func (c *Collector) syncEvidence(name string, area verdict.Area, interval types.Millis) verdict.Sync {
+	s := verdict.Sync{Area: area, MaxAge: 2*min(interval, 1<<40) + evidenceSlack}
+	for _, h := range c.link.Health.List() {
+		if h.Name == name {
+			s.LastSuccess, s.Began, s.Error = h.LastSuccess, h.Began, h.Error
+		}
+	}
+	return s
+}
+
+// addSyncs adds what every node syncs alike, as this node has it.
+func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
+	s := c.link.Settings()
+	e.RPO, e.MaxAge = s.RPOMs, 2*s.FetchMaxWaitMs+evidenceSlack
+	e.Syncs = append(e.Syncs, c.syncEvidence(host.SyncMetadata, verdict.Topics, s.MetadataRefreshMs),
+		c.syncEvidence(host.SyncConfigs, verdict.Settings, max(s.ConfigSyncMs, s.MetadataRefreshMs)))
+	backups, _ := c.monitor.Backups.last()
+	e.Accepted, e.Notes = s.CheckAccept, append(e.Notes, backups...)
+	e.Notes = append(e.Notes, c.metadata.MissingTopics(image)...)
+	if c.link.Record().Want != meta.WantStopped {
+		e.Notes = append(e.Notes, c.metadata.LossNotes()...)
+	}
+	sourceDown, _ := c.link.Health.Last(host.SyncMetadata)
+	for _, h := range c.link.Health.List() {
+		outdated := h.LastSuccess > 0 && (sourceDown != "" || h.Error != "" || !c.link.IsRunning())
+		for _, n := range h.Notes {
+			if outdated && n.Level == verdict.Pass {
+				n.Detail += " (last checked " + status.UTC(h.LastSuccess) + ")"
+			}
+			e.Notes = append(e.Notes, n)
+		}
+	}
+	if c.syncEvidence(metasync.SyncInspect, "", 0).LastSuccess == 0 {
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden, Detail: "whether the source hides topics or groups has not been checked"})
+	}
+}
+
+// Assess sets a status's verdict. nodes holds the evidence of the brokers that responded,
+// and r is nil for a mirror that was never started. scoped means that st lists selected topics only.
+func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nodes []*peer.NodeEvidence, now types.Millis) {
+	e := verdict.Evidence{Mirror: st.Mirror, At: now, Partitions: make([]verdict.Partition, 0, len(st.Partitions))}
+	var deleted []string
+	promotedAt, onlyAtSource := types.NoTimestamp, int64(0)
+	for i := range st.Partitions {
+		p := &st.Partitions[i]
+		if p.Loss != nil && p.Loss.SourceDeleted {
+			if e.Kept++; p.Kept {
+				deleted = append(deleted, p.Topic)
+			}
+			continue
+		}
+		if p.OldSource != nil {
+			onlyAtSource += p.OldSource.Unmirrored
+		}
+		at := now
+		if p.Promotion != nil {
+			at = cmp.Or(p.Promotion.At, now)
+			promotedAt = max(promotedAt, at)
+		}
+		// A topic that failed over alone has left the scope of a mirror that still runs.
+		if p.Promotion == nil || st.State == status.StateStopped || st.State == status.StateStopping || scoped {
+			e.Partitions = append(e.Partitions, partitionEvidence(p, at))
+		}
+	}
+	if st.State == status.StateStopped && promotedAt > 0 {
+		e.At = promotedAt
+	}
+	if r != nil {
+		r.addSyncs(&e, image)
+	}
+	for _, n := range nodes {
+		e.Syncs, e.Notes = append(e.Syncs, n.Syncs...), append(e.Notes, n.Notes...)
+		st.TransactionalGroups = status.MergeGroups(append(st.TransactionalGroups, n.Transactional...))
+	}
+	silent := -len(nodes)
+	for range image.Brokers() {
+		silent++
+	}
+	if r != nil && silent > 0 {
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Groups, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "tidemark cluster status",
+			Detail: verdict.Count(silent, "broker") + " here did not report (unreachable, or an older version)"})
+	}
+	if len(deleted) > 0 {
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn,
+			Fix:    fmt.Sprintf("to restore them, see `tidemark mirror history %s`; if the deletion was intended, run `tidemark mirror drop-kept %[1]s`", st.Mirror),
+			Detail: "deleted at the source and kept here: " + verdict.Names(deleted)})
+	}
+	if onlyAtSource > 0 && st.State == status.StateStopped {
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Summary: true, Fix: "tidemark mirror status " + st.Mirror,
+			Detail: "the old source has up to " + verdict.Count(onlyAtSource, "record") + " that were not mirrored"})
+	}
+	if v := st.Verified; v != nil && v.Different > 0 {
+		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,
+			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), verdict.Count(v.Different, "partition"))})
+	}
+	e.Notes = append(e.Notes, replicationNotes(image, st.Partitions)...)
+	e.Notes = append(e.Notes, restoreNotes(image, st)...)
+	e.Notes = withRoutingSummary(e.Notes, nodes)
+	check := verdict.Assess(e)
+	st.Verdict, st.Readiness = &check.Verdict, check.Items
+}
+
+// partitionEvidence reads a leader's report of a partition as of a time.
+func partitionEvidence(p *status.PartitionStatus, at types.Millis) verdict.Partition {
+	e := verdict.Partition{Name: types.TopicPartition{Topic: p.Topic, Partition: p.Partition}.String(), SeenAt: types.NoTimestamp}
+	reason, _ := core.ReasonOf(p.Reason)
+	switch {
+	case p.Unreported() || reason == core.LogOffline:
+		e.Unavailable = cmp.Or(p.Reason, "no leader reported on it")
+		return e
+	case p.NotWritable != "":
+		e.Unavailable = p.NotWritable
+	case p.Promotion != nil || reason == core.SourceThrottled || reason == core.UncheckedGaps: // the source's offsets are dated either way
+	case p.Reason != "" || p.State != meta.MirrorMirroring && p.State != meta.MirrorEpochFencing:
+		e.Doubt = strings.TrimSpace(p.State + " " + p.Reason)
+		e.Moving = reason == core.SourceLeaderMoved && p.State == meta.MirrorMirroring
+	}
+	l := p.Loss
+	if l != nil {
+		e.Unchecked, e.Damaged = l.Unchecked, l.Damaged
+	}
+	if e.Recreated = l != nil && l.MadeAgain; l == nil || !l.Known {
+		return e
+	}
+	e.SeenAt, e.Age = l.SeenAt, at-l.SeenAt
+	e.Behind, e.BelowStart, e.Omitted = l.Records-l.BelowStart, l.BelowStart, l.Omitted
+	e.PendingDeletion = p.PendingDeletion
+	if e.Behind > 0 {
+		e.BehindMs = types.Millis(l.Ms)
+	}
+	return e
+}
+
+// freshPatience bounds how long a check waits for the syncs that it triggers.
+const freshPatience = 3 * time.Second
+
+// Resync triggers the syncs and waits briefly until each has completed a round or failed.
+func (c *Collector) Resync(ctx context.Context) {
+	ctx, cancel := clock.WithTimeout(ctx, freshPatience)
+	defer cancel()
+	began := types.Millis(clock.Now(c.link.Ctx).UnixMilli())
+	c.metadata.SyncNow()
+	c.metadata.RecheckUsers(ctx)
+	for _, name := range []string{host.SyncConfigs, metasync.SyncInspect, host.SyncGroups} {
+		for host.Sleep(ctx, 10*time.Millisecond) {
+			down, _ := c.link.Health.Last(host.SyncMetadata)
+			if s := c.syncEvidence(name, "", 0); down != "" || s.LastSuccess > began {
+				break
+			}
+		}
+	}
+}

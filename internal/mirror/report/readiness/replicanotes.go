@@ -1,0 +1,92 @@
+package readiness
+
+import (
+	"fmt"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
+)
+
+// replicationNotes reports which mirrored topics would not survive the loss of a node here.
+func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (notes []verdict.Note) {
+	var rejecting, lagging, few, single []string
+	possible, least := control.ReplicasFor(image, host.ReplicasMost), 0
+	for _, p := range partitions {
+		t, ok := image.TopicByName(p.Topic)
+		if !ok {
+			continue
+		}
+		switch rec, _ := image.Partition(t.ID, p.Partition); {
+		case rec == nil:
+		case len(rec.ISR) < rec.MinISRNow() || control.NeedsLeader(image, rec):
+			rejecting = append(rejecting, p.Topic)
+		case len(rec.Target()) < possible:
+			few = append(few, p.Topic)
+		case len(rec.Replicas) == 1:
+			single = append(single, p.Topic)
+		case len(rec.ISR) < len(rec.Replicas):
+			lagging = append(lagging, p.Topic)
+		case least == 0 || len(rec.ISR) < least:
+			least = len(rec.ISR)
+		}
+	}
+	say := func(topics []string, level verdict.Level, id, detail, fix string) {
+		if len(topics) > 0 {
+			notes = append(notes, verdict.Note{
+				Area: verdict.Replication, Level: level, ID: id, Detail: verdict.Names(topics) + ": " + detail, Fix: fix,
+			})
+		}
+	}
+	say(rejecting, verdict.Fail, "", "too few in-sync replicas to accept writes with acks=all", "tidemark cluster status")
+	say(few, verdict.Warn, "few-replicas", fmt.Sprintf("fewer than the %d replicas that this cluster can hold", possible),
+		"tidemark cluster rebalance")
+	say(single, verdict.Warn, "one-replica", "only one replica",
+		"add nodes with tidemark serve --join, then run tidemark cluster rebalance")
+	say(lagging, verdict.Warn, "out-of-sync", "some replicas are out of sync"+stoppedNodes(image), "tidemark cluster status")
+	if least > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})
+	}
+	return notes
+}
+
+// uncheckedFollowers reports this node's followers that may have missed tombstones or markers.
+func uncheckedFollowers(node host.Node, mirror string) []verdict.Note {
+	var names []string
+	image := node.Image()
+	for p := range image.Partitions() {
+		if p.Record == nil || p.Record.Mirror == nil || p.Record.Mirror.Name != mirror || p.Record.Leader == node.NodeID() {
+			continue
+		}
+		if part, held := node.Partition(p.ID.Topic, p.ID.Number); held {
+			if l := part.Log(); l != nil && l.Unchecked() {
+				names = append(names, part.Name().String())
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	note := verdict.Note{Area: verdict.Replication, Level: verdict.Warn, Fix: "wait; that node's log has the cause if this persists",
+		Detail: fmt.Sprintf("%s: the replica on node %d has copied compaction gaps and has not been compared with its leader yet", verdict.Names(names), node.NodeID())}
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
+		note.Fix = "tidemark cluster upgrade"
+	}
+	return []verdict.Note{note}
+}
+
+// stoppedNodes returns a clause that names the nodes that are down, or "".
+func stoppedNodes(image *meta.Image) string {
+	var down []string
+	for n := range image.Nodes() {
+		if _, running := image.Broker(n.ID); !running {
+			down = append(down, fmt.Sprintf("node %d is down", n.ID))
+		}
+	}
+	if len(down) == 0 {
+		return ""
+	}
+	return "; " + verdict.Names(down)
+}

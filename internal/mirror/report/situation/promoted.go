@@ -1,0 +1,175 @@
+package situation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
+)
+
+// fencedReason starts the reason of a partition that a switchover or a return has fenced.
+const fencedReason = "CLOSED_FOR_SWITCHOVER"
+
+func isFenced(p *status.PartitionStatus) bool { return strings.HasPrefix(p.Reason, fencedReason) }
+
+// promoted describes a mirror during and after its failover.
+func (f Facts) promoted() status.Situation {
+	st, source := f.Status, f.oldSource()
+	s := status.Situation{State: status.SituationFailedOver, Level: verdict.Warn, Causes: f.causes(true), Primary: f.primary(), OnlyAtSource: f.onlyAtSource()}
+	all, writable := len(st.Partitions), f.count(isWritable)
+	switch {
+	case all > 0 && f.count(isFenced) == all:
+		return status.Situation{State: status.SituationFenced, Level: verdict.Warn, Causes: s.Causes, Happening: "A switchover has fenced this cluster", Risk: "Clients cannot write here.",
+			Next: "If the other cluster has taken over, become its mirror.", Command: f.command("failback"), Operations: []string{opFailback}, Suggested: opFailback}
+	case st.State == status.StateStopping || st.State == status.StateStopped && writable < all:
+		s.State, s.Level = status.SituationFailingOver, verdict.Fail
+		s.Happening, s.Risk = fmt.Sprintf("Only %d of %s are writable", writable, verdict.Count(all, "partition")), "Clients cannot write to the others."
+		s.Next, s.Command = "Fix the causes below, then repeat the failover.", f.command("failover")
+		s.Operations, s.Suggested = []string{opFailover}, opFailover
+	case source.Source == "" && f.count(hasSplitBrain) == 0:
+		f.sourceAway(&s, source.SourceError)
+	default:
+		f.sourceBack(&s, source.Source)
+	}
+	if r := st.Route; r != nil && r.State == meta.RouteFailed && r.Target != meta.RouteCut {
+		s.Level, s.Next, s.Command, s.Suggested = verdict.Fail, "The route hook has not moved the clients. Fix the cause below, then run it again.", f.command("route"), ""
+	}
+	return s
+}
+
+// takeover names the way in which this cluster became the primary.
+func (f Facts) takeover() string {
+	return cmp.Or(when(f.SwitchedOver, "Switched over"), "Failed over")
+}
+
+// oldSource returns the view of a node that reaches the old source, or else that of one that has tried.
+func (f Facts) oldSource() (view status.Activity) {
+	for _, n := range f.Nodes {
+		view.Source, view.SourceError = cmp.Or(view.Source, n.Source), cmp.Or(view.SourceError, n.SourceError)
+		view.FenceFault = cmp.Or(view.FenceFault, n.FenceFault)
+	}
+	return view
+}
+
+// isFenceIntact reports whether the source has a fence, and no node has seen it fail.
+func (f Facts) isFenceIntact() bool { return f.SourceFenced && f.oldSource().FenceFault == "" }
+
+func (f Facts) onlyAtSource() (records int64) {
+	for _, p := range f.Status.Partitions {
+		if p.OldSource != nil {
+			records += p.OldSource.Unmirrored
+		}
+	}
+	return records
+}
+
+// belowStart counts the source's records that lay below the log starts here when the partitions were promoted.
+func (f Facts) belowStart() (records int64) {
+	for _, p := range f.Status.Partitions {
+		if p.Loss != nil {
+			records += p.Loss.BelowStart
+		}
+	}
+	return records
+}
+
+func (f Facts) primary() *status.Primary {
+	out := &status.Primary{Addresses: append([]status.Address{}, f.Addresses...)}
+	var producers, consumers []string
+	for _, n := range f.Nodes {
+		producers, consumers = append(producers, n.Producers...), append(consumers, n.Consumers...)
+	}
+	distinct := func(list []string) int { return len(slices.Compact(slices.Sorted(slices.Values(list)))) }
+	out.Producers, out.Consumers = distinct(producers), distinct(consumers)
+	for _, p := range f.Status.Partitions {
+		if p.Promotion != nil {
+			out.Written += max(int64(p.End-p.Promotion.LastMirroredOffset), 0)
+		}
+	}
+	return out
+}
+
+// sourceAway describes a complete failover whose source is down, or has not been checked yet.
+func (f Facts) sourceAway(s *status.Situation, why string) {
+	s.Happening, s.Operations = f.takeover()+": "+counted(len(f.Status.Partitions), "partition", "is", "are")+" writable here", []string{opReturn}
+	if why == "" {
+		s.Operations = append(s.Operations, opRollback, opFailback, opFence)
+	}
+	if l := f.Status.Loss; s.OnlyAtSource > 0 {
+		s.Risk = fmt.Sprintf("The old source had up to %s that are not here, and is unavailable again.", verdict.Count(s.OnlyAtSource, "record"))
+	} else if f.SwitchedOver {
+		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
+	} else if l != nil {
+		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing, counting any transaction markers.",
+			counted(l.Records, "record", "is", "are")),
+			when(l.Unknown > 0, "The loss is not known for %s.", verdict.Count(l.Unknown, "partition")),
+			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", verdict.Count(l.Unchecked, "partition")),
+			when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)))
+	}
+	s.Risk = cmp.Or(s.Risk, "Anything that was not mirrored is only at the source.")
+	s.Next, s.Command = "Point the clients at this cluster, and check who has arrived.", f.command("clients")
+	if r := f.Status.Route; r != nil && r.State == meta.RouteDone && r.Target == meta.RouteStandby {
+		s.Next = "The route hook has moved the addresses here. Check who has arrived."
+	}
+	if s.Primary.Producers+s.Primary.Consumers > 0 {
+		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +
+			"If it is lost, preview a return to a new Kafka with `" +
+			f.adminCommand("return", "--to", "HOST:PORT", "--dry-run") + "`."
+	}
+}
+
+// sourceBack describes a complete failover whose source responds. kind is empty if it no longer does.
+func (f Facts) sourceBack(s *status.Situation, kind string) {
+	name := cmp.Or(when(kind == status.SourceKafka, "Kafka"), "the old source")
+	records := counted(s.OnlyAtSource, "record", "exists", "exist")
+	s.State, s.Happening = status.SituationSourceBack, f.takeover()+", and "+name+" is available"
+	s.Risk = "No record exists only there. Writes since the failover exist only here."
+	if n := f.belowStart(); n > 0 {
+		s.Risk = fmt.Sprintf("Up to %s only there. Writes since the failover exist only here.", counted(n, "older record", "exists", "exist"))
+	}
+	if s.OnlyAtSource > 0 {
+		s.Happening = fmt.Sprintf("%s: up to %s only at %s", f.takeover(), records, name)
+		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
+	}
+	if kind == status.SourceKafka {
+		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. "+
+			"To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")
+		s.Next += when(f.Secured, " --admin-config names the client properties of a Kafka user who may write.")
+		s.Operations, s.Suggested = []string{opReturn, opRollback}, opReturn
+		if !f.isFenceIntact() {
+			s.Operations = append(s.Operations, opFence)
+		}
+	} else {
+		back := f.Status.Mirror + "-back"
+		s.Next, s.Operations = "On the old source, create a mirror of this cluster and fail back. Records that only it has move to its vault.", []string{opRollback}
+		s.Command = fmt.Sprintf("tidemark mirror create %s --source %s --no-start && tidemark mirror failback %s", back, f.bootstrap(), back)
+	}
+	following := f.count(func(p *status.PartitionStatus) bool { return p.OldSource != nil && p.OldSource.Mirror })
+	switch n := f.count(hasSplitBrain); {
+	case n > 0 && !f.isFenceIntact():
+		s.State, s.Level = status.SituationSplitBrain, verdict.Fail
+		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, verdict.Count(n, "partition"))
+		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
+		if kind == status.SourceKafka {
+			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.",
+				f.adminCommand("fence"), opFence
+		} else {
+			s.Next = "Stop the producers that still use the old source. " + s.Next
+		}
+	case following > 0 && following == len(f.Status.Partitions):
+		s.State, s.Level, s.Happening = status.SituationFailedOver, verdict.Pass, "This cluster is the primary, and the old source mirrors it"
+		s.Risk, s.Next, s.Command, s.Operations = "The old source's own mirror reports its lag.", "Nothing. To move back, run a switchover on the old source.", "", nil
+	}
+}
+
+// bootstrap returns an address of this cluster for use in a command.
+func (f Facts) bootstrap() string {
+	if len(f.Addresses) == 0 {
+		return "HOST:PORT"
+	}
+	return f.Addresses[0].Bootstrap
+}

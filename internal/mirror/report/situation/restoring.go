@@ -1,0 +1,90 @@
+package situation
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
+)
+
+// changeShown is how long a destructive change stays in the headline, as long as its alert lasts.
+const changeShown = types.Millis(60 * 60 * 1000)
+
+func inProgress(r *status.ReturnStatus) bool {
+	return r != nil && r.Phase != meta.ReturnDone && r.Phase != meta.ReturnAborted
+}
+
+// withRestores amends a situation with the restores in progress, or else with a recent destructive change.
+func (f Facts) withRestores(s *status.Situation) {
+	r, calm := f.SourceRestore, s.Level == verdict.Pass && s.Primary == nil
+	if left, _ := Removed(r); left != "" && s.Primary == nil {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: left + " Replay or purge them.",
+			Fix: f.command("restore", "--to-source", "--status")})
+	}
+	switch change := f.newestChange(); {
+	case inProgress(r) && s.State == status.SituationSourceDown:
+		s.Causes = append(s.Causes, status.Cause{
+			Level: verdict.Warn, Subject: "restore", Detail: "a restore at the source is unfinished, in the phase " +
+				string(r.Phase),
+			Fix: f.command("restore", "--to-source", "--status"),
+		})
+	case inProgress(r):
+		f.restoringAtSource(s)
+	case len(f.Copying) > 0 && calm:
+		s.State, s.Level, s.Happening = status.SituationRestoring, verdict.Warn, "Restoring a copy on this cluster, under the prefix "+verdict.Names(f.Copying)
+		s.Risk, s.Next, s.Command = "Nothing: the source is not touched, and mirroring continues.", "Wait until the copy is ready.", f.command("history")
+	case change == nil:
+	case calm:
+		s.State, s.Level, s.Happening = status.SituationDestructiveChange, verdict.Warn, "A destructive change was copied from the source "+span(f.Now-change.At)+" ago"
+		s.Risk = fmt.Sprintf("%s: %s. The earlier state is only in the history, which expires.", subjectOf(change), change.Detail)
+		s.Next, s.Command = "If it was a mistake, restore the earlier state. Otherwise do nothing. The history also lists any earlier changes.", f.command("history")
+		s.Operations, s.Suggested = append([]string{opRestore}, s.Operations...), opRestore
+	default:
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: subjectOf(change), Detail: "destructive change: " + change.Detail, Fix: f.command("history")})
+	}
+}
+
+func (f Facts) restoringAtSource(s *status.Situation) {
+	r := f.SourceRestore
+	// The mirror sees a replaced topic as deleted and recreated, which the restore resolves.
+	causes := slices.DeleteFunc(s.Causes, func(c status.Cause) bool {
+		code, _ := core.ReasonOf(c.Detail)
+		return code == core.TopicIDMismatch || code == core.SourceTopicGone || c.Subject == "mirror"
+	})
+	*s = status.Situation{State: status.SituationRestoring, Level: verdict.Warn, Operations: []string{opRestore}, Causes: causes,
+		Happening: fmt.Sprintf("Restoring at the source: %s", r.Phase) + when(r.Total > 0, ", %d of %d offsets copied", r.Copied, r.Total),
+		Risk:      "What is being restored is incomplete at the source until the restore ends.",
+		Next:      "Wait, and keep its clients stopped.", Command: f.command("restore", "--to-source", "--status")}
+	if r.Halted != "" {
+		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail,
+			"The restore at the source has halted in the phase "+string(r.Phase)
+		s.Next, s.Suggested = "Fix the cause below and repeat the restore's command, or abort it with --abort.", opRestore
+		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "restore", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
+	} else if r.Waiting != "" {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: verdict.Brief(r.Waiting)})
+	}
+}
+
+// newestChange returns the newest destructive change, unless it is old or a restore has been made since.
+func (f Facts) newestChange() (newest *status.DestructiveChange) {
+	for _, n := range f.Nodes {
+		if c := n.Change; c != nil && c.At > max(f.Now-changeShown, f.RestoredAt) && (newest == nil || c.At > newest.At) {
+			newest = c
+		}
+	}
+	return newest
+}
+
+func subjectOf(c *status.DestructiveChange) string {
+	switch {
+	case c.Topic != "":
+		return "Topic " + c.Topic
+	case c.Group != "":
+		return "Group " + verdict.Names([]string{c.Group})
+	}
+	return "ACLs"
+}

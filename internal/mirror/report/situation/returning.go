@@ -1,0 +1,236 @@
+package situation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/source"
+)
+
+const (
+	// returnShown is how long a finished return stays in the headline of a healthy mirror.
+	returnShown = types.Millis(60 * 60 * 1000)
+	// firstSyncs is how long after a return the errors of the outage may still be reported.
+	firstSyncs = types.Millis(30_000)
+)
+
+// returning describes a return to Kafka that has not ended.
+func (f Facts) returning() status.Situation {
+	r, kafka := f.Return, kafkaOf(f.Return)
+	s := status.Situation{State: status.SituationReturning, Level: verdict.Warn, ReturnStartedAt: r.StartedAt, Operations: []string{opAbort},
+		Happening: fmt.Sprintf("Returning to %s: %d of %d offsets copied, %d verified", kafka, r.Copied, r.Total, r.Verified),
+		Risk: fmt.Sprintf("This cluster is still the primary. Retention and compaction have been suspended for %s, so the disks of both clusters fill. "+
+			"Kafka's settings are changed until the return ends.", span(f.Now-r.StartedAt)),
+		Next: "Wait, and keep the clients on this cluster.", Command: f.command("return", "--status")}
+	switch r.Phase {
+	case meta.ReturnDraining:
+		s.Happening, s.Risk = "Returning to "+kafka+": cutting over", "Writes are paused. If the cutover times out, they resume here."
+	case meta.ReturnRestoring:
+		s.Happening, s.Risk, s.Operations = "Returning to "+kafka+": restoring its settings", "Writes are paused.", nil
+	case meta.ReturnMirroring:
+		s.Happening, s.Risk, s.Operations = kafka+" is the primary", "This cluster is not its standby yet.", nil
+		s.Next = "Move the clients there."
+	case meta.ReturnAborting:
+		s.Happening, s.Operations = "Aborting the return to "+kafka, nil
+		s.Next, s.Command = "Wait. If Kafka is lost, force the abort.", f.command("return", "--abort", "--force")
+	default:
+		s.Primary, s.Causes = f.primary(), f.causes(true)
+	}
+	switch {
+	case r.Halted != "":
+		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail, "The return to "+kafka+
+			" has halted in the phase "+string(r.Phase)
+		s.Next, s.Command = "Fix the cause below and resume the return"+when(len(s.Operations) > 0, ", or abort it with --abort")+".", f.command("return")
+		if r.CopyOnly {
+			s.Command += " --copy-only"
+		}
+		s.Operations, s.Suggested = append([]string{opResume}, s.Operations...), opResume
+		if r.HaltCode == meta.HaltInterference && slices.Contains(s.Operations, opAbort) { // resuming would halt again
+			s.Next, s.Command = "Stop the client that uses Kafka, abort this return, and preview a new one.", f.command("return", "--abort")
+			s.Operations, s.Suggested = []string{opAbort}, opAbort
+		}
+		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
+	case r.CaughtUp && r.CopyOnly:
+		s.Happening = "Returning to " + kafka + ": the copy has caught up"
+		s.Next, s.Command = "Cut over. Stop the consumers first, or add --move-clients.", f.command("return")
+		s.Operations, s.Suggested = []string{opResume, opAbort}, opResume
+	case r.Behind != "":
+		s.Level, s.Next = verdict.Fail, "The return is falling behind: "+r.Behind+"."
+	case r.Waiting != "":
+		s.Next = "The return is waiting for the cause below, and then continues by itself."
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: verdict.Brief(r.Waiting)})
+	}
+	return s
+}
+
+// kafkaOf names a return's cluster by its address, because the old source may be running as well.
+func kafkaOf(r *status.ReturnStatus) string {
+	if len(r.Bootstrap) == 0 {
+		return "Kafka"
+	}
+	return "Kafka at " + r.Bootstrap[0]
+}
+
+// justReturned reports whether the mirror's first syncs after a return may still be under way.
+func (f Facts) justReturned() bool {
+	return f.Return != nil && f.Return.Phase == meta.ReturnDone && f.Now-f.ReturnedAt < firstSyncs
+}
+
+// excuseFirstSyncs turns the causes into warnings that only say that evidence is missing just after a return.
+func (f Facts) excuseFirstSyncs(causes []status.Cause) {
+	for i, c := range causes {
+		isUnproven := func(n verdict.Note) bool { return n.Kind == verdict.Unproven && n.Detail == c.Detail }
+		if f.justReturned() && slices.ContainsFunc(f.Status.Readiness, isUnproven) {
+			causes[i].Level = verdict.Warn
+		}
+	}
+}
+
+// afterReturn amends the situation of a mirror whose source responds, if a return has made it the standby.
+func (f Facts) afterReturn(s *status.Situation) {
+	r := f.Return
+	if r == nil || r.Phase != meta.ReturnDone {
+		return
+	}
+	recent, primary := f.Now-f.ReturnedAt < returnShown, kafkaOf(r)+" is the primary"
+	broken := f.count(func(p *status.PartitionStatus) bool { return p.State == meta.MirrorFailed && !p.Kept }) > 0 ||
+		slices.ContainsFunc(f.Status.Readiness, func(n verdict.Note) bool { return n.Level == verdict.Fail && n.Kind == "" }) // the others concern the copy
+	switch {
+	case s.State == status.SituationHealthy && (recent || len(r.Unrecovered) > 0):
+		s.State, s.Happening = status.SituationStandbyAgain, primary+", and this cluster is its standby"
+		s.Next = "Start any clients that are still stopped there." + when(s.Command != "", " Then review the warnings of the readiness check.")
+	case recent && !broken:
+		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Warn, primary+", and this standby is catching up"
+		s.Next, s.Command = "Clients can use that cluster already. Wait until the standby is complete.", f.command("wait")
+		for i := range s.Causes {
+			s.Causes[i].Level = verdict.Warn
+		}
+	case recent: // the heading must not depend on whether the first syncs have found the problem yet
+		s.Happening = primary + ", and this standby is not ready for a failover"
+		s.Next = "Clients can use that cluster already. Fix the causes below."
+		f.excuseFirstSyncs(s.Causes)
+	}
+	if recent && f.Status.Loss == nil {
+		s.Risk = "This cluster cannot take over again until it has found Kafka's topics."
+	}
+	if len(r.ToReview) > 0 {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault export " + r.ToReview[0].Entry})
+	}
+	if len(r.Withheld) > 0 {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: withheld(r), Fix: "tidemark vault export " + r.Withheld[0].Entry})
+	}
+	if skipped, deliver := Skipped(r); skipped != "" {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: skipped, Fix: deliver})
+	}
+	problem, next, fix := Stranded(r)
+	if problem != "" {
+		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Fail, primary+", but clients have not left this cluster"
+		s.Risk, s.Next, s.Command = problem, next, fix
+	}
+	if len(r.Unrecovered) == 0 {
+		return
+	}
+	left, command := Recovery(r)
+	if s.State != status.SituationStandbyAgain || problem != "" {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left, Fix: command})
+		return
+	}
+	s.Level, s.Risk, s.Command = verdict.Warn, left, command
+	s.Next = sentences("Replay them to Kafka.", when(r.Secured, "--command-config names the client properties of a Kafka user who may read and write these topics."))
+}
+
+// Stranded describes the clients that a finished return has left here, and the remedy. All are empty if there are none.
+func Stranded(r *status.ReturnStatus) (problem, next, command string) {
+	switch {
+	case r.RouteError != "":
+		return "The route hook has failed, so clients cannot reach Kafka: " + verdict.Brief(r.RouteError) + ".", "Fix the cause, and run the hook again.", "tidemark mirror route " + r.Mirror
+	case len(r.Stranded) > 0:
+		return "These clients still use this cluster, which rejects their writes: " + verdict.Names(r.Stranded) + ".",
+			"Point their broker addresses at Kafka, or restart them there.", ""
+	}
+	return "", "", ""
+}
+
+// replayCommand returns the command that writes the saved tails of a return or a restore to Kafka.
+func replayCommand(r *status.ReturnStatus, operation, flags string) string {
+	bootstrap := source.ShellWord(strings.Join(r.Bootstrap, ","))
+	return fmt.Sprintf("tidemark vault replay %s %s%s --bootstrap %s", operation, r.Mirror, flags, bootstrap) +
+		when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
+}
+
+// Recovery says what a finished return has left to recover, and gives the command for it.
+// Without anything, the command is empty.
+func Recovery(r *status.ReturnStatus) (left, command string) {
+	switch {
+	case len(r.Unrecovered) > 0:
+	case r.Unsearched != "":
+		return "Not every vault could be searched for tails to recover: " + r.Unsearched + ".", ""
+	case len(r.Withheld) > 0, len(r.Skipped) > 0:
+		return "No other tail is left to recover.", ""
+	default:
+		return "No unmirrored tail is left to recover.", ""
+	}
+	var records int64
+	partly := false
+	for _, t := range r.Unrecovered {
+		records, partly = records+t.Records, partly || len(t.RewrittenProducers) > 0
+	}
+	left = fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), topicsOf(r.Unrecovered))
+	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
+		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
+	return left, replayCommand(r, "--return", "")
+}
+
+func topicsOf(tails []status.SavedTail) string {
+	var topics []string
+	for _, t := range tails {
+		topics = append(topics, t.Topic)
+	}
+	return verdict.Names(topics)
+}
+
+// NotReplayed explains the tails that the recovery's command leaves out, or returns "".
+func NotReplayed(r *status.ReturnStatus) string {
+	return sentences(when(len(r.Rewritten) > 0, "Do not replay the tails of %s: exactly-once applications derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
+}
+
+func withheld(r *status.ReturnStatus) string {
+	return when(len(r.Withheld) > 0, "The tails of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
+		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(r.Withheld))
+}
+
+// Review names the vault entries that the recovery's command leaves out, or returns "".
+func Review(r *status.ReturnStatus) string {
+	var ids []string
+	for _, t := range r.ToReview {
+		ids = append(ids, t.Entry)
+	}
+	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions that end in a tail. Review these vault entries one by one, and replay those that no application writes again: %s.", verdict.Names(ids))
+}
+
+// Skipped names the groups that a finished return has moved past records which are still in Kafka's
+// topics, and gives the command that delivers those. Both are empty if there are none.
+func Skipped(r *status.ReturnStatus) (problem, command string) {
+	undelivered := map[string]bool{}
+	for _, t := range r.Skipped {
+		undelivered[t.Topic] = true
+	}
+	var groups []string
+	for _, e := range r.GroupEffects {
+		if e.Skips > 0 && undelivered[e.Topic] {
+			groups = append(groups, e.Group)
+		}
+	}
+	if len(groups) == 0 {
+		return "", ""
+	}
+	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
+			"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
+			"--return", " --skipped")
+}

@@ -1,0 +1,54 @@
+package restore
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"tidemark/internal/history"
+	"tidemark/internal/mirror/status"
+)
+
+// changesOf joins the notices that several nodes have of one change.
+func changesOf(notices []history.Notice) []status.DestructiveChange {
+	notices = withoutRepeats(notices)
+	slices.SortFunc(notices, func(a, b history.Notice) int {
+		return cmp.Or(cmp.Compare(a.At, b.At), strings.Compare(a.Subject(), b.Subject()))
+	})
+	var joined []*history.Notice
+	latest := map[string]*history.Notice{}
+	for _, n := range notices {
+		first := latest[n.Subject()]
+		if first == nil || n.At-first.Last > history.JoinWithin {
+			joined, latest[n.Subject()] = append(joined, &n), &n
+			continue
+		}
+		first.Before, first.Last = min(first.Before, n.Before), max(first.Last, n.Last)
+		for part, size := range n.Sizes {
+			first.Sizes[part] = max(first.Sizes[part], size)
+		}
+	}
+	changes := make([]status.DestructiveChange, len(joined))
+	for i, n := range joined {
+		changes[i] = status.DestructiveChange{At: n.At, Before: n.Before, Kind: n.Kind, Topic: n.Topic, Group: n.Group, Detail: n.Detail, Command: command(*n)}
+		for _, size := range n.Sizes {
+			changes[i].Size += size
+		}
+	}
+	return changes
+}
+
+// withoutRepeats drops what a node noticed after a gap, if another node had noticed it during that gap.
+func withoutRepeats(notices []history.Notice) []history.Notice {
+	timely := map[string][]history.Notice{}
+	for _, n := range notices {
+		if !n.Late {
+			timely[n.Subject()] = append(timely[n.Subject()], n)
+		}
+	}
+	return slices.DeleteFunc(notices, func(late history.Notice) bool {
+		return late.Late && slices.ContainsFunc(timely[late.Subject()], func(n history.Notice) bool {
+			return n.Last >= late.Before && n.At <= late.At+history.JoinWithin
+		})
+	})
+}

@@ -1,0 +1,82 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+)
+
+// An order to change sides names the mirror's start that it is about, as the status
+// tells it: what a client sends twice, because an answer was lost, is one order then.
+// The start is compared where the order is written and once more where each
+// partition is changed (R23). An order that names none is about the present start.
+
+// FailoverOf carries out a failover. The same order once more finishes what is left and
+// gives the same outcome, until the mirror is started anew: then it is refused.
+func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	defer svc.routes.Reserve(name)()
+	moveAddresses := sync.OnceValue(func() *status.Route { return svc.routes.Promoted(ctx, name, o.Topics) })
+	notify := o.Usable
+	o.Usable = func() {
+		if moveAddresses().LetsClientsIn() && notify != nil {
+			notify()
+		}
+	}
+	st, err := svc.failOver(ctx, name, o)
+	if err == nil {
+		st.AddRoute(moveAddresses())
+	}
+	return st, err
+}
+
+// stop decides the failover of a whole mirror. The source's addresses are cut while it is promoted.
+func (svc *Service) stop(rec *meta.MirrorRecord) {
+	if rec.Want != meta.WantStopped {
+		svc.routes.CutWith(rec)
+	}
+	rec.Want = meta.WantStopped
+}
+
+func (svc *Service) failOver(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	switch {
+	case !o.Consistent && o.Plan != "":
+		return status.Status{}, fmt.Errorf("a plan applies only to a consistent failover: %w", mirrorconfig.ErrSpec)
+	case o.Consistent:
+		return svc.failoverConsistent(ctx, name, o)
+	}
+	if err := svc.mayFailOver(name, o); err != nil {
+		return status.Status{}, err
+	}
+	start, consistent := svc.env.StartOf(name), svc.env.PresentCut(name) != nil
+	if e, _ := svc.env.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
+		err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
+			if err := host.IsPresent(rec, o.StartID, o.Topics...); err != nil {
+				return err
+			}
+			start = rec.StartID
+			if rec.Want != meta.WantStopped || len(svc.env.UnpromotedOf(name, nil)) > 0 {
+				rec.Cut = nil // of a consistent failover that could not be finished: this one takes what is there
+			}
+			if len(o.Topics) == 0 {
+				svc.stop(rec)
+			}
+			return nil
+		})
+		if err != nil {
+			return status.Status{}, err
+		}
+	}
+	var warnings []string
+	if r := svc.promoterOf(name); r != nil && (len(svc.env.UnpromotedOf(name, o.Topics)) > 0 || !consistent) {
+		warnings = r.history.PlainFailoverWarnings(o.Topics)
+	}
+	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start), o.Usable)
+	st.Message = append(st.Message, warnings...)
+	return st, err
+}

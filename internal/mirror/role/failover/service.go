@@ -1,0 +1,57 @@
+package failover
+
+import (
+	"context"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/txn/opentxns"
+)
+
+// Deps is all that a failover may use.
+type Deps struct {
+	Env   *host.Env
+	Peers *peer.Router
+	// Promoter returns nil for a mirror that does not run on this node.
+	Promoter func(mirror string) *Promoter
+	// Status reports the topics, or all if none are named, as their leaders see them.
+	Status           func(ctx context.Context, mirror string, topics []string) (status.Status, error)
+	Routes           Routes
+	OpenTransactions *opentxns.Service
+}
+
+// Routes moves the source's broker addresses; see package route.
+type Routes interface {
+	Reserve(mirror string) (release func())
+	CutWith(rec *meta.MirrorRecord)
+	Promoted(ctx context.Context, mirror string, topics []string) *status.Route
+}
+
+// Service coordinates failovers across the cluster. Its decisions are stored in the
+// mirror's record; each leader's Promoter carries them out.
+type Service struct {
+	// Demand is told of the writes that wait for a promotion.
+	Demand Demand
+
+	env        *host.Env
+	peers      *peer.Router
+	routes     Routes
+	openTxns   *opentxns.Service
+	promoterOf func(mirror string) *Promoter
+	statusOf   func(ctx context.Context, mirror string, topics []string) (status.Status, error)
+}
+
+// New returns the service and registers its operations with d.Peers.
+func New(d Deps) *Service {
+	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
+	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
+	d.Peers.Handle(opAwaitUsable, svc.awaitUsableHere)
+	d.Peers.Handle(peer.OpTxns, svc.txnsHere)
+	d.Peers.Handle(partPoint, svc.pointHere)
+	d.Peers.Handle(peer.OpCutSurvey, svc.surveyHere)
+	d.Peers.Handle(opSuspendFetches, svc.suspendHere(longestSuspension))
+	d.Peers.Handle(opResumeFetches, svc.suspendHere(0))
+	return svc
+}

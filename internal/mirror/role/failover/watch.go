@@ -1,0 +1,433 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/eventlog"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/source"
+)
+
+// Watcher watches the old source after a failover: nobody may write there any more.
+type Watcher struct {
+	link  *host.Link
+	fence aclfence.Watch
+	// written is set once a partition has grown between two checks, until the fence's watch knows. Only Loop uses it.
+	written bool
+
+	mu sync.Mutex
+	// guards the following
+	seen map[meta.PartitionID]*watched
+	// kind is that of the source if the last check reached it, and failure why it did not.
+	kind, failure string
+}
+
+// watched is one promoted partition at its old source.
+type watched struct {
+	promoted types.LeaderEpoch // of the promotion that it belongs to; none while no client can write there
+	shown    status.OldSource
+	aborts   int64 // the abort markers found after the promotion
+	alarm    *status.SplitBrainAlarm
+	told     time.Time // of the last event
+}
+
+// retellEvery bounds how often a source that goes on moving is told again.
+const retellEvery = time.Minute
+
+// NewWatcher returns a watcher of link's source. The caller runs Loop.
+func NewWatcher(link *host.Link) *Watcher {
+	return &Watcher{link: link, seen: map[meta.PartitionID]*watched{}}
+}
+
+// pacedFrom is the number of partitions from which a check can take a real share of a node's time.
+const pacedFrom = 5000
+
+// checkPause is the wait after a successful check. Checks of a large mirror take at most a tenth of the
+// time, so that they leave room for a recovery, but are never more than four intervals apart.
+func checkPause(interval, took time.Duration, partitions int) time.Duration {
+	if partitions < pacedFrom {
+		return interval
+	}
+	return min(max(interval, 9*took), 4*interval)
+}
+
+// Loop checks the old source every mirror.watch.source.ms while any partition is promoted.
+func (w *Watcher) Loop() {
+	nothingAt := meta.Revision(-1)       // the revision at which nothing was promoted
+	took, checked := time.Duration(0), 0 // of the last check, if it succeeded
+	for {
+		every := w.link.Settings().WatchSourceMs
+		if every < 0 {
+			every = 1000 // it may be asked for later
+		}
+		if !host.Sleep(w.link.Ctx, checkPause(mirrorconfig.Duration(max(every, 50)), took, checked)) {
+			return
+		}
+		checked = 0
+		revision := w.link.Node.Image().Revision()
+		if revision == nothingAt {
+			continue
+		}
+		list := w.promoted()
+		if len(list) == 0 {
+			nothingAt = revision
+		}
+		w.count()
+		if len(list) == 0 || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
+			w.setSource("", nil)
+			w.fence.Reset()
+			continue
+		}
+		began := clock.Now(w.link.Ctx)
+		kind, err := w.look(w.link.Ctx, list)
+		if w.setSource(kind, err); err != nil {
+			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
+			continue
+		}
+		w.link.Health.OK(syncWatch)
+		if kafka, ok := w.link.Client.(aclfence.Lister); ok {
+			w.fence.Observe(w.link.Ctx, kafka, w.link.Record().SourceFence, types.Millis(began.UnixMilli()), w.written)
+		}
+		w.written = false
+		took, checked = clock.Since(w.link.Ctx, began), len(list)
+	}
+}
+
+// syncWatch names the watch among the syncs whose health is told.
+const syncWatch = "old source"
+
+// target is a promoted partition that is led here.
+type target struct {
+	id     meta.PartitionID
+	tp     types.TopicPartition
+	made   *meta.PromotionRecord
+	source source.Partition
+	end    types.Offset // of the source
+	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none; set for the first check
+}
+
+// promoted lists what is to be watched, and forgets what no longer is.
+func (w *Watcher) promoted() []*target {
+	node := w.link.Node
+	image := node.Image()
+	var list []*target
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			rec := p.Record
+			if rec == nil || rec.Mirror == nil || rec.Mirror.Name != w.link.Name || !rec.Writable || rec.Leader != node.NodeID() || len(rec.Promotions) == 0 {
+				continue
+			}
+			list = append(list, &target{id: p.ID, tp: types.TopicPartition{Topic: t.Record.Name, Partition: p.ID.Number}, made: &rec.Promotions[len(rec.Promotions)-1]})
+		}
+	}
+	listed := make(map[meta.PartitionID]bool, len(list))
+	for _, t := range list {
+		listed[t.id] = true
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id := range w.seen {
+		if !listed[id] {
+			delete(w.seen, id) // a mirror again, deleted, or led elsewhere
+		}
+	}
+	return list
+}
+
+// look checks all partitions at the source once. kind is empty if the source did not respond.
+func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err error) {
+	client := w.link.Client
+	names := map[string]bool{}
+	for _, t := range list {
+		names[t.tp.Topic] = true
+	}
+	md, err := client.Metadata(ctx, slices.Sorted(maps.Keys(names)))
+	if err != nil {
+		return "", err
+	}
+	if rec := w.link.Record(); rec.SourceClusterID != "" && md.ClusterID != rec.SourceClusterID {
+		return "", fmt.Errorf("the source's address belongs to another cluster (%s)", md.ClusterID)
+	}
+	if kind = status.SourceKafka; md.Tidemark {
+		kind = status.SourceTidemark
+	}
+	topics := map[string]*source.Topic{}
+	for i := range md.Topics {
+		topics[md.Topics[i].Name] = &md.Topics[i]
+	}
+	byLeader := map[types.BrokerID][]*target{}
+	for _, t := range list {
+		at := topics[t.tp.Topic]
+		if at == nil || at.Code != 0 || int(t.tp.Partition) >= len(at.Partitions) || !host.IsSourceTopic(w.link.Node.Image(), t.id, at.ID) {
+			continue // deleted, or made anew: that is another topic
+		}
+		if t.source = at.Partitions[t.tp.Partition]; t.source.Leader != types.NoBroker {
+			byLeader[t.source.Leader] = append(byLeader[t.source.Leader], t)
+		}
+	}
+	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		for chunk := range slices.Chunk(byLeader[leader], host.PartitionsPerListOffsets) {
+			if err := w.lookAt(ctx, leader, chunk); err != nil {
+				return "", err
+			}
+		}
+	}
+	w.count()
+	return kind, nil
+}
+
+// lookAt asks one leader, and judges what it says of each partition.
+func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*target) error {
+	client := w.link.Client
+	queries := make([]source.OffsetQuery, len(list))
+	lineage := make([]source.LineageQuery, len(list))
+	for i, t := range list {
+		queries[i] = source.OffsetQuery{TopicPartition: t.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest}
+		lineage[i] = source.LineageQuery{TopicPartition: t.tp, TopicID: t.id.Topic}
+	}
+	told, err := client.Lineage(ctx, leader, lineage)
+	if err != nil {
+		return err
+	}
+	ends, err := client.ListOffsets(ctx, leader, queries)
+	if err != nil {
+		return err
+	}
+	// A search by time reads the source's log, and only a partition's first check needs it.
+	queries = nil
+	for _, t := range list {
+		if l, ok := told[t.tp]; (!ok || !l.IsMirror && l.Writable) && !w.isKnown(t) {
+			queries = append(queries, source.OffsetQuery{TopicPartition: t.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: t.made.At + 1})
+		}
+	}
+	var after map[types.TopicPartition]source.OffsetAnswer
+	if len(queries) > 0 {
+		if after, err = client.ListOffsets(ctx, leader, queries); err != nil {
+			return err
+		}
+	}
+	var moved []*target
+	events := sync.OnceValue(w.sourceEvents)
+	for _, t := range list {
+		if ends[t.tp].Code != 0 || after[t.tp].Code != 0 {
+			continue
+		}
+		t.end, t.after = ends[t.tp].Offset, types.NoOffset
+		if a, asked := after[t.tp]; asked {
+			t.after = a.Offset
+		}
+		if l, ok := told[t.tp]; ok && (l.IsMirror || !l.Writable) { // nobody writes to it
+			w.exempt(t, status.OldSource{Mirror: l.IsMirror})
+		} else if ret := w.link.Record().Return; ret.Explains(t.tp, t.end) {
+			w.exempt(t, status.OldSource{Unmirrored: tailAfterAbort(ret, t.tp)})
+		} else if written, err := w.judge(ctx, leader, t, events); err != nil {
+			return err
+		} else if written {
+			moved = append(moved, t)
+		}
+	}
+	if len(moved) > 0 {
+		w.alarm(ctx, leader, moved)
+	}
+	return nil
+}
+
+// isKnown reports whether a partition has been judged since its promotion.
+func (w *Watcher) isKnown(t *target) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.seen[t.id] != nil && w.seen[t.id].promoted == t.made.PromotedEpoch
+}
+
+// exempt records a partition whose growth at the source is no alarm.
+func (w *Watcher) exempt(t *target, shown status.OldSource) {
+	shown.End, shown.SeenAt = t.end, w.link.Node.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.seen[t.id] = &watched{promoted: types.NoLeaderEpoch, shown: shown}
+}
+
+// tailAfterAbort is the size of the unmirrored tail that an aborted return has left at Kafka.
+func tailAfterAbort(ret *meta.Return, tp types.TopicPartition) int64 {
+	if t := ret.Topic(tp.Topic); !ret.Active() && t.Mode != meta.ModeRebuild {
+		return int64(t.Partitions[tp.Partition].End - t.Partitions[tp.Partition].Tail)
+	}
+	return 0
+}
+
+// judge reports whether clients have written to a partition at the source since the last check.
+// At the first check, records with older timestamps than the promotion are the unmirrored tail.
+// Transaction markers and elections are no writes.
+func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, events func() map[types.TopicPartition][]status.Event) (written bool, err error) {
+	var s watched
+	known := w.isKnown(t)
+	if known {
+		w.mu.Lock()
+		s = *w.seen[t.id]
+		w.mu.Unlock()
+	}
+	from, first := min(s.shown.End, t.end), false
+	if !known {
+		end, recorded := remembered(t, events()[t.tp]) // from before a restart
+		if s.promoted, from, first = t.made.PromotedEpoch, t.end, !recorded; recorded {
+			from = min(from, end)
+		}
+		if t.after >= 0 {
+			from = min(from, t.after)
+		}
+	}
+	if first && w.link.Record().Route != nil && t.made.LogEnd < from { // a cut lets transactions time out before the promotion
+		if next, _, err := w.skipMarkers(ctx, leader, t, t.made.LogEnd); err != nil {
+			return false, err
+		} else if next >= from {
+			from = t.made.LogEnd
+		}
+	}
+	if s.alarm == nil {
+		var aborts int64
+		if from, aborts, err = w.skipMarkers(ctx, leader, t, from); err != nil {
+			return false, err
+		}
+		s.aborts += aborts
+	}
+	now := w.link.Node.Now()
+	s.shown = status.OldSource{End: t.end, SeenAt: now, Unmirrored: max(int64(t.end-t.made.LogEnd)-s.aborts, 0)}
+	if written = from < t.end; written {
+		next := status.SplitBrainAlarm{From: from, FirstAt: now}
+		if s.alarm != nil {
+			next = *s.alarm // one that was handed out is not changed
+		}
+		next.To, next.LastAt, next.Epoch = max(next.To, t.end), now, t.source.LeaderEpoch
+		s.alarm, w.written = &next, w.written || known
+	}
+	w.mu.Lock()
+	w.seen[t.id] = &s
+	w.mu.Unlock()
+	if first && !written && s.shown.Unmirrored > 0 {
+		w.link.Emit(status.Event{
+			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: s.shown.Unmirrored,
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); save them with `tidemark mirror save-tail %s` (Apache Kafka) or a failback there (Tidemark)", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch, w.link.Name),
+		})
+	}
+	return written, nil
+}
+
+// sourceEvents returns the events that recorded the old source's end offsets, oldest first.
+func (w *Watcher) sourceEvents() map[types.TopicPartition][]status.Event {
+	events := map[types.TopicPartition][]status.Event{}
+	for _, e := range w.link.Journal.List() {
+		if (e.Kind == eventlog.SplitBrain || e.Kind == eventlog.SourceAhead) && e.Mirror == w.link.Name {
+			tp := types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+			events[tp] = append(events[tp], e)
+		}
+	}
+	return events
+}
+
+// remembered finds in the event log where the source was seen to end after the
+// promotion; it outlives restarts.
+func remembered(t *target, events []status.Event) (end types.Offset, ok bool) {
+	for _, e := range events {
+		if e.At >= t.made.At {
+			end, ok = e.To, true
+		}
+	}
+	return end, ok
+}
+
+// alarm tells what has moved, with the producers if the source says them.
+func (w *Watcher) alarm(ctx context.Context, leader types.BrokerID, moved []*target) {
+	tps := make([]types.TopicPartition, len(moved))
+	for i, t := range moved {
+		tps[i] = t.tp
+	}
+	producers, err := w.link.Client.Producers(ctx, leader, tps)
+	if err != nil {
+		w.link.Logger.Warn("cannot list the old source's producers", "mirror", w.link.Name, "err", err)
+	}
+	for _, t := range moved {
+		w.tell(t, producers[t.tp])
+	}
+}
+
+func (w *Watcher) tell(t *target, producers []source.Producer) {
+	w.mu.Lock()
+	s := w.seen[t.id]
+	if s == nil || s.alarm == nil {
+		w.mu.Unlock()
+		return
+	}
+	next := *s.alarm
+	next.Producers = nil
+	for _, p := range producers {
+		if p.LastAt > t.made.At || p.LastAt < 0 {
+			next.Producers = append(next.Producers, status.AlarmProducer{ID: p.ID, Epoch: p.Epoch, LastAt: p.LastAt})
+		}
+	}
+	s.alarm = &next
+	due := clock.Since(w.link.Ctx, s.told) >= retellEvery
+	if due {
+		s.told = clock.Now(w.link.Ctx)
+	}
+	w.mu.Unlock()
+	if !due {
+		return
+	}
+	w.link.Emit(status.Event{
+		At: next.LastAt, Mirror: w.link.Name, Kind: eventlog.SplitBrain, Topic: t.tp.Topic, Partition: t.tp.Partition, From: next.From, To: next.To, Records: int64(next.To - next.From),
+		Message: fmt.Sprintf("%s: SPLIT BRAIN: %s", t.tp, next.Words()),
+	})
+}
+
+// count shows how many partitions are alarmed.
+func (w *Watcher) count() {
+	w.mu.Lock()
+	n := 0
+	for _, s := range w.seen {
+		if s.alarm != nil {
+			n++
+		}
+	}
+	w.mu.Unlock()
+	w.link.Metrics.Mirror.SplitBrain.WithLabelValues(w.link.Name).Set(float64(n))
+}
+
+// Seen returns what is known of a partition at the old source, and its alarm. Either may be nil.
+func (w *Watcher) Seen(id meta.PartitionID) (*status.OldSource, *status.SplitBrainAlarm) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s := w.seen[id]; s != nil {
+		return new(s.shown), s.alarm
+	}
+	return nil, nil
+}
+
+func (w *Watcher) setSource(kind string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.kind, w.failure = kind, ""; err != nil {
+		w.failure = err.Error()
+	}
+}
+
+// Source returns the kind of the old source if the last check succeeded, or else why it failed.
+// Both are empty before the first check.
+func (w *Watcher) Source() (kind, failure string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.kind, w.failure
+}
+
+// FenceFault says why the ACL fence at the old source does not hold, if there is one.
+func (w *Watcher) FenceFault() string { return w.fence.Fault() }

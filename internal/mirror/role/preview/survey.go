@@ -1,0 +1,77 @@
+package preview
+
+import (
+	"context"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/logread"
+)
+
+// Survey counts what the cuts would take of the leader's log.
+func Survey(l *log.Log, p *status.PartitionPlan) error {
+	producers := map[types.ProducerID]bool{}
+	for _, c := range p.Cuts {
+		for from := c.From; from < c.To; {
+			raw, err := logread.Read(l, from, c.To, logread.ScanBytes)
+			if err != nil {
+				return err
+			}
+			next := from
+			for it := batch.Iterate(raw); it.Next(); {
+				h := it.Header
+				next = h.NextOffset()
+				if next <= c.From {
+					continue
+				}
+				p.Records += int64(h.RecordsCount)
+				if h.IsControl() {
+					p.Markers += int64(h.RecordsCount)
+				}
+				p.Bytes += int64(h.Size())
+				if p.MinTimestamp < 0 || h.BaseTimestamp < p.MinTimestamp {
+					p.MinTimestamp = h.BaseTimestamp
+				}
+				p.MaxTimestamp = max(p.MaxTimestamp, h.MaxTimestamp)
+				if h.ProducerID >= 0 {
+					producers[h.ProducerID] = true
+				}
+			}
+			if next == from {
+				break // a gap that compaction left reaches to the end
+			}
+			from = next
+		}
+	}
+	p.Producers = len(producers)
+	return nil
+}
+
+// AddPast names the groups that had read past the cuts.
+func AddPast(ctx context.Context, peers *peer.Router, out *status.Preview) error {
+	place := map[types.TopicPartition]*status.PartitionPlan{}
+	var cuts []coordinator.Cut
+	for i := range out.Partitions {
+		p := &out.Partitions[i]
+		if p.CutAt < 0 || p.CutAt >= p.LogEnd {
+			continue
+		}
+		tp := types.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+		place[tp] = p
+		cuts = append(cuts, coordinator.Cut{TopicPartition: tp, Offset: p.CutAt})
+	}
+	if len(cuts) == 0 {
+		return nil
+	}
+	past, err := peers.Everywhere(ctx, peer.OpPast, peer.Request{Mirror: out.Mirror, Cuts: cuts}, peer.OperationTimeout)
+	for _, o := range past {
+		if p := place[o.TopicPartition]; p != nil && o.Past != nil {
+			p.Groups = append(p.Groups, *o.Past)
+		}
+	}
+	return err
+}

@@ -1,0 +1,27 @@
+package switchover
+
+import (
+	"context"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/source"
+)
+
+// sourceLeaders records which of the source's brokers run Tidemark.
+type sourceLeaders map[types.BrokerID]bool
+
+// find is copier.FindLeader with one request for each broker instead of each partition.
+func (known sourceLeaders) find(ctx context.Context, client host.Source, tp types.TopicPartition, md *source.Metadata, t *source.Topic) (leader types.BrokerID, tidemark bool, err error) {
+	if t != nil && t.Code == 0 && int(tp.Partition) < len(t.Partitions) {
+		leader = t.Partitions[tp.Partition].Leader
+		if tidemark, ok := known[leader]; ok {
+			return leader, tidemark, nil
+		}
+	}
+	if leader, tidemark, err = copier.FindLeader(ctx, client, tp, md, t); err == nil {
+		known[leader] = tidemark
+	}
+	return leader, tidemark, err
+}

@@ -1,0 +1,88 @@
+package switchover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/txn/exactlyonce"
+	"tidemark/internal/source"
+)
+
+// A switchover's last group sync. All records are mirrored and no transaction is open in them,
+// so offsets match the records once the source's group coordinators have every marker too.
+
+const finalSyncRetry = 200 * time.Millisecond
+
+var errSourceGrew = errors.New("was written at the source while group offsets were copied: stop its producers first")
+
+// syncDrained calls sync, and returns the end offsets that the groups' offsets belong to. Even without clients, Kafka
+// writes markers when their transactions time out, so after a cut or with an ACL fence it drains and syncs again.
+func (s *sides) syncDrained(ctx context.Context, ends map[types.TopicPartition]types.Offset,
+	sync func(context.Context, map[types.TopicPartition]types.Offset) error) (map[types.TopicPartition]types.Offset, error) {
+	draining, cancel := clock.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	clientsStopped := s.isCut() || s.aclFence != nil
+	for {
+		err := sync(ctx, ends)
+		if !errors.Is(err, errSourceGrew) || !clientsStopped {
+			return ends, err
+		}
+		ends, err = s.awaitStill(draining)
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// SyncGroups has every coordinator of this cluster copy the source's stable offsets.
+func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
+	until := clock.Now(ctx).Add(s.timeout)
+	for {
+		s.findStranded(ctx)
+		err := s.groups.SyncFinal(ctx, len(s.stranded) == 0)
+		if err == nil {
+			s.groupsInUse, err = s.groups.CheckFinal(ctx, drained)
+		}
+		if err == nil {
+			// In this order: a producer that has begun another transaction has also written markers.
+			err = s.stillStranded(ctx, drained)
+			if grown := s.stillDrained(ctx, drained); grown != nil || err == nil {
+				return grown
+			}
+		}
+		if errors.Is(err, source.ErrAuth) || clock.Now(ctx).After(until) || !host.Sleep(ctx, finalSyncRetry) {
+			return fmt.Errorf("group offsets: %w", err)
+		}
+	}
+}
+
+// groupWarnings reports a last sync that older nodes could not take part in.
+func (s *sides) groupWarnings() []string {
+	if s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
+		return nil
+	}
+	return []string{fmt.Sprintf("Groups coordinated by other nodes have the offsets of their last periodic sync, because %v.", exactlyonce.ErrLevelTooLow)}
+}
+
+// stillDrained fails if an unfenced source took records, to which the copied offsets may belong.
+func (s *sides) stillDrained(ctx context.Context, drained map[types.TopicPartition]types.Offset) error {
+	if s.tidemark {
+		return nil
+	}
+	ends, err := s.sourceEnds(ctx)
+	if err != nil {
+		return err
+	}
+	for _, tp := range host.InOrder(ends, host.Itself) {
+		if ends[tp] != drained[tp] {
+			return fmt.Errorf("%s %w", tp, errSourceGrew)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package driving
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// abort reopens this cluster first, which needs no Kafka. With restored metadata it writes no records.
+func (d *driver) abort(ctx context.Context, restored bool) (err error) {
+	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
+		return err
+	}
+	if d.ret.Force {
+		return d.update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
+	}
+	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer d.kafka.Close()
+	if err := d.settle(ctx); err != nil {
+		return err
+	}
+	if !restored { // first, because they may deny or throttle the other steps
+		if err := cmp.Or(kafkaaccess.RevertACLs(ctx, d.kafka, d.ret.ACLs), kafkaaccess.RevertQuotas(ctx, d.kafka, d.ret.Quotas),
+			kafkaaccess.RevertGroupSettings(ctx, d.kafka, d.ret.GroupSettings)); err != nil {
+			return err
+		}
+	}
+	var closed tasks.Report
+	var unclosed error
+	if d.ret.Prepared && !restored {
+		closed, unclosed = d.run(ctx, tasks.Close, d.parts)
+	}
+	if unclosed != nil && !halts.IsPermanent(unclosed) {
+		return unclosed
+	}
+	if err := d.removeRehearsal(ctx); err != nil {
+		return err
+	}
+	notes, err := d.putBackRebuilt(ctx, restored)
+	if err != nil {
+		return err
+	}
+	var kept findings.List
+	var placed map[string][]meta.PlacedOffset
+	if !restored {
+		placed, err = d.putBackOffsets(ctx, &kept)
+		if err != nil {
+			return err
+		}
+	}
+	if err := d.restoreSettings(ctx); err != nil {
+		return err
+	}
+	if f := d.sourceFence(); f != nil && d.ret.LiftFence && !restored {
+		reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
+		if err != nil {
+			return err
+		}
+		defer reader.Close()
+		if err := aclfence.Apply(ctx, d.kafka, reader, f); err != nil {
+			return err
+		}
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Notes = slices.Concat(r.Notes, notes, kept.Lines())
+		recordResults(r, closed)
+		for i, t := range r.Topics {
+			r.Topics[i].Placed = slices.Concat(t.Placed, placed[t.Name])
+		}
+		if unclosed != nil {
+			r.Notes = append(r.Notes, fmt.Sprintf("Padding or an open transaction may remain at Kafka: %v.", unclosed))
+		}
+	})
+}

@@ -1,0 +1,52 @@
+package driving
+
+import (
+	"context"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+)
+
+// completeACLs adds the rest of the carried ACLs if an interrupted attempt has added some. Those
+// can deny the return's user until its own grant follows.
+func (d *driver) completeACLs(ctx context.Context) error {
+	if len(d.ret.ACLs) == 0 {
+		return nil
+	}
+	present, err := kafkaaccess.ACLs(ctx, d.kafka)
+	if err != nil || !slices.ContainsFunc(d.ret.ACLs, func(b acl.Binding) bool { return present[b] }) {
+		return err
+	}
+	return kafkaaccess.ChangeACLs(ctx, d.kafka, d.ret.ACLs, nil)
+}
+
+// revokedACLs returns a note about the carried ACLs that have been deleted here since the plan was made.
+func (d *driver) revokedACLs() []string {
+	var notes findings.List
+	here := d.env.Node.Image().ACLs()
+	for _, b := range d.ret.ACLs {
+		if !here.Has(b) {
+			notes.About("These ACLs were deleted here during the return, but are IN FORCE at Kafka. Delete them there",
+				b.String())
+		}
+	}
+	return notes.Lines()
+}
+
+// liftQuotas takes back the quotas of a failed cutover, which could keep the copy from catching up.
+// It may fail, because Kafka may be why the cutover did.
+func (d *driver) liftQuotas(ctx context.Context) {
+	if len(d.ret.Quotas) == 0 {
+		return
+	}
+	kafka, err := d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	if err == nil {
+		defer kafka.Close()
+		err = kafkaaccess.RevertQuotas(ctx, kafka, d.ret.Quotas)
+	}
+	if err != nil {
+		d.env.Logger.Warn("carried quotas may stay in force at Kafka and slow the copy", "mirror", d.rec.Name, "err", err)
+	}
+}

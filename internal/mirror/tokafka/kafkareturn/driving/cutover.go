@@ -1,0 +1,163 @@
+package driving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/mirror/txn/opentxns"
+)
+
+func (d *driver) fencedParts() []tasks.Part {
+	image := d.env.Node.Image()
+	return slices.DeleteFunc(slices.Clone(d.parts), func(p tasks.Part) bool {
+		rec, _ := image.Partition(p.ID, p.Partition)
+		return !tasks.IsFenced(rec, d.ret)
+	})
+}
+
+// cutOver fences this cluster and moves the rest. Its final update makes Kafka the primary.
+func (d *driver) cutOver(ctx context.Context) error {
+	if _, err := d.run(ctx, tasks.Fence, d.parts); err != nil {
+		return err
+	}
+	if err := halts.Await(ctx, func() error { return d.endTransactions(ctx) }); err != nil {
+		return err
+	}
+	if _, err := d.run(ctx, tasks.Drain, d.parts); err != nil {
+		return err
+	}
+	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err = cmp.Or(err, groups.Idle()); err != nil {
+		return err
+	}
+	offsets, err := d.renumbered(ctx, groups.Translated(d.ret))
+	if err != nil {
+		return err
+	}
+	if err := commitOffsets(ctx, d.kafka, offsets); err != nil {
+		return err
+	}
+	if err := kafkaaccess.SetQuotas(ctx, d.kafka, d.ret.Quotas); err != nil { // any earlier, they could throttle the copy
+		return err
+	}
+	final, err := d.run(ctx, tasks.Drain, d.parts) // writes nothing; confirms that Kafka's logs end where ours do
+	if err = cmp.Or(err, d.checkTopics()); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Groups = len(groups.Moving)
+		recordResults(r, final)
+		r.Notes = append(r.Notes, d.revokedACLs()...)
+		if r.HandoverAt == 0 {
+			findings.Record(r, findings.MoveClients.About(groups.Names...))
+		}
+		if len(groups.Expiring) > 0 {
+			findings.Record(r, d.expiryKind(groups.Expiring), findings.NoteOffsetExpiry+": "+verdict.Names(groups.Expiring)+".")
+		}
+		if len(d.aborted) > 0 {
+			findings.Record(r, findings.Aborted, "Transactions that were open at the fence were aborted: "+
+				verdict.Names(d.aborted)+".")
+		}
+	})
+}
+
+func recordResults(r *meta.Return, final tasks.Report) {
+	for _, res := range final.Results {
+		p := &r.Topic(res.Topic).Partitions[res.Partition]
+		p.Verified, p.DenseEnd = max(p.Verified, res.Verified), res.DenseEnd
+		r.Records += res.Records
+	}
+}
+
+// endTransactions aborts the open transactions on the fenced partitions, and fails until all are complete.
+// Those of two-phase producers are only waited for.
+func (d *driver) endTransactions(ctx context.Context) error {
+	state, ok := d.env.Node.Image().TopicByName(transactions.StateTopic)
+	if !ok {
+		return nil
+	}
+	request := peer.Request{Spare: d.twoPhaseNames()}
+	for _, p := range d.parts {
+		request.Settle = append(request.Settle, p.TopicPartition)
+	}
+	list, err := d.peers.Everywhere(ctx, peer.OpSettle, request, peer.QueryTimeout)
+	reported := map[int32]bool{}
+	for _, o := range list {
+		if o.Settled == nil {
+			continue
+		}
+		reported[o.Partition], d.aborted = true, append(d.aborted, o.Settled.Aborted...)
+		if len(o.Settled.Left) > 0 {
+			err = fmt.Errorf("transactions are still ending here: %s", verdict.Names(o.Settled.Left))
+		}
+		if len(o.Settled.Spared) > 0 {
+			err = errors.New(opentxns.SparedReason(o.Settled.Spared))
+		}
+	}
+	if err == nil && len(reported) < int(state.Record.Partitions) {
+		err = errors.New("transaction coordinators are moving")
+	}
+	return err
+}
+
+// reopen lets clients write here again after a cutover has failed.
+func (d *driver) reopen(ctx context.Context) error {
+	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
+		return err
+	}
+	d.liftQuotas(ctx)
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.CutoverFailed)
+		r.FencedAt = 0
+		CancelHandover(r)
+	})
+}
+
+func (d *driver) twoPhaseNames() *adoption.Names {
+	settings, _ := mirrorconfig.SettingsOf(d.env.Config.Mirror, d.rec.Settings) // invalid ones yield the node's
+	return new(mirrorconfig.TransactionNames(settings))
+}
+
+// openTwoPhase names the transactions that a cutover would have to wait for with writes paused, before it
+// has disturbed any client. It is nil if none is known; endTransactions has the last word.
+func (d *driver) openTwoPhase(ctx context.Context) error {
+	if d.ret.CopyOnly || d.ret.HandoverAt > 0 {
+		return nil
+	}
+	open := opentxns.OpenTwoPhase(ctx, d.peers, d.rec.Name, tasks.TopicsOf(d.parts))
+	if len(open) == 0 {
+		return nil
+	}
+	return errors.New(opentxns.SparedReason(open))
+}
+
+// shortStayMs is too short to bring offsets noticeably closer to their expiry at Kafka.
+const shortStayMs = types.Millis(60 * 60_000)
+
+// expiryKind asks the operator to hurry only if the groups have been away from Kafka for a while.
+func (d *driver) expiryKind(groups []string) note.Note {
+	for _, t := range d.ret.Topics {
+		rec, _ := d.env.Node.Image().Partition(t.ID, 0)
+		if rec != nil && len(rec.Promotions) > 0 && d.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At > shortStayMs {
+			return findings.StartAtOnce.About(groups...)
+		}
+	}
+	return findings.Routine
+}

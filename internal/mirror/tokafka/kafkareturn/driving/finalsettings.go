@@ -1,0 +1,60 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/source"
+)
+
+func (d *driver) acceptsMismatch() bool {
+	return outcome.Accepted(d.ret.Accepted).Has(outcome.Mismatch, "")
+}
+
+// checkFinalSettings asks whether Kafka would take the final settings. Its policy sees only the values that
+// change, so this proves something only once the temporary ones are in force.
+func (d *driver) checkFinalSettings(ctx context.Context) error {
+	if d.ret.IsUndoing() || d.acceptsMismatch() {
+		return nil
+	}
+	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)}
+	for _, t := range d.ret.Topics {
+		values[t.Name] = writeback.Values(writeback.Applied(t), writeback.After)
+	}
+	err := kafkaadmin.Validate(ctx, d.kafka, values)
+	if source.CodeOf(err) == source.CodeUnknownTopicOrPartition { // the copy reports that
+		return nil
+	}
+	return explainForbidden(err)
+}
+
+func explainForbidden(err error) error {
+	if !kafkaadmin.IsForbidden(err) {
+		return err
+	}
+	return fmt.Errorf("the final settings are rejected: %w. Change Kafka's policy, "+
+		"or add --accept %s to keep the temporary values",
+		err, outcome.Mismatch)
+}
+
+// applyFinal ends the temporary settings. An abort does not wait for those that Kafka forbids.
+func (d *driver) applyFinal(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
+	if d.ret.IsUndoing() {
+		return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
+	}
+	if d.ret.Phase != meta.ReturnAborting && !d.acceptsMismatch() {
+		return explainForbidden(kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values))
+	}
+	left, err := kafkaadmin.ApplyAllowed(ctx, d.kafka, view.Brokers, values)
+	if len(left) > 0 {
+		d.shown.remarks.add("These settings KEEP their temporary values, because Kafka forbids the topics' own: " +
+			verdict.Names(left) + ".")
+	}
+	return err
+}

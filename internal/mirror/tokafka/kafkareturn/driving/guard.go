@@ -1,0 +1,184 @@
+package driving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// guardInterval is the least time between two readings of the settings. Kafka applies retention every five minutes by default.
+const guardInterval = 2 * time.Second
+
+var errPostponed = errors.New("the postponed settings are due")
+
+// guarded runs a step. While that step copies, it keeps the copy's settings in force, because a topic operator may revert them.
+func (d *driver) guarded(ctx context.Context, step func(context.Context) error) error {
+	if d.ret.Phase != meta.ReturnCopying && d.ret.Phase != meta.ReturnVerifying {
+		return step(ctx)
+	}
+	if _, err := d.enforceSettings(ctx); halts.IsPermanent(err) {
+		return err
+	}
+	if err := d.checkFinalSettings(ctx); err != nil {
+		return err
+	}
+	stepping, stop := context.WithCancel(ctx)
+	defer stop()
+	interrupted := make(chan error, 1)
+	go func() {
+		defer stop()
+		interrupted <- d.watchSettings(stepping)
+	}()
+	err := step(stepping)
+	stop()
+	if cause := <-interrupted; cause != nil && err != nil {
+		err = cause
+	}
+	if errors.Is(err, errPostponed) || halts.Code(err) == meta.HaltRefused && d.hasPostponed() {
+		return d.endPostponement(ctx)
+	}
+	if !halts.IsPermanent(err) {
+		return err
+	}
+	if changed, failed := d.enforceSettings(ctx); changed && failed == nil && halts.Code(err) == meta.HaltRefused {
+		return errors.New(err.Error()) // without its code, it is retried
+	}
+	if keys := d.shown.remarks.revertedKeys(); keys != "" {
+		return fmt.Errorf("%w. Somebody else has changed %s at Kafka; pause the topic operator, if there is one", err, keys)
+	}
+	return err
+}
+
+// watchSettings returns when the step has ended, or with the reason to interrupt it.
+func (d *driver) watchSettings(ctx context.Context) error {
+	for pause := guardInterval; host.Sleep(ctx, pause); {
+		if d.hasPostponed() && d.untilPostponed() <= 0 {
+			return errPostponed
+		}
+		began := clock.Now(ctx)
+		if _, err := d.enforceSettings(ctx); halts.IsPermanent(err) {
+			return err
+		}
+		pause = min(max(guardInterval, 4*clock.Since(ctx, began)), time.Minute)
+	}
+	return nil
+}
+
+// protectHalted writes the postponed settings of a halted return in time. It could not resume once its records have expired.
+func (d *driver) protectHalted(ctx context.Context) (err error) {
+	if !d.ret.Prepared || !d.ret.Phase.IsBeforeCutover() {
+		return nil
+	}
+	if d.hasPostponed() {
+		host.Sleep(ctx, d.untilPostponed())
+		return d.endPostponement(ctx) // it does nothing once the driver is replaced
+	}
+	if !d.shown.unwritten.Load() {
+		return nil
+	}
+	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer d.kafka.Close()
+	if _, err := d.enforceSettings(ctx); !halts.IsPermanent(err) { // resuming reports a rejection
+		return err
+	}
+	return nil
+}
+
+// untilPostponed returns the time until the postponed settings are due.
+func (d *driver) untilPostponed() time.Duration {
+	return mirrorconfig.Duration(max(0, d.ret.StartedAt+writeback.PostponeMs-d.env.Node.Now()))
+}
+
+func (d *driver) hasPostponed() bool {
+	return slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { return t.UnderRetention })
+}
+
+// endPostponement records that all settings apply, so that an abort knows of them. The next driver writes them.
+func (d *driver) endPostponement(ctx context.Context) error {
+	return d.update(ctx, func(r *meta.Return) {
+		d.shown.unwritten.Store(true)
+		for i := range r.Topics {
+			r.Topics[i].UnderRetention = false
+		}
+	})
+}
+
+// guardedValues returns the values that the copy relies on, apart from those that its steps change.
+func (d *driver) guardedValues() source.ConfigValues {
+	all := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.During)}
+	for _, t := range d.ret.Topics {
+		values := writeback.Values(writeback.Applied(t), writeback.During)
+		maps.DeleteFunc(values, func(_ string, value *string) bool { return value == nil })
+		if d.ret.Fillers == writeback.FillersWritten {
+			delete(values, writeback.CompactionLag)
+			delete(values, writeback.MaxCompactionLag)
+		}
+		if d.ret.IsUndoing() && isExposed(t.Settings) {
+			delete(values, writeback.CleanupPolicy)
+		}
+		all[t.Name] = values
+	}
+	return all
+}
+
+// enforceSettings reads the copy's settings back, and writes those of a changed topic again.
+func (d *driver) enforceSettings(ctx context.Context) (differed bool, err error) {
+	values := d.guardedValues()
+	changed, err := kafkaadmin.Changed(ctx, d.kafka, values)
+	if err != nil || len(changed) == 0 {
+		return false, err
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return false, err
+	}
+	again, byKey := source.ConfigValues{}, map[string][]string{}
+	for name, keys := range changed {
+		if at := view.Topics[name]; name != source.AllBrokers && (at == nil || at.ID != d.ret.Topic(name).KafkaID) {
+			continue // it is somebody else's topic now
+		}
+		again[name] = values[name]
+		for _, key := range keys {
+			byKey[key] = append(byKey[key], cmp.Or(name, "the brokers"))
+		}
+	}
+	if len(again) == 0 {
+		return false, nil
+	}
+	keys := slices.Sorted(maps.Keys(byKey))
+	if !d.shown.unwritten.Load() {
+		d.env.Logger.Warn("somebody else has changed settings at Kafka; setting them again", "mirror", d.rec.Name, "keys", keys)
+		for _, key := range keys {
+			d.shown.remarks.noteReverted(key, byKey[key])
+		}
+	}
+	err = d.configure(ctx, view, again)
+	if kafkaadmin.IsRefusal(err) {
+		return true, halts.Errorf(meta.HaltSettings, "the copy needs another %s than Kafka has, and cannot set it: %w",
+			strings.Join(keys, ", "), err)
+	}
+	if err == nil {
+		d.shown.unwritten.Store(false)
+		host.Sleep(ctx, applyPause)
+	}
+	return true, err
+}

@@ -1,0 +1,176 @@
+package driving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// A handover takes running clients along. It has two steps, both before the fence, and package
+// broker/handover carries them out on each node: consumers forget their leader epochs, and then
+// group memberships end.
+
+const (
+	// refreshMs is the least time that clients get to request metadata again.
+	refreshMs = types.Millis(3000)
+	// rejoinMs is longer than the default heartbeat interval of both group protocols.
+	rejoinMs = types.Millis(7000)
+	// HoldMs is the time that an operator has to move the addresses.
+	HoldMs = types.Millis(10 * 60_000)
+)
+
+// IsHandingOver reports a handover that has not reached the fence.
+func IsHandingOver(r *meta.Return) bool { return r.Phase == meta.ReturnVerifying && r.HandoverAt > 0 }
+
+// CancelHandover ends the preparation of running clients.
+func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
+
+// handOver returns the change that begins the handover's next step. If there is none, d.awaited
+// says what it waits for, and is nil once the clients are ready.
+func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
+	now := d.env.Node.Now()
+	d.awaited = checkReadersStopped(d.ret, groups)
+	if d.awaited != nil {
+		return nil, nil
+	}
+	if d.ret.HandoverAt == 0 {
+		return func(r *meta.Return) { r.HandoverAt = now }, nil
+	}
+	if d.ret.ReleasedAt > 0 {
+		if d.awaited = groups.Idle(); len(groups.ActiveHere) > 0 {
+			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", verdict.Names(groups.ActiveHere))
+		}
+		return nil, nil
+	}
+	// Kafka comes first: consumers here keep working while its groups are not free.
+	if err := d.removed.once(groups.Occupied, now, func(g source.GroupListing) error {
+		return d.kafka.RemoveMembers(ctx, g)
+	}); err != nil {
+		return nil, err
+	}
+	found, err := d.run(ctx, tasks.Prepare, nil)
+	if err != nil {
+		return nil, err
+	}
+	awaited := awaitedConsumers(found.Unprepared, clients.Merge(found.Clients), now)
+	if d.preparedAt == 0 {
+		d.preparedAt = d.env.Node.Now()
+	}
+	switch {
+	case len(awaited) > 0:
+		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", verdict.Names(awaited))
+	case len(groups.Occupied) > 0:
+		d.awaited = tasks.GroupSet{ActiveAtKafka: groups.ActiveAtKafka}.Idle()
+	case d.removed.mayRejoin(now):
+		d.awaited = errors.New("members that were removed at Kafka would rejoin now if they were still running")
+	case now-d.preparedAt < refreshMs:
+		d.awaited = errors.New("clients are refreshing their metadata")
+	default:
+		return func(r *meta.Return) {
+			r.ReleasedAt = now
+			recordRestarts(r, clients.Merge(found.Clients), now)
+		}, nil
+	}
+	return nil, nil
+}
+
+// removals holds when the members of each group were removed at Kafka.
+type removals map[string]types.Millis
+
+// once removes a group's members only the first time. Members that come back are running, and
+// the handover must wait for the operator to stop them.
+func (r *removals) once(occupied []source.GroupListing, now types.Millis, remove func(source.GroupListing) error) error {
+	if *r == nil {
+		*r = removals{}
+	}
+	for _, g := range occupied {
+		if _, done := (*r)[g.ID]; done {
+			continue
+		}
+		if err := remove(g); err != nil {
+			return err
+		}
+		(*r)[g.ID] = now
+	}
+	return nil
+}
+
+// mayRejoin reports whether a running member may not have noticed its removal yet.
+func (r *removals) mayRejoin(now types.Millis) bool {
+	for _, at := range *r {
+		if now-at < rejoinMs {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitedConsumers names the unprepared consumers that could lose their position at Kafka. A
+// silent connection does not count if its client fetches on another one, or keeps no position.
+func awaitedConsumers(unprepared, connected []clients.Client, now types.Millis) (ids []string) {
+	for _, c := range unprepared {
+		i, found := slices.BinarySearchFunc(connected, c, clients.Compare)
+		if now-c.FetchedAt < localstate.SilentMs || found && localstate.IsPaused(connected[i], now) {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	return ids
+}
+
+// departure is how prepared clients get to Kafka.
+type departure struct {
+	// route is nil if no hook has run.
+	route *status.Route
+	// listener is set if mirror.route.listener sends them on without a time limit.
+	listener bool
+}
+
+// moveAddresses sends prepared clients to Kafka.
+//
+// The cut comes this late so that every write before the fence has had its response. Kafka would
+// not recognize a retry of one.
+func (d *driver) moveAddresses(ctx context.Context) departure {
+	if d.ret.HandoverAt == 0 {
+		return departure{}
+	}
+	if err := d.routes.Cut(ctx, d.rec.Name, tasks.TopicsOf(d.parts)); err != nil {
+		d.env.Logger.Warn("cannot cut the broker addresses; moving them anyway", "mirror", d.rec.Name, "err", err)
+	}
+	return departure{route: d.routes.Move(ctx, d.rec.Name), listener: d.env.Config.Route.Listener != ""}
+}
+
+// noteMove records a hook's outcome. The hook does not move this cluster's own addresses, so the
+// handover continues for a while unless a listener takes over from it.
+func noteMove(r *meta.Return, moved departure) {
+	if moved.route != nil {
+		findings.Record(r, findings.Routed, moved.route.Message)
+	}
+	sentOn := moved.listener && moved.route != nil && moved.route.State == meta.RouteDone
+	if r.HandoverAt > 0 && !sentOn {
+		r.HeldUntil = r.OpenedAt + HoldMs
+	}
+}
+
+// recordRestarts names the clients that will not continue at Kafka. Some may have connected since the preview.
+func recordRestarts(r *meta.Return, connected []clients.Client, now types.Millis) {
+	var ids []string
+	for _, c := range connected {
+		if localstate.RestartReason(c, r, now) != "" {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	if len(ids) > 0 {
+		findings.Record(r, findings.Restart.About(ids...))
+	}
+}

@@ -1,0 +1,103 @@
+package driving
+
+import (
+	"context"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+)
+
+// translatePlaced returns the offsets that the plan's Placed groups need in the copy, and their local positions.
+func (d *driver) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
+	for _, t := range d.ret.Topics {
+		for _, placed := range t.Placed {
+			key := meta.RestoredOffset{Group: placed.Group, Topic: t.Name, Partition: placed.Partition}
+			i, found := slices.BinarySearchFunc(d.ret.OldOffsets, key, planrecord.CompareOffsets)
+			if found {
+				o := d.ret.OldOffsets[i]
+				o.Offset = t.Partitions[o.Partition].Map.Position(placed.Local)
+				needed, local = append(needed, o), append(local, placed.Local)
+			}
+		}
+	}
+	needed, err = d.renumbered(ctx, needed)
+	return needed, local, err
+}
+
+// correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
+// It leaves out the offsets that somebody has changed since the plan was made.
+func (d *driver) correctedOffsets(ctx context.Context, notes *findings.List) ([]meta.RestoredOffset, error) {
+	needed, _, err := d.translatePlaced(ctx)
+	if err != nil || len(needed) == 0 {
+		return nil, err
+	}
+	slices.SortFunc(needed, planrecord.CompareOffsets)
+	names := planrecord.GroupsOf(needed)
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(needed), func(group string) bool {
+		return namelist.Has(names, group)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(needed, func(o meta.RestoredOffset) bool {
+		i, _ := slices.BinarySearchFunc(d.ret.OldOffsets, o, planrecord.CompareOffsets)
+		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
+		old := d.ret.OldOffsets[i].Offset
+		if o.Offset < old && old < now.Offset {
+			notes.About("These groups may have SKIPPED records at Kafka, if they consumed there before the return "+
+				"could lower their offsets. Check them", o.Group)
+		}
+		return !has || now.Offset != old || now.Offset == o.Offset
+	}), nil
+}
+
+// putBackOffsets is the part of an abort that makes Kafka's group offsets fit the records that stay there.
+// It returns the placedOffsets.
+func (d *driver) putBackOffsets(ctx context.Context, notes *findings.List) (map[string][]meta.PlacedOffset, error) {
+	err := d.undoCutover(ctx, notes)
+	if err != nil || !d.ret.Prepared || localstate.FeatureLevel(d.env) < meta.LevelLongRunning {
+		return nil, err
+	}
+	corrected, err := d.correctedOffsets(ctx, notes)
+	if err != nil {
+		return nil, err
+	}
+	// If an abort cannot translate an offset, it gets the copy's first one. That must not replace a translated offset.
+	corrected = slices.DeleteFunc(corrected, func(o meta.RestoredOffset) bool {
+		t := d.ret.Topic(o.Topic)
+		return t.Series != "" && o.Offset == t.Partitions[o.Partition].Begin
+	})
+	skipped, err := commitWherePossible(ctx, d.kafka, corrected)
+	if err != nil {
+		return nil, err
+	}
+	notes.Add(skipped...)
+	return d.placedOffsets(ctx)
+}
+
+// placedOffsets returns, by topic, the offsets that this return may have given to Kafka's own groups.
+// An abort stores them for the next return.
+func (d *driver) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
+	given, local, err := d.translatePlaced(ctx)
+	if err != nil {
+		return nil, err
+	}
+	rebuilt := d.oldOffsetsOf(d.replacing(d.ret.Topics))
+	for _, o := range rebuilt {
+		local = append(local, o.Offset)
+	}
+	rebuilt, err = d.renumbered(ctx, rebuilt)
+	placed := map[string][]meta.PlacedOffset{}
+	for i, o := range append(given, rebuilt...) {
+		placed[o.Topic] = append(placed[o.Topic], meta.PlacedOffset{
+			Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local[i],
+		})
+	}
+	return placed, err
+}

@@ -1,0 +1,68 @@
+package driving
+
+import (
+	"slices"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/source"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+// abortingWithTopic returns the driver of a prepared return's abort, whose Kafka has topic "t".
+func abortingWithTopic(t *testing.T) *driver {
+	d := carrying(t)
+	d.env.Node.(*mirrortest.Node).Put(t, meta.KeysOf(mirrortest.ClusterID).Features(),
+		meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelLongRunning}}.Encode())
+	md, err := d.kafka.Metadata(t.Context(), []string{})
+	check(t, err)
+	_, err = d.kafka.CreateTopic(t.Context(), md.Controller, source.NewTopic{Name: "t", Partitions: 1, Replicas: 1}, false)
+	check(t, err)
+	d.ret.Phase, d.ret.Prepared = meta.ReturnAborting, true
+	return d
+}
+
+func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
+	at := func(offset types.Offset) []meta.RestoredOffset {
+		return []meta.RestoredOffset{{Group: "g", Topic: "t", Offset: offset, Metadata: "kept"}}
+	}
+	const planned, needed = 90, 60
+	for name, c := range map[string]struct {
+		now, want, begin types.Offset
+		series           string
+		warns            bool
+	}{
+		"unchanged":                      {now: planned, want: needed},
+		"corrected already":              {now: needed, want: needed},
+		"consumed after the correction":  {now: 70, want: 70},
+		"the start of a new copy":        {now: planned, want: needed, begin: needed},
+		"the start of a resumed copy":    {now: planned, want: planned, begin: needed, series: "first"},
+		"consumed from the wrong offset": {now: 95, want: 95, warns: true},
+	} {
+		d := abortingWithTopic(t)
+		d.ret.OldOffsets, d.ret.Topics = at(planned), []meta.ReturnTopic{{
+			Name: "t", Series: c.series, Placed: []meta.PlacedOffset{{Group: "g", Kafka: planned, Local: planned}},
+			Partitions: []meta.ReturnPartition{{Begin: c.begin, Map: meta.OffsetMap{{From: planned, To: needed}}}},
+		}}
+		check(t, commitOffsets(t.Context(), d.kafka, at(c.now)))
+		for attempt := range 2 {
+			var notes findings.List
+			placed, err := d.putBackOffsets(t.Context(), &notes)
+			check(t, err)
+			groups, err := kafkastate.ReadGroups(t.Context(), d.kafka, []string{"t"}, kafkastate.AllGroups)
+			check(t, err)
+			if got := groups.On([]string{"t"}); len(got) != 1 || got[0].Offset != c.want || got[0].Metadata != "kept" {
+				t.Errorf("%s: attempt %d leaves %v, want offset %d", name, attempt, got, c.want)
+			}
+			if !slices.Equal(placed["t"], []meta.PlacedOffset{{Group: "g", Kafka: needed, Local: planned}}) {
+				t.Errorf("%s: attempt %d stores %v", name, attempt, placed)
+			}
+			if (len(notes.Lines()) > 0) != c.warns {
+				t.Errorf("%s: attempt %d has the notes %q", name, attempt, notes.Lines())
+			}
+		}
+	}
+}

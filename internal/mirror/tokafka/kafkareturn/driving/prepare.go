@@ -1,0 +1,228 @@
+package driving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// applyPause covers the moment between a broker reporting a config and its logs obeying it.
+const applyPause = 500 * time.Millisecond
+
+// prepare gives Kafka the topics, partitions and settings that the copy needs, the carried ACLs and the share groups' settings.
+func (d *driver) prepare(ctx context.Context) error {
+	if err := d.completeACLs(ctx); err != nil {
+		return err
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err = cmp.Or(d.checkTopics(), err); err != nil {
+		return err
+	}
+	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.During)}
+	for _, t := range d.ret.Topics {
+		if err := d.prepareTopic(ctx, view, t); err != nil {
+			return err
+		}
+		values[t.Name] = writeback.Values(writeback.Applied(t), writeback.During)
+	}
+	view, err = d.awaitPrepared(ctx)
+	var moved findings.List
+	var notes []string
+	if err == nil {
+		moved, err = d.checkCreated(ctx, view)
+	}
+	if err == nil {
+		notes, err = d.clearStale(ctx, view, d.ret.Topics, writeback.During)
+	}
+	if err == nil {
+		err = d.configure(ctx, view, values)
+	}
+	if err == nil && d.ret.LiftFence {
+		err = aclfence.Remove(ctx, d.kafka, d.sourceFence())
+	}
+	if err == nil {
+		err = kafkaaccess.ChangeACLs(ctx, d.kafka, d.ret.ACLs, nil)
+	}
+	if err == nil {
+		err = kafkaaccess.SetGroupSettings(ctx, d.kafka, d.ret.GroupSettings, false)
+	}
+	if err != nil {
+		return err
+	}
+	host.Sleep(ctx, applyPause)
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Prepared, r.Notes = true, slices.Concat(r.Notes, notes, moved.Lines())
+		for i, t := range r.Topics {
+			r.Topics[i].KafkaID = view.Topics[t.Name].ID
+		}
+	})
+}
+
+// awaitPrepared waits until a broker shows the created and grown topics.
+func (d *driver) awaitPrepared(ctx context.Context) (view kafkastate.View, err error) {
+	err = halts.Await(ctx, func() (err error) {
+		view, err = kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+		for _, t := range d.ret.Topics {
+			at := view.Topics[t.Name]
+			isOld := at == nil || t.Mode == meta.ModeRebuild && at.ID == t.KafkaID
+			if isOld || len(at.Partitions) < len(t.Partitions) && !isImpostor(t, at) {
+				return cmp.Or(err, fmt.Errorf("topic %s is not ready at Kafka", t.Name))
+			}
+		}
+		return err
+	})
+	return view, err
+}
+
+func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+	switch at := view.Topics[t.Name]; {
+	case !planrecord.Recreates(t.Mode) && (at == nil || at.ID != t.KafkaID):
+		return halts.Outdatedf("topic %s has been deleted at Kafka since the plan was made", t.Name)
+	case at == nil:
+		return d.createTopic(ctx, view, t, writeback.During)
+	case isImpostor(t, at):
+		return d.replaceImpostor(ctx, view, t)
+	case planrecord.Recreates(t.Mode) && len(at.Partitions) > len(t.Partitions):
+		return halts.Outdatedf("somebody else has given topic %s %d partitions at Kafka", t.Name, len(at.Partitions))
+	case t.Mode == meta.ModeRebuild && at.ID == t.KafkaID:
+		if err := d.deleteSaved(ctx, view, t); err != nil {
+			return err
+		}
+		return d.createTopic(ctx, view, t, writeback.During)
+	case len(at.Partitions) < len(t.Partitions):
+		return d.kafka.GrowTopic(ctx, view.Controller, t.Name, int32(len(t.Partitions)))
+	}
+	return nil
+}
+
+// deleteSaved deletes a Kafka topic if it still ends where it did when it was compared and saved.
+func (d *driver) deleteSaved(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+	for tp, b := range view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t))) {
+		if planned := t.Partitions[tp.Partition].End; b.Err != nil || b.End != planned {
+			return fmt.Errorf("%s: %w", tp, cmp.Or(b.Err, halts.MovedSincePlan(planned, b.End)))
+		}
+	}
+	if err := d.checkReplicasOnline(ctx, []string{t.Name}); err != nil {
+		return err
+	}
+	return d.kafka.DeleteTopic(ctx, view.Controller, t.KafkaID)
+}
+
+func (d *driver) createTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, at writeback.Stage) error {
+	topic := kafkaadmin.NewTopic(t, at)
+	_, err := d.kafka.CreateTopic(ctx, view.Controller, topic, false)
+	// A policy that expects a replication factor fails on a placement. checkCreated reports the other brokers.
+	if topic.Placement != nil && (kafkaadmin.IsRefusal(err) || source.CodeOf(err) == errcode.UnknownServerError) {
+		topic.Placement = nil
+		_, err = d.kafka.CreateTopic(ctx, view.Controller, topic, false)
+	}
+	if source.CodeOf(err) == errcode.TopicAlreadyExists {
+		return nil
+	}
+	return err
+}
+
+// checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
+func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes findings.List, err error) {
+	access, err := d.kafka.TopicAccess(ctx, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return notes, err
+	}
+	for _, t := range d.ret.Topics {
+		if isImpostor(t, view.Topics[t.Name]) {
+			return notes, fmt.Errorf("a client has created topic %s at Kafka", t.Name)
+		}
+		for n, brokers := range t.Placement {
+			if !slices.Equal(access[t.Name].Placement[int32(n)], brokers) {
+				notes.About("These topics are not on their earlier brokers. Reassign them if that matters", t.Name)
+				break
+			}
+		}
+	}
+	return notes, nil
+}
+
+// isImpostor reports whether a client has created a topic that a return was about to create, and in a shape that cannot be used.
+func isImpostor(t meta.ReturnTopic, at *source.Topic) bool {
+	if at == nil || !t.Recreates() || t.Past != nil || at.ID == t.KafkaID {
+		return false
+	}
+	return topicconfig.ReplicasOf(at) < t.Replicas || len(at.Partitions) > len(t.Partitions)
+}
+
+// replaceImpostor creates a topic again, provided that nobody has written to the one that a client has created.
+func (d *driver) replaceImpostor(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, []string{t.Name})
+	if _, busy := errors.AsType[kafkastate.BusyError](err); err != nil && !busy {
+		return err
+	}
+	if slices.Max(spans[t.Name].Ends) > 0 {
+		return halts.Errorf(meta.HaltClients, "a client has created topic %s at Kafka and written to it; "+
+			"stop it, abort the return, and return again with --rebuild", t.Name)
+	}
+	if d.impostors[t.Name] == repeatsMax {
+		return halts.Errorf(meta.HaltClients,
+			"a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
+				"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
+	}
+	if err := d.kafka.DeleteTopic(ctx, view.Controller, spans[t.Name].ID); err != nil {
+		return err
+	}
+	d.impostors[t.Name]++
+	return d.createTopic(ctx, view, t, writeback.During)
+}
+
+// configure sets configs and waits until every live broker reports them.
+func (d *driver) configure(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
+	return kafkaadmin.Configure(ctx, d.kafka, view.Brokers, values)
+}
+
+// clearStale keeps a restart of Kafka from giving created topics the settings of their
+// predecessors, for the keys that they do not have at a stage. It returns a note if Kafka refuses.
+func (d *driver) clearStale(
+	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, at writeback.Stage,
+) ([]string, error) {
+	keys := map[string][]string{}
+	for _, t := range topics {
+		if !t.Recreates() || view.Tidemark {
+			continue
+		}
+		keys[t.Name] = kafkaadmin.UnsetKeys(t.Settings, at)
+		_, planned := writeback.Values(t.Settings, at)[writeback.MaxBytes]
+		if t.Past != nil && d.ret.ToSource.Replace && !planned { // a plan of release 0.3.0 does not list the key
+			keys[t.Name] = append(keys[t.Name], writeback.MaxBytes)
+		}
+	}
+	refused, err := kafkaadmin.ClearStale(ctx, d.kafka, view.Brokers, keys)
+	var notes findings.List
+	notes.About("Kafka's next restart may give these topics settings of the deleted ones, "+
+		"because it refused the change that prevents that. Check their settings then", refused...)
+	return notes.Lines(), err
+}
+
+// sourceFence is the part of a switchover's ACL fence that covers the returned topics, or nil.
+func (d *driver) sourceFence() *meta.SourceFence {
+	if d.rec.SourceClusterID != d.ret.ClusterID {
+		return nil
+	}
+	return aclfence.Select(d.rec.SourceFence, func(topic string) bool { return d.ret.Topic(topic) != nil })
+}

@@ -1,0 +1,275 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an
+// aborted one, unless the cutover sets them. It returns notes about the groups that it leaves out.
+func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
+	if d.ret.ToSource != nil {
+		return nil, nil
+	}
+	deleted, err := d.renumbered(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
+	if err != nil {
+		return nil, err
+	}
+	var notes findings.List
+	corrected, err := d.correctedOffsets(ctx, &notes)
+	deleted = append(deleted, corrected...)
+	if err != nil || len(deleted) == 0 {
+		return notes.Lines(), err
+	}
+	slices.SortFunc(deleted, planrecord.CompareOffsets)
+	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	moving := groups.Translated(d.ret)
+	skipped, err := commitWherePossible(ctx, d.kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
+		_, moves := slices.BinarySearchFunc(moving, o, planrecord.CompareOffsets)
+		return moves
+	}))
+	return append(notes.Lines(), skipped...), err
+}
+
+func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
+	names := planrecord.NamesOf(topics)
+	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool {
+		return !namelist.Has(names, o.Topic)
+	})
+}
+
+// undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
+func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
+	if len(d.ret.Committing) == 0 {
+		return nil
+	}
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool {
+		return namelist.Has(d.ret.Committing, group)
+	})
+	if err != nil {
+		return err
+	}
+	here, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	moved, err := d.renumbered(ctx, here.Translated(d.ret))
+	if err != nil {
+		return err
+	}
+	old, err := d.earlierOffsets(ctx)
+	if err != nil {
+		return err
+	}
+	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, old, present.Share)
+	notes.About("These share groups keep their start offsets at Kafka, "+
+		"because consumers there may have set them. Check them", uncertain...)
+	return d.undoOffsets(ctx, committed, old, notes)
+}
+
+// cutoverOffsets returns those of Kafka's offsets that a cutover may have committed. A start offset
+// has no leader epoch that would show a consumer's, so it counts only if it equals the one here.
+// uncertain are the share groups with other start offsets than before. All lists are sorted.
+func cutoverOffsets(atKafka, moved, old []meta.RestoredOffset, shares []string) (committed []meta.RestoredOffset, uncertain []string) {
+	has := func(list []meta.RestoredOffset, o meta.RestoredOffset) bool {
+		i, found := slices.BinarySearchFunc(list, o, planrecord.CompareOffsets)
+		return found && list[i].Offset == o.Offset
+	}
+	for _, o := range atKafka {
+		i, moves := slices.BinarySearchFunc(moved, o, planrecord.CompareOffsets)
+		switch {
+		case moves && o.Offset > moved[i].Offset: // only a consumer at Kafka gets further than the group is here
+		case !namelist.Has(shares, o.Group) || has(moved, o):
+			committed = append(committed, o)
+		case !has(old, o):
+			uncertain = append(uncertain, o.Group)
+		}
+	}
+	return committed, slices.Compact(uncertain)
+}
+
+// undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
+func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.RestoredOffset, notes *findings.List) error {
+	if len(committed) == 0 {
+		return nil
+	}
+	names := planrecord.GroupsOf(committed)
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(committed), func(group string) bool {
+		return namelist.Has(names, group)
+	})
+	if err != nil {
+		return err
+	}
+	var earlier []meta.RestoredOffset
+	added := map[string][]types.TopicPartition{}
+	for _, o := range committed {
+		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
+		i, had := slices.BinarySearchFunc(old, o, planrecord.CompareOffsets)
+		switch {
+		case !has || now.Offset != o.Offset || now.Epoch != types.NoLeaderEpoch: // a consumer has committed it
+		case !had:
+			added[o.Group] = append(added[o.Group], planrecord.PartitionOf(o))
+		case old[i].Offset != o.Offset:
+			earlier = append(earlier, old[i])
+		}
+	}
+	for group, partitions := range added {
+		someStay, err := present.DeletePositions(ctx, d.kafka, group, partitions)
+		if someStay {
+			notes.About("These share groups keep start offsets at Kafka where they had none, "+
+				"because Kafka deletes those only for whole topics", group)
+		}
+		if kafkaadmin.IsRefusal(err) || err != nil && present.Active[group] {
+			notes.About("These groups keep offsets at Kafka where they had none, "+
+				"because they have members or the user lacks Delete on them", group)
+		} else if err != nil {
+			return err
+		}
+	}
+	skipped, err := commitWherePossible(ctx, d.kafka, earlier)
+	notes.Add(skipped...)
+	return err
+}
+
+// commitWherePossible commits sorted offsets, apart from those of groups that have members or that the user may not change.
+func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) ([]string, error) {
+	if len(offsets) == 0 {
+		return nil, nil
+	}
+	names := planrecord.GroupsOf(offsets)
+	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
+		return namelist.Has(names, group)
+	})
+	if err != nil {
+		return nil, err
+	}
+	denied, err := kafka.DeniedGroups(ctx, names)
+	if err != nil {
+		return nil, err
+	}
+	skipped := append(present.Running(offsets), denied...)
+	offsets = slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return slices.Contains(skipped, o.Group) })
+	var notes findings.List
+	notes.About("These groups did not get their earlier offsets at Kafka back, "+
+		"because they have members or the user lacks Read on them", skipped...)
+	return notes.Lines(), commitOffsets(ctx, kafka, offsets)
+}
+
+// putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
+// records are here and in the vault, and only another return can complete them.
+func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	var notes findings.List
+	var created []meta.ReturnTopic
+	for _, t := range d.ret.Topics {
+		at := view.Topics[t.Name]
+		if t.Mode == meta.ModeRebuild && at == nil && !d.ret.Prepared {
+			err := d.createTopic(ctx, view, t, writeback.Before)
+			if kafkaadmin.IsRefusal(err) && source.CodeOf(err) != errcode.SaslAuthenticationFailed {
+				notes.Add(fmt.Sprintf("Topic %s is MISSING at Kafka, which refuses to create it: %v. Once it allows that, "+
+					"run the return again.", t.Name, err))
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			return nil, fmt.Errorf("topic %s has been created again, and needs its settings and groups", t.Name)
+		}
+		if at != nil && t.Recreates() && (at.ID == t.KafkaID) == d.ret.Prepared {
+			created = append(created, t)
+		}
+	}
+	if len(created) == 0 || restored {
+		return notes.Lines(), nil
+	}
+	rebuilt := d.replacing(created)
+	notes.About("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. "+
+		"They may be INCOMPLETE there, and their tails are in the vault. "+
+		"To complete them, run the return again", planrecord.NamesOf(rebuilt)...)
+	stale, err := d.clearUnprepared(ctx, view, created)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := d.renumbered(ctx, d.oldOffsetsOf(rebuilt))
+	if err != nil {
+		return nil, err
+	}
+	skipped, err := d.commitMissing(ctx, offsets)
+	return slices.Concat(notes.Lines(), stale, skipped), err
+}
+
+// commitMissing commits those of the sorted offsets for which the group has none, because it may have consumed since.
+func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffset) ([]string, error) {
+	if len(offsets) == 0 {
+		return nil, nil
+	}
+	names := planrecord.GroupsOf(offsets)
+	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
+		return namelist.Has(names, group)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return commitWherePossible(ctx, d.kafka, slices.DeleteFunc(offsets, func(o meta.RestoredOffset) bool {
+		_, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
+		return has
+	}))
+}
+
+// clearUnprepared does the part of an interrupted preparation that created topics need even after an abort.
+func (d *driver) clearUnprepared(ctx context.Context, view kafkastate.View, created []meta.ReturnTopic) ([]string, error) {
+	if d.ret.Prepared {
+		return nil, nil
+	}
+	return d.clearStale(ctx, view, created, writeback.During)
+}
+
+// giveGroupsBack commits the earlier offsets on topics that an abort cannot complete, where Kafka has the partition.
+func (d *driver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *findings.List) error {
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
+	}
+	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(d.oldOffsetsOf(topics), func(o meta.RestoredOffset) bool {
+		at := view.Topics[o.Topic]
+		return at == nil || int(o.Partition) >= len(at.Partitions)
+	}))
+	notes.Add(skipped...)
+	return err
+}
+
+// beforeHalt gives the groups back if an error is about to halt an undo. A retry takes the halt's place until that has worked.
+func (d *driver) beforeHalt(ctx context.Context, cause error) error {
+	if !d.ret.IsUndoing() || !halts.IsPermanent(cause) {
+		return cause
+	}
+	var notes findings.List
+	switch err := d.giveGroupsBack(ctx, d.ret.Topics, &notes); {
+	case halts.IsPermanent(err):
+		return fmt.Errorf("%w. The groups have not got their offsets back: %s", cause, err.Error())
+	case err != nil:
+		return err
+	}
+	d.shown.remarks.add(notes.Lines()...)
+	return cause
+}

@@ -1,0 +1,86 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+)
+
+func (d *driver) rehearsal() kafkaadmin.Rehearsal {
+	return kafkaadmin.Rehearsal{Kafka: d.kafka, ID: fmt.Sprint(d.ret.Plan, " ", d.ret.StartedAt)}
+}
+
+// replacing returns those of the topics that may take the place of one at Kafka.
+func (d *driver) replacing(topics []meta.ReturnTopic) []meta.ReturnTopic {
+	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
+		return t.Mode != meta.ModeRebuild && (t.Past == nil || !d.ret.ToSource.Replace)
+	})
+}
+
+// rehearse tries the replacement of each topic that the operation will delete. It returns a note
+// about those that it could not try.
+func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
+	topics = d.replacing(topics)
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return nil, err
+	}
+	if err := d.removeRehearsal(ctx); err != nil {
+		return nil, err
+	}
+	topics = slices.DeleteFunc(planrecord.ToRehearse(topics, d.ret.Accepted), func(t meta.ReturnTopic) bool {
+		return view.Topics[t.Name] == nil
+	})
+	outlook, err := d.rehearsal().Check(ctx, view.Controller, topics)
+	if err != nil {
+		return nil, err
+	}
+	if len(outlook.Rejected) > 0 {
+		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted. %s", findings.RejectedRehearsal(outlook.Rejected))
+	}
+	err = d.rehearsal().Run(ctx, outlook.Possible)
+	if kafkaadmin.IsRefusal(err) {
+		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted, because Kafka rejected the rehearsal: %w. "+
+			"If it would accept the real topics and records, add --accept %s", err, outcome.Unrehearsed)
+	}
+	var notes findings.List
+	notes.About(findings.NoteUnrehearsed, outlook.Denied...)
+	return notes.Lines(), err
+}
+
+// removeRehearsal deletes what an interrupted rehearsal has left.
+func (d *driver) removeRehearsal(ctx context.Context) error {
+	return d.rehearsal().Remove(ctx, d.replacing(d.ret.Topics))
+}
+
+// rehearseAndSave is the first phase of a return. The preview has named what cannot be rehearsed.
+func (d *driver) rehearseAndSave(ctx context.Context) error {
+	if !d.rehearsed {
+		if _, err := d.rehearse(ctx, d.ret.Topics); err != nil {
+			return err
+		}
+	}
+	d.rehearsed = true
+	return d.save(ctx)
+}
+
+// checkReplicasOnline fails while a replica of a topic that is about to be deleted is offline.
+func (d *driver) checkReplicasOnline(ctx context.Context, topics []string) error {
+	access, err := d.kafka.TopicAccess(ctx, topics)
+	if offline := kafkastate.OfflineReplicas(topics, access); len(offline) > 0 {
+		return fmt.Errorf("start Kafka's brokers; replicas of %s are offline", verdict.Names(offline))
+	}
+	return err
+}

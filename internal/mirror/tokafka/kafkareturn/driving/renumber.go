@@ -1,0 +1,146 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// Replicas compact independently, and a renumbered copy can be continued only from one that has the records
+// which Kafka has got. That is the leader unless its log has been found to differ.
+
+// chooseReplicas gives the parts whose leader differs to a follower.
+func (d *driver) chooseReplicas(ctx context.Context, kind string, parts []tasks.Part) ([]tasks.Part, error) {
+	if !slices.Contains([]string{tasks.Copy, tasks.Verify, tasks.Drain, tasks.Translate, tasks.Close}, kind) {
+		return parts, nil
+	}
+	image, chosen, index := d.env.Node.Image(), slices.Clone(parts), map[types.TopicPartition]int{}
+	var moved []tasks.Part
+	for i, p := range parts {
+		rec, _ := image.Partition(p.ID, p.Partition)
+		if rec == nil || !slices.Contains(d.differing[p.TopicPartition], rec.Leader) {
+			continue
+		}
+		if live, _ := d.untriedFollowers(p); len(live) > 0 {
+			chosen[i], index[p.TopicPartition], moved = live[0], i, append(moved, p)
+		}
+	}
+	if kind != tasks.Drain || len(moved) == 0 {
+		return chosen, nil
+	}
+	final, err := d.run(ctx, tasks.Final, moved)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range final.Results {
+		chosen[index[r.TopicPartition]].FinalEnd = r.Positions[0]
+	}
+	return chosen, nil
+}
+
+func (d *driver) untriedFollowers(p tasks.Part) (live, down []tasks.Part) {
+	differs := func(f tasks.Part) bool { return slices.Contains(d.differing[p.TopicPartition], *f.Follower) }
+	live, down = tasks.Followers(d.env.Node.Image(), p)
+	return slices.DeleteFunc(live, differs), slices.DeleteFunc(down, differs)
+}
+
+// retryOnOtherReplicas keeps a mismatch from halting a renumbered copy while another replica may fit.
+func (d *driver) retryOnOtherReplicas(results []tasks.Result) {
+	for i := range results {
+		r, t := &results[i], d.ret.Topic(results[i].Topic)
+		if r.Code != meta.HaltMismatch || !t.Renumber {
+			continue
+		}
+		if d.differing == nil {
+			d.differing = map[types.TopicPartition][]types.BrokerID{}
+		}
+		if known := d.differing[r.TopicPartition]; !slices.Contains(known, r.Broker) {
+			d.differing[r.TopicPartition] = append(known, r.Broker)
+		}
+		switch live, down := d.untriedFollowers(tasks.Part{TopicPartition: r.TopicPartition, ID: t.ID}); {
+		case len(live) > 0:
+			r.Permanent, r.Error = false, r.Error+"; trying another replica"
+		case len(down) > 0 && d.ret.Phase != meta.ReturnAborting:
+			r.Permanent = false
+			r.Error = fmt.Sprintf("the running replicas are compacted differently from the copy; start broker %d, or abort",
+				*down[0].Follower)
+		}
+	}
+}
+
+// renumbered turns nominal offsets into those that Kafka has. If an abort cannot find one out, it takes a lower one.
+func (d *driver) renumbered(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
+	offsets = slices.Clone(offsets)
+	positions, indexes := map[types.TopicPartition][]types.Offset{}, map[types.TopicPartition][]int{}
+	for i, o := range offsets {
+		t, tp := d.ret.Topic(o.Topic), planrecord.PartitionOf(o)
+		if t == nil || !t.Renumber || !d.ret.Prepared || o.Offset <= t.Partitions[o.Partition].Begin {
+			continue
+		}
+		plan := t.Partitions[o.Partition]
+		positions[tp], indexes[tp] = append(positions[tp], o.Offset-plan.Map.Shift()), append(indexes[tp], i)
+		offsets[i].Offset = plan.Begin
+	}
+	if len(positions) == 0 {
+		return offsets, nil
+	}
+	var parts []tasks.Part
+	for _, tp := range slices.SortedFunc(maps.Keys(positions), host.ComparePartitions) {
+		parts = append(parts, tasks.Part{TopicPartition: tp, ID: d.ret.Topic(tp.Topic).ID, Positions: positions[tp]})
+	}
+	found, err := d.run(ctx, tasks.Translate, parts)
+	for _, r := range found.Results {
+		for n, at := range r.Positions {
+			offsets[indexes[r.TopicPartition][n]].Offset = at
+		}
+	}
+	if d.ret.Phase == meta.ReturnAborting && halts.IsPermanent(err) {
+		err = nil
+	}
+	return offsets, err
+}
+
+// earlierOffsets returns the plan's OldOffsets as they apply to Kafka's present topics.
+func (d *driver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
+	rebuilt, err := d.renumbered(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
+	all := slices.Clone(d.ret.OldOffsets)
+	for _, o := range rebuilt {
+		i, _ := slices.BinarySearchFunc(all, o, planrecord.CompareOffsets)
+		all[i] = o
+	}
+	return all, err
+}
+
+// checkReadersStopped fails while an application runs whose positions or local state will not fit at Kafka.
+func checkReadersStopped(ret *meta.Return, groups tasks.GroupSet) error {
+	readers, _ := planrecord.RenumberedReaders(ret, groups.Translated(ret))
+	running := slices.DeleteFunc(readers, func(name string) bool { return !namelist.Has(groups.ActiveHere, name) })
+	if len(running) == 0 {
+		return nil
+	}
+	return fmt.Errorf("stop the consumers of these groups on Tidemark, because their topics are renumbered: %s",
+		verdict.Names(running))
+}
+
+// showRenumbered corrects a partition's progress, which is in nominal offsets.
+func showRenumbered(p *status.ReturnProgress, ret *meta.Return, t *meta.ReturnTopic) {
+	plan := t.Partitions[p.Partition]
+	p.Renumber, p.RenumberedFrom, p.OffsetMap = true, plan.From(), nil
+	for _, offset := range []*types.Offset{&p.Copied, &p.Verified, &p.End} {
+		*offset = max(plan.Begin, *offset-plan.Trim)
+		if ret.Committed() || !ret.Active() {
+			*offset = t.KafkaEnd(int(p.Partition))
+		}
+	}
+}

@@ -1,0 +1,413 @@
+package driving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// An abort leaves the source as it was before the restore. A topic that has been deleted comes back
+// from the standby's old copy: the plan is replaced by one that restores that copy, and runs
+// through the same phases.
+
+const (
+	noteUnchanged  = "No topic was changed at the source."
+	notePutBack    = "These topics are back as they were before the restore, with their settings and groups, under new topic ids"
+	noteIncomplete = "These topics are INCOMPLETE or missing at the source, and cannot be put back, because %s. Keep clients away from them, and run the restore again"
+)
+
+// recordOld notes the present offsets of the topics that have not been deleted yet, and of their groups.
+func recordOld(r *meta.Return, spans map[string]meta.SavedTopic, groups kafkastate.Groups) {
+	if r.Undo != meta.UndoPossible || !r.ToSource.Replace {
+		return
+	}
+	var intact []string
+	for _, t := range r.Topics {
+		if old := t.Past.Old; old != nil && old.Span.ID == spans[t.Name].ID {
+			old.Span, intact = spans[t.Name], append(intact, t.Name)
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool {
+		return namelist.Has(intact, o.Topic)
+	})
+	r.OldOffsets = slices.SortedFunc(slices.Values(append(others, groups.On(intact)...)), planrecord.CompareOffsets)
+}
+
+// abortRestore ends a restore, or begins to put the earlier topics back.
+func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
+	var notes findings.List
+	var earlier meta.Return
+	if !d.ret.Force {
+		d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+		if err != nil {
+			return err
+		}
+		defer d.kafka.Close()
+		if err := d.settle(ctx); err != nil {
+			return err
+		}
+		earlier, err = d.takeBack(ctx, restored, &notes)
+		if err != nil {
+			return err
+		}
+		if len(earlier.Topics) > 0 {
+			return d.update(ctx, func(r *meta.Return) { beginUndo(r, earlier, notes.Lines()) })
+		}
+		if err := aclfence.Remove(ctx, d.kafka, d.ret.ToSource.Fence); err != nil {
+			return err
+		}
+	}
+	if err := d.keepOrDiscardStaged(ctx, mayHaveLostRecords(d.ret, earlier.Earlier, restored), &notes); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Notes = append(r.Notes, notes.Lines()...)
+		if !r.Force {
+			r.ToSource.Fence, r.Checked, r.Earlier = nil, true, earlier.Earlier
+		}
+	})
+}
+
+// mayHaveLostRecords reports whether an abort may leave the source without records that it has not saved in the vault.
+func mayHaveLostRecords(ret *meta.Return, incomplete []meta.ReturnTopic, fromBackup bool) bool {
+	switch {
+	case ret.Force && ret.ToSource.Changed: // even complete topics may be lost with the source
+		return true
+	case len(ret.Earlier) > 0: // the abort was known to leave topics incomplete when it began
+		return true
+	}
+	return fromBackup && len(incomplete) > 0 // otherwise sortOut has saved their records
+}
+
+// keepOrDiscardStaged keeps the staged topics if the abort leaves replaced topics incomplete without
+// having saved their records. Apart from the history, the staged topics may be the only copy.
+func (d *driver) keepOrDiscardStaged(ctx context.Context, unsaved bool, notes *findings.List) error {
+	to := d.ret.ToSource
+	if !unsaved || !to.Replace || !d.hasStaged() {
+		return d.discardStaged(ctx)
+	}
+	note := fmt.Sprintf("The staged topics stay here, because the source may have lost their records. Once it has them, run `tidemark mirror restore %s --prefix %s --discard`.",
+		source.ShellWord(d.rec.Name), to.Staging)
+	if !slices.Contains(d.ret.Notes, note) {
+		notes.Add(note)
+	}
+	return nil
+}
+
+// beginUndo replaces the plan. The id stays until the next save, which leaves out the restore's own batches by it.
+func beginUndo(r *meta.Return, earlier meta.Return, notes []string) {
+	writeback.Advance(r, writeback.BeginUndo)
+	r.Prepared, r.Records, r.Groups = false, 0, 0
+	r.Topics, r.Earlier, r.Direct, r.Notes = earlier.Topics, earlier.Earlier, earlier.Direct, notes
+	r.Findings = nil
+	to := r.ToSource
+	r.Undo, to.Repeats, to.OffsetsSet = meta.UndoRunning, 0, false
+	to.Offsets = slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool { return r.Topic(o.Topic) == nil })
+}
+
+// takeBack undoes what needs no copy, and returns the plan for the topics that do. That plan's
+// Earlier lists the topics that stay incomplete.
+func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings.List) (earlier meta.Return, err error) {
+	to := d.ret.ToSource
+	undoes := d.ret.Undo == meta.UndoPossible && !restored
+	if len(d.ret.Topics) == 0 {
+		if undoes {
+			err = d.undoChanges(ctx, notes)
+		}
+		return earlier, err
+	}
+	if undoes {
+		if err := kafkaaccess.RevertGroupSettings(ctx, d.kafka, d.ret.GroupSettings); err != nil {
+			return earlier, err
+		}
+	}
+	if err := d.closeCopy(ctx, restored, notes); err != nil || !to.Changed {
+		if undoes {
+			notes.Add(noteUnchanged)
+		}
+		return earlier, err
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return earlier, err
+	}
+	left := d.ret.Topics
+	if undoes {
+		earlier, left, err = d.sortOut(ctx, view, notes)
+		if err != nil {
+			return earlier, err
+		}
+		earlier.Earlier = left
+		if err := d.giveGroupsBack(ctx, left, notes); err != nil {
+			return earlier, err
+		}
+		return earlier, d.leave(ctx, view, left, notes)
+	}
+	earlier.Earlier = d.ret.Earlier
+	if d.ret.Undo == meta.UndoPossible { // restored metadata does not tell how far the restore has come
+		earlier.Earlier = left
+	}
+	if len(to.Offsets) > 0 && !to.OffsetsSet {
+		notes.Add("The groups' offsets were not set, so auto.offset.reset would apply to the restored topics.")
+	}
+	return earlier, d.leave(ctx, view, left, notes)
+}
+
+// closeCopy ends the rehearsal, the copy's transactions and the temporary settings that are not the new topics' own.
+func (d *driver) closeCopy(ctx context.Context, restored bool, notes *findings.List) error {
+	if err := d.removeRehearsal(ctx); err != nil || !d.ret.ToSource.Changed {
+		return err
+	}
+	if d.ret.Prepared && !restored {
+		if _, err := d.run(ctx, tasks.Close, d.parts); halts.IsPermanent(err) {
+			notes.Add(fmt.Sprintf("Padding or an open transaction may remain at the source: %v.", err))
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := d.thaw(ctx); err != nil {
+		return err
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, []string{})
+	if err != nil {
+		return err
+	}
+	return d.configure(ctx, view, source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)})
+}
+
+// sortOut deletes the topics that did not exist before, plans the return of the deleted ones, and
+// lists those for which neither is possible.
+func (d *driver) sortOut(
+	ctx context.Context, view kafkastate.View, notes *findings.List,
+) (earlier meta.Return, left []meta.ReturnTopic, err error) {
+	var added, deleted []meta.ReturnTopic
+	for _, t := range d.ret.Topics {
+		switch at := view.Topics[t.Name]; {
+		case t.Past.Old == nil && at != nil:
+			added = append(added, t)
+		case t.Past.Old != nil && (at == nil || at.ID != t.Past.Old.Span.ID):
+			deleted = append(deleted, t)
+		}
+	}
+	if len(added)+len(deleted) == 0 {
+		notes.Add("The topics at the source are as they were before the restore.")
+	}
+	inUse, err := d.removeAdded(ctx, view, added)
+	if err != nil {
+		return earlier, nil, err
+	}
+	notes.About("These topics stay at the source and may be INCOMPLETE, because other clients use them or Kafka refuses "+
+		"their deletion. Restore them again, or delete them", planrecord.NamesOf(inUse)...)
+	earlier, lost, err := d.planUndo(ctx, deleted, notes)
+	return earlier, append(inUse, lost...), err
+}
+
+// isOwn reports whether a topic at the source is the one that the restore has created.
+func isOwn(t meta.ReturnTopic, span meta.SavedTopic) bool {
+	isNew := span.ID != t.Past.Saved.ID && len(span.Ends) == len(t.Partitions) && slices.Max(span.Ends) == 0
+	return !span.ID.IsZero() && (span.ID == t.KafkaID || isNew)
+}
+
+// removeAdded deletes the topics that hold nothing but restored records, and returns the others.
+func (d *driver) removeAdded(
+	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic,
+) (kept []meta.ReturnTopic, err error) {
+	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, planrecord.NamesOf(topics))
+	busy, isBusy := errors.AsType[kafkastate.BusyError](err)
+	if err != nil && !isBusy {
+		return nil, err
+	}
+	for _, t := range topics {
+		removed := false
+		if isOwn(t, spans[t.Name]) && !slices.Contains(busy, t.Name) {
+			removed, err = d.removeUnused(ctx, view, t, spans[t.Name])
+			if err != nil && !halts.IsPermanent(err) {
+				return nil, err
+			}
+		}
+		if !removed {
+			kept = append(kept, t)
+		}
+	}
+	return kept, nil
+}
+
+func (d *driver) removeUnused(
+	ctx context.Context, view kafkastate.View, t meta.ReturnTopic, span meta.SavedTopic,
+) (removed bool, err error) {
+	parts, err := d.newerAtSource(map[string]meta.SavedTopic{t.Name: span})
+	if err != nil {
+		return false, err
+	}
+	saved, err := d.inspect(ctx, tasks.SaveNewer, parts)
+	if err != nil || slices.ContainsFunc(saved.Results, func(r tasks.Result) bool { return len(r.Entries) > 0 }) {
+		return false, err
+	}
+	unset := map[string]*string{} // otherwise they could return to the next topic of this name
+	for _, s := range t.Settings {
+		unset[s.Key] = nil
+	}
+	if err := d.configure(ctx, view, source.ConfigValues{t.Name: unset}); err != nil && !kafkaadmin.IsRefusal(err) {
+		return false, err
+	}
+	now, err := view.Spans(ctx, d.kafka, []string{t.Name})
+	if err != nil || !slices.Equal(now[t.Name].Ends, span.Ends) {
+		return false, err
+	}
+	err = d.kafka.DeleteTopic(ctx, view.Controller, span.ID)
+	return err == nil, err
+}
+
+// planUndo plans the copy of the standby's old topics, and returns those that it does not have in full.
+func (d *driver) planUndo(
+	ctx context.Context, deleted []meta.ReturnTopic, notes *findings.List,
+) (earlier meta.Return, lost []meta.ReturnTopic, err error) {
+	earlier.Direct = d.ret.Direct
+	for _, t := range deleted {
+		undo, transactional, err := d.planOldTopic(ctx, t)
+		if halts.IsPermanent(err) {
+			lost = append(lost, t)
+			notes.About(fmt.Sprintf(noteIncomplete, err), t.Name)
+			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return t.Partitions[n].Goal }); err != nil {
+				return earlier, nil, err
+			}
+			continue
+		}
+		if err != nil {
+			return earlier, nil, err
+		}
+		if !slices.EqualFunc(undo.Partitions, t.Past.Old.Span.Starts, func(p meta.ReturnPartition, start types.Offset) bool { return p.Trim == start }) {
+			notes.About("The standby does not have the oldest records of these topics, "+
+				"so they do not come back at the source", t.Name)
+			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return undo.Partitions[min(n, len(undo.Partitions)-1)].Trim }); err != nil {
+				return earlier, nil, err
+			}
+		}
+		earlier.Topics = append(earlier.Topics, undo)
+		if transactional && len(d.ret.Settings) == 0 { // Kafka may verify transactions, and only a preview may announce a change of that
+			earlier.Direct = false
+		}
+	}
+	return earlier, lost, nil
+}
+
+// saveStaged puts the beginning of a staged topic's partitions in the vault. The save before the
+// deletion has left those records out, and the staged topic is about to be discarded.
+func (d *driver) saveStaged(
+	ctx context.Context, t meta.ReturnTopic, notes *findings.List, end func(partition int) types.Offset,
+) error {
+	image := d.env.Node.Image()
+	if _, staged := image.Topic(t.ID); !staged { // an earlier attempt may have saved it first
+		notes.About("The staged copy of these topics has been deleted. What `tidemark vault list` does not show of them is "+
+			"only in the history", t.Name)
+		return nil
+	}
+	var parts []tasks.Part
+	for n, p := range tasks.PartsOf(t) {
+		if end(n) <= t.Partitions[n].Trim {
+			continue
+		}
+		p.Newer = &tasks.Newer{From: t.Partitions[n].Trim, End: end(n)}
+		replicas, err := savers(image, p, p.Partition)
+		if err != nil {
+			return err
+		}
+		parts = append(parts, replicas...)
+	}
+	if _, err := d.inspect(ctx, tasks.SaveCopy, parts); err != nil {
+		return err
+	}
+	notes.About("The records that the source no longer has are in the vault for these topics", t.Name)
+	return nil
+}
+
+func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo meta.ReturnTopic, transactional bool, err error) {
+	image, old := d.env.Node.Image(), t.Past.Old
+	local, ok := image.TopicByName(t.Name)
+	if !ok || !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) ||
+		!localstate.IsSameTopic(image, local.ID, old.Span.ID) || int(local.Record.Partitions) != len(old.Span.Ends) {
+		return undo, false, halts.Outdatedf("the standby has no copy of the deleted topic")
+	}
+	undo = meta.ReturnTopic{Name: t.Name, ID: local.ID, KafkaID: t.KafkaID, Mode: meta.ModeCreate, Replicas: old.Replicas,
+		Placement: old.Placement, Settings: slices.Clone(old.Settings),
+		Partitions: make([]meta.ReturnPartition, len(old.Span.Ends)),
+		Past: &meta.PastTopic{Of: t.Name, OfID: local.ID, Ends: old.Span.Ends, Saved: t.Past.Saved, Mirrored: t.Past.Mirrored,
+			Final: writeback.PendingOf(d.ret.ToSource.Unfinished, t.Name, old.Span.ID)}}
+	parts := tasks.PartsOf(undo)
+	for n := range parts {
+		parts[n].Newer, parts[n].Final = &tasks.Newer{End: old.Span.Ends[n]}, keyCheck(old.Settings)
+	}
+	found, err := d.inspect(ctx, tasks.Measure, parts)
+	if err != nil {
+		return undo, false, err
+	}
+	for _, r := range found.Results {
+		start, end := old.Span.Starts[r.Partition], old.Span.Ends[r.Partition]
+		undo.Partitions[r.Partition] = meta.ReturnPartition{Trim: min(end, max(start, r.Survey.Start)), Goal: end}
+		admit(&undo, d.env.Config.Topic(local.Record.Configs), r.Survey.Forecast)
+		transactional = transactional || r.Survey.Backlog.Transactional
+	}
+	for _, s := range t.Settings { // the restore's own topic is deleted in turn
+		if !slices.ContainsFunc(undo.Settings, func(other meta.ReturnSetting) bool { return other.Key == s.Key }) {
+			undo.Settings = append(undo.Settings, meta.ReturnSetting{Key: s.Key})
+		}
+	}
+	return undo, transactional, nil
+}
+
+// leave gives the restore's topics that stay at the source the settings of a restored topic.
+func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, notes *findings.List) error {
+	spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
+	}
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool { return !isOwn(t, spans[t.Name]) })
+	values := source.ConfigValues{}
+	for _, t := range topics {
+		values[t.Name] = writeback.Values(t.Settings, writeback.After)
+	}
+	stale, err := d.clearStale(ctx, view, topics, writeback.During)
+	if err != nil {
+		return err
+	}
+	notes.Add(stale...)
+	return d.applyFinal(ctx, view, values)
+}
+
+// undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.
+func (d *driver) undoChanges(ctx context.Context, notes *findings.List) error {
+	to := d.ret.ToSource
+	err := errors.Join(d.undoOffsets(ctx, to.Offsets, d.ret.OldOffsets, notes),
+		kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
+	if halts.IsPermanent(err) {
+		notes.Add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, "+
+			"run the restore again.", verdict.Brief(err.Error())))
+		return nil
+	}
+	if len(to.Finish) > 0 {
+		notes.Add("The topics have their earlier settings. If retention was on for a moment, " +
+			"the records that it deleted stay deleted.")
+	}
+	if notes.Count() == 0 {
+		notes.Add("The source is as it was before the restore.")
+	}
+	return err
+}

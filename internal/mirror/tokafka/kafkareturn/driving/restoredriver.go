@@ -1,0 +1,407 @@
+package driving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// repeatsMax bounds how often a restore saves and deletes topics that clients keep creating or writing.
+const repeatsMax = 3
+
+// restoreStep returns the work of a restore's present phase, or nil.
+func (d *driver) restoreStep() func(context.Context) error {
+	if err := localstate.CheckFollows(d.env.Node.Image(), d.rec.Name, d.ret.Topics, d.ret.ToSource.Replace); err != nil {
+		return func(context.Context) error { return halts.Outdatedf("%w; abort the restore", err) }
+	}
+	return map[meta.ReturnPhase]func(context.Context) error{
+		meta.RestoreStaging: d.stage, meta.ReturnSaving: d.saveReplaced, meta.ReturnPreparing: d.recreateOrSimplify, meta.ReturnCopying: d.copy,
+		meta.ReturnVerifying: d.verifyRestored, meta.ReturnRestoring: d.openRestored, meta.ReturnMirroring: d.afterCheck(d.mirrorRestored),
+	}[d.ret.Phase]
+}
+
+// discardStaged deletes the staged topics, if there are any.
+func (d *driver) discardStaged(ctx context.Context) error {
+	if !d.hasStaged() {
+		return nil
+	}
+	_, err := d.history.Discard(ctx, d.rec.Name, d.ret.ToSource.Staging, false)
+	return err
+}
+
+func (d *driver) hasStaged() bool {
+	for e := range d.env.Node.Image().Drills() {
+		if staging := d.ret.ToSource.Staging; staging != "" && e.Record.Prefix == staging {
+			return true
+		}
+	}
+	return false
+}
+
+// stage takes the topics from the history, and adapts the plan to their batches.
+func (d *driver) stage(ctx context.Context) error {
+	to, topics := d.ret.ToSource, slices.Clone(d.ret.Topics)
+	if err := d.discardStaged(ctx); err != nil { // what an earlier attempt staged may be incomplete
+		return err
+	}
+	staged, err := d.history.Restore(ctx, d.rec.Name, stagingRequest(d.ret))
+	if errors.Is(err, mirrorconfig.ErrSpec) {
+		return halts.Errorf(meta.HaltStale, "%w", err)
+	} else if err != nil {
+		return err
+	}
+	var parts []tasks.Part
+	var moved findings.List
+	byName := map[string]status.RestoredTopic{}
+	for _, s := range staged.Topics {
+		byName[s.Of] = s
+	}
+	for i := range topics {
+		t, planned := &topics[i], d.ret.Topics[i]
+		past, found := byName[t.Past.Of]
+		local, ok := d.env.Node.Image().TopicByName(to.Staging + t.Past.Of)
+		if !found || !ok || int(local.Record.Partitions) != len(t.Partitions) {
+			return halts.Outdatedf("the history no longer has topic %s as the plan describes it", t.Past.Of)
+		}
+		planrecord.Place(t, past)
+		t.Past.Old, t.Past.Final, t.Past.Archived = planned.Past.Old, planned.Past.Final, planned.Past.Archived
+		t.ID = local.ID
+		for n, p := range t.Partitions {
+			tp, start, end := types.TopicPartition{Topic: t.Name, Partition: int32(n)}, planned.Partitions[n].Trim, planned.Past.Ends[n]
+			if p.Trim > start || p.Goal < end || t.Past.OfID != planned.Past.OfID {
+				return halts.Outdatedf("the history has offsets %d to %d for %s, and the plan %d to %d; start any node "+
+					"that is down and repeat the command, or abort and preview again", p.Trim, p.Goal, tp, start, end)
+			} else if p.Trim < start || p.Goal > end {
+				moved.About("Another replica's history has more offsets of the chosen time than the preview showed, for",
+					tp.String())
+			}
+			parts = append(parts, tasks.Part{TopicPartition: tp, ID: t.ID, Final: keyCheck(t.Settings)})
+		}
+	}
+	backlog, err := d.measureStaged(ctx, topics, parts)
+	if err != nil {
+		return err
+	}
+	if backlog.Transactional || backlog.Gaps > 0 && !d.ret.Markers {
+		if err := d.checkMayTransact(ctx); err != nil {
+			return err
+		}
+	}
+	unproven, err := d.rehearse(ctx, topics)
+	if err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines())
+		first := min(1, len(staged.HoleWarnings)) // the others are its consequences
+		findings.Record(r, findings.Holes, staged.HoleWarnings[:first]...)
+		r.Notes = slices.Concat(r.Notes, staged.HoleWarnings[first:])
+		findings.Record(r, findings.Routine, unproven...) // the preview has warned of it
+		if moved.Count() > 0 {                            // the preview's offsets would be behind the output
+			planrecord.FollowStaged(r, staged.Groups)
+		}
+		if !backlog.Transactional {
+			r.Settings = nil
+		}
+	})
+}
+
+func stagingRequest(ret *meta.Return) status.RestoreRequest {
+	to := ret.ToSource
+	request := status.RestoreRequest{
+		At: status.TimeText(to.At), Prefix: to.Staging, Archive: to.Archive, AcceptHoles: to.AcceptHoles,
+	}
+	for _, t := range ret.Topics {
+		request.Topics = append(request.Topics, t.Past.Of)
+	}
+	return request
+}
+
+func (d *driver) checkMayTransact(ctx context.Context) error {
+	allowed, err := d.kafka.MayTransact(ctx, tasks.TransactionalPrefix+d.ret.ID)
+	if err != nil || allowed {
+		return err
+	}
+	return halts.Errorf(meta.HaltRefused,
+		"%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed",
+		d.kafka.Config().Principal(), tasks.TransactionalPrefix)
+}
+
+// measureStaged completes the topics' plans with what only their logs show.
+func (d *driver) measureStaged(
+	ctx context.Context, topics []meta.ReturnTopic, parts []tasks.Part,
+) (all writeback.Backlog, err error) {
+	var found tasks.Report
+	if err = halts.Await(ctx, func() (err error) { found, err = d.inspect(ctx, tasks.Measure, parts); return err }); err != nil {
+		return all, err
+	}
+	plan := meta.Return{Topics: topics}
+	for _, r := range found.Results {
+		if !plan.Topic(r.Topic).Renumber {
+			all.Add(r.Survey.Backlog)
+		}
+		plan.Topic(r.Topic).Partitions[r.Partition].Goal = r.Survey.End
+		t := plan.Topic(r.Topic)
+		local, ok := d.env.Node.Image().Topic(t.ID)
+		if !ok {
+			return all, halts.ErrDeletedHere
+		}
+		admit(t, d.env.Config.Topic(local.Record.Configs), r.Survey.Forecast)
+		if err := checkLifetime(t, r.Survey.FirstAt, d.env.Node.Now()); err != nil {
+			return all, err
+		}
+	}
+	if d.ret.Phase == meta.RestoreStaging { // an undo does without settings that Kafka might refuse
+		err = d.chooseFillerRecords(ctx, topics, found)
+	}
+	all.Transactional = all.Transactional || slices.ContainsFunc(topics, writeback.HasFillerRecords)
+	return all, err
+}
+
+// inspect runs a task that writes nothing to the source.
+func (d *driver) inspect(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
+	r, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Kafka: tasks.ConnectionOf(d.ret), Parts: parts}, nil)
+	return r, cmp.Or(err, r.Failure())
+}
+
+// recreate deletes the saved topics and creates empty ones. The source has no rename and creates
+// topics on demand, so a client can get in between; what it wrote is then saved in turn.
+func (d *driver) recreate(ctx context.Context) error {
+	names := tasks.TopicsOf(d.parts)
+	groups, err := affectedGroups(ctx, d.kafka, d.ret)
+	if err = cmp.Or(d.checkTopics(), err); err != nil {
+		return err
+	}
+	if _, later := groups.WithLaterGroups(d.ret); len(later) > 0 || groups.CheckIdle(d.ret.ToSource.Offsets) != nil {
+		return d.saveAgain(ctx, "consumers have started")
+	}
+	written, err := d.replaceSaved(ctx)
+	if err != nil {
+		return errors.Join(err, d.thaw(ctx))
+	} else if written != "" {
+		return d.saveAgain(ctx, "producers write to "+written)
+	}
+	var spans map[string]meta.SavedTopic
+	var access map[string]source.TopicAccess
+	err = halts.Await(ctx, func() error {
+		view, err := kafkastate.ReadView(ctx, d.kafka, names)
+		if err == nil {
+			spans, err = view.Spans(ctx, d.kafka, names)
+		}
+		if i := slices.IndexFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { id := spans[t.Name].ID; return id.IsZero() || id == t.Past.Saved.ID }); i >= 0 || err != nil {
+			return cmp.Or(err, fmt.Errorf("topic %s is not ready at the source", names[max(i, 0)]))
+		}
+		access, err = d.kafka.TopicAccess(ctx, names)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, t := range d.ret.Topics {
+		if ends := spans[t.Name].Ends; len(ends) != len(t.Partitions) || slices.Max(ends) > 0 || access[t.Name].Replicas != t.Replicas {
+			return d.saveAgain(ctx, "a client creates or writes to "+t.Name)
+		}
+	}
+	return d.prepare(ctx)
+}
+
+// replaceSaved stops writes to the saved topics, and replaces them unless one has grown, which it returns.
+func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return "", err
+	}
+	frozen := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		if at := view.Topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID {
+			frozen[t.Name] = map[string]*string{writeback.MaxBytes: new(writeback.FrozenBytes)}
+		}
+	}
+	if len(frozen) > 0 {
+		if err := d.checkReplicasOnline(ctx, slices.Sorted(maps.Keys(frozen))); err != nil {
+			return "", err
+		}
+		if err := d.configure(ctx, view, frozen); err != nil {
+			return "", err
+		}
+		host.Sleep(ctx, applyPause)
+	}
+	for _, t := range d.ret.Topics {
+		if frozen[t.Name] != nil {
+			if spans, err := view.Spans(ctx, d.kafka, []string{t.Name}); err != nil ||
+				!slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
+				return t.Name, err
+			}
+			if err := d.checkTopics(); err != nil {
+				return "", err
+			}
+			if err := d.kafka.DeleteTopic(ctx, view.Controller, t.Past.Saved.ID); err != nil {
+				return "", err
+			}
+		}
+		if frozen[t.Name] != nil || view.Topics[t.Name] == nil {
+			if err := d.createTopic(ctx, view, t, writeback.During); err != nil {
+				return "", creationError{err, t.Name}
+			}
+		}
+	}
+	return "", nil
+}
+
+// thaw gives the saved topics that are still frozen their earlier limit back.
+func (d *driver) thaw(ctx context.Context) error {
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.Existing(tasks.TopicsOf(d.parts)))
+	values := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		if configs[t.Name].Set[writeback.MaxBytes] == writeback.FrozenBytes {
+			values[t.Name] = map[string]*string{writeback.MaxBytes: earlierLimit(t)}
+		}
+	}
+	return cmp.Or(err, d.configure(ctx, view, values))
+}
+
+func (d *driver) saveAgain(ctx context.Context, why string) error {
+	if err := d.thaw(ctx); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.StartOver)
+		r.ToSource.Repeats++
+		if r.ToSource.Repeats > repeatsMax {
+			halt(r, halts.Errorf(meta.HaltClients, "%s at the source; stop the clients and repeat the command", why))
+		}
+	})
+}
+
+// verifyRestored reads the topics back.
+func (d *driver) verifyRestored(ctx context.Context) error {
+	verified, err := d.run(ctx, tasks.Verify, d.parts)
+	if err != nil {
+		return err
+	}
+	for _, r := range verified.Results {
+		if goal := d.ret.Topic(r.Topic).Partitions[r.Partition].Goal; r.Verified != goal {
+			return fmt.Errorf("%s is complete at the source up to offset %d instead of %d", r.TopicPartition, r.Verified, goal)
+		}
+	}
+	if err := d.protectVerified(ctx); err != nil {
+		return err
+	}
+	offsets, err := d.renumbered(ctx, d.ret.ToSource.Offsets)
+	if err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.ToSource.Offsets = offsets
+		recordResults(r, verified)
+	})
+}
+
+// openRestored sets the offsets, the final settings and the ACLs, and lifts the fence.
+func (d *driver) openRestored(ctx context.Context) error {
+	to := d.ret.ToSource
+	notes, err := d.applyFinalSettings(ctx)
+	if err != nil {
+		return err
+	}
+	if len(to.Offsets) > 0 && !to.OffsetsSet {
+		groups, err := affectedGroups(ctx, d.kafka, d.ret)
+		if err != nil {
+			return err
+		}
+		if err := groups.CheckIdle(to.Offsets); err != nil {
+			return halts.Errorf(meta.HaltClients, "%w", err) // waiting would rewind them whenever they next stop
+		}
+		if err := d.checkOffsetsFit(ctx); err != nil {
+			return err
+		}
+		if err := kafkaaccess.SetGroupSettings(ctx, d.kafka, d.ret.GroupSettings, false); err != nil {
+			return err
+		}
+		if err := commitOffsets(ctx, d.kafka, to.Offsets); err != nil {
+			return err
+		}
+		return d.update(ctx, func(r *meta.Return) {
+			r.ToSource.OffsetsSet, r.Groups = true, len(planrecord.GroupsOf(to.Offsets))
+		})
+	}
+	if err := cmp.Or(kafkaaccess.ChangeACLs(ctx, d.kafka, to.AddACLs, to.RemoveACLs), aclfence.Remove(ctx, d.kafka, to.Fence)); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.ToSource.Fence, r.Notes = nil, append(r.Notes, notes...)
+		r.ToSource.Unfinished = writeback.UnfinishedAfter(r)
+		noteReplaced(r)
+	})
+}
+
+// applyFinalSettings ends the temporary settings of restored topics, or finishes earlier restores.
+func (d *driver) applyFinalSettings(ctx context.Context) (notes []string, err error) {
+	if len(d.ret.Topics) == 0 {
+		return nil, d.finish(ctx, writeback.After)
+	}
+	if err := d.restoreSettings(ctx); err != nil || d.ret.Undo != "" {
+		return nil, err
+	}
+	return d.clearStaleOfOldPlan(ctx)
+}
+
+// clearStaleOfOldPlan protects topics that release 0.3.0 may have created from the settings of their
+// predecessors. It leaves a topic or a key that somebody has changed since to the final check.
+func (d *driver) clearStaleOfOldPlan(ctx context.Context) (notes []string, err error) {
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return nil, err
+	}
+	own := slices.DeleteFunc(slices.Clone(d.ret.Topics), func(t meta.ReturnTopic) bool {
+		at := view.Topics[t.Name]
+		return at == nil || at.ID != t.KafkaID
+	})
+	configs, err := kafkaadmin.Describe(ctx, d.kafka, planrecord.NamesOf(own))
+	if err != nil {
+		return nil, err
+	}
+	for i, t := range own {
+		own[i].Settings = keepingPresent(t.Settings, configs[t.Name].Set)
+	}
+	return d.clearStale(ctx, view, own, writeback.After)
+}
+
+// keepingPresent returns settings in which the values that a topic has are final, apart from a freeze.
+func keepingPresent(planned []meta.ReturnSetting, present map[string]string) []meta.ReturnSetting {
+	settings := slices.Clone(planned)
+	for key, value := range present {
+		if key != writeback.MaxBytes || value != writeback.FrozenBytes {
+			settings = slices.DeleteFunc(settings, func(s meta.ReturnSetting) bool { return s.Key == key })
+			settings = append(settings, writeback.NewSetting(key, &value, &value, &value))
+		}
+	}
+	return settings
+}

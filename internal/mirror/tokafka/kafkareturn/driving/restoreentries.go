@@ -1,0 +1,66 @@
+package driving
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+func listsEntries(r *meta.Return) bool { return r.ToSource.ListsEntries && !r.IsUndoing() }
+
+// noteEntries records the vault entries that a save has made, and reports whether any is new.
+func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
+	byTopic := map[string][]string{}
+	for _, result := range saved.Results {
+		byTopic[result.Topic] = append(byTopic[result.Topic], result.Entries...)
+	}
+	var notes findings.List
+	for _, t := range r.Topics {
+		entries := slices.Compact(namelist.Sorted(slices.Concat(t.Past.Entries, byTopic[t.Name])))
+		switch {
+		case len(entries) == len(t.Past.Entries):
+		case listsEntries(r):
+			t.Past.Entries, added = entries, true
+		default:
+			notes.About("Some records of "+t.Name+" are only in the vault. "+d.adviceByEntry(t)+
+				" They are in these entries", entries...)
+		}
+	}
+	for _, line := range findings.FirstLines(notes.Lines(), "`tidemark vault list` shows the entries of %d more topics.") {
+		if !slices.Contains(r.Notes, line) {
+			r.Notes, added = append(r.Notes, line), true
+		}
+	}
+	return added
+}
+
+// adviceByEntry is for a restore that `vault replay --restore` does not cover.
+func (d *driver) adviceByEntry(t meta.ReturnTopic) string {
+	if t.Replay != nil && t.Replay.Scope != meta.ReplayAll {
+		return "Replaying them can double the output of exactly-once applications."
+	}
+	target := source.ShellWord(d.ret.Bootstrap[0])
+	if d.kafka.Config().IsSecured() {
+		target += " --command-config " + mirrorconfig.AdminFile
+	}
+	return fmt.Sprintf("Once the restore has ended, and before the producers start, replay those that you want back with "+
+		"`tidemark vault replay ID --bootstrap %s`.", target)
+}
+
+// noteReplaced makes a restore's topics the ones that `vault replay --restore` covers.
+func noteReplaced(r *meta.Return) {
+	if !listsEntries(r) {
+		return
+	}
+	r.ToSource.Replaced = make([]meta.ReplacedTopic, len(r.Topics))
+	for i, t := range r.Topics {
+		r.ToSource.Replaced[i] = meta.ReplacedTopic{Name: t.Name, At: r.ToSource.At, KafkaID: t.KafkaID, OfID: t.Past.OfID,
+			Ends: t.Past.Ends, Entries: t.Past.Entries, Renumber: t.Renumber, Replay: *t.Replay}
+	}
+}

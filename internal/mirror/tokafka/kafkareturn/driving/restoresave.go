@@ -1,0 +1,269 @@
+package driving
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// saveReplaced puts every record that recreating the topics would lose in the vault.
+func (d *driver) saveReplaced(ctx context.Context) error {
+	if d.ret.Prepared { // an earlier attempt may have left transactions open
+		if _, err := d.run(ctx, tasks.Close, d.parts); err != nil && !halts.IsPermanent(err) {
+			return err
+		}
+	}
+	groups, err := affectedGroups(ctx, d.kafka, d.ret)
+	if err = cmp.Or(d.checkTopics(), err); err != nil {
+		return err
+	}
+	offsets, later := groups.WithLaterGroups(d.ret)
+	if err := groups.CheckIdle(offsets); err != nil {
+		return err
+	}
+	if err := d.fenceWriters(ctx); err != nil {
+		return err
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	if err := d.checkPlanned(spans); err != nil {
+		return err
+	}
+	parts, err := d.newerAtSource(spans)
+	if err != nil {
+		return err
+	}
+	saved, err := d.inspect(ctx, tasks.SaveNewer, parts)
+	if err != nil {
+		return err
+	}
+	image, notes := d.env.Node.Image(), findings.List{}
+	notes.About(findings.NoteLaterGroups, later...)
+	return d.update(ctx, func(r *meta.Return) {
+		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
+		r.Fillers, r.Records = "", 0
+		r.ID, r.Prepared, r.Notes = d.env.IDs.Fresh(), false, append(r.Notes, notes.Lines()...)
+		writeback.Advance(r, writeback.PhaseDone)
+		recordOld(r, spans, groups)
+		d.noteEntries(r, saved)
+		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
+		for _, t := range r.Topics {
+			t.Past.Saved = spans[t.Name]
+			if local, ok := image.TopicByName(t.Name); ok && !t.Past.Saved.ID.IsZero() &&
+				localstate.IsSameTopic(image, local.ID, t.Past.Saved.ID) {
+				t.Past.Mirrored = t.Past.Saved
+			}
+		}
+	})
+}
+
+// checkPlanned fails if somebody has replaced a topic between the preview and the restore's first change.
+func (d *driver) checkPlanned(spans map[string]meta.SavedTopic) error {
+	for _, t := range d.ret.Topics {
+		if old := t.Past.Old; old != nil && !d.ret.ToSource.Changed && old.Span.ID != spans[t.Name].ID {
+			return halts.Outdatedf("topic %s has been deleted at the source since the preview; abort the restore, "+
+				"and preview it again", t.Name)
+		}
+	}
+	return nil
+}
+
+func (d *driver) fenceWriters(ctx context.Context) error {
+	f := d.ret.ToSource.Fence
+	if f == nil {
+		return nil
+	}
+	if exempt, err := aclfence.IsExempt(ctx, d.kafka, f); err != nil || !exempt {
+		return cmp.Or(err,
+			halts.Errorf(meta.HaltRefused, "--fence-acl would also deny %s; repeat the command with a super user's "+
+				"--admin-config, or abort and stop the producers instead", d.kafka.Config().Principal()))
+	}
+	reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	return aclfence.ApplyNoting(ctx, d.kafka, reader, f, func() error { // lifting must not delete a grant that the user adds
+		ungranted := *f
+		ungranted.Open = nil
+		return cmp.Or(d.update(ctx, func(r *meta.Return) { r.ToSource.Fence = &ungranted }), errors.New("the fence has been amended"))
+	})
+}
+
+// newerAtSource lists what each replica of the staged topics must save of the source's.
+func (d *driver) newerAtSource(spans map[string]meta.SavedTopic) (parts []tasks.Part, err error) {
+	image := d.env.Node.Image()
+	for _, t := range d.ret.Topics {
+		span, before := spans[t.Name], t.Past.Saved
+		if len(span.Ends) > 0 && !d.ret.ToSource.Replace && span.ID != t.KafkaID && (!d.ret.ToSource.Changed || slices.Max(span.Ends) > 0) {
+			return nil, halts.Errorf(meta.HaltClients,
+				"somebody else has created topic %s at the source; delete it, or abort the restore", t.Name)
+		}
+		for n, end := range span.Ends {
+			what := &tasks.Newer{Topic: span.ID, End: end, Own: writeback.ProducersOf(d.ret.ID)}
+			if n < len(t.Past.Ends) {
+				what.Start, what.From = t.Partitions[n].Trim, min(t.Past.Ends[n], end)
+			}
+			if before.ID == span.ID && n < len(before.Ends) && before.Ends[n] <= end {
+				what.Saved = writeback.Range{From: before.Starts[n], To: before.Ends[n]}
+			}
+			replicas, err := savers(image, tasks.Part{TopicPartition: types.TopicPartition{Topic: t.Name,
+				Partition: int32(n)}, ID: t.ID, Newer: what}, int32(n%len(t.Partitions)))
+			if parts = append(parts, replicas...); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return parts, nil
+}
+
+// savers gives a part to each running replica of a local partition, if they are a majority.
+func savers(image *meta.Image, p tasks.Part, like int32) (parts []tasks.Part, err error) {
+	rec, _ := image.Partition(p.ID, like)
+	if rec == nil {
+		return nil, halts.ErrDeletedHere
+	}
+	for _, replica := range rec.Replicas {
+		if _, running := image.Broker(replica); running {
+			p.Follower = &replica
+			parts = append(parts, p)
+		}
+	}
+	if 2*len(parts) <= len(rec.Replicas) {
+		return nil, fmt.Errorf("a majority of the brokers %v must be running to save the newer records of %s", rec.Replicas, p.TopicPartition)
+	}
+	return parts, nil
+}
+
+// mirrorRestored replaces the standby's old copies with the restored topics.
+func (d *driver) mirrorRestored(ctx context.Context) error {
+	saved, copies, err := d.saveOldCopies(ctx)
+	if err != nil {
+		return err
+	}
+	if d.noteEntries(d.ret.Clone(), saved) { // after the deletion, a repeat would not find the entries
+		return d.update(ctx, func(r *meta.Return) {
+			d.noteEntries(r, saved)
+			noteReplaced(r)
+		})
+	}
+	for _, local := range copies {
+		if err := d.dropOldCopy(ctx, *d.ret.Topic(local.Record.Name), local); err != nil {
+			return err
+		}
+	}
+	if err := d.discardStaged(ctx); err != nil {
+		return err
+	}
+	var unmirrored findings.List
+	filter, err := mirrorconfig.NewFilter(d.rec)
+	if err != nil {
+		return err
+	}
+	_ = halts.Await(ctx, func() error { // what stays missing is reported
+		image := d.env.Node.Image()
+		unmirrored = findings.List{}
+		for _, t := range d.ret.Topics {
+			if local, here := image.TopicByName(t.Name); filter.Topic(t.Name) &&
+				(!here || localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) &&
+					!localstate.IsSameTopic(image, local.ID, t.KafkaID)) {
+				unmirrored.About("The standby is not mirroring these topics yet; see `tidemark mirror check "+d.rec.Name+
+					"`", t.Name)
+			}
+		}
+		if e, ok := image.Mirror(d.rec.Name); ok && e.Record.Want == meta.WantRunning && unmirrored.Count() > 0 {
+			return errors.New("not mirrored yet")
+		}
+		return nil
+	})
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Notes = append(r.Notes, unmirrored.Lines()...)
+		if r.IsUndoing() {
+			r.Notes = append(r.Notes, notePutBack+": "+verdict.Names(tasks.TopicsOf(d.parts))+".")
+		}
+	})
+}
+
+// saveOldCopies saves the records of the standby's old copies that are neither restored nor saved
+// already. They have those if the source had deleted them, or accepted them just before the deletion.
+func (d *driver) saveOldCopies(ctx context.Context) (saved tasks.Report, copies []*meta.Topic, err error) {
+	image := d.env.Node.Image()
+	var parts []tasks.Part
+	for _, t := range d.ret.Topics {
+		local, _ := image.TopicByName(t.Name)
+		if !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) || localstate.IsSameTopic(image, local.ID, t.KafkaID) {
+			continue
+		}
+		more, err := d.newerHere(image, t, local)
+		if err != nil {
+			return saved, nil, err
+		}
+		parts, copies = append(parts, more...), append(copies, local)
+	}
+	if len(parts) > 0 {
+		saved, err = d.inspect(ctx, tasks.SaveCopy, parts)
+	}
+	return saved, copies, err
+}
+
+// newerHere lists what each replica must save of an old copy.
+func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.Topic) (parts []tasks.Part, err error) {
+	mirrored := t.Past.Mirrored
+	for n := range local.Record.Partitions {
+		what := &tasks.Newer{}
+		if local.ID == t.Past.OfID && int(n) < len(t.Past.Ends) && !t.Past.Archived {
+			what.From = t.Past.Ends[n]
+			if !outcome.Accepted(d.ret.Accepted).Has(outcome.StandbyRecords, t.Name) {
+				what.Start = t.Partitions[n].Trim
+			}
+		}
+		if int(n) < len(mirrored.Ends) && localstate.IsSameTopic(image, local.ID, mirrored.ID) {
+			what.Saved = writeback.Range{From: mirrored.Starts[n], To: mirrored.Ends[n]}
+		}
+		replicas, err := savers(image, tasks.Part{
+			TopicPartition: types.TopicPartition{Topic: t.Name, Partition: n}, ID: local.ID, Newer: what,
+		}, n)
+		if parts = append(parts, replicas...); err != nil {
+			return nil, err
+		}
+	}
+	return parts, nil
+}
+
+// dropOldCopy deletes a local topic that has been saved.
+func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *meta.Topic) error {
+	return d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		e, ok := image.Mirror(d.rec.Name)
+		if !ok || !d.isCurrent(e.Record.SourceRestore) ||
+			localstate.CheckFollows(image, d.rec.Name, []meta.ReturnTopic{t}, true) != nil {
+			return nil, fmt.Errorf("the mirror changed before topic %s was replaced here", t.Name)
+		}
+		plan, err := control.DeleteTopic(image, local.ID, d.env.Node.Me())
+		_, revision := image.Partition(local.ID, 0)
+		plan.If = append(slices.Clip(plan.If), meta.ModRevisionIs(image.Keys().Mirror(e.ID), e.ModRevision), meta.ModRevisionIs(image.Keys().Partition(local.ID, 0), revision))
+		return []meta.Plan{plan}, err
+	})
+}

@@ -1,0 +1,54 @@
+package driving
+
+import (
+	"slices"
+	"strconv"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+)
+
+// leastLifeMs is how long restored records must outlive their staging if Kafka does not allow unlimited retention.
+const leastLifeMs = types.Millis(3_600_000)
+
+// keyCheck makes the measurement of a topic count its records without a key, if Kafka may compact it.
+func keyCheck(settings []meta.ReturnSetting) *writeback.Retention {
+	return &writeback.Retention{Compact: slices.ContainsFunc(settings, writeback.SuspendsCompaction), Ms: -1, Bytes: -1}
+}
+
+// admit changes the settings under which Kafka would reject a measured log, for the copy only.
+func admit(t *meta.ReturnTopic, limits config.Topic, f *writeback.Forecast) {
+	t.LargestBatch = max(t.LargestBatch, f.LargestBatch)
+	raise := func(key string, limit int64) {
+		if f.LargestBatch > max(limit, writeback.NumberDuring(t.Settings, key)) {
+			t.Settings = writeback.WithDuring(t.Settings, key, strconv.FormatInt(f.LargestBatch, 10))
+		}
+	}
+	raise(writeback.MaxBytes, int64(limits.MaxMessageBytes))
+	raise(writeback.SegmentBytes, int64(limits.SegmentBytes))
+	if f.Keyless == 0 {
+		return
+	}
+	t.Settings = writeback.WithDuring(t.Settings, writeback.CleanupPolicy, "delete")
+	during, own := writeback.Values(t.Settings, writeback.During), writeback.OwnValues(t)
+	for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
+		if writeback.IsApplied(during[key], own[key]) { // the plan has not lifted it
+			t.Settings = writeback.WithDuring(t.Settings, key, "-1")
+		}
+	}
+}
+
+// checkLifetime fails if the longest retention.ms that Kafka allows would delete restored records at once.
+func checkLifetime(t *meta.ReturnTopic, firstAt, now types.Millis) error {
+	limit := writeback.Retention{Ms: types.Millis(writeback.NumberDuring(t.Past.Final, writeback.RetentionMs))}
+	if firstAt <= 0 || !limit.IsTooOld(firstAt, now+leastLifeMs) {
+		return nil
+	}
+	return halts.Errorf(meta.HaltRefused,
+		"nothing was changed, because Kafka allows topic %s only retention.ms=%d, under which its oldest "+
+			"records would expire within an hour; abort, and have Kafka's policy relaxed or restore a copy here", t.Name,
+		limit.Ms)
+}

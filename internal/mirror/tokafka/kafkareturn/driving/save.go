@@ -1,0 +1,77 @@
+package driving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/hanging"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// save puts the records that only Kafka has in the vault. Those that the return deletes there
+// must be on a majority of the replicas. All go to the replicas that are running.
+func (d *driver) save(ctx context.Context) error {
+	if err := d.abortHanging(ctx); err != nil {
+		return err
+	}
+	image := d.env.Node.Image()
+	saved, err := d.run(ctx, tasks.Save, d.parts)
+	if err != nil {
+		return err
+	}
+	var copies []tasks.Part
+	for _, r := range saved.Results {
+		if len(r.Entries) == 0 {
+			continue
+		}
+		t := d.ret.Topic(r.Topic)
+		live, down := tasks.Followers(image, tasks.Part{TopicPartition: r.TopicPartition, ID: t.ID})
+		if !tasks.IsMajority(live, down) && planrecord.Deletes(t.Mode, t.Partitions[r.Partition]) {
+			return fmt.Errorf("this cluster's node %d must save records of %s before they are deleted at Kafka; start it, "+
+				"or move its replicas", *down[0].Follower, r.TopicPartition)
+		}
+		if rec, _ := image.Partition(t.ID, r.Partition); rec == nil || rec.Leader != r.Broker {
+			return fmt.Errorf("%s: its leader here has changed", r.TopicPartition)
+		}
+		copies = append(copies, live...)
+	}
+	if _, err := d.run(ctx, tasks.Save, copies); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		findings.Record(r, findings.Routine, savedNotes(r, saved)...)
+	})
+}
+
+// savedNotes names the topics whose saved records need no recovery. The status derives those that do
+// from the vaults, so that its advice ends with their replay.
+func savedNotes(ret *meta.Return, saved tasks.Report) []string {
+	var kept []string
+	for _, r := range saved.Results {
+		t := ret.Topic(r.Topic)
+		if len(r.Entries) > 0 && !planrecord.Deletes(t.Mode, t.Partitions[r.Partition]) {
+			kept = append(kept, t.Name)
+		}
+	}
+	if len(kept) == 0 {
+		return nil
+	}
+	return []string{"Kafka keeps the tails of these topics at their own offsets: " + verdict.Names(kept) + "."}
+}
+
+// abortHanging aborts the transactions that the operator has confirmed with the plan.
+func (d *driver) abortHanging(ctx context.Context) error {
+	err := hanging.Abort(ctx, d.kafka, d.ret.Hanging)
+	if errors.Is(err, hanging.ErrNotHanging) {
+		return halts.Outdatedf("%w; stop its producer, abort this return and preview a new one", err)
+	}
+	return err
+}

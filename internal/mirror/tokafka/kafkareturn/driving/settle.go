@@ -1,0 +1,117 @@
+package driving
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// settlePause lets a request that was cut off by an abort reach Kafka.
+const settlePause = 2 * time.Second
+
+// settle comes before an abort reads Kafka. The operation's last request may still be on its way,
+// and brokers learn of a change later than the controller that has accepted it.
+func (d *driver) settle(ctx context.Context) error {
+	if !d.paused && !host.Sleep(ctx, settlePause) {
+		return ctx.Err()
+	}
+	d.paused = true
+	if d.ret.Prepared || len(d.ret.Topics) == 0 { // every creation and deletion has been seen
+		return nil
+	}
+	names := d.rehearsal().Names(d.replacing(d.ret.Topics))
+	for _, t := range d.ret.Topics {
+		if t.Recreates() {
+			names = append(names, t.Name)
+		}
+	}
+	if err := kafkaadmin.AwaitTopicsKnown(ctx, d.kafka, names); err != nil {
+		return err
+	}
+	if d.ret.ToSource == nil {
+		return d.awaitRebuildSeen(ctx)
+	}
+	return d.thawUnseen(ctx)
+}
+
+// awaitRebuildSeen waits while a broker shows the old id of a topic whose leaders have the new, empty one.
+// Its existence proves nothing, because a rebuild creates the topic right after the deletion.
+func (d *driver) awaitRebuildSeen(ctx context.Context) error {
+	rebuilt := d.replacing(d.ret.Topics)
+	if len(rebuilt) == 0 {
+		return nil
+	}
+	err := halts.Await(ctx, func() error {
+		view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(rebuilt))
+		if err != nil {
+			return err
+		}
+		for _, t := range rebuilt {
+			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID &&
+				mayBeReplaced(t, view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t)))) {
+				return errUnsettled
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, errUnsettled) { // the brokers have had their time, so a leader is down or has lost records
+		return nil
+	}
+	return err
+}
+
+var errUnsettled = errors.New("the brokers disagree on a rebuilt topic")
+
+// mayBeReplaced reports whether a leader has fewer records than the plan says, or no longer has the partition.
+func mayBeReplaced(t meta.ReturnTopic, bounds map[types.TopicPartition]*source.Bounds) bool {
+	for tp, b := range bounds {
+		if b.Err != nil || b.End < t.Partitions[tp.Partition].End {
+			return true
+		}
+	}
+	return false
+}
+
+// thawUnseen lifts a freeze that no broker may show yet, by setting the limit that the topic appears to have.
+func (d *driver) thawUnseen(ctx context.Context) error {
+	if to := d.ret.ToSource; !to.Replace || !to.Changed {
+		return nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.Existing(tasks.TopicsOf(d.parts)))
+	if err != nil {
+		return err
+	}
+	values := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		earlier := earlierLimit(t)
+		limit, set := configs[t.Name].Set[writeback.MaxBytes]
+		unchanged := set == (earlier != nil) && (!set || limit == *earlier)
+		if at := view.Topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID && unchanged {
+			values[t.Name] = map[string]*string{writeback.MaxBytes: earlier}
+		}
+	}
+	if err := d.configure(ctx, view, values); !kafkaadmin.IsRefusal(err) { // Kafka has then refused the freeze too
+		return err
+	}
+	return nil
+}
+
+// earlierLimit returns the max.message.bytes that a topic had before its restore, or nil.
+func earlierLimit(t meta.ReturnTopic) *string {
+	return writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]
+}

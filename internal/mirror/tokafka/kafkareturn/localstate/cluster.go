@@ -1,0 +1,51 @@
+package localstate
+
+import (
+	"context"
+	"strings"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
+)
+
+// SilentMs is the time without a fetch after which a connection may be a leftover.
+const SilentMs = types.Millis(30_000)
+
+// IsPaused reports a consumer that has stopped fetching and may resume where it was. A group
+// member gets new positions when it rejoins, and Streams' restore consumer with each task.
+func IsPaused(c clients.Client, now types.Millis) bool {
+	return c.FetchedAt > 0 && now-c.FetchedAt >= SilentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
+}
+
+// History reproduces earlier states of a mirror (restore.Service).
+type History interface {
+	Restore(ctx context.Context, mirror string, r status.RestoreRequest) (status.Restore, error)
+	Discard(ctx context.Context, mirror, prefix string, dryRun bool) ([]string, error)
+	OffsetsAt(ctx context.Context, mirror, at, archive string) (types.Millis, map[string][]status.PastOffset, error)
+	ACLsAt(ctx context.Context, mirror, at, archive string) (types.Millis, []acl.Binding, error)
+}
+
+// ControllerOf returns the broker that is the controller, or NoBroker.
+func ControllerOf(image *meta.Image) types.BrokerID {
+	if c, ok := image.Controller(); ok {
+		return c.Record.Broker
+	}
+	return types.NoBroker
+}
+
+// StoresSafeguards reports whether the fields of feature level 6 may be written.
+func StoresSafeguards(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeReturns
+}
+
+// StoresAdvice reports whether the fields of feature level 7 may be written.
+func StoresAdvice(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
+}
+
+// FeatureLevel returns the cluster's present level of the metadata.
+func FeatureLevel(env *host.Env) int16 { return env.Node.Image().FeatureLevel(meta.FeatureMetadata) }

@@ -1,0 +1,84 @@
+package pace
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+// LinkOf returns what an operation may do at Kafka, and the round trip that its requests have had.
+func LinkOf(ctx context.Context, kafka source.Writer, view kafkastate.View, ret *meta.Return) (writeback.Link, error) {
+	_, err := kafka.Upload(ctx, view.Controller, 0, 0)
+	return writeback.Link{RoundTrip: kafka.RoundTrip(view.Controller).Seconds(), Markers: ret.Markers, Direct: ret.Direct,
+		Pipelined: ret.Pipelined}, err
+}
+
+// MeasureSpeed returns the bytes per second of each of n connections that send at once. Kafka's socket buffers
+// limit one connection, and the network limits their sum.
+func MeasureSpeed(ctx context.Context, kafka source.Writer, view kafkastate.View, n int) (float64, error) {
+	const (
+		firstBytes    = 256 << 10
+		mostBytes     = 16 << 20 // of all connections
+		enoughSeconds = 0.5
+	)
+	seconds, errs := make([]float64, n), make([]error, n)
+	for bytes := firstBytes; ; bytes *= 2 { // TCP's window grows meanwhile
+		var uploads sync.WaitGroup
+		for i := range n {
+			uploads.Go(func() {
+				took, err := kafka.Upload(ctx, view.Brokers[i%len(view.Brokers)].ID, i, bytes)
+				seconds[i], errs[i] = took.Seconds(), err
+			})
+		}
+		uploads.Wait()
+		slowest := slices.Max(seconds)
+		if err := errors.Join(errs...); err != nil {
+			return 0, err
+		}
+		if slowest > enoughSeconds && bytes > firstBytes || 2*bytes*n >= mostBytes {
+			return float64(bytes) / slowest, nil
+		}
+	}
+}
+
+// ChooseFillerRecords sets Sparse for those of a topic's partitions that filler records make faster, if Kafka
+// allows what they need. forecasts are by partition.
+func ChooseFillerRecords(ctx context.Context, kafka source.Writer, view kafkastate.View, link writeback.Link,
+	id string, t *meta.ReturnTopic, forecasts []writeback.Forecast) error {
+	gains := func(f writeback.Forecast) bool { return f.Sparse > 0 && link.CopySparse(f) < link.Copy(f.Work) }
+	possible := t.Recreates() && !t.Renumber && !view.Tidemark && writeback.WithCleaning(t.Settings) != nil
+	if !possible || !slices.ContainsFunc(forecasts, gains) {
+		return nil
+	}
+	allowed, err := kafka.MayTransact(ctx, tasks.TransactionalPrefix+id)
+	if err != nil || !allowed {
+		return err
+	}
+	if view.Topics[t.Name] != nil {
+		err = kafka.AlterConfigs(ctx, source.ConfigValues{t.Name: writeback.CleaningValues()}, true)
+	} else {
+		topic := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: t.Replicas,
+			Configs: writeback.CleaningValues()}
+		topic.Configs[writeback.CleanupPolicy] = new("compact")
+		_, err = kafka.CreateTopic(ctx, view.Controller, topic, true)
+	}
+	if kafkaadmin.IsRefusal(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for n, f := range forecasts {
+		if gains(f) && f.Sparse > t.Partitions[n].Trim {
+			t.Partitions[n].Sparse = f.Sparse
+		}
+	}
+	return nil
+}

@@ -1,0 +1,86 @@
+package planning
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+)
+
+// difference computes what the plan changes at Kafka, including the step that finishes a restore,
+// and blocks on each harm that has not been accepted. commits are the offsets that the plan sets.
+func (p *planner) difference(before kafkastate.Snapshot, commits []meta.RestoredOffset, facts outcome.Facts) *outcome.Difference {
+	before.GroupSettings = map[meta.GroupKey]string{}
+	for _, s := range p.ret.GroupSettings {
+		before.GroupSettings[s.GroupKey] = s.Before
+	}
+	after := outcome.Finished(outcome.After(before.State, p.ret, commits), p.ret)
+	facts.Ms, facts.Endless = p.duration.ms, p.duration.endless
+	d := outcome.Diff(before.State, after, facts)
+	blocking := map[outcome.Harm][]outcome.Change{}
+	for _, c := range d.Unaccepted(p.ret.Accepted) {
+		blocking[c.Harm] = append(blocking[c.Harm], c)
+	}
+	for _, harm := range slices.Sorted(maps.Keys(blocking)) {
+		p.blockers.As(note.Blocker.Of(string(harm))).Add(describeHarm(harm, blocking[harm]))
+	}
+	if deleted := planrecord.NamesOf(p.deleted(p.ret.Topics)); len(deleted) > 0 {
+		p.notes.As(note.Warning.Of("unstarted")).About(noteUnstarted, before.Groups.UnstartedOn(deleted)...)
+		p.notes.As(note.Loss.Of("hidden-groups")).About(p.lacks(acl.Describe,
+			"these groups. If they read the deleted topics, they lose their positions"), before.Groups.Denied...)
+		if !p.cluster.Allows(int8(acl.Describe)) {
+			p.notes.As(note.Loss.Of("hidden-groups")).Add(p.lacks(acl.Describe,
+				"the cluster. Groups that it cannot see lose their positions on the deleted topics."))
+		}
+	}
+	return &d
+}
+
+var harmRemedies = map[outcome.Harm]string{
+	outcome.OlderRecords:   "Keep Kafka's topic instead, with --prefix in a restore or --append in a return",
+	outcome.StandbyRecords: "Make room in the vault with `tidemark vault purge` or vault.max.bytes, or restore under a --prefix",
+	outcome.ErasedRecords:  "Delete those records afterwards if they must stay erased",
+	outcome.UnreadRecords:  "Let the groups catch up first",
+	outcome.GroupPosition:  "Grant the user Read on the groups and stop their consumers, or reset them afterwards",
+	outcome.NewReaders:     "Deny them the new name first",
+	outcome.Lockout:        "Grant those permissions at Kafka first, or leave the ACLs out with mirror.acl.exclude",
+
+	outcome.SplitApplication: "Replace all of the application's topics in one restore",
+}
+
+// describeHarm states the changes of one kind of harm, and the option that accepts them.
+func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
+	var topics []string
+	for _, c := range changes {
+		topics = append(topics, c.Topic)
+	}
+	topics = slices.Compact(namelist.Sorted(topics))
+	lines, name := outcome.Summary(changes), harm.On(topics[0])
+	text := lines[0]
+	if len(lines) > 1 {
+		text += fmt.Sprintf(" (and %s of this kind)", verdict.Count(len(lines)-1, "more change"))
+	}
+	if len(topics) > 1 || topics[0] == "" {
+		name = string(harm)
+	}
+	remedy := harmRemedies[harm]
+	if changes[0].Kind == outcome.KindExpire {
+		remedy = "Give the topic here the values that it has at Kafka"
+	}
+	return fmt.Sprintf("%s. %s. To proceed anyway, add --accept %s", text, remedy, name)
+}
+
+// deleted returns those of the topics that the plan deletes at Kafka.
+func (p *planner) deleted(topics []meta.ReturnTopic) []meta.ReturnTopic {
+	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
+		return !t.Recreates() || p.view.Topics[t.Name] == nil
+	})
+}

@@ -1,0 +1,54 @@
+package planning
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/source"
+)
+
+func TestPreviewsAreBoundedAndKeepNoCredentials(t *testing.T) {
+	var ps previews
+	secret := map[string]string{"sasl.jaas.config": "secret"}
+	for i := range 2 * previewsKept {
+		ps.remember("m", fmt.Sprint(i), status.ReturnRequest{AdminConfig: secret, SourceConfig: secret})
+	}
+	if len(ps.list) != previewsKept || strings.Contains(fmt.Sprint(ps.list), "secret") || !ps.list[0].HadSourceConfig {
+		t.Errorf("%+v", ps.list)
+	}
+}
+
+func TestARequestsChoicesWinOverRecalledOnes(t *testing.T) {
+	earlier := status.ReturnRequest{Topics: []string{"a", "b"}, Rebuild: []string{"a", "b"}, MoveClients: true, CopyOnly: true}
+	want := status.ReturnRequest{Topics: []string{"a", "b"}, Append: []string{"a"}, Rebuild: []string{"b"}, MoveClients: true}
+	if got := withOptions(status.ReturnRequest{Append: []string{"a"}}, earlier); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v", got)
+	}
+	if got := withOptions(status.ReturnRequest{Append: []string{namelist.AllTopics}}, earlier); len(got.Rebuild) > 0 {
+		t.Errorf("--append '*' rebuilds %v", got.Rebuild)
+	}
+}
+
+func TestGrantCommands(t *testing.T) {
+	var g grants
+	g.add(onTopic("b"), acl.Write, acl.Read)
+	g.add(onTopic("a"), acl.Read, acl.Write, acl.Read)
+	g.add(onGroup("-it's"), acl.Read)
+	g.add(onTransactional, acl.Write)
+	var got []string
+	for _, command := range g.commands(&source.Config{Bootstrap: []string{"k:9092"}}) {
+		_, options, _ := strings.Cut(command, "User:ANONYMOUS ")
+		got = append(got, options)
+	}
+	want := []string{"--operation Write --transactional-id tidemark-return- --resource-pattern-type prefixed",
+		"--operation Read --operation Write --topic a --topic b", `--operation Read --group='-it'\''s'`}
+	if !slices.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+}

@@ -1,0 +1,172 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/source"
+)
+
+var replayNotes = map[string]string{
+	meta.ReplayAll:    "Afterwards, `vault replay --return` writes these tails to Kafka again",
+	meta.ReplayPart:   "Afterwards, `vault replay --return` writes these tails to Kafka again, without the output of exactly-once applications",
+	meta.ReplayNone:   "These tails are output of exactly-once applications, which derive it from their input again. A replay would double records, so `vault replay --return` leaves out",
+	meta.ReplayReview: "These tails may be output of exactly-once applications, or have input or output that stays at Kafka. Review them: a replay might double records, so `vault replay --return` leaves out",
+}
+
+// planReplays recommends modes and replays for whole applications.
+func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
+	facts := p.topicFacts(groups)
+	var commits writeback.Commits
+	if slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Mode == "" || t.Writers.Any() }) {
+		commits = p.findCommits(ctx, facts, groups)
+	}
+	commits.TwoPhase = p.twoPhase
+	advice := writeback.Advise(facts, commits)
+	for i, t := range facts {
+		a, shown := advice[t.Name], &p.shown.Topics[i]
+		if t.Mode == "" {
+			shown.Recommended, shown.Why = a.Mode, a.Why
+			continue
+		}
+		shown.Replay = a.Replay
+		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
+			p.notes.As(note.Loss.Of("not-exactly-once")).About("These exactly-once applications may miss or repeat "+
+				"records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
+		}
+		planned := &p.ret.Topics[i]
+		if p.twoPhase && isShifted(planned) {
+			p.notes.As(note.Loss.Of("savepoint-shifted")).About(noteShiftsSavepoint, t.Name)
+		}
+		if a.Replay != "" {
+			p.planReplay(planned, a)
+		}
+		if localstate.StoresAdvice(p.image) {
+			planned.Replay = mergeReplays(p.abortedReplay(*planned), planned.Replay)
+		}
+	}
+}
+
+// abortedReplay returns the advice for a tail that an aborted return has already deleted at Kafka, or nil.
+func (p *planner) abortedReplay(t meta.ReturnTopic) *meta.TailReplay {
+	if earlier := p.earlier(t.Name); earlier != nil {
+		return earlier.Replay
+	}
+	last := p.rec.Return.Topic(t.Name)
+	if last == nil || p.rec.Return.Phase != meta.ReturnAborted || last.ID != t.ID || last.Promotions != t.Promotions || last.KafkaID == t.KafkaID {
+		return nil
+	}
+	return last.Replay
+}
+
+// mergeReplays combines the advice for two tails of a topic. Either may be nil.
+func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	merged := &meta.TailReplay{Scope: meta.ReplayPart, Rewritten: slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Rewritten, b.Rewritten)))), Older: a.Older || b.Older}
+	if a.Scope == b.Scope {
+		merged.Scope = a.Scope
+	} else if a.Scope == meta.ReplayReview || b.Scope == meta.ReplayReview {
+		merged.Scope = meta.ReplayReview
+	}
+	return merged
+}
+
+func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
+	if cut := p.rec.Cut; cut == nil || cut.StartID != p.rec.StartID || !cut.Groups.Covered {
+		p.notes.As(note.Loss.Of("inconsistent-failover")).About("No consistent failover covered the offsets of these "+
+			"applications, so they may have missed or repeated records at the failover point", a.Groups...)
+	}
+	if !localstate.StoresAdvice(p.image) && a.Replay != meta.ReplayAll {
+		p.notes.As(note.Before.Of("upgrade")).About("Run `tidemark cluster upgrade` first. "+
+			"Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
+		return
+	}
+	p.notes.As(replayKind(a.Replay)).About(replayNotes[a.Replay], t.Name)
+	if localstate.StoresAdvice(p.image) {
+		older := slices.ContainsFunc(p.surveys[t.Name], func(s writeback.Survey) bool { return s.KafkaStart < min(s.Start, s.Tail) })
+		t.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Older: older}
+	}
+}
+
+// topicFacts describes the planned topics, in their order.
+func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFacts) {
+	consumed := map[string]bool{}
+	for _, g := range groups.Moving {
+		for _, o := range g.Offsets {
+			consumed[o.Topic] = true
+		}
+	}
+	for _, t := range p.ret.Topics {
+		f, surveys := writeback.TopicFacts{Name: t.Name, Mode: t.Mode, Consumed: consumed[t.Name]}, p.surveys[t.Name]
+		f.CommittedHere = hasCommittedHere(surveys)
+		local, _ := p.image.Topic(t.ID)
+		f.LostTombstones = p.hasLostUpdates(local, surveys)
+		for _, s := range surveys {
+			f.Writers.Add(s.Writers)
+			f.Transactional = f.Transactional || s.TailTransactional || s.Backlog.Transactional
+			f.LostTombstones = f.LostTombstones || s.Backlog.Gaps > 0 && p.tombstonesExpire(local)
+		}
+		if at := p.view.Topics[t.Name]; at != nil {
+			f.ExtraPartitions = len(at.Partitions) > len(surveys)
+		}
+		facts = append(facts, f)
+	}
+	return facts
+}
+
+// findCommits reads which producers commit offsets at Kafka.
+func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts, groups tasks.GroupSet) writeback.Commits {
+	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
+	known := slices.Clone(groups.AtKafka)
+	for _, name := range groups.Names {
+		if p.needed[onGroup(name)] != nil && !namelist.Has(groups.AtKafka, name) {
+			known = append(known, name)
+		}
+	}
+	if len(known) == 0 {
+		return writeback.Commits{}
+	}
+	var tails writeback.TailWriters
+	for _, t := range facts {
+		tails.Add(writeback.TailWriters{FirstCommitAt: t.Writers.FirstCommitAt})
+	}
+	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
+	commits, err := p.readCommits(ctx, known, since)
+	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
+		p.notes.As(note.Warning.Of("applications-unknown")).Add(fmt.Sprintf("Cannot read Kafka's %s, "+
+			"so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
+		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
+		}
+	}
+	for i, c := range commits.List {
+		commits.List[i].Moves = namelist.Has(groups.Names, c.Group)
+	}
+	commits.Incomplete = commits.Incomplete || err != nil
+	return commits
+}
+
+// readCommits also tries the mirror's user, who needs the same permission for a consistent failover.
+func (p *planner) readCommits(ctx context.Context, groups []string, since types.Millis) (writeback.Commits, error) {
+	commits, err := tasks.ReadCommits(ctx, p.kafka, groups, since)
+	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+		if reader, failed := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID); failed == nil {
+			defer reader.Close()
+			return tasks.ReadCommits(ctx, reader, groups, since)
+		}
+	}
+	return commits, err
+}

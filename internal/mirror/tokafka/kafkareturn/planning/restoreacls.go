@@ -1,0 +1,94 @@
+package planning
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/source"
+)
+
+// planACLs compares the source's ACLs with those of the chosen time.
+func (p *restorePlanner) planACLs(ctx context.Context) error {
+	at, past, err := p.history.ACLsAt(ctx, p.rec.Name, p.query.At, p.query.Archive)
+	if err != nil {
+		return err
+	}
+	p.to.At = at
+	if len(past) == 0 {
+		return fmt.Errorf("%w: the history has no ACLs at %s; the source had none, or the mirror was not copying them", mirrorconfig.ErrSpec, status.TimeText(at))
+	}
+	if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
+		return err
+	} else if !p.cluster.Allows(int8(acl.Alter)) {
+		p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster."))
+		p.needed.add(onCluster, acl.Alter)
+		return nil
+	}
+	present, err := kafkaaccess.ACLs(ctx, p.kafka, p.rec.SourceFence)
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
+	before := kafkastate.Snapshot{State: outcome.State{ACLs: maps.Clone(present)}}
+	for _, b := range past {
+		if !present[b] {
+			p.to.AddACLs = append(p.to.AddACLs, b)
+		}
+		delete(present, b)
+	}
+	slices.SortFunc(p.to.AddACLs, acl.Compare)
+	err = p.planACLRemovals(present)
+	p.compared = p.difference(before, nil, outcome.Facts{})
+	return err
+}
+
+// planACLRemovals picks those ACLs that the history would have if they had existed. Grants to
+// the restore's and the mirror's users stay, because both must keep working.
+func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
+	filter, err := p.aclFilter()
+	if err != nil {
+		return err
+	}
+	reader, err := source.NewConfig(p.rec.Bootstrap, p.rec.ClientConfig)
+	if err != nil {
+		return err
+	}
+	var uncopied, kept int
+	for b := range added {
+		local, here := p.image.ACLs().Entry(b)
+		switch {
+		case b.Validate() != nil || !filter.Copies(b) || here && local.Record != nil && local.Record.Mirror != p.rec.Name:
+			uncopied++
+		case p.query.KeepNewACLs || b.Permission == acl.Allow && (b.Principal == reader.Principal() || b.Principal == p.kafka.Config().Principal()):
+			kept++
+		default:
+			p.to.RemoveACLs = append(p.to.RemoveACLs, b)
+		}
+	}
+	slices.SortFunc(p.to.RemoveACLs, acl.Compare)
+	if uncopied > 0 {
+		p.notes.As(note.Detail.Of("acls-uncopied")).
+			Add(fmt.Sprintf("%d ACLs that the mirror does not copy stay as they are.", uncopied))
+	}
+	if kept > 0 {
+		p.notes.As(note.Outcome.Of("acls-kept")).Add(fmt.Sprintf("%d ACLs that were added since stay, "+
+			"because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
+	}
+	if len(p.to.RemoveACLs) > 0 {
+		p.notes.As(note.Loss.Of("acls-removed")).
+			Add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
+		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
+			p.notes.As(note.Warning.Of("principal-unknown")).Add("The source derives the mirror's or this restore's " +
+				"principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
+		}
+	}
+	return nil
+}

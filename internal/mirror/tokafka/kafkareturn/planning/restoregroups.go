@@ -1,0 +1,179 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
+func (p *restorePlanner) planRestoredGroups(
+	ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups,
+) (err error) {
+	p.to.Offsets = planrecord.PastOffsets(p.ret, p.query.Prefix, groups)
+	p.keepUnmirroredGroups(present)
+	var later []string
+	p.to.Offsets, later = present.WithLaterGroups(p.ret)
+	p.notes.As(note.Warning.Of("later-groups")).About(findings.NoteLaterGroups, later...)
+	if p.to.Replace {
+		p.cluster, err = p.kafka.ClusterAccess(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	return p.checkGroups(ctx, present)
+}
+
+// keepUnmirroredGroups plans the groups outside the mirror's filter, of which the history knows nothing. They keep their
+// offsets as far as the restored topic has the records that they have read, like such groups in a return.
+func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
+	recorded := p.to.Offsets
+	for _, o := range present.On(p.topics) {
+		t, at := p.ret.Topic(o.Topic), p.view.Topics[o.Topic]
+		_, hasHistory := slices.BinarySearchFunc(recorded, o, planrecord.CompareOffsets)
+		if hasHistory || p.filter.Group(o.Group) || at == nil || int(o.Partition) >= len(t.Partitions) {
+			continue
+		}
+		o.Offset = outcome.KeptOffset(o.Offset, p.sharedWith(*t, int(o.Partition), at.ID), t.Partitions[o.Partition].Trim)
+		if o.Offset != o.Before && !namelist.Has(present.Share, o.Group) {
+			o.Metadata = "" // it describes the later position
+		}
+		p.to.Offsets = append(p.to.Offsets, o)
+		p.notes.As(note.Warning.Of("unmirrored-groups")).About("These groups are outside the mirror's --groups, "+
+			"so they keep their offsets, or move back to the first record that changes", o.Group)
+	}
+	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
+}
+
+// checkGroups notes the groups' present offsets, and checks that new ones can be committed.
+func (p *restorePlanner) checkGroups(ctx context.Context, present kafkastate.Groups) error {
+	for i, o := range p.to.Offsets {
+		if now, ok := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]; ok {
+			p.to.Offsets[i].Before = now.Offset
+		}
+	}
+	p.ret.OldOffsets = present.On(p.topics)
+	p.blockers.As(note.Blocker.Of("running-groups")).About("Stop the consumers of these groups at the source, "+
+		"or wait for their sessions to time out", present.Running(p.to.Offsets)...)
+	groups, shares := planrecord.GroupsOf(p.to.Offsets), planrecord.ShareGroupsOf(p.to.Offsets)
+	served, err := p.checkGroupTypes(ctx, groups, shares, present.All, present.Share)
+	if served && p.query.Prefix != "" { // any other group keeps its settings at the source
+		err = p.planGroupSettings(ctx, tasks.ShareConfigsOf(p.image, shares, p.query.Prefix), shares)
+	}
+	return cmp.Or(err, p.requireGroups(ctx, groups))
+}
+
+// planOffsets plans a restore of group offsets alone.
+func (p *restorePlanner) planOffsets(ctx context.Context) error {
+	at, past, err := p.history.OffsetsAt(ctx, p.rec.Name, p.query.At, p.query.Archive)
+	if err != nil {
+		return err
+	}
+	p.to.At = at
+	ids := map[string]types.TopicID{}
+	for _, group := range p.query.Groups {
+		before := len(p.to.Offsets)
+		for _, o := range past[group] {
+			if len(p.query.Topics) == 0 || slices.Contains(p.query.Topics, o.Topic) {
+				p.to.Offsets = append(p.to.Offsets, meta.RestoredOffset{Group: group, Topic: o.Topic, Partition: o.Partition, Before: types.NoOffset, Offset: o.Offset, Metadata: o.Metadata})
+				p.topics, ids[o.Topic] = append(p.topics, o.Topic), o.TopicID
+			}
+		}
+		if len(p.to.Offsets) == before {
+			return fmt.Errorf("%w: the history has no offsets of group %q on the selected topics at %s", mirrorconfig.ErrSpec, group, status.TimeText(at))
+		}
+	}
+	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
+	p.topics = slices.Compact(slices.Sorted(slices.Values(p.topics)))
+	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
+		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, verdict.Names(unread), status.TimeText(at))
+	}
+	p.access, err = p.kafka.TopicAccess(ctx, p.topics)
+	if err != nil {
+		return err
+	}
+	for _, name := range p.topics {
+		p.require(name, acl.Read)
+	}
+	if p.blockers.Count() > 0 {
+		return nil
+	}
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool {
+		return namelist.Has(p.query.Groups, name)
+	}})
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
+	if err := p.fitOffsets(ctx, before.Topics, ids); err != nil {
+		return err
+	}
+	present := before.Groups
+	for _, group := range p.query.Groups {
+		if len(p.query.Topics) == 0 && len(present.Offsets[group].Offsets) > len(past[group]) {
+			p.notes.As(note.Warning.Of("offsets-kept")).
+				About("These groups keep their present offsets on the partitions for which the history has none", group)
+		}
+	}
+	if err := p.checkGroups(ctx, present); err != nil {
+		return err
+	}
+	splits, err := p.planRewinds(ctx, present)
+	p.compared = p.difference(before, p.to.Offsets, outcome.Facts{Splits: splits})
+	return err
+}
+
+// fitOffsets checks that the offsets still mean the same records at the source. One that is out
+// of range would let auto.offset.reset skip records.
+// ids are those that the topics had at the source, where the history has them.
+func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcome.Topic, ids map[string]types.TopicID) error {
+	const otherLog = "The source has deleted, recreated or truncated these topics since, so the offsets would mean other records. Restore the topics with --replace, or choose the others with --topic"
+	var others []string
+	for _, name := range slices.Sorted(maps.Keys(spans)) {
+		if id := ids[name]; !id.IsZero() {
+			if id != spans[name].ID {
+				others = append(others, name)
+			}
+			continue
+		}
+		past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), []string{name})
+		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
+			p.notes.As(note.Warning.Of("topic-unknown")).About("Cannot tell whether the source has recreated these topics, "+
+				"because they have no history at that time", name)
+		} else if err != nil {
+			return err
+		} else if !localstate.IsSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID) {
+			others = append(others, name)
+		}
+	}
+	for i, o := range p.to.Offsets {
+		switch span := spans[o.Topic]; {
+		case int(o.Partition) >= len(span.Ends) || o.Offset > span.Ends[o.Partition]:
+			others = append(others, o.Topic)
+		case o.Offset < span.Starts[o.Partition]:
+			p.to.Offsets[i].Offset = span.Starts[o.Partition]
+			p.notes.As(note.Loss.Of("offsets-expired")).About("The source has deleted records that were unread then, "+
+				"so these start at the log start. To read them, restore the topic",
+				fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
+		}
+	}
+	p.blockers.As(note.Blocker.Of("other-log")).About(otherLog, slices.Compact(slices.Sorted(slices.Values(others)))...)
+	return nil
+}

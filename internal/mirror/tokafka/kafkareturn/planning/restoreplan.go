@@ -1,0 +1,501 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/hanging"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+)
+
+// restorePlanner builds the plan of a restore at the source. It changes nothing.
+type restorePlanner struct {
+	*planner
+	history  localstate.History
+	query    status.SourceRestoreRequest
+	to       *meta.ToSource
+	compared *outcome.Difference
+	proposed []string // the topics to replace instead
+	filter   *mirrorconfig.Filter
+	commands []string // for Kafka's administrator
+	preview  status.SourceRestorePlan
+}
+
+func (svc *Service) restorePlan(
+	ctx context.Context, rec *meta.MirrorRecord, q status.SourceRestoreRequest,
+) (*restorePlanner, error) {
+	p, err := svc.newRestorePlanner(rec, q)
+	if err != nil {
+		return nil, err
+	}
+	defer p.kafka.Close()
+	step := p.planRestoredTopics
+	switch {
+	case q.ACLs:
+		step = p.planACLs
+	case len(q.Groups) > 0:
+		step = p.planOffsets
+	case q.Finish:
+		step = p.planFinish
+	}
+	err = step(ctx)
+	if err == nil {
+		err = p.checkVersions(ctx)
+	}
+	if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("mirror %s: cannot plan the restore: %w: %w", rec.Name, err, status.ErrState)
+	}
+	for e := range p.image.Mirrors() {
+		if other := e.Record.Writing(); other != nil && other.ClusterID == p.ret.ClusterID {
+			p.blockers.As(note.Blocker.Of("other-return")).About("Wait for the return or restore of mirror", e.ID)
+		}
+	}
+	if p.blockers.Count() == 0 {
+		p.ret.Plan = p.planID()
+	}
+	p.preview = DescribeRestore(rec.Name, p.ret)
+	p.preview.Difference, p.preview.Grants = p.compared, slices.Concat(p.needed.commands(p.kafka.Config()), p.required,
+		p.commands)
+	for _, command := range p.proving.commands(p.kafka.Config()) {
+		p.preview.Grants = append(p.preview.Grants, command+"  # optional: lets the preview recognize exactly-once applications")
+	}
+	p.preview.Proposed, p.preview.Findings = p.proposed, note.Cover(p.findings(), note.After, p.ret.Notes...)
+	countNewer(&p.preview)
+	p.preview.Blockers, p.preview.Message = p.blockers.Lines(), append(p.notes.Lines(), p.ret.Notes...)
+	return p, nil
+}
+
+// countNewer copies the offsets that go to the vault from the difference to the topics.
+func countNewer(plan *status.SourceRestorePlan) {
+	if plan.Difference == nil {
+		return
+	}
+	leaving := map[string]int64{}
+	for _, c := range plan.Difference.Changes {
+		if c.Kind == outcome.KindNewerLeave {
+			leaving[c.Topic] += c.Offsets
+		}
+	}
+	for i, t := range plan.Topics {
+		plan.Topics[i].Newer = leaving[t.Topic]
+	}
+}
+
+func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequest) (p *restorePlanner, err error) {
+	env := svc.env
+	image := env.Node.Image()
+	if !localstate.StoresSafeguards(image) {
+		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelHistory, status.ErrState)
+	}
+	if err := localstate.CheckFollows(image, rec.Name, nil, false); err != nil {
+		return nil, fmt.Errorf("%w: %w; restore a copy here, without --to-source", err, status.ErrState)
+	}
+	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig),
+		svc.CheckAccepted(q.Accept)); err != nil {
+		return nil, err
+	}
+	first := meta.ReturnRestoring
+	if q.Prefix != "" || len(q.Replace) > 0 {
+		first = meta.RestoreStaging
+	}
+	to := &meta.ToSource{
+		Request: Fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore),
+	}
+	to.Archive, to.AcceptHoles = q.Archive, q.AcceptHoles
+	if (q.Archive != "" || q.AcceptHoles) && localstate.FeatureLevel(env) < meta.LevelLongRunning {
+		return nil,
+			fmt.Errorf("with --to-source, --archive and --accept-holes need feature level %d: %w; run `tidemark cluster upgrade`",
+				meta.LevelLongRunning, status.ErrState)
+	}
+	to.ListsEntries = to.Replace && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
+	if last := rec.SourceRestore; last != nil && last.ClusterID == rec.SourceClusterID {
+		to.Replaced = last.ToSource.Replaced
+	}
+	filter, err := mirrorconfig.NewFilter(rec)
+	if err != nil {
+		return nil, err
+	}
+	p = &restorePlanner{filter: filter, planner: svc.plannerFor(rec), history: svc.history, query: q, to: to}
+	p.request = status.ReturnRequest{KeepBrokerSettings: q.KeepBrokerSettings, ReplicationFactor: q.ReplicationFactor}
+	p.ret = &meta.Return{ID: env.IDs.Fresh(), Phase: first, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID,
+		Bootstrap: rec.Bootstrap, ClientConfig: q.AdminConfig, Accepted: q.Accept, Undo: meta.UndoPossible, ToSource: to}
+	if len(q.AdminConfig) == 0 {
+		p.ret.ClientConfig = rec.ClientConfig
+	}
+	p.kafka, err = env.DialWriter(p.ret.Bootstrap, p.ret.ClientConfig, p.ret.ClusterID)
+	return p, err
+}
+
+// planID identifies what a restore does to the source. It covers the previous restore, so that
+// the same change can be made twice.
+func (p *restorePlanner) planID() string {
+	h := sha256.New()
+	if last := p.rec.SourceRestore; last != nil {
+		fmt.Fprintln(h, last.ID)
+	}
+	fmt.Fprintf(h, "%d %q %q %t %t %#v %q %q\n", p.to.At, p.ret.ClusterID, p.to.Request, p.ret.Markers, p.ret.Direct, p.ret.Settings, p.to.AddACLs, p.to.RemoveACLs)
+	for _, s := range p.ret.GroupSettings {
+		fmt.Fprintf(h, "%#v\n", s)
+	}
+	for _, t := range p.ret.Topics {
+		if at := p.view.Topics[t.Name]; at != nil {
+			fmt.Fprintln(h, at.ID)
+		}
+		fmt.Fprintf(h, "%q %s %d %v %#v\n", t.Name, t.Past.OfID, t.Replicas, t.Partitions, t.Settings)
+	}
+	for _, t := range p.to.Finish {
+		fmt.Fprintf(h, "%#v\n", t)
+	}
+	for _, o := range p.to.Offsets {
+		fmt.Fprintf(h, "%q %q %d %d\n", o.Group, o.Topic, o.Partition, o.Offset)
+	}
+	return fmt.Sprintf("%x", h.Sum(nil)[:6])
+}
+
+// isRepeat reports whether the last restore has created exactly the requested topics.
+func (p *restorePlanner) isRepeat() bool {
+	last := p.rec.SourceRestore
+	return p.query.Prefix != "" && last != nil && last.Phase == meta.ReturnDone && last.ToSource.Request == p.to.Request && last.ToSource.At == p.to.At &&
+		!slices.ContainsFunc(last.Topics, func(t meta.ReturnTopic) bool {
+			at := p.view.Topics[t.Name]
+			return at == nil || at.ID != t.KafkaID
+		})
+}
+
+// DescribeRestore describes a planned or stored restore.
+func DescribeRestore(mirror string, ret *meta.Return) status.SourceRestorePlan {
+	to := ret.ToSource
+	plan := status.SourceRestorePlan{Mirror: mirror, ClusterID: ret.ClusterID, At: to.At, Plan: ret.Plan, Settings: ret.Settings,
+		Topics: []status.SourceRestoreTopic{}, Offsets: append([]meta.RestoredOffset{}, to.Offsets...)}
+	for _, t := range ret.Topics {
+		shown := status.SourceRestoreTopic{Topic: t.Name, Of: t.Past.Of, Mode: RestoreMode(ret), Renumber: t.Renumber,
+			Partitions: len(t.Partitions), Replicas: t.Replicas, Settings: t.Settings}
+		for n, part := range t.Partitions {
+			shown.Offsets += int64(t.Past.Ends[n] - part.Trim)
+		}
+		plan.Topics = append(plan.Topics, shown)
+	}
+	for _, b := range to.AddACLs {
+		plan.AddACLs = append(plan.AddACLs, b.String())
+	}
+	for _, b := range to.RemoveACLs {
+		plan.RemoveACLs = append(plan.RemoveACLs, b.String())
+	}
+	return plan
+}
+
+// pastTopics previews the copy that a restore would stage.
+func (p *restorePlanner) pastTopics(ctx context.Context, at string, topics []string) (status.Restore, string, error) {
+	sum := sha256.Sum256([]byte(p.ret.ID))
+	staging := core.ForkPrefix(fmt.Sprintf("restore-%x", sum[:4]))
+	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{
+		At: at, Topics: topics, Prefix: staging, DryRun: true, Archive: p.query.Archive,
+	})
+	slices.SortFunc(past.Topics, func(a, b status.RestoredTopic) int { return strings.Compare(a.Of, b.Of) })
+	return past, staging, err
+}
+
+func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
+	past, staging, err := p.pastTopics(ctx, p.query.At, p.query.Topics)
+	if err != nil {
+		return err
+	}
+	p.to.At, p.to.Staging = past.At, staging
+	if past.Archived && p.to.Replace {
+		if err := p.checkArchived(past); err != nil {
+			return err
+		}
+	}
+	p.notes.Add(past.Warnings...)
+	p.inherited = note.Cover(past.Findings, note.Warning, past.Warnings...)
+	var originals []string
+	for _, t := range past.Topics {
+		planned := meta.ReturnTopic{Name: p.query.Prefix + t.Of, Mode: meta.ModeCreate}
+		if err := control.ValidTopicName(planned.Name); err != nil {
+			return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
+		}
+		planrecord.Place(&planned, t)
+		planned.Past.Archived = past.Archived && p.to.Replace
+		p.ret.Topics, p.topics, originals = append(p.ret.Topics, planned), append(p.topics, planned.Name), append(originals, t.Of)
+	}
+	if len(p.topics) == 0 {
+		return fmt.Errorf("%w: mirror %s had no topic at %s", mirrorconfig.ErrSpec, p.rec.Name, status.TimeText(past.At))
+	}
+	if err := p.selectRenumbered(); err != nil {
+		return err
+	}
+	if err := localstate.CheckFollows(p.image, p.rec.Name, p.ret.Topics, p.to.Replace); err != nil {
+		return fmt.Errorf("%w: %w", err, status.ErrState)
+	}
+	if p.access, err = p.kafka.TopicAccess(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.topics, originals))))); err != nil {
+		return err
+	}
+	p.checkTopicAccess()
+	if p.blockers.Count() > 0 {
+		return p.anticipateRestoreGrants(ctx, past)
+	}
+	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err != nil {
+		return err
+	}
+	if existing := p.view.Existing(p.topics); len(existing) > 0 && !p.to.Replace {
+		p.blockers.As(note.Blocker.Of("topic-exists")).
+			About("Choose another --prefix, or delete these topics at the source", existing...)
+		return nil
+	}
+	if p.to.AcceptHoles {
+		p.blockers.As(note.Blocker.Of("holes")).About("The source may have the records that the archive has lost. "+
+			"Use --prefix with --accept-holes, or first delete",
+			p.view.Existing(p.topics)...)
+	}
+	return p.planCopy(ctx, past)
+}
+
+// checkArchived rejects an archived state that must not replace topics at the source.
+func (p *restorePlanner) checkArchived(past status.Restore) error {
+	if past.NotOfSource != "" {
+		return fmt.Errorf("the archive's state at %s cannot replace topics at the source, because %s: %w; restore it under a --prefix instead",
+			status.TimeText(past.At), past.NotOfSource, status.ErrState)
+	}
+	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCheckedPlans {
+		return fmt.Errorf("--replace from the archive needs feature level %d: %w; run `tidemark cluster upgrade`", meta.LevelCheckedPlans, status.ErrState)
+	}
+	return nil
+}
+
+// planCopy plans topics whose names are free or may be taken.
+func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) error {
+	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
+		Topics: p.topics, Configs: true, Groups: p.affects(past.Groups), Acls: !p.to.Replace,
+	})
+	if err != nil {
+		return p.blockIfRejected(err)
+	}
+	for i, t := range past.Topics {
+		p.checkNewPartitions(&p.ret.Topics[i])
+		if err := p.blockIfRejected(p.planRestoredSettings(ctx, &p.ret.Topics[i], t, before)); err != nil {
+			return err
+		}
+	}
+	err = cmp.Or(p.planMarkers(ctx), p.planRestoredGroups(ctx, past.Groups, before.Groups), p.planReplacement(ctx))
+	if err != nil {
+		return err
+	}
+	p.explainMirroring()
+	p.adviseRenumbered(p.to.Offsets, nil, nil)
+	facts := p.relateLogs(past, before)
+	facts.Splits, err = p.planApplications(ctx, before.Groups)
+	if err != nil {
+		return err
+	}
+	if err := p.planRestoreDuration(ctx, facts); err != nil {
+		return err
+	}
+	if err := p.addOlderAtStandby(ctx, facts); err != nil {
+		return err
+	}
+	grants, err := p.planRehearsal(ctx)
+	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
+	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
+		p.notes.As(note.Later.Of("finish").Asks("Later, finish the restore as its result says, " +
+			"to turn retention and compaction back on.")).
+			Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
+	}
+	return err
+}
+
+// affects selects the groups that a restore of topics changes. A deletion affects any.
+func (p *restorePlanner) affects(groups []status.RestoredGroup) func(string) bool {
+	restored := map[string]bool{}
+	for _, g := range groups {
+		restored[p.query.Prefix+g.Of] = true
+	}
+	return func(name string) bool { return p.to.Replace || restored[name] }
+}
+
+// relateLogs says which records the restored topics share with the present ones, and which the source had deleted.
+func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snapshot) outcome.Facts {
+	facts := outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, CopyOf: map[string]string{}}
+	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	keepsLonger := topicconfig.Policy{Node: p.env.Config, Mirror: settings}.KeepsHistory()
+	for i, t := range p.ret.Topics {
+		at := before.Topics[t.Name]
+		same := !at.ID.IsZero() && localstate.IsSameTopic(p.image, t.Past.OfID, at.ID)
+		compacted := p.env.Config.Topic(past.Topics[i].Configs).Compact
+		if !p.to.Replace {
+			facts.CopyOf[t.Name] = t.Past.Of
+		}
+		for n, plan := range t.Partitions {
+			log, present := outcome.Log{Deleted: planrecord.SourceStart(past.Topics[i], n),
+				Bytes: past.Topics[i].Partitions[n].Bytes}, same && n < len(at.Ends)
+			if n < len(at.Ends) {
+				log.Shared = p.sharedWith(t, n, at.ID)
+			}
+			if compacted && !t.Renumber { // only staging shows how many offsets are empty
+				log.Fillers = int64(plan.Goal - plan.Trim)
+			}
+			switch {
+			case log.Deleted < 0 && keepsLonger && present:
+				log.Deleted = at.Starts[n]
+			case log.Deleted < 0 && keepsLonger:
+				p.notes.As(note.Warning.Of("erased-may-return")).About("The standby has its own retention, and the history "+
+					"lacks the source's log start, so records that the source had deleted may come back in", t.Name)
+			case log.Deleted >= 0 && log.Deleted < plan.Trim && (!present || at.Starts[n] > log.Deleted):
+				p.notes.As(note.Loss.Of("older-missing")).
+					About("The source had older records than the standby at that time, and they do not come back, in", t.Name)
+			}
+			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
+		}
+	}
+	return facts
+}
+
+func (p *restorePlanner) checkTopicAccess() {
+	for _, t := range p.ret.Topics {
+		for _, operation := range []acl.Operation{acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs} {
+			p.require(t.Name, operation)
+		}
+		if p.to.Replace || t.Pads() {
+			p.require(t.Name, acl.Delete)
+		}
+	}
+}
+
+// planMarkers decides how markers would be written. Staging shows whether any are needed.
+func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
+	if p.view.Tidemark { // it accepts transactional records only through its coordinators
+		return nil
+	}
+	if p.ret.Markers, err = p.kafka.MayAppendMarkers(ctx, p.topics[0]); err != nil {
+		return err
+	}
+	if !p.ret.KeepsOffsets() { // only an abort would write any
+		return nil
+	}
+	if !p.ret.Markers {
+		p.notes.As(note.Detail.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction,
+			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+	}
+	direct := *p.planner
+	direct.notes = findings.List{}
+	obstacle, err := direct.planDirect(ctx)
+	p.ret.Direct = obstacle == ""
+	if !p.ret.Direct {
+		p.notes.As(findings.Coordinated).Add("Any transactions are replayed through Kafka's coordinators, which is slower, " +
+			"and an election there can make the copy start over. The reason is that " + obstacle + ".")
+	} else if len(p.ret.Settings) > 0 {
+		p.notes.As(findings.Verification).Add("If the records have transactions, " + p.ret.Settings[0].Key +
+			" is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
+	}
+	return err
+}
+
+// planReplacement checks that nobody writes to the topics that are deleted.
+func (p *restorePlanner) planReplacement(ctx context.Context) error {
+	if !p.to.Replace {
+		return nil
+	}
+	p.notes.As(note.Detail.Of("replace")).About("The restore DELETES and recreates these topics at the source",
+		p.view.Existing(p.topics)...)
+	p.notes.As(p.stopClients()).Add("Stop every consumer of the topics, also those without a group: " +
+		"one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
+	p.notes.As(note.Before.Of("streams-state").
+		Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.")).
+		Add("Delete the local state of Kafka Streams applications that use the topics, on every instance. " +
+			"They would otherwise continue from it.")
+	if err := p.blockOnHanging(ctx); err != nil {
+		return err
+	}
+	if p.query.FenceACL {
+		return p.planFence(ctx)
+	}
+	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
+	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
+		p.blockers.As(note.Blocker.Of("running-producers")).Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: "+
+			"records are arriving, or a transaction is open.", verdict.Names(busy)))
+		return nil
+	}
+	p.notes.As(p.stopClients()).Add("Keep the producers stopped. A stray record halts the restore, " +
+		"but a record of ten bytes or less can be lost if it arrives just before the deletion.")
+	return err
+}
+
+// blockOnHanging names the transactions that would keep the topics from ever being quiet.
+func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
+	_, unstable, err := p.view.SpansAndOpen(ctx, p.kafka, p.topics)
+	if err != nil || p.view.Tidemark {
+		return err
+	}
+	open, err := findOpen(ctx, p.kafka, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
+	for _, t := range open {
+		if t.Verdict == hanging.Hanging {
+			p.blockers.As(note.Blocker.Of("hanging")).About("Transactions are hanging at the source, "+
+				"and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
+			p.required = append(p.required, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
+		}
+	}
+	return err
+}
+
+func (p *restorePlanner) planFence(ctx context.Context) (err error) {
+	if p.to.Fence, err = aclfence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics); err != nil {
+		p.blockers.As(note.Blocker.Of("fence")).Add(fmt.Sprintf("Cannot fence the topics: %v.", err))
+		return nil
+	}
+	p.to.Fence.ClientConfig = nil
+	p.notes.As(note.Warning.Of("fence")).Add("The topics get DENY Write for User:* until the restore ends, " +
+		"so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
+		p.kafka.Config().Principal() + " is a super user.")
+	return nil
+}
+
+// explainMirroring says whether the standby will protect the restored topics.
+func (p *restorePlanner) explainMirroring() {
+	for _, name := range p.topics {
+		_, here := p.image.TopicByName(name)
+		switch {
+		case !p.filter.Topic(name):
+			p.notes.As(note.Warning.Of("not-mirrored")).About("These topics are outside the mirror's filter, "+
+				"so the standby will not copy them", name)
+		case here && !localstate.IsReadOnlyCopy(p.image, p.rec.Name, name):
+			p.notes.As(note.Warning.Of("name-taken")).
+				About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, "+
+					"until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)",
+					p.rec.Name, p.query.Prefix), name)
+		case here:
+			p.notes.As(note.Detail.Of("recopy")).About("The standby shows TOPIC_ID_MISMATCH meanwhile, "+
+				"and then mirrors these topics again in full", name)
+		}
+	}
+}
+
+// RestoreMode returns the mode that a restore shows for its topics.
+func RestoreMode(ret *meta.Return) string {
+	if ret.ToSource.Replace {
+		return "replace"
+	}
+	return meta.ModeCreate
+}

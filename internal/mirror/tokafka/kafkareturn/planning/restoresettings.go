@@ -1,0 +1,258 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/source"
+)
+
+// planRestoredSettings decides a restored topic's settings and replicas, and has the source
+// validate them. It adds the source's defaults to the state before the restore.
+func (p *restorePlanner) planRestoredSettings(
+	ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic, before kafkastate.Snapshot,
+) error {
+	fresh := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: -1}
+	defaults, err := p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
+	at, exists := before.Topics[t.Name]
+	switch code := source.CodeOf(err); {
+	case code == errcode.TopicAuthorizationFailed:
+		p.blockers.As(p.denied(acl.Create)).About(p.lacks(acl.Create, "topics"), t.Name)
+		p.needed.add(onTopic(t.Name), acl.Create)
+		return nil
+	case err != nil && !(exists && code == errcode.TopicAlreadyExists):
+		return err
+	}
+	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
+	if int(t.Replicas) > len(p.view.Brokers) {
+		p.blockers.As(note.Blocker.Of("few-brokers")).
+			About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
+		return nil
+	}
+	if p.query.ReplicationFactor > 0 { // a provider may put its own in place of it
+		fresh.Replicas = t.Replicas
+		if granted, err := p.validateCreation(ctx, fresh); err == nil && granted.Replicas > 0 {
+			t.Replicas = granted.Replicas
+		}
+	}
+	if exists {
+		maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(t.Partitions), t.Replicas))
+		p.planOld(t, at)
+	} else {
+		at.Defaults = defaults.Configs
+		before.Topics[t.Name] = at
+	}
+	if len(at.Defaults) == 0 {
+		return fmt.Errorf("no default configs came from the source for topic %s", t.Name)
+	}
+	original, err := p.kafka.TopicConfigs(ctx, []string{past.Of}) // it may be deleted or denied
+	if err != nil {
+		return err
+	}
+	p.decideSettings(t, past, at, original[past.Of].Set)
+	final := writeback.Configs{Inherited: at.Defaults, Set: map[string]string{}}
+	for key, value := range writeback.OwnValues(t) {
+		if value != nil {
+			final.Set[key] = *value
+		}
+	}
+	if err := p.validateSettings(ctx, t, final.Retention().Ms); err != nil {
+		return err
+	}
+	if p.to.Replace {
+		p.notes.As(findings.PauseOperator).About(fmt.Sprintf(noteOperator, "restore has been finished with --finish"), t.Name)
+	}
+	return p.planPlacement(ctx, t, past.Of)
+}
+
+// copyNeeds leaves out what only the staged logs show: larger batches, and records without a key.
+func (p *restorePlanner) copyNeeds(local map[string]string, replicas int16, pads bool) writeback.Needs {
+	here := p.env.Config.Topic(local)
+	return writeback.Needs{BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), Replicas: replicas, Trims: pads}
+}
+
+// presentCopy returns the settings of the standby's topic of a name, or nil.
+func (p *restorePlanner) presentCopy(name string) map[string]string {
+	if local, here := p.image.TopicByName(name); here {
+		return local.Record.Configs
+	}
+	return nil
+}
+
+// planOld records how an abort would recreate the topic that the restore deletes.
+func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
+	configs := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Recreated: true}
+	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas, true))
+	t.Past.Old = &meta.OldTopic{Span: meta.SavedTopic{ID: at.ID, Starts: at.Starts, Ends: at.Ends}, Replicas: at.Replicas, Settings: settings}
+	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
+	local, here := p.image.TopicByName(t.Name)
+	if !here || !localstate.IsSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
+		p.notes.As(note.Warning.Of("no-undo")).About("The standby is not copying these topics, "+
+			"so --abort may be unable to put them back once they are deleted", t.Name)
+	}
+}
+
+// decideSettings gives a topic the source's own settings of the chosen time, with retention and
+// compaction turned off until the restore is finished.
+func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.RestoredTopic, at outcome.Topic, original map[string]string) {
+	own, unknown := p.sourceSettings(past, at.Defaults, original)
+	c := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Wanted: maps.Clone(own), Recreated: true}
+	var overridden []string
+	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
+		c.Wanted[key] = value
+		if slices.Contains(unknown, writeback.CleanupPolicy) {
+			p.notes.As(note.Warning.Of("policy-unknown")).About("The history does not have the source's cleanup.policy, "+
+				"so retention and compaction stay off until you set all three yourself, on", t.Name)
+			continue
+		}
+		if slices.Contains(unknown, key) {
+			p.notes.As(note.Warning.Of("retention-unknown")).About("The history does not have the source's "+key+
+				", so it stays unlimited on", t.Name)
+			continue
+		}
+		var final *string
+		if earlier, set := own[key]; set {
+			final = &earlier
+		}
+		s := writeback.NewSetting(key, &value, &value, final)
+		t.Past.Final, overridden = append(t.Past.Final, s), append(overridden, key+"="+writeback.Text(s, writeback.After))
+	}
+	// At the chosen time, the topic may have been waiting for an earlier restore to be finished.
+	waiting, _ := writeback.StillPending(writeback.PendingOf(p.to.Unfinished, past.Of, p.sourceID(past)), own)
+	for _, s := range waiting {
+		if !slices.ContainsFunc(t.Past.Final, func(other meta.ReturnSetting) bool { return other.Key == s.Key }) {
+			t.Past.Final = append(t.Past.Final, s)
+		}
+	}
+	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
+	if len(overridden) > 0 && localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
+		p.ret.Notes = append(p.ret.Notes, fmt.Sprintf("Topic %s keeps every record until you set %s at the source. --finish needs feature level %d at the time of the restore.",
+			t.Name, strings.Join(namelist.Sorted(overridden), ", "), meta.LevelCheckedPlans))
+	}
+	c.Pinned = slices.Collect(maps.Keys(c.Wanted))
+	c.Removed = slices.DeleteFunc(slices.Collect(maps.Keys(at.Own)), func(key string) bool { return slices.Contains(c.Pinned, key) })
+	if p.to.Replace {
+		c.Stale = slices.AppendSeq([]string{writeback.MaxBytes}, maps.Keys(p.presentCopy(t.Name)))
+	}
+	var unsupported []string
+	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
+	p.notes.As(note.Warning.Of("unknown-settings")).About("The source does not know these topic settings, "+
+		"so they are left out", unsupported...)
+}
+
+// sourceID returns the id that a restored topic had at the source, if an earlier restore created it.
+func (p *restorePlanner) sourceID(past status.RestoredTopic) types.TopicID {
+	for _, t := range p.to.Unfinished {
+		if t.Name == past.Of && localstate.IsSameTopic(p.image, past.TopicID, t.KafkaID) {
+			return t.KafkaID
+		}
+	}
+	return past.TopicID
+}
+
+// keepEverything returns the settings that stop retention and compaction of a topic.
+func keepEverything(t outcome.Topic, unknown []string) map[string]string {
+	policy, known := t.Setting(writeback.CleanupPolicy)
+	known = known && !slices.Contains(unknown, writeback.CleanupPolicy)
+	values := map[string]string{}
+	if !known || strings.Contains(policy, "delete") {
+		values[writeback.RetentionMs], values[writeback.RetentionBytes] = "-1", "-1"
+	}
+	if !known || strings.Contains(policy, "compact") {
+		never := strconv.FormatInt(math.MaxInt64, 10)
+		values[writeback.CompactionLag], values[writeback.MaxCompactionLag] = never, never
+	}
+	maps.DeleteFunc(values, func(key, value string) bool {
+		present, _ := t.Setting(key)
+		return present == value && !slices.Contains(unknown, key)
+	})
+	return values
+}
+
+// sourceSettings returns the settings that the source's topic had, and the keys for retention that
+// are unknown. A history from release 0.3.0 has only the standby's settings; the keys for which
+// those say nothing about the source are then taken from the original topic as it is now.
+func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, original map[string]string) (own map[string]string, unknown []string) {
+	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
+	isCopied := func(key string) bool {
+		_, stored := past.Configs[key]
+		ownRetention := topicconfig.IsRetention(key) && (policy.Overrides(key, past.Configs, nil) || !stored && p.env.Config.SetsTopicDefault(key))
+		return !ownRetention && !slices.Contains(mirror.ConfigExclude, key)
+	}
+	own, copiedKeys := map[string]string{}, lifetimeKeys
+	if past.Source != nil {
+		maps.Copy(own, past.Source.Configs)
+	} else {
+		copiedKeys = slices.AppendSeq(slices.Clone(lifetimeKeys), maps.Keys(past.Configs))
+		for key, value := range original {
+			if !topicconfig.IsRetention(key) && (!isCopied(key) || !config.IsTopicValue(key, value)) {
+				own[key] = value
+			}
+		}
+		unknown = slices.DeleteFunc([]string{writeback.RetentionMs, writeback.RetentionBytes}, isCopied)
+		if !isCopied(writeback.CleanupPolicy) && !p.isOriginal(past) {
+			unknown = append(unknown, writeback.CleanupPolicy)
+		}
+	}
+	// A broker default that has changed since must not decide what the topic keeps.
+	for _, key := range copiedKeys {
+		_, set := own[key]
+		earlier := p.env.Config.TopicText(past.Configs, key)
+		if fallback, known := defaults[key]; !set && isCopied(key) && !(known && writeback.SameValue(fallback, earlier)) {
+			own[key] = earlier
+		}
+	}
+	maps.DeleteFunc(own, func(key, value string) bool {
+		return strings.HasSuffix(key, ".throttled.replicas") || key == writeback.MaxBytes && value == writeback.FrozenBytes
+	})
+	return own, unknown
+}
+
+// isOriginal reports whether the source still has the topic of the chosen time.
+func (p *restorePlanner) isOriginal(past status.RestoredTopic) bool {
+	local, here := p.image.TopicByName(past.Of)
+	return here && p.access[past.Of].Replicas > 0 && local.ID == past.TopicID && !localstate.IsOrphaned(p.image, local.ID)
+}
+
+// restoredReplicas returns the original's replication factor. A recreated topic may have got
+// the default by accident, so it counts only as a minimum.
+func (p *restorePlanner) restoredReplicas(past status.RestoredTopic, byDefault int16) int16 {
+	present := p.access[past.Of].Replicas
+	local, here := p.image.TopicByName(past.Of)
+	switch {
+	case p.query.ReplicationFactor > 0:
+		return p.query.ReplicationFactor
+	case p.isOriginal(past):
+		return present
+	case past.Source != nil && past.Source.Replicas > 0:
+		return max(present, past.Source.Replicas)
+	case !here:
+		return cmp.Or(present, byDefault)
+	}
+	if rec, _ := p.image.Partition(local.ID, 0); rec != nil {
+		present = max(present, int16(min(len(rec.Target()), len(p.view.Brokers))))
+	}
+	return max(present, byDefault)
+}

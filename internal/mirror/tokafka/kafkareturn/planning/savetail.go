@@ -1,0 +1,88 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// SaveTail copies the records that only the old source has into the vault. It only reads from Kafka.
+func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r status.SaveTailRequest) (status.SavedTails, error) {
+	out := status.SavedTails{Tails: []status.SavedTail{}}
+	p, err := svc.newPlanner(ctx, rec, status.ReturnRequest{Topics: r.Topics})
+	if err != nil {
+		return out, err
+	}
+	defer p.kafka.Close()
+	kind := tasks.SaveTail
+	if r.DryRun {
+		kind = tasks.Survey
+	}
+	var found tasks.Report
+	p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics)
+	if err == nil {
+		found, err = p.survey(ctx, kind)
+	}
+	if err != nil {
+		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
+	}
+	var undecided []string
+	for _, res := range found.Results {
+		s := res.Survey
+		if from := max(s.Tail, s.KafkaStart); from < s.KafkaEnd {
+			tail := status.SavedTail{Topic: res.Topic, Partition: res.Partition, From: from, To: s.KafkaEnd, Records: s.TailRecords}
+			if len(res.Entries) > 0 {
+				tail.Entry = res.Entries[0]
+			}
+			out.Tails = append(out.Tails, tail)
+		}
+		if s.Tail < s.KafkaStart {
+			out.Message = append(out.Message, fmt.Sprintf("%s: Kafka has already deleted the unmirrored offsets %d to %d.", res.TopicPartition, s.Tail, s.KafkaStart-1))
+		}
+		if s.Undecided {
+			undecided = append(undecided, res.String())
+		}
+	}
+	if !r.DryRun {
+		out.Message = append(out.Message, p.saveOnFollowers(ctx, found)...)
+	}
+	if len(undecided) > 0 {
+		out.Message = append(out.Message, "Run this again when Kafka's open transactions have ended in "+verdict.Names(undecided)+".")
+	}
+	out.Message = append(out.Message, fmt.Sprintf("%d of %d partitions have an unmirrored tail.", len(out.Tails), len(found.Results)))
+	return out, nil
+}
+
+// saveOnFollowers has the live followers save the tails that their leaders found. It returns a message for those that did not.
+func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []string {
+	t := tasks.Task{Kind: tasks.SaveTail, Kafka: p.connection()}
+	var missed []string
+	for _, r := range found.Results {
+		local, _ := p.image.TopicByName(r.Topic)
+		if len(r.Entries) == 0 {
+			continue
+		}
+		live, down := tasks.Followers(p.image, tasks.Part{
+			TopicPartition: r.TopicPartition, ID: local.ID,
+			Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}},
+		})
+		t.Parts = append(t.Parts, live...)
+		if len(down) > 0 {
+			missed = append(missed, r.String())
+		}
+	}
+	saved, err := p.leaders.Dispatch(ctx, p.rec.Name, t, nil)
+	if err = cmp.Or(err, saved.Failure()); err != nil {
+		return []string{fmt.Sprintf("Not every replica has saved a copy: %v.", err)}
+	} else if len(missed) > 0 {
+		return []string{"Replicas that are down have no copy of the tail of " + verdict.Names(missed) + "."}
+	}
+	return nil
+}

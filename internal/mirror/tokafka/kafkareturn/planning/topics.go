@@ -1,0 +1,226 @@
+package planning
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+func (p *planner) planTopics(ctx context.Context) (err error) {
+	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err != nil {
+		return err
+	}
+	if err := p.draftSettings(ctx); err != nil {
+		return err
+	}
+	found, err := p.survey(ctx, tasks.Survey)
+	if err != nil {
+		return err
+	}
+	p.surveys = map[string][]writeback.Survey{}
+	for _, r := range found.Results {
+		p.surveys[r.Topic] = append(p.surveys[r.Topic], *r.Survey)
+	}
+	if err := p.planHanging(ctx); err != nil {
+		return err
+	}
+	for _, name := range p.topics {
+		if err := p.planTopic(ctx, name, p.surveys[name]); err != nil {
+			return err
+		}
+	}
+	for _, broker := range slices.Sorted(maps.Keys(found.VaultRoom)) {
+		if need, room := p.vaultNeed[broker], found.VaultRoom[broker]; need > max(room, 0) {
+			p.blockers.As(note.Blocker.Of("vault-full")).
+				Add(fmt.Sprintf("The vault of broker %d needs %d bytes and has room for %d. Find entries that you no "+
+					"longer need with `tidemark vault list` and purge them, or raise vault.max.bytes.", broker, need, room))
+		}
+	}
+	return nil
+}
+
+func (p *planner) planTopic(ctx context.Context, name string, surveys []writeback.Survey) error {
+	local, _ := p.image.TopicByName(name)
+	t := meta.ReturnTopic{Name: name, ID: local.ID, Promotions: p.promotions(local.ID), Mode: p.chooseMode(local, surveys)}
+	p.chooseNumbering(&t, surveys)
+	shown := status.ReturnTopicPlan{Topic: name, Mode: t.Mode, Renumber: t.Renumber,
+		Partitions: len(surveys), Compacted: p.env.Config.Topic(local.Record.Configs).Compact}
+	var backlog writeback.Backlog
+	for _, s := range surveys {
+		backlog.Add(s.Backlog)
+		shown.TailRecords += s.TailRecords
+	}
+	if !t.Renumber {
+		p.backlog.Add(backlog)
+	}
+	// A renumbered topic's transactional producers may start here after the preview, which must not outdate the plan.
+	p.backlog.Transactional = p.backlog.Transactional || backlog.Transactional
+	p.place(&t, surveys)
+	p.checkNewPartitions(&t)
+	if d := p.drafts[name]; d != nil {
+		forecast := p.checkRetention(&t, local, d.configs, surveys)
+		if err := p.blockIfRejected(p.planSettings(ctx, &t, local, d, forecast)); err != nil {
+			return err
+		}
+		shown.DueRecords = forecast.Due
+	}
+	p.reserveVault(&t, surveys)
+	shown.Records, shown.Bytes, shown.Gaps, shown.Settings = backlog.Records, backlog.Bytes, backlog.Gaps, t.Settings
+	p.explain(t, shown)
+	p.ret.Topics, p.shown.Topics = append(p.ret.Topics, t), append(p.shown.Topics, shown)
+	return nil
+}
+
+func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) string {
+	name, chosen := local.Record.Name, ""
+	if namelist.Has(p.request.Rebuild, name) {
+		chosen = meta.ModeRebuild
+	} else if namelist.Has(p.request.Append, name) {
+		chosen = meta.ModeAppend
+	}
+	mode, err := writeback.Mode(p.view.Topics[name] != nil, chosen, surveys, p.tombstonesExpire(local))
+	// With equal offsets, a continued log gets the local log start, which removes the outdated values.
+	keepsOlder := mode == meta.ModeAppend || mode == meta.ModeContinue && namelist.Covers(p.request.Renumber, name)
+	if chosen == "" && keepsOlder && p.hasLostUpdates(local, surveys) {
+		mode, err = "", writeback.ErrOutdated
+	}
+	if e := p.earlier(name); e != nil && writeback.HasFillerRecords(*e) && mode != meta.ModeRebuild {
+		p.blockers.As(note.Blocker.Of("fillers-left")).About("An aborted return may have left filler records at Kafka. "+
+			"Choose --rebuild for", name)
+		return meta.ModeRebuild
+	}
+	if hasCommittedHere(surveys) {
+		return p.modeForCommitted(name, mode)
+	}
+	if err != nil && namelist.Has(p.request.Append, namelist.AllTopics) {
+		return meta.ModeAppend
+	} else if err != nil {
+		p.blockers.As(note.Blocker.Of("choose-mode")).
+			About(fmt.Sprintf("Choose --append or --rebuild for each topic that %v", err), name)
+	}
+	return mode
+}
+
+// hasLostUpdates reports whether Kafka may have values of a compacted topic whose successors have expired here.
+func (p *planner) hasLostUpdates(local *meta.Topic, surveys []writeback.Survey) bool {
+	return p.env.Config.Topic(local.Record.Configs).Compact && slices.ContainsFunc(surveys, writeback.Survey.SkipsWrites)
+}
+
+// tombstonesExpire reports whether compaction may have removed tombstones that were written here.
+func (p *planner) tombstonesExpire(local *meta.Topic) bool {
+	settings := p.env.Config.Topic(local.Record.Configs)
+	if rec, _ := p.image.Partition(local.ID, 0); len(rec.Promotions) > 0 { // a topic that is no longer compacted still has the gaps
+		return p.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At >= settings.DeleteRetentionMs
+	}
+	return settings.Compact
+}
+
+// place plans a topic's partitions, and checks what that requires.
+func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
+	if at := p.view.Topics[t.Name]; at != nil {
+		earlier := p.earlier(t.Name)
+		t.KafkaID = at.ID
+		t.Recopy = !p.wasMirrored(t.Name, t.ID) || earlier != nil && earlier.Recopy
+		switch more := len(at.Partitions) - len(surveys); {
+		case more > 0 && t.Mode == meta.ModeRebuild:
+			p.blockers.As(note.Blocker.Of("extra-partitions")).About("Kafka has partitions that are missing here; "+
+				"add them here before you rebuild", t.Name)
+		case more > 0:
+			p.notes.As(note.Warning.Of("extra-partitions")).About(noteExtraPartitions, t.Name)
+		case more < 0 && t.Mode != meta.ModeRebuild:
+			p.require(t.Name, acl.Alter)
+		}
+	}
+	for _, s := range surveys {
+		plan, recopy := writeback.Place(t.Mode, s)
+		if t.Renumber {
+			plan, recopy = writeback.PlaceRenumbered(t, s, p.earlier(t.Name), len(t.Partitions))
+		}
+		t.Partitions, t.Recopy = append(t.Partitions, plan), t.Recopy || recopy
+		if t.Mode == meta.ModeRebuild || !t.Renumber && planrecord.Deletes(t.Mode, plan) {
+			p.require(t.Name, acl.Delete)
+			older := s.KafkaStart < min(s.Start, s.Tail)
+			if older || s.TailBytes > 0 {
+				p.checkSavers(t, int32(len(t.Partitions)-1))
+			}
+		}
+		if !planrecord.Recreates(t.Mode) && s.Start < s.KafkaStart && len(s.Map) == 0 {
+			p.notes.As(note.Warning.Of("older-here")).About(noteOlderHere, t.Name)
+		}
+	}
+}
+
+// newPartitionsMax is how many partitions one request can create. Kafka's controller accepts 10,000
+// metadata records for it, which include the topic's own and one for each config.
+const newPartitionsMax = 9900
+
+// checkNewPartitions blocks a topic that Kafka would not create or grow. Kafka cannot validate
+// that while the old topic exists, and a rebuild would have deleted it by then.
+func (p *planner) checkNewPartitions(t *meta.ReturnTopic) {
+	added, at := len(t.Partitions), p.view.Topics[t.Name]
+	if at != nil && !planrecord.Recreates(t.Mode) {
+		added -= len(at.Partitions)
+	}
+	if added <= newPartitionsMax || p.view.Tidemark {
+		return
+	}
+	remedy := "Create or grow these topics there in steps first"
+	switch {
+	case t.Past != nil:
+		remedy = "Restore a copy here, without --to-source, of"
+	case t.Mode == meta.ModeRebuild:
+		remedy = "Choose --append for"
+	}
+	p.blockers.As(note.Blocker.Of("many-partitions")).
+		About(fmt.Sprintf("Kafka cannot create more than %d partitions of a topic at once. %s", newPartitionsMax, remedy), t.Name)
+}
+
+// wasMirrored reports whether Kafka's topic is the one that the local topic was copied from.
+func (p *planner) wasMirrored(name string, id types.TopicID) bool {
+	at := p.view.Topics[name]
+	return at != nil && p.ret.ClusterID == p.rec.SourceClusterID && host.IsSourceOfAll(p.image, id, at.ID)
+}
+
+// reserveVault adds what a topic will put in each broker's vault.
+func (p *planner) reserveVault(t *meta.ReturnTopic, surveys []writeback.Survey) {
+	for n, s := range surveys {
+		rec, _ := p.image.Partition(t.ID, int32(n))
+		for _, replica := range rec.Replicas {
+			switch p.vaultNeed[replica] += s.TailBytes; {
+			case !t.Recopy:
+				p.vaultNeed[replica] += s.Backlog.Bytes
+			case replica == rec.Leader || t.MayExpire || !planrecord.Recreates(t.Mode) && s.Start < s.KafkaStart:
+				p.vaultNeed[replica] += s.LogBytes
+			}
+		}
+	}
+}
+
+// checkSavers blocks unless a majority of a partition's replicas can save what the return deletes at Kafka.
+func (p *planner) checkSavers(t *meta.ReturnTopic, partition int32) {
+	live, down := tasks.Followers(p.image, tasks.Part{TopicPartition: types.TopicPartition{Partition: partition}, ID: t.ID})
+	switch {
+	case len(down) == 0:
+	case tasks.IsMajority(live, down):
+		p.notes.As(note.Warning.Of("node-down")).
+			About(fmt.Sprintf("This cluster's node %d is down, so only %d replicas save what is deleted at Kafka in",
+				*down[0].Follower, 1+len(live)), t.Name)
+	default:
+		p.blockers.As(note.Blocker.Of("nodes-down")).
+			About(fmt.Sprintf("A majority of the replicas must save what is deleted at Kafka. Start this cluster's node %d, "+
+				"or move its replicas with kafka-reassign-partitions.sh, or choose --append", *down[0].Follower), t.Name)
+	}
+}

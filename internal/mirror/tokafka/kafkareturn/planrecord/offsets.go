@@ -1,0 +1,44 @@
+package planrecord
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+)
+
+// GroupsOf returns the groups of sorted offsets.
+func GroupsOf(offsets []meta.RestoredOffset) (names []string) {
+	for _, o := range offsets {
+		names = append(names, o.Group)
+	}
+	return slices.Compact(names)
+}
+
+// CompareOffsets orders offsets by group, topic and partition.
+func CompareOffsets(a, b meta.RestoredOffset) int {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+}
+
+// PartitionOf returns the partition of an offset.
+func PartitionOf(o meta.RestoredOffset) types.TopicPartition {
+	return types.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+}
+
+func isShareStart(o meta.RestoredOffset) bool { return o.Metadata == group.ShareStart }
+
+// ShareGroupsOf returns the share groups among sorted offsets.
+func ShareGroupsOf(offsets []meta.RestoredOffset) []string {
+	return GroupsOf(slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return !isShareStart(o) }))
+}
+
+// OffsetTopics returns the topics of offsets, sorted.
+func OffsetTopics(offsets []meta.RestoredOffset) (topics []string) {
+	for _, o := range offsets {
+		topics = append(topics, o.Topic)
+	}
+	return slices.Compact(namelist.Sorted(topics))
+}

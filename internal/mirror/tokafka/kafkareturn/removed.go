@@ -1,0 +1,150 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/vault"
+)
+
+const opRemoved = "source-restore-entries"
+
+// removedEntry is one node's copy of records that a restore has removed from the source.
+type removedEntry struct {
+	savedTail
+	// Successor is set unless they are of the topic that was restored. Start is the entry's first offset.
+	Successor bool
+	Start     types.Offset
+}
+
+// serveRemoved lists this node's vault entries of the topics in the request.
+func (r *Restorer) serveRemoved(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
+	var topics map[string]meta.ReplacedTopic
+	if err := json.Unmarshal(p.Return, &topics); err != nil {
+		return nil, err
+	}
+	entries, err := r.svc.env.Vault.List()
+	if err != nil {
+		return nil, err
+	}
+	var found []removedEntry
+	for _, e := range entries {
+		if t := topics[e.Topic]; namelist.Has(t.Entries, e.ID) {
+			found = append(found, describeRemoved(t, e))
+		}
+	}
+	return tasks.EncodeOutcome(found)
+}
+
+// describeRemoved finds the part of an entry that was committed after the restored time. Below the restored end, an entry
+// can also have records that had expired or had been compacted away here, which a replay must not bring back.
+func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
+	out := removedEntry{Successor: e.TopicID != t.OfID, Start: e.From}
+	out.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
+		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
+	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
+	allNewer := out.Successor && e.MinTimestamp >= t.At
+	switch {
+	case allNewer || int(e.Partition) >= len(t.Ends):
+	case e.To > t.Ends[e.Partition]:
+		out.From = max(e.From, t.Ends[e.Partition])
+	default:
+		out.Older = true
+	}
+	return out
+}
+
+// addSteps adds what remains to do after a restore that has ended.
+func (r *Restorer) addSteps(ctx context.Context, st *status.ReturnStatus) error {
+	rec, err := r.svc.mirror(st.Mirror)
+	if err != nil || rec.SourceRestore == nil {
+		return err
+	}
+	st.Secured = mirrorconfig.IsSecured(rec)
+	err = r.addRemoved(ctx, st, rec.SourceRestore.ToSource.Replaced)
+	steps := stepsAfterRestore(rec.SourceRestore, st)
+	st.Message, st.Findings = append(st.Message, note.Messages(steps)...), append(st.Findings, steps...)
+	return err
+}
+
+// addRemoved lists the entries of the newest restore that has replaced topics, in the order of their replay.
+func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, replaced []meta.ReplacedTopic) error {
+	topics, expected := map[string]meta.ReplacedTopic{}, 0
+	for _, t := range replaced {
+		topics[t.Name], expected = t, expected+len(t.Entries)
+	}
+	body, err := json.Marshal(topics)
+	if err != nil || expected == 0 {
+		return err
+	}
+	outcomes, silent := r.svc.peers.Everywhere(ctx, opRemoved, peer.Request{Mirror: st.Mirror, Return: body}, peer.StatusTimeout)
+	var all []removedEntry
+	for _, o := range outcomes {
+		var some []removedEntry
+		if err := json.Unmarshal(o.Return, &some); err != nil {
+			return err
+		}
+		all = append(all, some...)
+	}
+	all = inReplayOrder(all)
+	for _, e := range all {
+		list := &st.Unrecovered
+		switch scope := topics[e.Topic].Replay.Scope; {
+		case e.Older && e.Replayed:
+			continue
+		case e.Older:
+			list = &st.ToReview
+		case scope == meta.ReplayNone:
+			list = &st.Rewritten
+		case e.Replayed:
+			list = &st.Replayed
+		case scope == meta.ReplayReview:
+			list = &st.Withheld
+		}
+		*list = append(*list, e.SavedTail)
+	}
+	if len(all) < expected { // with all nodes up, they have been purged
+		st.Unsearched = verdict.Names(downBrokers(r.svc.env.Node.Image()))
+		if silent != nil {
+			st.Unsearched = verdict.Brief(silent.Error())
+		}
+	}
+	return nil
+}
+
+// inReplayOrder keeps one copy of each entry, which is a replayed one if there is any.
+func inReplayOrder(all []removedEntry) []removedEntry {
+	rank := map[bool]int{true: 1}
+	compare := func(a, b removedEntry) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), rank[a.Successor]-rank[b.Successor],
+			cmp.Compare(a.Start, b.Start), cmp.Compare(a.To, b.To), cmp.Compare(a.Entry, b.Entry))
+	}
+	slices.SortFunc(all, func(a, b removedEntry) int { return cmp.Or(compare(a, b), rank[b.Replayed]-rank[a.Replayed]) })
+	return slices.CompactFunc(all, func(a, b removedEntry) bool { return compare(a, b) == 0 })
+}
+
+// warnOfUnreplayed returns a note if another replacement would take the place of one that still needs its replay.
+func (r *Restorer) warnOfUnreplayed(ctx context.Context, name string) []string {
+	st, err := r.Status(ctx, name)
+	if err != nil || len(st.Unrecovered) == 0 {
+		return nil
+	}
+	var entries []string
+	for _, t := range st.Unrecovered {
+		entries = append(entries, t.Entry)
+	}
+	return []string{fmt.Sprintf("The records that the previous restore removed have not been replayed. Replay them first if you "+
+		"want them, because afterwards that takes one command for each entry: %s.", verdict.Names(entries))}
+}

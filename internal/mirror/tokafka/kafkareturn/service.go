@@ -1,0 +1,184 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// Service is a node's part in returns.
+type Service struct {
+	env      *host.Env
+	peers    *peer.Router
+	leaders  *tasks.Dispatcher
+	worker   *tasks.Worker
+	plans    *planning.Service
+	drivers  *driving.Service
+	restorer *Restorer
+
+	lastPreviews lastPreviews
+
+	supervising sync.Once
+	wake        chan struct{}
+}
+
+// New returns the service and registers its operations. It is idle until Notice finds work.
+func New(
+	env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History,
+) *Service {
+	svc := &Service{
+		env: env, peers: peers, leaders: tasks.NewDispatcher(env, peers), worker: tasks.NewWorker(env),
+		wake: make(chan struct{}, 1),
+	}
+	svc.plans = planning.New(env, peers, routes, history)
+	svc.drivers = driving.New(env, peers, failback, routes, history)
+	svc.restorer = newRestorer(svc)
+	peers.Handle(tasks.OpTask, svc.worker.Serve)
+	peers.Handle(opConfirm, svc.serveConfirm)
+	peers.Handle(opTranslate, svc.serveTranslate)
+	peers.Handle(opTails, svc.serveTails)
+	peers.Handle(opSkipped, svc.serveSkipped)
+	peers.Handle(opStranded, svc.serveStranded)
+	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
+		st, err := svc.statusHere(p.Mirror)
+		if err != nil {
+			return nil, err
+		}
+		return tasks.EncodeOutcome(st)
+	})
+	return svc
+}
+
+func (svc *Service) mirror(name string) (*meta.MirrorRecord, error) {
+	e, ok := svc.env.Node.Image().Mirror(name)
+	if !ok {
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	return e.Record, nil
+}
+
+// Preview plans a return, or shows the plan in progress. It changes nothing.
+func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnPlan, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return status.ReturnPlan{}, err
+	}
+	if rec.Return.Active() {
+		return svc.plans.PreviewResume(ctx, rec, r)
+	}
+	if svc.isFinished(rec, r) {
+		return planning.PlanInProgress(rec), nil
+	}
+	plan, err := svc.plans.Preview(ctx, rec, r)
+	if err == nil { // a choice of modes is no obstacle if the recommended ones would work
+		svc.lastPreviews.note(name, status.LastPreview{At: svc.env.Node.Now()}, cmp.Or(plan.Recommendation, &plan).Blockers)
+	}
+	return plan, err
+}
+
+// Start records a confirmed plan, or resumes the one in progress. The return continues in the background.
+func (svc *Service) Start(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
+	return svc.start(ctx, returning, name, confirmation{plan: r.Plan, adminConfig: r.AdminConfig, accept: r.Accept,
+		isFinished: func(rec *meta.MirrorRecord) bool { return svc.isFinished(rec, r) },
+		planAgain:  func(rec *meta.MirrorRecord) (*meta.Return, error) { return svc.plans.PlanReturn(ctx, rec, r) },
+		resume:     func(rec *meta.MirrorRecord) (amendment, error) { return svc.resume(ctx, rec, r) },
+	})
+}
+
+// isFinished reports whether a request repeats a return that has completed.
+func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
+	writable, partly, err := localstate.Returnable(svc.env.Node.Image(), rec)
+	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning &&
+		planning.CheckResume(rec, r) == nil &&
+		!slices.ContainsFunc(writable, func(t string) bool { return host.Selects(r.Topics, t) }) &&
+		!slices.ContainsFunc(partly, func(t string) bool { return rec.Return.Topic(t) != nil })
+}
+
+// resume applies the options that can change while a return is in progress.
+func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (amendment, error) {
+	moves, err := svc.plans.ResumesWithClients(ctx, rec, r)
+	return func(now *meta.MirrorRecord) error {
+		ret := now.Return
+		ret.CopyOnly, ret.TimeoutMs = r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
+		ret.MoveClients = ret.MoveClients || moves && ret.Phase.IsBeforeCutover()
+		if r.CopyOnly && driving.IsHandingOver(ret) {
+			driving.CancelHandover(ret)
+		}
+		ret.Topics = driving.AllowExpiry(ret.Topics, r.AllowExpiry)
+		return planning.CheckResume(now, r)
+	}, err
+}
+
+// Abort reopens this cluster and restores Kafka's settings, in the background.
+func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
+	return svc.amend(ctx, returning, name, r.AdminConfig, func(now *meta.MirrorRecord) error {
+		if err := writeback.RequestAbort(now.Return, r.Force); err != nil {
+			return fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
+		}
+		return nil
+	})
+}
+
+// Fence denies writes at Kafka to the topics that have been promoted here.
+func (svc *Service) Fence(ctx context.Context, name string, r status.FenceRequest) ([]string, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return nil, err
+	}
+	var topics []string
+	image := svc.env.Node.Image()
+	for t := range image.TopicsByName() {
+		if p, _ := image.Partition(t.ID, 0); p != nil && p.Writable && p.Mirror != nil && p.Mirror.Name == name {
+			topics = append(topics, t.Record.Name)
+		}
+	}
+	return aclfence.Impose(ctx, svc.env, rec, topics, r)
+}
+
+// Unfence removes the ACL fence from Kafka.
+func (svc *Service) Unfence(ctx context.Context, name string, r status.UnfenceRequest) ([]string, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return nil, err
+	}
+	return aclfence.Unfence(ctx, svc.env, rec, r)
+}
+
+// Undisturbed rejects an operation on topics, or on all if none is named, that are being returned.
+func (svc *Service) Undisturbed(topics []string) error {
+	for e := range svc.env.Node.Image().Mirrors() {
+		ret := e.Record.Return
+		if ret.Active() && (len(topics) == 0 || slices.ContainsFunc(topics, func(t string) bool { return ret.Topic(t) != nil })) {
+			return host.NotReturning(e.Record)
+		}
+	}
+	return nil
+}
+
+// SaveTail copies the records that only the old source has into the vault. It only reads from Kafka.
+func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTailRequest) (status.SavedTails, error) {
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return status.SavedTails{}, err
+	}
+	return svc.plans.SaveTail(ctx, rec, r)
+}
+
+// Operations between brokers.
+const (
+	opStatus  = "return-status"
+	opConfirm = "return-confirm"
+)

@@ -1,0 +1,94 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/vault"
+)
+
+// firstSkipped returns, for each appended partition in which groups have skipped records, the lowest
+// offset that one of them had at Kafka.
+func firstSkipped(ret *meta.Return) map[types.TopicPartition]types.Offset {
+	first := map[types.TopicPartition]types.Offset{}
+	for _, e := range ret.GroupEffects {
+		t, tp := ret.Topic(e.Topic), types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+		if e.Skips == 0 || t == nil || t.Mode != meta.ModeAppend {
+			continue
+		}
+		if lowest, found := first[tp]; !found || e.KafkaOffset < lowest {
+			first[tp] = e.KafkaOffset
+		}
+	}
+	return first
+}
+
+// skippedTails returns the parts of this node's saved tails that groups have skipped.
+func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails []savedTail) {
+	first, image := firstSkipped(ret), svc.env.Node.Image()
+	for _, e := range entries {
+		from, skipped := first[types.TopicPartition{Topic: e.Topic, Partition: e.Partition}]
+		t := ret.Topic(e.Topic)
+		if !skipped || e.Cause != vault.CauseSourceTail || e.TopicID != t.ID {
+			continue
+		}
+		plan := t.Partitions[e.Partition]
+		unmirrored := plan.Tail
+		if len(plan.Map) > 0 { // an aborted return may have written after an earlier tail
+			unmirrored = min(unmirrored, plan.Map[0].Above)
+		}
+		from = max(from, unmirrored, e.From)
+		if from >= e.To || e.To > plan.End {
+			continue
+		}
+		tail := status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: from, To: e.To, Entry: e.ID,
+			Records: min(e.Records, int64(e.To-from))}
+		local, known := image.TopicByName(e.Topic)
+		tail.Compacted = !known || svc.env.Config.Topic(local.Record.Configs).Compact
+		delivered := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered })
+		tails = append(tails, savedTail{SavedTail: tail, Replayed: delivered})
+	}
+	return tails
+}
+
+func (svc *Service) serveSkipped(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
+	rec, err := svc.mirror(r.Mirror)
+	if err != nil || rec.Return == nil {
+		return nil, err
+	}
+	entries, err := svc.env.Vault.List()
+	if err != nil {
+		return nil, err
+	}
+	return tasks.EncodeOutcome(svc.skippedTails(rec.Return, entries))
+}
+
+// addSkipped adds the skipped records that no node has delivered or purged.
+func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus) error {
+	rec, err := svc.mirror(st.Mirror)
+	if err != nil || rec.Return == nil || len(firstSkipped(rec.Return)) == 0 {
+		return err
+	}
+	outcomes, err := svc.peers.Everywhere(ctx, opSkipped, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
+	if err != nil {
+		st.Unsearched = cmp.Or(st.Unsearched, verdict.Brief(err.Error()))
+	}
+	var all []savedTail
+	for _, o := range outcomes {
+		var tails []savedTail
+		if err := json.Unmarshal(o.Return, &tails); err != nil {
+			return err
+		}
+		all = append(all, tails...)
+	}
+	st.Skipped = unreplayed(all)
+	return nil
+}

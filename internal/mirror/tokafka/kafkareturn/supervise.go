@@ -1,0 +1,125 @@
+package kafkareturn
+
+import (
+	"context"
+	"reflect"
+	"time"
+
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+)
+
+const (
+	superviseInterval = time.Second
+	fenceRetry        = 5 * time.Second
+)
+
+// Notice is called with a mirror's record whenever it may have changed. It does not block.
+func (svc *Service) Notice(rec *meta.MirrorRecord) {
+	if rec.Return == nil && rec.SourceRestore == nil && rec.SourceFence == nil {
+		return
+	}
+	svc.supervising.Do(func() {
+		svc.env.Start(svc.supervise)
+		svc.env.Start(svc.confirmEntries)
+	})
+	select {
+	case svc.wake <- struct{}{}:
+	default:
+	}
+}
+
+// routine is work for one version of a return, or for one abandoned fence.
+type routine struct {
+	version any
+	// revision is that of the mirror's record when the routine was started.
+	revision meta.Revision
+	run      func(context.Context)
+	stop     func()
+	done     chan struct{}
+}
+
+// hasEnded reports whether the routine has returned.
+func (r routine) hasEnded() bool {
+	select {
+	case <-r.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// isOutdated reports whether a routine must give way to the one that is due. A return that halts
+// and is resumed has its earlier version again, and the halt may not have been noticed in between.
+// ended must have been read before due, which otherwise may lack the routine's last change.
+func (r routine) isOutdated(due routine, ended bool) bool {
+	return ended && r.revision != due.revision || !reflect.DeepEqual(r.version, due.version)
+}
+
+// supervise keeps this node's routines in line with the metadata. Any change to a return,
+// including the driver's own step to the next phase, replaces its driver.
+func (svc *Service) supervise() {
+	running := map[string]routine{}
+	defer svc.worker.CloseSessions(func(string) bool { return true })
+	for ctx := svc.env.Ctx; ctx.Err() == nil; _, _ = clock.Wait(ctx, superviseInterval, svc.wake) {
+		ended := map[string]bool{}
+		for key, r := range running {
+			ended[key] = r.hasEnded()
+		}
+		due := svc.due(svc.env.Node.Image())
+		for key, r := range running {
+			if r.isOutdated(due[key], ended[key]) {
+				r.stop()
+				delete(running, key)
+			} else {
+				r.version = due[key].version // equal pointers are compared at no cost
+				running[key] = r
+			}
+		}
+		for key, r := range due {
+			if _, ok := running[key]; !ok {
+				ctx, cancel := context.WithCancel(ctx)
+				r.done = make(chan struct{})
+				r.stop = func() { cancel(); <-r.done }
+				running[key] = r
+				svc.env.Start(func() { defer close(r.done); r.run(ctx) })
+			}
+		}
+		svc.worker.CloseSessions(func(mirror string) bool {
+			rec, err := svc.mirror(mirror)
+			return err != nil || rec.Writing() == nil
+		})
+	}
+}
+
+func (svc *Service) due(image *meta.Image) map[string]routine {
+	due := map[string]routine{}
+	if localstate.ControllerOf(image) != svc.env.Node.NodeID() {
+		return due
+	}
+	for e := range image.Mirrors() {
+		if ret := e.Record.Writing(); ret != nil {
+			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
+				svc.drivers.Drive(ctx, e)
+			}}
+		}
+		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
+			due["fence/"+e.ID] = routine{version: f.ID, revision: e.ModRevision, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}
+		}
+	}
+	return due
+}
+
+func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {
+	for {
+		_, err := aclfence.Cancel(ctx, svc.env, mirror, id)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		svc.env.Logger.Error("cannot remove the ACL fence of an interrupted switchover yet", "mirror", mirror, "err", err)
+		host.Sleep(ctx, fenceRetry)
+	}
+}

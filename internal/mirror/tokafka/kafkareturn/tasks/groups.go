@@ -1,0 +1,145 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/source"
+)
+
+// LocalGroup is a group with offsets on returned topics.
+type LocalGroup struct {
+	Name string
+	// Active is set if it has members, or offsets in an open transaction.
+	Active  bool
+	Offsets []source.GroupPosition
+}
+
+// groupsHere lists the groups that this broker coordinates. The task's topics are sorted.
+func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []LocalGroup, err error) {
+	if _, err := env.Groups.ClampAt(ctx, nil, t.Offices); err != nil { // lowers nothing; waits until all groups are loaded
+		return nil, err
+	}
+	listed, code := env.GroupTable.List(ctx, nil, nil)
+	for _, l := range listed {
+		entries, failed := env.GroupTable.Offsets(ctx, l.Group)
+		code = cmp.Or(code, failed)
+		g := LocalGroup{Name: l.Group, Active: l.State != group.Empty && l.State != group.Dead}
+		for _, e := range entries {
+			if _, ok := slices.BinarySearch(t.Topics, e.Topic); ok {
+				g.Active = g.Active || e.Unstable
+				g.Offsets = append(g.Offsets, source.GroupPosition{TopicPartition: e.TopicPartition, Offset: e.Offset, Metadata: e.Metadata})
+			}
+		}
+		if len(g.Offsets) > 0 {
+			groups = append(groups, g)
+		}
+	}
+	if code != errcode.None {
+		return nil, code
+	}
+	return groups, nil
+}
+
+// GroupSet is the cluster's groups with offsets on returned topics.
+type GroupSet struct {
+	Moving                                     []LocalGroup
+	Names, Filtered, ActiveHere, ActiveAtKafka []string
+	// AtKafka are all of Kafka's groups, and expiring the moving ones whose offsets expire by
+	// the time at which they became empty.
+	AtKafka, Expiring []string
+	// Shares are the share groups among the moving ones, and SharesAtKafka among Kafka's.
+	Shares, SharesAtKafka []string
+	// Occupied are the listings of ActiveAtKafka.
+	Occupied []source.GroupListing
+}
+
+// FindGroups lists the groups with offsets on sorted topics here, and Kafka's groups.
+func (d *Dispatcher) FindGroups(
+	ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string,
+) (set GroupSet, err error) {
+	filter, err := mirrorconfig.NewFilter(rec)
+	if err != nil {
+		return set, err
+	}
+	var found Report
+	err = d.peers.WithCoordinators(func(offices []coordinator.Office) (err error) {
+		found, err = d.Dispatch(ctx, rec.Name, Task{Kind: Groups, Topics: topics, Offices: offices}, nil)
+		return err
+	})
+	if err != nil {
+		return set, err
+	}
+	slices.SortFunc(found.Groups, func(a, b LocalGroup) int { return strings.Compare(a.Name, b.Name) })
+	for _, g := range found.Groups {
+		if !filter.Group(g.Name) {
+			set.Filtered = append(set.Filtered, g.Name)
+			continue
+		}
+		if set.Moving, set.Names = append(set.Moving, g), append(set.Names, g.Name); g.Active {
+			set.ActiveHere = append(set.ActiveHere, g.Name)
+		}
+		if g.Offsets[0].Metadata == group.ShareStart {
+			set.Shares = append(set.Shares, g.Name)
+		}
+	}
+	if _, err := kafka.Metadata(ctx, []string{}); err != nil {
+		return set, err
+	}
+	listed, err := kafka.Groups(ctx)
+	for _, l := range listed {
+		set.AtKafka = append(set.AtKafka, l.ID)
+		if l.IsShare() {
+			set.SharesAtKafka = append(set.SharesAtKafka, l.ID)
+		}
+		if _, moves := slices.BinarySearch(set.Names, l.ID); !moves || l.IsShare() != namelist.Has(set.Shares, l.ID) {
+			continue
+		}
+		if kafkastate.IsActive(l) {
+			set.ActiveAtKafka, set.Occupied = append(set.ActiveAtKafka, l.ID), append(set.Occupied, l)
+		}
+		if l.ProtocolType != "" && (l.Type == "" || strings.EqualFold(l.Type, "classic")) {
+			set.Expiring = append(set.Expiring, l.ID)
+		}
+	}
+	return set, err
+}
+
+// Idle fails while a group has members on either side.
+func (set GroupSet) Idle() error {
+	if len(set.ActiveHere) > 0 {
+		return fmt.Errorf("stop the consumers of these groups on Tidemark: %s", verdict.Names(set.ActiveHere))
+	}
+	if len(set.ActiveAtKafka) > 0 {
+		return fmt.Errorf("stop the consumers of these groups on Kafka, or wait for their sessions to time out: %s",
+			verdict.Names(set.ActiveAtKafka))
+	}
+	return nil
+}
+
+// Translated returns the groups' offsets as Kafka is to have them, in order.
+func (set GroupSet) Translated(ret *meta.Return) (offsets []meta.RestoredOffset) {
+	for _, g := range set.Moving {
+		for _, o := range g.Offsets {
+			if partitions := ret.Topic(o.Topic).Partitions; int(o.Partition) < len(partitions) {
+				offsets = append(offsets, meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition,
+					Offset: max(partitions[o.Partition].Map.Position(o.Offset), partitions[o.Partition].Trim), Metadata: o.Metadata})
+			}
+		}
+	}
+	slices.SortFunc(offsets, planrecord.CompareOffsets)
+	return offsets
+}

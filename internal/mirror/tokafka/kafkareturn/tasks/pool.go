@@ -1,0 +1,106 @@
+package tasks
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/source"
+)
+
+// Lanes is how many partitions a broker works on at once. It bounds memory and connections.
+const Lanes = writeback.Lanes
+
+// pool holds a broker's connections to Kafka.
+type pool struct {
+	env   *host.Env
+	to    Connection
+	lanes [Lanes]lane
+}
+
+// lane has its own client, because Kafka serves a connection's requests one at a time.
+type lane struct {
+	client                                source.Writer
+	localBytes, comparedBytes, kafkaBytes []byte
+}
+
+func newPool(env *host.Env, to Connection) (*pool, error) {
+	first, err := env.DialWriter(to.Bootstrap, to.Config, to.ClusterID)
+	if err != nil {
+		return nil, err
+	}
+	p := &pool{env: env, to: to, lanes: [Lanes]lane{{client: first}}}
+	for i := 1; i < Lanes; i++ {
+		p.lanes[i].client = env.OpenWriter(first.Config(), to.ClusterID)
+	}
+	return p, nil
+}
+
+func (p *pool) close() {
+	if p != nil {
+		for i := range p.lanes {
+			p.lanes[i].client.Close()
+		}
+	}
+}
+
+// visit calls f for each of a job's partitions, and publishes the results.
+func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
+	if len(j.Parts) == 0 {
+		return nil
+	}
+	view, err := kafkastate.ReadView(ctx, p.lanes[0].client, TopicsOf(j.Parts))
+	if err != nil {
+		return err
+	}
+	bounds := view.Bounds(ctx, p.lanes[0].client, PartitionsIn(j.Parts))
+	j.update(func(r *Report) { r.Results = make([]Result, len(j.Parts)) })
+	var next atomic.Int64
+	var work sync.WaitGroup
+	for n := range min(Lanes, len(j.Parts)) {
+		for _, b := range view.Brokers {
+			p.lanes[n].client.SetBroker(b)
+		}
+		work.Go(func() {
+			for i := next.Add(1) - 1; int(i) < len(j.Parts) && ctx.Err() == nil; i = next.Add(1) - 1 {
+				tp := j.Parts[i].TopicPartition
+				v := &visit{
+					ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp],
+					result: Result{TopicPartition: tp},
+				}
+				if j.Revision != 0 {
+					v.fetchBytes = int32(readBackBytes / len(j.Parts))
+				}
+				v.publish = func() { j.update(func(r *Report) { r.Results[i] = v.result }) }
+				if err := guarded(v, f); err != nil {
+					v.result.Error, v.result.Permanent, v.result.Code = err.Error(), halts.IsPermanent(err), halts.Code(err)
+				}
+				v.publish()
+			}
+		})
+	}
+	work.Wait()
+	return ctx.Err()
+}
+
+// guarded keeps a defect from crashing the primary again each time the return resumes.
+func guarded(v *visit, f func(*visit) error) (err error) {
+	defer haltOnPanic(&err)
+	if v.bounds != nil && v.bounds.Err != nil {
+		return v.bounds.Err
+	}
+	defer v.readBack.discard()
+	return f(v)
+}
+
+// haltOnPanic must be deferred.
+func haltOnPanic(err *error) {
+	p := recover()
+	if p != nil {
+		*err = halts.Outdatedf("internal error: %v", p)
+	}
+}

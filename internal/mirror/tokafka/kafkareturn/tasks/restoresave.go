@@ -1,0 +1,98 @@
+package tasks
+
+import (
+	"errors"
+	"io"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/vault"
+)
+
+// saveNewerAtSource saves what the source's partition has and the staged one does not.
+func (v *visit) saveNewerAtSource() (err error) {
+	if v.bounds == nil || v.view.Topics[v.Topic].ID != v.Newer.Topic {
+		return errors.New("the topic has been deleted at the source meanwhile")
+	}
+	var staged logcopy.Log
+	if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
+		staged, err = v.openLocal()
+		if err != nil {
+			return err
+		}
+	}
+	v.ID, staged.Start = v.Newer.Topic, max(staged.Start, v.Newer.Start)
+	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged)
+}
+
+// saveNewerHere saves what a local log has outside the restored range or, if Newer.End is set, from Newer.From up to that.
+func (v *visit) saveNewerHere() error {
+	local, err := v.openLocal()
+	if err != nil {
+		return err
+	}
+	held := local // a read replaces the bytes of the previous one
+	held.Read = func(from types.Offset) ([]byte, error) {
+		raw, err := local.Read(from)
+		v.localBytes = nil
+		return raw, err
+	}
+	if v.Newer.End > 0 {
+		return v.saveRange(vault.CauseSourceTail, held, v.Newer.From, v.Newer.End)
+	}
+	if err := v.saveRange(vault.CauseSourceOnly, held, held.Start, v.Newer.Start); err != nil {
+		return err
+	}
+	return v.saveNewer(held, held)
+}
+
+// saveRange saves the records between two offsets, and the markers of their transactions.
+func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset) error {
+	if to <= l.Start {
+		return nil
+	}
+	straddling, err := logcopy.FindStraddling(l, min(to, l.End))
+	if err != nil {
+		return err
+	}
+	l.Start, l.End = max(l.Start, from), straddling.End
+	_, err = v.keep(cause, l, func(w io.Writer) error { return logcopy.ExportMissing(w, l, logcopy.Log{}, straddling) })
+	return err
+}
+
+func (v *visit) saveNewer(from, restored logcopy.Log) error {
+	what, tail := v.Newer, from
+	tail.Start = max(from.Start, what.From)
+	if what.Saved.From <= tail.Start && what.Saved.To > 0 {
+		tail.Start = max(from.Start, what.Saved.To)
+	} else {
+		straddling, err := logcopy.FindStraddling(from, what.From)
+		if err != nil {
+			return err
+		}
+		from.End = min(from.End, straddling.End)
+		if _, err := v.keep(vault.CauseSourceOnly, from, func(w io.Writer) error {
+			return logcopy.ExportMissing(foreignBatches{w, what.Own}, from, restored, straddling)
+		}); err != nil {
+			return err
+		}
+	}
+	_, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.Export(foreignBatches{w, what.Own}, tail) })
+	return err
+}
+
+// foreignBatches takes one batch per write, and drops those of a restore's own producers.
+type foreignBatches struct {
+	io.Writer
+	own writeback.Producers
+}
+
+func (w foreignBatches) Write(raw []byte) (int, error) {
+	if h, err := batch.ParseHeader(raw); err != nil || w.own != 0 && w.own.Owns(h.ProducerID) {
+		return len(raw), err
+	}
+	return w.Writer.Write(raw)
+}

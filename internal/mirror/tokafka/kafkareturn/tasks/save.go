@@ -1,0 +1,75 @@
+package tasks
+
+import (
+	"io"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/vault"
+)
+
+// save puts Kafka's tail in the vault, with every other record that the return deletes there
+// and that the local log does not hold.
+func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers) error {
+	b := v.bounds
+	if b.End != plan.End {
+		return halts.MovedSincePlan(plan.End, b.End)
+	}
+	if planrecord.Deletes(mode, plan) {
+		local.End = v.marks.HighWatermark
+		straddling, err := logcopy.FindStraddling(v.kafkaLog(b.Start, b.End), plan.Tail)
+		if err != nil {
+			return err
+		}
+		older := v.kafkaLog(b.Start, straddling.End)
+		if _, err := v.keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
+			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, straddling)
+		}); err != nil {
+			return err
+		}
+	}
+	return v.saveTail(plan.Tail, b.End)
+}
+
+// saveTail saves a range of Kafka's log, and notes which of Kafka's topics holds it.
+func (v *visit) saveTail(from, to types.Offset) error {
+	if v.bounds == nil {
+		return nil
+	}
+	tail := v.kafkaLog(max(from, v.bounds.Start), to)
+	id, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.Export(w, tail) })
+	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
+		return err
+	}
+	return v.env.VaultWriter.NoteAtKafka(id, vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID})
+}
+
+// archive saves a local log before it is replaced. Followers do so only if Kafka may not keep all of it.
+func (v *visit) archive(topic *meta.ReturnTopic, plan meta.ReturnPartition, local logcopy.Log) error {
+	if v.Follower != nil && !topic.MayExpire && v.bounds.Start <= plan.Map.Position(local.Start) {
+		return nil
+	}
+	_, err := v.keep(vault.CauseReturned, local, func(w io.Writer) error { return logcopy.Export(w, local) })
+	return err
+}
+
+// keep makes a vault entry of what fill writes from a log. The id is empty if that is nothing.
+func (v *visit) keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) error) (string, error) {
+	if from.Start >= from.End {
+		return "", nil
+	}
+	id, err := v.env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause,
+		Note: "Kafka cluster " + v.view.ClusterID,
+		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.env.Node.Now(),
+	}, fill)
+	if id != "" {
+		v.result.Entries = append(v.result.Entries, id)
+	}
+	return id, err
+}

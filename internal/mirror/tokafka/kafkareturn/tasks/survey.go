@@ -1,0 +1,114 @@
+package tasks
+
+import (
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/mirror/tokafka/renumber"
+	"tidemark/internal/mirror/txn/opentxns"
+)
+
+// surveyAttempts bounds how often a survey starts over because retention has overtaken it.
+const surveyAttempts = 3
+
+// survey compares the two logs, and then either saves Kafka's tail or measures the backlog.
+func (v *visit) survey(save bool) error {
+	for attempt := 1; ; attempt++ {
+		local, err := v.openLocal()
+		if err != nil {
+			return err
+		}
+		err = v.surveyLog(local, save)
+		if l := v.partition.Log(); err == nil || l == nil || l.View().LogStart == local.Start || attempt == surveyAttempts {
+			return err
+		}
+	}
+}
+
+func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
+	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.marks.Size, At: v.env.Node.Now()}
+	var kafka logcopy.Log
+	var renumbered *renumber.Table
+	if b := v.bounds; b != nil {
+		s.KafkaStart, s.KafkaEnd, s.Undecided = b.Start, b.High, b.Stable < b.End
+		kafka = v.kafkaLog(b.Start, b.High)
+		renumbered, err = v.findTail(s, kafka, local)
+		if err != nil {
+			return err
+		}
+		tail, err := logcopy.Measure(kafka, s.Tail)
+		if err != nil {
+			return err
+		}
+		s.TailRecords, s.TailBytes, s.TailTransactional = tail.Records, tail.Bytes, tail.Transactional
+		s.Writers.Plain = tail.Records > 0
+		if tail.Transactional && !save {
+			if s.Writers, err = tailWriters(kafka, s.Tail); err != nil {
+				return err
+			}
+		}
+		if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); s.Mirrored > 0 && opentxns.HasKept(rec) && !save {
+			if s.CommittedHere, err = v.isCommittedOnlyHere(rec, kafka, local, s.Mirrored); err != nil {
+				return err
+			}
+		}
+	}
+	if v.result.Survey = s; save {
+		return v.saveTail(s.Tail, s.KafkaEnd)
+	}
+	from := max(s.Shared(), local.Start)
+	if v.Rebuild {
+		from = local.Start
+	}
+	if s.Backlog, err = logcopy.Measure(local, from); err != nil || v.Final == nil {
+		return err
+	}
+	t, ok := v.env.Node.Image().Topic(v.ID)
+	if !ok {
+		return halts.ErrDeletedHere
+	}
+	if err := v.surveyAges(s, local, from); err != nil {
+		return err
+	}
+	settings := v.env.Config.Topic(t.Record.Configs)
+	o := logcopy.Outlook{Here: retentionOf(settings), Kafka: *v.Final, Now: v.env.Node.Now(), From: from, Map: s.Map, BatchBytes: batchBytes(settings)}
+	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
+		o.Identical = min(s.Mirrored, s.Tail)
+	}
+	forecast, err := logcopy.Forecast(kafka, local, o)
+	s.Forecast = &forecast
+	if err == nil && renumbered != nil {
+		err = checkRenumberedStart(s, renumbered)
+	}
+	if err == nil && s.Backlog.Gaps > 0 && from == local.Start {
+		forecast.Sparse, err = logcopy.FindSparse(local, o.Now)
+	}
+	if err == nil && forecast.Sparse > 0 {
+		forecast.Dense, err = logcopy.MeasureWork(local, forecast.Sparse+1, o.BatchBytes)
+	}
+	return err
+}
+
+func retentionOf(t config.Topic) writeback.Retention {
+	return writeback.NewRetention(t.Compact, t.Delete, t.RetentionMs, t.RetentionBytes)
+}
+
+// history says how far the logs are known to have agreed, by the failover or an aborted return.
+func (v *visit) history(s *writeback.Survey) logcopy.History {
+	image := v.env.Node.Image()
+	rec, _ := image.Partition(v.ID, v.Partition)
+	if rec != nil && len(rec.Promotions) > 0 &&
+		host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.Topics[v.Topic].ID) {
+		if last := rec.Promotions[len(rec.Promotions)-1]; last.SourceClusterID == v.view.ClusterID {
+			s.Mirrored = last.LogEnd
+		}
+	}
+	if e := v.Earlier; e != nil && e.Begin <= s.KafkaEnd {
+		s.Map = e.Map
+		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift()}
+	}
+	return logcopy.History{Trusted: s.Mirrored}
+}

@@ -1,0 +1,69 @@
+package tasks
+
+import (
+	"maps"
+	"slices"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/logcopy"
+)
+
+// tailWriters finds out who wrote Kafka's log from an offset on.
+func tailWriters(kafka logcopy.Log, from types.Offset) (w writeback.TailWriters, err error) {
+	committed, open := map[types.ProducerID]bool{}, map[types.ProducerID]bool{}
+	err = logcopy.EachBatch(kafka, from, func(h *batch.Header, raw []byte) error {
+		switch {
+		case h.RecordsCount == 0:
+		case h.IsControl():
+			marker, err := batch.ParseMarker(raw)
+			delete(open, h.ProducerID)
+			if err == nil && marker.Kind == batch.Commit {
+				committed[h.ProducerID] = true
+				w.Add(writeback.TailWriters{FirstCommitAt: h.MaxTimestamp})
+			}
+			return err
+		case h.IsTransactional():
+			open[h.ProducerID] = true
+		default:
+			w.Plain = true
+		}
+		return nil
+	})
+	maps.Copy(committed, open)
+	w.Producers = slices.Sorted(maps.Keys(committed))
+	return w, err
+}
+
+// findWriters covers both logs, either of which may be missing. It fetches only what the local one does not have.
+func (v *visit) findWriters(here, atKafka types.Offset) error {
+	var all writeback.TailWriters
+	image := v.env.Node.Image()
+	if rec, _ := image.Partition(v.ID, v.Partition); rec != nil {
+		local, err := v.openLocal()
+		if err == nil {
+			all, err = tailWriters(local, max(here, local.Start))
+		}
+		if err != nil {
+			return err
+		}
+		isCopy := v.bounds != nil && localstate.IsSameTopic(image, v.ID, v.view.Topics[v.Topic].ID)
+		if !isCopy {
+			v.result.OnlyHere = int64(max(0, local.End-max(here, local.Start)))
+		}
+		if isCopy && local.Start <= max(atKafka, v.bounds.Start) {
+			atKafka = max(atKafka, local.End)
+		}
+	}
+	if b := v.bounds; b != nil {
+		rest, err := tailWriters(v.kafkaLog(b.Start, b.High), max(atKafka, b.Start))
+		if err != nil {
+			return err
+		}
+		all.Add(rest)
+	}
+	v.result.Writers = &all
+	return nil
+}

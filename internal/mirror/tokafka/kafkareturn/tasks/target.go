@@ -1,0 +1,187 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/source"
+)
+
+const (
+	// TransactionalPrefix begins every transactional id of a return.
+	TransactionalPrefix = "tidemark-return-"
+)
+
+// target implements logcopy.Kafka.
+type target struct {
+	*visit
+	ret       *meta.Return
+	producers writeback.Producers
+	// standIns are used unless ret.Direct is set. The last one is not initialized.
+	standIns []*source.Transactor
+	began    bool
+
+	stream *source.Stream
+	// markersInFlight is set if the stream has sent a marker since its last Wait.
+	markersInFlight bool
+}
+
+func newTarget(v *visit, ret *meta.Return, producers writeback.Producers) *target {
+	stream := v.client.Stream(v.ctx, v.view.Leader(v.TopicPartition), v.TopicPartition)
+	return &target{visit: v, ret: ret, producers: producers, stream: stream}
+}
+
+func (t *target) leader() types.BrokerID { return t.view.Leader(t.TopicPartition) }
+
+func (t *target) Log() (logcopy.Log, error) {
+	t.bounds = t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+	return t.settledLog()
+}
+
+func (t *target) Send(raw []byte, at types.Offset) error {
+	h, err := batch.ParseHeader(raw)
+	if err = cmp.Or(err, t.leading()); err != nil {
+		return err
+	}
+	name := ""
+	if h.IsTransactional() && t.ret.Direct {
+		name = TransactionalPrefix + t.ret.ID // only authorized, never initialized
+	} else if h.IsTransactional() {
+		s, err := t.standIn(h.ProducerID)
+		if s == nil {
+			return cmp.Or(err, errStandInLost)
+		}
+		name = s.Name
+	}
+	if !t.markersInFlight {
+		if err := t.readBack.advance(t.fetch, t.stream.Stored); err != nil {
+			return err
+		}
+	}
+	t.readBack.unverified += len(raw)
+	return t.stream.Produce(name, raw, at)
+}
+
+func (t *target) SendMarker(m batch.Marker) error {
+	if err := t.leading(); err != nil {
+		return err
+	}
+	t.markersInFlight = true
+	return t.stream.AppendMarker(m)
+}
+
+func (t *target) Wait() error {
+	err := t.stream.Wait()
+	if err != nil && t.markersInFlight {
+		t.awaitLateMarkers(err, math.MaxInt64)
+	}
+	t.markersInFlight = false
+	return err
+}
+
+// awaitLateMarkers follows a failure after which Kafka may still append markers, up to an offset.
+func (t *target) awaitLateMarkers(failure error, end types.Offset) {
+	var quiet time.Duration
+	if errors.Is(failure, source.ErrTimeout) { // a stalled disk can hold the request up for long
+		quiet = t.client.Config().RequestTimeout
+	}
+	awaitStill(t.ctx, end, quiet, func() *source.Bounds {
+		return t.client.Bounds(t.ctx, t.leader(), []types.TopicPartition{t.TopicPartition})[t.TopicPartition]
+	})
+}
+
+func (t *target) DeleteBefore(o types.Offset) error {
+	err := t.client.DeleteRecords(t.ctx, t.leader(), t.TopicPartition, o)
+	if t.ret.IsUndoing() && source.CodeOf(err) == errcode.PolicyViolation { // after padExposed, only a new topic can be padded
+		return &logcopy.Stop{Reason: logcopy.Interference, Detail: "cannot delete the padding under the topic's cleanup.policy: " + err.Error()}
+	}
+	return err
+}
+
+func (t *target) Owns(id types.ProducerID) (bool, error) {
+	if owned := t.producers.Owns(id); owned || t.ret.Direct || id < 0 {
+		return owned, nil
+	}
+	s, err := t.standIn(id)
+	return s != nil, err
+}
+
+func (t *target) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+	if !t.ret.Direct {
+		return t.beginCoordinated(l)
+	}
+	id, epoch := l.NextProducer(t.producers)
+	return id, epoch, nil
+}
+
+func (t *target) End(m batch.Marker) error {
+	if !t.ret.Direct {
+		return t.endCoordinated(m.ProducerID, m.Kind == batch.Commit)
+	}
+	return t.appendMarkers([]batch.Marker{m})
+}
+
+func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error) {
+	if !t.ret.Markers { // an empty transaction leaves one marker
+		id, _, err := t.beginCoordinated(l)
+		if err != nil {
+			return 0, err
+		}
+		return 1, t.endCoordinated(id, false)
+	}
+	at := l.Next
+	markers := make([]batch.Marker, min(n, writeback.FillersPerRequest))
+	for i := range markers {
+		markers[i] = logcopy.FillerMarker(l, t.producers, at+types.Offset(i))
+	}
+	err := t.appendMarkers(markers)
+	if err != nil && len(markers) > 1 {
+		t.awaitLateMarkers(err, at+types.Offset(len(markers)))
+	}
+	if err != nil || len(markers) == 1 {
+		return 1, err
+	}
+	// The response has one code for all markers of a producer, so a failure can hide behind a success.
+	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
+}
+
+// awaitStill waits until a log reaches end, has not grown for quiet, or stays unreadable. Kafka appends a request's
+// markers one by one, also after the client has timed out, and those of a retry would be added to them.
+func awaitStill(ctx context.Context, end types.Offset, quiet time.Duration, read func() *source.Bounds) {
+	const maxFailures = 3
+	grewAt := clock.Now(ctx)
+	for previous, failures := types.NoOffset, 0; ; {
+		switch now := read(); {
+		case now.Err != nil:
+			failures++
+		case now.End >= end:
+			return
+		case now.End > previous:
+			previous, grewAt = now.End, clock.Now(ctx)
+		case clock.Since(ctx, grewAt) >= quiet:
+			return
+		}
+		if failures == maxFailures || !host.Sleep(ctx, 2*halts.RetryPause) {
+			return
+		}
+	}
+}
+
+func (t *target) appendMarkers(markers []batch.Marker) error {
+	if err := t.leading(); err != nil {
+		return err
+	}
+	return t.client.AppendMarkers(t.ctx, t.leader(), t.TopicPartition, markers)
+}

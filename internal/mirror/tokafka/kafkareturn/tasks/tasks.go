@@ -1,0 +1,282 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+)
+
+// OpTask starts or polls a task. One long request would hold up the connection that also carries transaction markers.
+const OpTask = "return-task"
+
+// Tasks that need no return in progress.
+const (
+	Survey   = "survey"
+	SaveTail = "save-tail"
+	Groups   = "groups"
+	Count    = "count"
+	Clients  = "clients"
+	// A restore at the source measures its staged logs, and saves the source's and the standby's newer records.
+	Measure   = "measure"
+	SaveNewer = "save-newer"
+	SaveCopy  = "save-copy"
+	// MeasureOlder finds the start of a local log, and its size below Newer.End.
+	MeasureOlder = "measure-older"
+	// Expiry finds out which of Kafka's records a retention would delete.
+	Expiry = "expiry"
+	// Growth measures the work to copy what follows Newer.From.
+	Growth = "growth"
+	// Writers finds out who wrote the local log from the first of Positions on, and Kafka's from the second.
+	Writers = "writers"
+)
+
+// Tasks of a driver. Each first ends the broker's previous one.
+const (
+	Quiesce = "quiesce"
+	Save    = "save"
+	Pad     = "pad"
+	Sparse  = "sparse"
+	Clean   = "clean"
+	Copy    = "copy"
+	Verify  = "verify"
+	Prepare = "prepare-clients"
+	Fence   = "fence"
+	Drain   = "drain"
+	Unfence = "unfence"
+	Close   = "close"
+	Archive = "archive"
+	// Final reports the end of a fenced log as its only position, and Translate renumbers positions.
+	Final     = "final"
+	Translate = "translate"
+)
+
+// Connection says how to reach Kafka.
+type Connection struct {
+	ClusterID string
+	Bootstrap []string
+	Config    map[string]string
+}
+
+// ConnectionOf returns the connection with which an operation writes.
+func ConnectionOf(ret *meta.Return) Connection {
+	return Connection{ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Config: ret.ClientConfig}
+}
+
+// Task is work that every broker does for its share of the parts.
+type Task struct {
+	Kind string
+	// Revision is that of the mirror's record, for a driver's task.
+	Revision meta.Revision
+	// Driver identifies the task's driver, and Sequence numbers its tasks. Older releases send neither.
+	Driver   string
+	Sequence int
+	Kafka    Connection // only for a task without a return
+	Parts    []Part
+	Topics   []string
+	Offices  []coordinator.Office
+}
+
+// Part is a partition given to its leader, or to the follower that it names.
+type Part struct {
+	types.TopicPartition
+	ID       types.TopicID
+	Follower *types.BrokerID `json:",omitempty"`
+	// Ranges are to be counted, or saved by a follower.
+	Ranges  []writeback.Range     `json:",omitempty"`
+	Rebuild bool                  `json:",omitempty"`
+	Earlier *meta.ReturnPartition `json:",omitempty"`
+	Newer   *Newer                `json:",omitempty"`
+	// Series is set if Earlier is of a renumbered topic.
+	Series string `json:",omitempty"`
+	// Positions are local offsets to translate, and FinalEnd is the leader's log end for a follower that drains.
+	Positions []types.Offset `json:",omitempty"`
+	FinalEnd  types.Offset   `json:",omitempty"`
+	// Final is Kafka's retention after the return, if a survey is to include a forecast.
+	Final *writeback.Retention `json:",omitempty"`
+}
+
+type poll struct {
+	ID       string
+	Start    *Task
+	Progress bool
+}
+
+// Report is the outcome of a task so far.
+type Report struct {
+	Done    bool
+	Error   string
+	Results []Result
+	Groups  []LocalGroup
+	// Clients are connected, and Unprepared are those that a handover has not reached.
+	Clients, Unprepared []clients.Client
+	// VaultRoom is by broker, for vaults with a limit.
+	VaultRoom map[types.BrokerID]int64
+}
+
+// Result is the outcome for one partition. Its offsets are Kafka's.
+type Result struct {
+	types.TopicPartition
+	Broker                types.BrokerID    `json:"-"`
+	Counts                []writeback.Count `json:",omitempty"`
+	Error                 string            `json:",omitempty"`
+	Permanent             bool              `json:",omitempty"`
+	Code                  string            `json:",omitempty"` // of a permanent error
+	Expired               types.Offset      `json:",omitempty"`
+	Cleaned               bool              `json:",omitempty"` // no filler record is left
+	Displaced             bool              `json:",omitempty"` // fillers make records expire
+	Survey                *writeback.Survey `json:",omitempty"`
+	Entries               []string          `json:",omitempty"`
+	Copied, Verified, End types.Offset
+	Records               int64
+	Added                 int64 `json:",omitempty"`
+	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
+	DenseEnd  types.Offset   `json:",omitempty"`
+	Positions []types.Offset `json:",omitempty"`
+
+	// OnlyHere counts the offsets that Writers covers in the copy of a topic that Kafka has deleted.
+	OnlyHere int64                  `json:",omitempty"`
+	Writers  *writeback.TailWriters `json:",omitempty"`
+}
+
+// Failure sums up the partitions' errors. It is permanent once no partition can get further.
+func (r Report) Failure() error {
+	failed := slices.DeleteFunc(slices.Clone(r.Results), func(r Result) bool { return r.Error == "" })
+	if len(failed) == 0 {
+		return nil
+	}
+	first := failed[0]
+	if i := slices.IndexFunc(failed, func(r Result) bool { return !r.Permanent }); i >= 0 {
+		first = failed[i]
+	} else if i := slices.IndexFunc(failed, func(r Result) bool { return halts.Spoils(r.Code) }); i >= 0 {
+		first = failed[i]
+	}
+	err := fmt.Errorf("%s: %s", first.TopicPartition, first.Error)
+	if len(failed) > 1 {
+		err = fmt.Errorf("%w (%d partitions in all)", err, len(failed))
+	}
+	if first.Permanent {
+		return halts.Errorf(halts.StoredCode(first.Code, first.Error), "%w", err)
+	}
+	return err
+}
+
+// Dispatcher gives tasks to the brokers of this cluster.
+type Dispatcher struct {
+	env   *host.Env
+	peers *peer.Router
+}
+
+// NewDispatcher returns a node's dispatcher.
+func NewDispatcher(env *host.Env, peers *peer.Router) *Dispatcher {
+	return &Dispatcher{env: env, peers: peers}
+}
+
+// Dispatch runs a task on every live broker, each with the partitions it leads. A partition that
+// no longer exists goes to this one. observe, if not nil, gets results as they change.
+func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observe func([]Result)) (Report, error) {
+	image := d.env.Node.Image()
+	all, assigned := Report{VaultRoom: map[types.BrokerID]int64{}}, map[types.BrokerID][]Part{}
+	for _, p := range t.Parts {
+		leader := d.env.Node.NodeID()
+		if rec, _ := image.Partition(p.ID, p.Partition); p.Follower != nil {
+			leader = *p.Follower
+		} else if rec != nil {
+			leader = rec.Leader
+		}
+		if _, live := image.Broker(leader); live {
+			assigned[leader] = append(assigned[leader], p)
+		} else {
+			all.Results = append(all.Results, Result{TopicPartition: p.TopicPartition, Error: "it has no leader here"})
+		}
+	}
+	var mu sync.Mutex
+	var work sync.WaitGroup
+	var failed error
+	for b := range image.Brokers() {
+		own := t
+		own.Parts = assigned[b.ID]
+		work.Go(func() {
+			r, err := d.runAt(ctx, b.ID, mirror, &own, observe)
+			for i := range r.Results {
+				r.Results[i].Broker = b.ID
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
+			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
+			if room, limited := r.VaultRoom[b.ID]; limited {
+				all.VaultRoom[b.ID] = room
+			}
+		})
+	}
+	work.Wait()
+	slices.SortFunc(all.Results, func(a, b Result) int { return host.ComparePartitions(a.TopicPartition, b.TopicPartition) })
+	return all, failed
+}
+
+const (
+	progressInterval = 250 * time.Millisecond
+	// progressPerPart lengthens that interval for large tasks, because a report lists every partition.
+	progressPerPart = 200 * time.Microsecond
+)
+
+func (d *Dispatcher) runAt(
+	ctx context.Context, broker types.BrokerID, mirror string, t *Task, observe func([]Result),
+) (Report, error) {
+	q, began := poll{ID: d.env.IDs.Fresh(), Start: t}, clock.Now(ctx)
+	interval := max(progressInterval, time.Duration(len(t.Parts))*progressPerPart)
+	for observed := began; ; q.Start = nil {
+		q.Progress = observe != nil && clock.Since(ctx, observed) >= interval
+		if q.Progress {
+			observed = clock.Now(ctx)
+		}
+		var r Report
+		if err := d.Ask(ctx, broker, OpTask, mirror, q, &r); err != nil {
+			return r, err
+		}
+		if observe != nil {
+			observe(r.Results)
+		}
+		switch {
+		case r.Error != "":
+			return r, fmt.Errorf("broker %d: %s", broker, r.Error)
+		case r.Done:
+			return r, nil
+		case !host.Sleep(ctx, min(time.Millisecond+clock.Since(ctx, began)/50, progressInterval)):
+			return r, ctx.Err()
+		}
+	}
+}
+
+// Ask sends one request to a broker, and decodes the response into out.
+func (d *Dispatcher) Ask(ctx context.Context, broker types.BrokerID, op, mirror string, in, out any) error {
+	body, err := json.Marshal(in)
+	if err != nil {
+		return err
+	}
+	list, err := d.peers.Ask(ctx, []types.BrokerID{broker}, op, peer.Request{Mirror: mirror, Return: body}, peer.QueryTimeout)
+	if err != nil || len(list) != 1 {
+		return cmp.Or(err, fmt.Errorf("broker %d sent no result", broker))
+	}
+	return json.Unmarshal(list[0].Return, out)
+}
+
+// EncodeOutcome builds the response to Ask.
+func EncodeOutcome(v any) ([]peer.Outcome, error) {
+	body, err := json.Marshal(v)
+	return []peer.Outcome{{Return: body}}, err
+}

@@ -1,0 +1,128 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/source"
+)
+
+const (
+	readBytes = 1 << 20
+	// readBackBytes is what a driver's task fetches in one round trip, if it has few partitions.
+	readBackBytes  = 8 << 20
+	servingTimeout = 2 * time.Second
+)
+
+// visit is one task's work on one partition, with access to both logs.
+type visit struct {
+	Part
+	*lane
+	ctx     context.Context
+	env     *host.Env
+	view    kafkastate.View
+	bounds  *source.Bounds // nil if Kafka does not have the partition
+	result  Result
+	publish func()
+	// fetchBytes is this lane's share of readBackBytes.
+	fetchBytes int32
+	readBack   readBack
+
+	partition host.Partition // nil until openLocal
+	marks     log.View
+}
+
+// openLocal returns the local log up to its end. This broker must lead it, unless the part is a follower's.
+func (v *visit) openLocal() (logcopy.Log, error) {
+	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+	if rec == nil {
+		return logcopy.Log{}, halts.ErrDeletedHere
+	}
+	p, held := v.env.Node.Partition(v.ID, v.Partition)
+	if !held || v.Follower == nil && rec.Leader != v.env.Node.NodeID() {
+		return logcopy.Log{}, errors.New("its replicas here have changed")
+	}
+	var err error
+	if v.Follower == nil {
+		ctx, cancel := context.WithTimeout(v.ctx, servingTimeout)
+		defer cancel()
+		err = host.AwaitServing(ctx, p, rec.LeaderEpoch)
+	}
+	l := p.Log()
+	if err != nil || l == nil {
+		return logcopy.Log{}, fmt.Errorf("it is not being served here: %w", cmp.Or(err, log.ErrClosed))
+	}
+	v.partition, v.marks = p, l.View()
+	return logcopy.Log{Start: v.marks.LogStart, End: v.marks.LogEnd, Index: l, Read: v.reader(&v.localBytes)}, nil
+}
+
+// reader returns a Read function for the open local log, which reuses a buffer.
+func (v *visit) reader(buffer *[]byte) func(types.Offset) ([]byte, error) {
+	l := v.partition.Log()
+	return func(from types.Offset) ([]byte, error) {
+		if l == nil {
+			return nil, log.ErrClosed
+		}
+		end, err := l.UndamagedEnd(from, v.marks.LogEnd)
+		if err != nil {
+			return nil, &logcopy.Stop{Reason: logcopy.Unreadable, Detail: err.Error()}
+		}
+		chunk, err := l.Read(from, log.ReadLimit{To: end, MaxBytes: readBytes, MinOne: true})
+		defer chunk.Release()
+		if err == nil {
+			*buffer, err = chunk.ReadInto(*buffer)
+		}
+		return *buffer, cmp.Or(err, v.leading())
+	}
+}
+
+// leading fails once this broker has lost the partition or the task has ended.
+func (v *visit) leading() (err error) {
+	if v.partition != nil && v.Follower == nil {
+		_, err = v.partition.LeaderEpoch()
+	}
+	return cmp.Or(v.ctx.Err(), err)
+}
+
+// kafkaLog returns a range of Kafka's log below its high watermark.
+func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
+	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) (_ []byte, err error) {
+		v.kafkaBytes, err = v.readBack.read(v.fetch, v.kafkaBytes, from)
+		return v.kafkaBytes, err
+	}}
+}
+
+// fetch is a fetchFunc, which may run beside the visit's other work.
+func (v *visit) fetch(buffer []byte, from types.Offset) ([]byte, error) {
+	p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition),
+		source.FetchPartition{TopicPartition: v.TopicPartition,
+			TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch,
+			LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
+	if err != nil {
+		return nil, err
+	}
+	defer response.Release()
+	err = cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
+	if err == nil && len(p.Records) == 0 {
+		err = fmt.Errorf("no records came from Kafka for offset %d", from)
+	}
+	return append(buffer, p.Records...), err
+}
+
+// settledLog returns all of Kafka's log, unless a write is still being replicated.
+func (v *visit) settledLog() (logcopy.Log, error) {
+	b := v.bounds
+	if b.Err == nil && b.High != b.End {
+		return logcopy.Log{}, fmt.Errorf("offsets %d to %d are not yet replicated at Kafka", b.High, b.End-1)
+	}
+	return v.kafkaLog(b.Start, b.End), b.Err
+}

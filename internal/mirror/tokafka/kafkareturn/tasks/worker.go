@@ -1,0 +1,253 @@
+package tasks
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"sync"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/mirror/tokafka/renumber"
+)
+
+// taskLease is how long a task runs without being polled.
+const taskLease = 30 * time.Second
+
+// Worker runs the tasks that this broker is given.
+type Worker struct {
+	env *host.Env
+
+	mu       sync.Mutex
+	jobs     map[string]*job     // by task id; guarded by mu
+	sessions map[string]*session // by mirror; guarded by mu
+}
+
+// job is a running task.
+type job struct {
+	*Task
+	cancel context.CancelFunc
+	lease  *time.Timer
+	done   chan struct{}
+
+	mu     sync.Mutex
+	report Report // guarded by mu
+}
+
+// session is what a broker caches between the tasks of one return. Only the newest job uses it.
+type session struct {
+	last     *job // guarded by worker.mu
+	returnID string
+	pool     *pool
+	copies   map[types.TopicPartition]*logcopy.Copy
+
+	renumberedID string
+	renumbered   map[types.TopicPartition]*renumber.Copy
+}
+
+// NewWorker returns a broker's worker.
+func NewWorker(env *host.Env) *Worker {
+	return &Worker{env: env, jobs: map[string]*job{}, sessions: map[string]*session{}}
+}
+
+// Serve starts or polls a task.
+func (w *Worker) Serve(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
+	var q poll
+	if err := json.Unmarshal(p.Return, &q); err != nil {
+		return nil, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if q.Start != nil && w.env.Ctx.Err() == nil {
+		if q.Start.Revision != 0 && p.Broker != localstate.ControllerOf(w.env.Node.Image()) {
+			return nil, errors.New("the controller has changed")
+		}
+		if w.isSuperseded(p.Mirror, q.Start) {
+			return nil, errors.New("a later step has replaced the task")
+		}
+		w.start(p.Mirror, q.ID, q.Start)
+	}
+	j := w.jobs[q.ID]
+	if j == nil {
+		return nil, errors.New("the task was interrupted")
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.report.Done {
+		j.lease.Stop()
+		delete(w.jobs, q.ID)
+	} else if j.lease.Reset(taskLease); !q.Progress {
+		return EncodeOutcome(Report{})
+	}
+	return EncodeOutcome(j.report)
+}
+
+// isSuperseded reports whether a later task has overtaken t on another connection. It is called with mu held.
+func (w *Worker) isSuperseded(mirror string, t *Task) bool {
+	s := w.sessions[mirror]
+	if t.Revision == 0 || s == nil {
+		return false
+	}
+	return t.Revision < s.last.Revision || t.Driver == s.last.Driver && t.Sequence < s.last.Sequence
+}
+
+// start is called with mu held.
+func (w *Worker) start(mirror, id string, t *Task) {
+	ctx, cancel := context.WithCancel(w.env.Ctx)
+	j := &job{Task: t, cancel: cancel, done: make(chan struct{})}
+	j.lease = time.AfterFunc(taskLease, func() {
+		cancel()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.jobs, id)
+	})
+	w.jobs[id] = j
+	run := func() error { return w.inspect(ctx, j) }
+	if t.Revision != 0 {
+		if w.sessions[mirror] == nil {
+			w.sessions[mirror] = &session{}
+		}
+		s := w.sessions[mirror]
+		previous := s.last
+		s.last, run = j, func() error {
+			previous.stop()
+			return w.perform(ctx, mirror, s, j)
+		}
+	}
+	started := w.env.TryStart(func() {
+		defer close(j.done)
+		defer cancel()
+		err := run()
+		j.update(func(r *Report) {
+			if r.Done = true; err != nil {
+				r.Error = err.Error()
+			}
+		})
+	})
+	if !started {
+		j.lease.Stop()
+		close(j.done)
+		delete(w.jobs, id)
+	}
+}
+
+func (j *job) stop() {
+	if j != nil {
+		j.cancel()
+		<-j.done
+	}
+}
+
+func (j *job) update(change func(*Report)) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	change(&j.report)
+}
+
+// CloseSessions drops the connections and positions of the operations that have ended.
+func (w *Worker) CloseSessions(ended func(mirror string) bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for mirror, s := range w.sessions {
+		if ended(mirror) {
+			delete(w.sessions, mirror)
+			s.last.stop()
+			s.pool.close()
+		}
+	}
+}
+
+// inspect runs a task that changes neither cluster's topics.
+func (w *Worker) inspect(ctx context.Context, j *job) error {
+	if j.Kind == Clients {
+		j.update(func(r *Report) { r.Clients = w.env.Clients.Connected() })
+		return nil
+	}
+	if j.Kind == Groups {
+		groups, err := groupsHere(ctx, w.env, j.Task)
+		j.update(func(r *Report) { r.Groups = groups })
+		return err
+	}
+	if u := w.env.VaultWriter.Usage(); u.MaxBytes >= 0 {
+		j.update(func(r *Report) { r.VaultRoom = map[types.BrokerID]int64{w.env.Node.NodeID(): u.MaxBytes - u.Bytes} })
+	}
+	pool, err := newPool(w.env, j.Kafka)
+	if err != nil {
+		return err
+	}
+	defer pool.close()
+	return pool.visit(ctx, j, func(v *visit) error {
+		switch {
+		case j.Kind == Count:
+			return v.count()
+		case j.Kind == Expiry:
+			return v.findExpired()
+		case j.Kind == Growth && v.Newer != nil:
+			return v.measureGrowth()
+		case j.Kind == MeasureOlder && v.Newer != nil:
+			return v.measureOlder()
+		case j.Kind == Writers && len(v.Positions) == 2:
+			return v.findWriters(v.Positions[0], v.Positions[1])
+		case j.Kind == Measure:
+			return v.measure()
+		case j.Kind == SaveNewer && v.Newer != nil:
+			return v.saveNewerAtSource()
+		case j.Kind == SaveCopy && v.Newer != nil:
+			return v.saveNewerHere()
+		case v.Follower != nil && len(v.Ranges) == 1:
+			return v.saveTail(v.Ranges[0].From, v.Ranges[0].To)
+		}
+		return v.survey(j.Kind == SaveTail)
+	})
+}
+
+// perform runs a driver's task.
+func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job) (err error) {
+	e := host.AwaitRun(ctx, func(name string) *meta.Mirror {
+		if e, ok := w.env.Node.Image().Mirror(name); ok && e.ModRevision >= j.Revision {
+			return e
+		}
+		return nil
+	}, mirror)
+	if e == nil || e.Record.Writing() == nil {
+		return errors.New("the return is not in this broker's metadata")
+	}
+	ret := e.Record.Writing()
+	switch j.Kind {
+	case Quiesce:
+		return nil
+	case Prepare:
+		w.env.Clients.Reconnect(mirror)
+		j.update(func(r *Report) { r.Clients, r.Unprepared = w.env.Clients.Connected(), w.env.Clients.Unprepared(mirror) })
+		return nil
+	case Fence, Unfence:
+		return setFences(ctx, w.env, e, j.Parts, j.Kind == Fence)
+	}
+	if to := ConnectionOf(ret); s.pool == nil || !reflect.DeepEqual(s.pool.to, to) {
+		s.pool.close()
+		if s.pool, err = newPool(w.env, to); err != nil {
+			return err
+		}
+	}
+	if id := ret.ID + ret.Fillers; s.returnID != id { // each step with filler records has its own copies
+		s.returnID, s.copies = id, map[types.TopicPartition]*logcopy.Copy{}
+	}
+	for _, p := range j.Parts {
+		if t := ret.Topic(p.Topic); t == nil || p.Partition < 0 || int(p.Partition) >= len(t.Partitions) {
+			return errors.New("the task belongs to another return")
+		}
+		if s.copies[p.TopicPartition] == nil {
+			s.copies[p.TopicPartition] = newCopy(w.env, ret, p)
+		}
+	}
+	if err := s.openRenumbered(w.env, ret, j.Parts); err != nil {
+		return err
+	}
+	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s) })
+}

@@ -1,0 +1,42 @@
+package tasks
+
+import (
+	"encoding/json"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/testkit/mirrortest"
+)
+
+func TestAWorkerStartsNoOutdatedTask(t *testing.T) {
+	node := mirrortest.NewNode(t, 1)
+	w := NewWorker(mirrortest.NewEnv(t, host.Options{Node: node}))
+	for _, c := range []struct {
+		id       string
+		revision meta.Revision
+		driver   string
+		sequence int
+		starts   bool
+	}{
+		{"first", 5, "a", 1, true},
+		{"same driver", 5, "a", 3, true},
+		{"its overtaken task", 5, "a", 2, false},
+		{"another driver of that revision", 5, "b", 1, true},
+		{"earlier driver", 4, "c", 9, false},
+		{"later driver of an older release", 6, "", 0, true},
+	} {
+		body, err := json.Marshal(poll{
+			ID: c.id, Start: &Task{Kind: Quiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = w.Serve(t.Context(), peer.Request{Broker: localstate.ControllerOf(node.Image()), Mirror: "m", Return: body})
+		if started := err == nil; started != c.starts {
+			t.Errorf("%s: started is %v: %v", c.id, started, err)
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/vault"
+)
+
+const (
+	opTails   = "return-tails"
+	opSkipped = "return-skipped"
+)
+
+// savedTail is one node's copy of a tail that a return deleted at Kafka.
+type savedTail struct {
+	status.SavedTail
+	// Replayed is set after a replay into the original topic.
+	Replayed bool
+	// Older marks an entry with records from before the tail, which need a review.
+	Older bool
+}
+
+// serveTails lists this node's vault entries with the tails that the newest return deleted. An
+// aborted return before it may have saved them, or also have rebuilt their topic.
+func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
+	rec, err := svc.mirror(r.Mirror)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := svc.env.Vault.List()
+	if err != nil {
+		return nil, err
+	}
+	var tails []savedTail
+	for _, e := range entries {
+		t := rec.Return.Topic(e.Topic)
+		if e.Cause != vault.CauseSourceTail && e.Cause != vault.CauseSourceOnly || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+			continue
+		}
+		p := t.Partitions[e.Partition]
+		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
+		if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
+			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID},
+				slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic }), e.Cause == vault.CauseSourceOnly})
+		}
+	}
+	return tasks.EncodeOutcome(tails)
+}
+
+// addUnrecovered adds the deleted tails that no node has replayed or purged.
+func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
+	rec, err := svc.mirror(st.Mirror)
+	if err != nil || rec.Return == nil || !slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
+		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
+			return planrecord.Deletes(t.Mode, p)
+		})
+	}) {
+		return err
+	}
+	outcomes, err := svc.peers.Everywhere(ctx, opTails, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
+	if err != nil {
+		st.Unsearched = verdict.Brief(err.Error())
+	}
+	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
+	byAge := map[bool][]savedTail{}
+	for _, o := range outcomes {
+		var tails []savedTail
+		if err := json.Unmarshal(o.Return, &tails); err != nil {
+			return err
+		}
+		for _, t := range tails {
+			byAge[t.Older] = append(byAge[t.Older], t)
+		}
+	}
+	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
+	return nil
+}
+
+func downBrokers(image *meta.Image) (down []string) {
+	for n := range image.Nodes() {
+		if _, running := image.Broker(n.ID); !running {
+			down = append(down, fmt.Sprintf("broker %d is down", n.ID))
+		}
+	}
+	return down
+}
+
+// unsearchedBrokers names the brokers that are down, if they can be the majority of replicas that has saved a tail.
+func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
+	down := downBrokers(image)
+	for _, t := range ret.Topics {
+		local, known := image.TopicByName(t.Name)
+		if !known { // it is about to be mirrored again
+			continue
+		}
+		for p := range image.PartitionsOf(local.ID) {
+			if p.Record != nil && len(down) > len(p.Record.Replicas)/2 {
+				return verdict.Names(down)
+			}
+		}
+	}
+	return ""
+}
+
+// sortByAdvice lists each entry by what the plan advises for its topic.
+func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []status.SavedTail) {
+	adviceFor := func(t status.SavedTail) meta.TailReplay {
+		if topic := ret.Topic(t.Topic); topic != nil && topic.Replay != nil {
+			return *topic.Replay
+		}
+		return meta.TailReplay{}
+	}
+	for _, t := range tails {
+		advice := adviceFor(t)
+		t.RewrittenProducers = advice.Rewritten
+		st.Unadvised = st.Unadvised || advice.Scope == ""
+		switch advice.Scope {
+		case meta.ReplayNone:
+			st.Rewritten = append(st.Rewritten, t)
+		case meta.ReplayReview:
+			st.Withheld = append(st.Withheld, t)
+		default:
+			st.Unrecovered = append(st.Unrecovered, t)
+		}
+	}
+	for _, t := range older {
+		if advice := adviceFor(t); advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
+			st.Rewritten = append(st.Rewritten, t)
+		} else {
+			st.ToReview = append(st.ToReview, t)
+		}
+	}
+}
+
+// unreplayed returns one entry for each range that no node has replayed, without those inside another.
+func unreplayed(all []savedTail) (left []status.SavedTail) {
+	replayed := map[bool]int{true: 1}
+	slices.SortFunc(all, func(a, b savedTail) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(b.To, a.To), replayed[b.Replayed]-replayed[a.Replayed])
+	})
+	var last savedTail
+	for _, t := range all {
+		if t.Topic == last.Topic && t.Partition == last.Partition && t.To <= last.To {
+			continue
+		}
+		if last = t; !t.Replayed {
+			left = append(left, t.SavedTail)
+		}
+	}
+	return left
+}

@@ -1,0 +1,105 @@
+package adopter
+
+import (
+	"tidemark/internal/batch"
+	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/txn"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/logread"
+)
+
+// The search for a marker starts at its timestamp, so it is long only behind records from the future.
+const (
+	readBytes    = 64 << 10
+	maxScanBytes = 256 << 20
+)
+
+// examine adds one partition that this node leads to a report. made is nil if it is not promoted.
+// A partition that cannot be read now is left out, and the producer retries.
+func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord, made *meta.PromotionRecord, r *adoption.Report) {
+	lg := l.Partition.Log()
+	if epoch, err := l.Partition.LeaderEpoch(); lg == nil || made != nil && (err != nil || epoch < rec.LeaderEpoch) {
+		return
+	}
+	if state, lastOffset, known := lg.Producer(p.ProducerID); known && state.Epoch >= p.Epoch {
+		t := adoption.Trace{TopicPartition: l.Name, Epoch: state.Epoch, HasRecords: state.LastSequence != txn.NoSequence, Ending: adoption.Unreadable}
+		if made != nil {
+			ending, at, err := lastEnding(lg, state, lastOffset, made.LogEnd, rec.KeptTransactions[p.ProducerID] == p.TransactionalID)
+			if err != nil {
+				return
+			}
+			t.Ending, t.Inherited, t.Earlier = ending, at >= 0 && at < sourceStart(rec, made), made.StartID != r.Generation
+			t.First = ending == adoption.StillOpen && firstSequence(lg, state) == 0
+		}
+		r.Traces = append(r.Traces, t)
+	}
+	if made != nil {
+		r.Examined++
+	}
+}
+
+// firstSequence returns that of a producer's open transaction, or NoSequence if it cannot be read.
+func firstSequence(l *log.Log, state txn.Producer) int32 {
+	raw, _ := logread.Read(l, state.TxnFirstOffset, l.View().LogEnd, batch.HeaderSize) // nil after an error
+	h, err := batch.ParseHeader(raw)
+	if err != nil || h.ProducerID != state.ID {
+		return txn.NoSequence
+	}
+	return h.BaseSequence
+}
+
+// sourceStart returns the offset from which the promotion's source was the partition's primary.
+func sourceStart(rec *meta.PartitionRecord, made *meta.PromotionRecord) (start types.Offset) {
+	for _, timeline := range rec.Timelines {
+		if timeline.FirstEpoch < made.PromotedEpoch {
+			start = timeline.FirstOffset
+		}
+	}
+	return start
+}
+
+// lastEnding finds a producer's last marker and its offset. Its state has that marker's timestamp, because the
+// producer id never writes after a promotion. kept is set if the promotion lists it under the claimed transactional id.
+func lastEnding(l *log.Log, state txn.Producer, lastOffset, promotedAt types.Offset, kept bool) (adoption.Ending, types.Offset, error) {
+	view := l.View()
+	if view.HighWatermark < promotedAt || state.TxnFirstOffset >= 0 && !kept {
+		return adoption.Unreplicated, types.NoOffset, nil
+	}
+	if state.TxnFirstOffset >= 0 {
+		return adoption.StillOpen, types.NoOffset, nil
+	}
+	first, found, err := l.OffsetForTimestamp(state.LastTimestamp, view.LogEnd)
+	if err != nil || !found {
+		return adoption.Unreadable, types.NoOffset, err
+	}
+	for at, scanned := max(first.Offset, lastOffset+1), 0; at < view.LogEnd && scanned < maxScanBytes; {
+		raw, err := logread.Read(l, at, view.LogEnd, readBytes)
+		if err != nil || len(raw) == 0 {
+			return adoption.Unreadable, types.NoOffset, err
+		}
+		scanned += len(raw)
+		for it := batch.Iterate(raw); it.Next(); {
+			h := &it.Header
+			at = h.NextOffset()
+			if h.IsControl() && h.ProducerID == state.ID && h.ProducerEpoch == state.Epoch && h.MaxTimestamp == state.LastTimestamp {
+				return endingOf(it.Raw, h.BaseOffset >= promotedAt), h.BaseOffset, nil
+			}
+		}
+	}
+	return adoption.Unreadable, types.NoOffset, nil
+}
+
+func endingOf(marker []byte, afterPromotion bool) adoption.Ending {
+	switch m, err := batch.ParseMarker(marker); {
+	case err != nil: // compaction has emptied it
+		return adoption.Unreadable
+	case m.Kind == batch.Commit:
+		return adoption.CommitMarker
+	case afterPromotion:
+		return adoption.Interrupted
+	}
+	return adoption.AbortMarker
+}

@@ -1,0 +1,125 @@
+package exactlyonce
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
+)
+
+// maxRestoreBytes bounds the offsets below meta.LevelLargeRecords, where the mirror's record is one value.
+const maxRestoreBytes = control.DefaultBytes * 3 / 4
+
+// Decide finds the consistent point in this node's history: an end offset for each of facts,
+// and the consumer offsets that match them. The copy of a deleted topic is promoted whole and
+// takes no part, because it would hold the point back at the time of the deletion.
+func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
+	isKept := h.KeptCopies()
+	live, places := make([]core.TxnFacts, 0, len(facts)), make([]int, 0, len(facts))
+	for i := range facts {
+		ends = append(ends, facts[i].End)
+		if !isKept(facts[i].TopicPartition) {
+			live, places = append(live, facts[i]), append(places, i)
+		}
+	}
+	liveEnds, groups, err := h.decide(live)
+	for i, end := range liveEnds {
+		ends[places[i]] = end
+	}
+	return ends, groups, err
+}
+
+// KeptCopies returns a test for the partitions of topics that the source has deleted. They take no part in a point.
+func (h *History) KeptCopies() func(types.TopicPartition) bool {
+	image, loss := h.link.Node.Image(), h.link.SourceLoss()
+	return func(tp types.TopicPartition) bool {
+		_, rec := host.PartitionByName(image, tp)
+		return sourceloss.IsOrphan(rec) && !sourceloss.Includes(loss, tp.Topic)
+	}
+}
+
+// isRewritten reports whether the source's offsets on a partition may refer to another log. Those
+// from before the source was lost or replaced do not: the history ends there.
+func isRewritten(rec *meta.PartitionRecord) bool {
+	if !host.IsOtherLog(rec) || sourceloss.IsOrphan(rec) {
+		return false
+	}
+	reason, _ := core.ReasonOf(rec.Mirror.Reason)
+	return reason != core.OtherCluster
+}
+
+func (h *History) decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
+	var point txnhistory.Point
+	var refusal *core.Refusal
+	state := h.withoutReader()
+	if reader := h.current(); reader != nil {
+		point, state, refusal = reader.Point(facts)
+	} else {
+		point.Ends, refusal = core.ConsistentCuts(facts)
+	}
+	if refusal != nil {
+		return nil, groups, refusal
+	}
+	if why := h.uncovered(state); why != nil {
+		groups.Warnings = []string{h.uncoveredWarning(why)}
+		return point.Ends, groups, nil
+	}
+	groups = h.groupsAt(facts, point)
+	groups.Warnings = append(groups.Warnings, h.unrestored(facts, groups)...)
+	if h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLargeRecords {
+		return point.Ends, groups, nil
+	}
+	raw, err := json.Marshal(groups)
+	if len(raw) > maxRestoreBytes {
+		return nil, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: run `tidemark cluster upgrade`, or fail over each application's topics separately with --topic", len(point.Offsets))
+	}
+	return point.Ends, groups, err
+}
+
+// unrestored warns of transactional groups for which the point has no offsets, because the
+// source has lost their records in its offsets topic.
+func (h *History) unrestored(facts []core.TxnFacts, groups meta.CutGroups) []string {
+	var topics []string
+	for i := range facts {
+		topics = append(topics, facts[i].Topic)
+	}
+	without := slices.DeleteFunc(slices.Clone(h.TransactionalGroups()), func(g status.TransactionalGroup) bool { return len(groups.Offsets[g.Group]) > 0 })
+	names := status.GroupsOn(without, slices.Compact(topics))
+	if len(topics) == 0 || len(names) == 0 {
+		return nil
+	}
+	return []string{"Groups at risk: " + verdict.Names(names) + ". The source no longer has their transactional offsets, so they keep the offsets that were last copied and may repeat or skip records."}
+}
+
+// groupsAt selects the offsets to restore.
+func (h *History) groupsAt(facts []core.TxnFacts, point txnhistory.Point) meta.CutGroups {
+	image, f := h.link.Node.Image(), h.link.Filter()
+	starts := make(map[types.TopicPartition]types.Offset, len(facts))
+	for i := range facts {
+		starts[facts[i].TopicPartition] = facts[i].Start
+	}
+	out := meta.CutGroups{Covered: true}
+	var deleted []string
+	for _, c := range point.Offsets {
+		if _, rec := host.PartitionByName(image, c.TopicPartition); !f.Group(c.Group) || isRewritten(rec) {
+			continue
+		}
+		out.Set(c.Group, c.TopicPartition, meta.CutOffset{Offset: c.Offset, Epoch: c.Epoch, Metadata: c.Metadata})
+		if c.Offset >= 0 && c.Offset < starts[c.TopicPartition] {
+			deleted = append(deleted, c.Group+" on "+c.TopicPartition.String())
+		}
+	}
+	if len(deleted) > 0 {
+		out.Warnings = []string{"These groups will miss input that is already deleted: " + verdict.Names(deleted) + "."}
+	}
+	return out
+}

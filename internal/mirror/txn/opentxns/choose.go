@@ -1,0 +1,96 @@
+package opentxns
+
+import (
+	"context"
+	"sync"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/log"
+	"tidemark/internal/mirror/txn/adopter"
+	"tidemark/internal/storage/logread"
+)
+
+// Chooser decides for the partitions of one promotion, or of its preview. It is safe for concurrent use.
+type Chooser struct {
+	policy    adoption.Policy
+	stores    bool
+	instances adopter.Instances
+
+	mu sync.Mutex
+	// notKept names the producers whose transaction is aborted or truncated, although it may be a two-phase one.
+	notKept map[types.TopicPartition][]string
+}
+
+// Chooser returns one with what this node knows now. With final, it waits for a switchover's last read of the source.
+func (s *Service) Chooser(ctx context.Context, rec *meta.MirrorRecord, final bool) (*Chooser, error) {
+	instances, err := s.d.Producers.Instances(ctx, rec.Name, final)
+	return &Chooser{policy: s.d.Producers.Policy(rec), stores: Stores(s.d.Node.Image()), instances: instances, notKept: map[types.TopicPartition][]string{}}, err
+}
+
+// Stores reports whether the cluster's feature level lets a promotion keep transactions.
+func Stores(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
+}
+
+// treat decides about one open transaction, after some of its partition have been kept.
+func (c *Chooser) treat(producer types.ProducerID, epoch int16, kept int) (id string, reason adoption.Reason) {
+	id, in := c.instances(producer)
+	reason = c.policy.Treat(adoption.Producer{TransactionalID: id, ProducerID: producer, Epoch: epoch}, in)
+	if reason.Keeps() && (!c.stores || kept >= adoption.KeptMax) {
+		reason = adoption.NotStored
+	}
+	return id, reason
+}
+
+// Kept returns the transactions to keep if a log is promoted at an offset. It may include
+// producers that have none open there, which has no effect.
+func (c *Chooser) Kept(tp types.TopicPartition, l *log.Log, at types.Offset) (map[types.ProducerID]string, error) {
+	var kept map[types.ProducerID]string
+	consider := func(producer types.ProducerID, epoch int16) {
+		switch id, reason := c.treat(producer, epoch, len(kept)); {
+		case reason.Keeps():
+			if kept == nil {
+				kept = map[types.ProducerID]string{}
+			}
+			kept[producer] = id
+		case c.policy.MayLoseOutput(id, reason):
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.notKept[tp] = append(c.notKept[tp], producerName(id, producer))
+		}
+	}
+	for _, t := range l.OpenTransactions() {
+		if t.FirstOffset >= at {
+			continue
+		}
+		state, _, _ := l.Producer(t.ProducerID)
+		consider(t.ProducerID, state.Epoch)
+	}
+	// Truncation reopens the transactions whose markers it removes.
+	seen := map[types.ProducerID]bool{}
+	for end := l.View().LogEnd; at < end; {
+		raw, err := logread.Read(l, at, end, logread.ScanBytes)
+		if err != nil || len(raw) == 0 {
+			return kept, err
+		}
+		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
+			if h := &it.Header; h.IsTransactional() && !seen[h.ProducerID] {
+				seen[h.ProducerID] = true
+				consider(h.ProducerID, c.dataEpoch(h))
+			}
+		}
+	}
+	return kept, nil
+}
+
+// dataEpoch is the epoch of the records of a batch's transaction. In transaction version 2, a marker has the next one.
+func (c *Chooser) dataEpoch(h *batch.Header) int16 {
+	_, in := c.instances(h.ProducerID)
+	if h.IsControl() && in != nil && in.Commit != nil && in.Commit.Epoch == h.ProducerEpoch-1 {
+		return in.Commit.Epoch
+	}
+	return h.ProducerEpoch
+}

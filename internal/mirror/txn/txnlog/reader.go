@@ -1,0 +1,336 @@
+// Package txnlog reads a source cluster's __transaction_state, so that a promoted standby knows
+// the newest instance of each transactional id. Every node reads it once for each mirror.
+package txnlog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"tidemark/internal/batch"
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/clock"
+	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/source"
+)
+
+// Source is the part of a source's client that a Reader uses.
+type Source interface {
+	Metadata(ctx context.Context, topics []string) (*source.Metadata, error)
+	ListOffsets(ctx context.Context, broker types.BrokerID, queries []source.OffsetQuery) (map[types.TopicPartition]source.OffsetAnswer, error)
+	NewSession(broker types.BrokerID, o source.SessionOptions) host.Session
+}
+
+// ErrDenied means that the mirror's user lacks Read on the topic.
+var ErrDenied = errors.New("the mirror's user may not read " + transactions.StateTopic)
+
+const (
+	fetchBytes = 1 << 20
+	// requestTimeout bounds how long one silent broker delays the others.
+	requestTimeout = 10 * time.Second
+	maxThrottle    = time.Minute
+	// maxIDs and maxLiveBytes bound the memory of a reader.
+	maxIDs       = 1_000_000
+	maxLiveBytes = 256 << 20
+	// skippedMatters is Kafka's default transactional.id.expiration.ms. By then, the id of a skipped
+	// record has either expired or had another record.
+	skippedMatters = types.Millis(7 * 24 * 60 * 60 * 1000)
+)
+
+// position is where the next fetch of a partition begins.
+type position struct {
+	Offset    types.Offset
+	LastEpoch types.LeaderEpoch
+}
+
+// progress is what a checkpoint holds apart from the ids.
+type progress struct {
+	TopicID   types.TopicID
+	Positions map[int32]position
+	// Skipped counts the records that were unreadable or found no room. SkippedAt is the source's
+	// time of the last one, or 0 until a batch has dated it.
+	Skipped   int
+	SkippedAt types.Millis `json:",omitempty"`
+	// Evicted counts the finished ids that made room for newer ones.
+	Evicted int `json:",omitempty"`
+	// Final is set once the topic was read to its end after the promotion.
+	Final bool
+}
+
+// Reader holds the source's transactional ids. One goroutine polls and saves; any may read.
+type Reader struct {
+	source Source
+	// charge pays for fetched bytes.
+	charge   func(ctx context.Context, bytes int64)
+	topic    source.Topic // no partitions while the leaders are unknown
+	sessions map[types.BrokerID]*session
+	limit    int // of ids
+
+	mu sync.Mutex
+	// guards the following
+	progress
+	ids  *table
+	file savedFile
+	// changed and started say whether any record, or that of a new instance, is not saved yet.
+	changed, started bool
+}
+
+type session struct {
+	host.Session
+	maxBytes int32 // falls while a quota withholds responses
+}
+
+// NewReader returns a reader that knows nothing yet.
+func NewReader(from Source, charge func(ctx context.Context, bytes int64)) *Reader {
+	return &Reader{
+		source: from, charge: charge, limit: maxIDs, ids: newTable(0), progress: progress{Positions: map[int32]position{}},
+	}
+}
+
+// Instance returns the newest instance of a transactional id or nil, and whether the state is final.
+func (r *Reader) Instance(id string) (in *adoption.Instance, final bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ids.get(id), r.Final
+}
+
+// Producer returns the transactional id that now has a producer id, and its instance, or "" and nil.
+func (r *Reader) Producer(producer types.ProducerID) (string, *adoption.Instance) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ids.ofProducer(producer)
+}
+
+// Counts are the numbers of known ids, of skipped records and of evicted ids.
+type Counts struct{ IDs, Skipped, Evicted int }
+
+// Counts returns the present numbers.
+func (r *Reader) Counts() Counts {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return Counts{len(r.ids.byID), r.Skipped, r.Evicted}
+}
+
+// HasTopic reports whether the last Poll found the state topic.
+func (r *Reader) HasTopic() bool { return len(r.topic.Partitions) > 0 }
+
+// Poll fetches once from each leader, and reports whether that reached the end of the topic.
+func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
+	if len(r.topic.Partitions) == 0 {
+		if err := r.findLeaders(ctx); err != nil {
+			return false, err
+		}
+	}
+	led := map[types.BrokerID][]source.Partition{}
+	for _, p := range r.topic.Partitions {
+		if p.Leader == types.NoBroker {
+			err = fmt.Errorf("partition %d has no leader", p.Partition)
+			continue
+		}
+		if led[p.Leader] = append(led[p.Leader], p); r.sessions[p.Leader] == nil {
+			r.sessions[p.Leader] = &session{r.source.NewSession(p.Leader, source.SessionOptions{}), fetchBytes}
+		}
+	}
+	brokers := slices.Sorted(maps.Keys(led))
+	behind, errs := make([]bool, len(brokers)), make([]error, len(brokers))
+	ended := clock.Each(ctx, len(brokers), len(brokers), func(i int) { behind[i], errs[i] = r.fetch(ctx, brokers[i], led[brokers[i]]) })
+	if err = cmp.Or(ended, cmp.Or(errs...), err); err != nil {
+		r.topic = source.Topic{}
+	}
+	return err == nil && !slices.Contains(behind, true), err
+}
+
+// Finish reads the topic to its end and marks the state as final.
+func (r *Reader) Finish(ctx context.Context) error {
+	for atEnd := false; !atEnd; {
+		var err error
+		if atEnd, err = r.Poll(ctx); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Final, r.changed = true, true
+	return nil
+}
+
+// findLeaders leaves the topic without partitions if the source has never had a transaction.
+func (r *Reader) findLeaders(ctx context.Context) error {
+	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	md, err := r.source.Metadata(ctx, []string{transactions.StateTopic})
+	if err != nil || len(md.Topics) == 0 {
+		return err
+	}
+	switch t := md.Topics[0]; t.Code {
+	case source.CodeTopicAuthorizationFailed:
+		return ErrDenied
+	case source.CodeUnknownTopicOrPartition:
+		return nil
+	case source.CodeNone:
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if t.ID != r.TopicID {
+			clear(r.Positions)
+		}
+		if r.topic, r.TopicID = t, t.ID; r.sessions == nil {
+			r.sessions = map[types.BrokerID]*session{}
+		}
+		return nil
+	default:
+		return t.Code
+	}
+}
+
+func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []source.Partition) (behind bool, err error) {
+	s := r.sessions[broker]
+	for _, p := range partitions {
+		tp := types.TopicPartition{Topic: transactions.StateTopic, Partition: p.Partition}
+		r.mu.Lock()
+		at, known := r.Positions[p.Partition]
+		r.mu.Unlock()
+		if !known {
+			at.LastEpoch = types.NoLeaderEpoch
+		}
+		s.Set(source.FetchPartition{TopicPartition: tp, TopicID: r.topic.ID, Offset: at.Offset, CurrentEpoch: p.LeaderEpoch, LastEpoch: at.LastEpoch, MaxBytes: fetchBytes})
+		defer s.Remove(tp)
+	}
+	limited, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	a, err := s.Fetch(limited, source.FetchLimits{MaxBytes: s.maxBytes})
+	if behind = err != nil || a.Withheld; behind {
+		s.maxBytes = source.ShrinkFetch(s.maxBytes)
+	} else {
+		s.maxBytes = min(2*s.maxBytes, fetchBytes)
+	}
+	if err != nil {
+		return true, err
+	}
+	for i := range a.Partitions {
+		more, failure := r.take(limited, broker, &a.Partitions[i])
+		if behind = behind || more; failure != nil && err == nil {
+			err = fmt.Errorf("partition %d: %w", a.Partitions[i].Partition, failure)
+		}
+	}
+	a.Release()
+	r.charge(ctx, a.RecordBytes)
+	if a.Throttle > 0 {
+		err = cmp.Or(err, clock.Sleep(ctx, min(a.Throttle, maxThrottle)))
+	}
+	return behind, err
+}
+
+// take applies one partition of a response, and reports whether it has more to read.
+func (r *Reader) take(ctx context.Context, leader types.BrokerID, p *source.FetchedPartition) (behind bool, err error) {
+	switch {
+	case p.Err != nil:
+		return true, p.Err
+	case p.Diverging != nil || p.Code == source.CodeOffsetOutOfRange:
+		return true, r.rewind(ctx, leader, p)
+	case p.Code == source.CodeTopicAuthorizationFailed:
+		return true, ErrDenied
+	case p.Code != source.CodeNone:
+		return true, p.Code
+	}
+	whole, err := batch.Whole(p.Records, func(batch.Header) {})
+	if err != nil {
+		return true, err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	next := p.Asked.Offset
+	var scratch batch.Scratch
+	for it := batch.Iterate(whole); it.Next(); {
+		if err := batch.VerifyCRC(it.Raw); err != nil {
+			return true, fmt.Errorf("batch at offset %d: %w", it.Header.BaseOffset, err)
+		}
+		if !it.Header.IsControl() {
+			r.applyBatch(it.Raw, next, &scratch)
+			r.ageSkipped(it.Header.MaxTimestamp)
+		}
+		next = max(next, it.Header.NextOffset())
+		r.Positions[p.Partition], r.changed = position{next, it.Header.PartitionLeaderEpoch}, true
+	}
+	return next < p.HighWatermark, nil
+}
+
+// applyBatch applies a batch's records from an offset on. The caller holds mu.
+func (r *Reader) applyBatch(raw []byte, from types.Offset, scratch *batch.Scratch) {
+	it := batch.Records(raw, scratch)
+	for it.Next() {
+		if it.Record.Offset < from {
+			continue
+		}
+		record, err := transactions.DecodeRecord(it.Record.Key, it.Record.Value)
+		if err != nil {
+			r.skip()
+			record.Value = nil // what is known of the id is out of date
+		}
+		r.apply(record.ID, it.Record.Offset, record.Value)
+	}
+	if it.Err() != nil {
+		r.skip()
+	}
+}
+
+// apply takes one record, whose value is nil if the id has expired. The caller holds mu.
+func (r *Reader) apply(id string, offset types.Offset, value *transaction.Metadata) {
+	old := r.ids.get(id)
+	if value == nil {
+		if old != nil {
+			r.ids.put(id, nil)
+		}
+		return
+	}
+	for old == nil && r.isFull() {
+		evicted := r.ids.evict()
+		if !evicted {
+			r.skip()
+			return
+		}
+		r.Evicted++
+	}
+	in := adoption.Apply(old, offset, value)
+	r.ids.put(id, in)
+	r.started = r.started || old == nil || old.StartedBy != in.StartedBy
+}
+
+func (r *Reader) isFull() bool { return len(r.ids.byID) >= r.limit || r.ids.liveBytes >= maxLiveBytes }
+
+func (p *progress) skip() { p.Skipped, p.SkippedAt = p.Skipped+1, 0 }
+
+// ageSkipped forgets skipped records that no longer matter. It goes by the timestamps of the
+// source's batches, so no time passes while the source is away.
+func (p *progress) ageSkipped(batchTime types.Millis) {
+	switch {
+	case p.Skipped == 0:
+	case p.SkippedAt <= 0:
+		p.SkippedAt = batchTime
+	case batchTime-p.SkippedAt > skippedMatters:
+		p.Skipped, p.SkippedAt = 0, 0
+	}
+}
+
+// rewind reads a partition again from its start, because the source no longer has our position.
+func (r *Reader) rewind(ctx context.Context, leader types.BrokerID, p *source.FetchedPartition) error {
+	starts, err := r.source.ListOffsets(ctx, leader, []source.OffsetQuery{{TopicPartition: p.TopicPartition, CurrentEpoch: p.Asked.CurrentEpoch, Timestamp: source.Earliest}})
+	if err != nil {
+		return err
+	}
+	start := starts[p.TopicPartition]
+	if start.Code != source.CodeNone {
+		return start.Code
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Positions[p.Partition] = position{start.Offset, types.NoLeaderEpoch}
+	return nil
+}
