@@ -45,7 +45,7 @@ help:
 	@printf '\nBenchmarks: %s\n' '$(BENCHMARKS)'
 
 build: $(BIN) ## bin/tidemark
-$(BIN): $(SOURCES) $(shell find internal/console -type f -not -name '*.go') VERSION
+$(BIN): $(SOURCES) $(shell find internal/operator/console -type f -not -name '*.go') VERSION
 	$(GO) build -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
 $(FAULTS): $(SOURCES)
 	$(GO) build -tags faults -ldflags '$(LDFLAGS)' -o $@ ./cmd/tidemark
@@ -87,7 +87,7 @@ vet:
 	$(GO) vet ./...
 	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy,soak,s3,guest ./test/...
 	$(GO) vet -tags chaos ./test/chaosmirror/
-	$(GO) vet -tags faults ./internal/cli/...
+	$(GO) vet -tags faults ./internal/operator/cli/...
 
 lint: ## staticcheck, shellcheck and the line width, on what was added after the first release
 	GO=$(GO) tools/lint
@@ -118,9 +118,9 @@ test-long: ## every suite below in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 $(MAKE) -k -j1 LONG=1 $(SUITES)
 
 test-slow: ## what make test shortens: the simulator, forming a cluster from seeds, HAProxy without DNS, and readiness
-	$(GO) test -timeout 30m ./internal/sim/... ./internal/cli/nodecmd
+	$(GO) test -timeout 30m ./internal/sim/... ./internal/operator/cli/nodecmd
 	TIDEMARK_STRICT=1 $(GO) test -run HostNames ./test/haproxy
-	$(if $(LONG),TIDEMARK_STRICT=1 $(GO) test -parallel 4 -timeout 30m ./test/readiness ./internal/archive)
+	$(if $(LONG),TIDEMARK_STRICT=1 $(GO) test -parallel 4 -timeout 30m ./test/readiness ./internal/storage/archive)
 
 explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
 	$(BIN) sim --exhaustive --for $(T) -j 2

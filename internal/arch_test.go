@@ -20,103 +20,103 @@ import (
 var edges = map[string][]string{
 	"cmd/tidemark/...": {"internal/..."},
 
-	"internal/broker/quota":           {"internal/core/meta"},
-	"internal/broker/api/...":         {"internal/broker/quota", "internal/wire", "internal/log", "internal/batch", "internal/config", "internal/telemetry", "internal/core/...", "internal/net", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
-	"internal/broker/coordinator/...": {"internal/broker/coordinator/...", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/log", "internal/batch", "internal/telemetry", "internal/core/...", "internal/config", "internal/vfs", "internal/assert", "internal/clock", "internal/probe"},
-	"internal/broker/controller/...":  {"internal/metastore", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
-	"internal/broker/follow/...":      {"internal/clock", "internal/source", "internal/batch", "internal/core/...", "internal/assert", "internal/probe"},
-	"internal/broker/repair":          {"internal/storage/logread", "internal/log", "internal/batch", "internal/source", "internal/clock", "internal/core/types", "internal/probe"},
-	"internal/broker/clients":         {"internal/batch", "internal/net", "internal/wire", "internal/core/..."},
-	"internal/broker/handover":        {"internal/broker/clients", "internal/broker/api", "internal/mirror/mirrorconfig", "internal/batch", "internal/clock", "internal/wire", "internal/core/..."},
-	"internal/broker/redirect":        {"internal/broker/api", "internal/broker/clients", "internal/clock", "internal/config", "internal/core/...", "internal/wire"},
-	"internal/broker/health":          {"internal/auth/tlsconfig", "internal/config", "internal/core/...", "internal/telemetry"},
-	"internal/broker/monitor":         {"internal/core/..."},
-	"internal/broker/listeners":       {"internal/auth/...", "internal/config", "internal/net", "internal/properties", "internal/source", "internal/wire"},
-	"internal/broker/archived":        {"internal/archive", "internal/config", "internal/core/...", "internal/history", "internal/log"},
-	"internal/broker/ids":             {"internal/core/types"},
-	"internal/mirror/...": {"internal/mirror/...", "internal/broker/health", "internal/archive",
-		"internal/history", "internal/broker/clients", "internal/broker/repair", "internal/broker/quota",
-		"internal/clock", "internal/broker/ids", "internal/source", "internal/broker/coordinator/...", "internal/log",
-		"internal/batch", "internal/vault", "internal/metastore", "internal/core/...", "internal/config",
-		"internal/telemetry", "internal/broker/api", "internal/wire", "internal/vfs", "internal/assert"},
-	"internal/broker/logdir":    {"internal/broker/api", "internal/broker/ids", "internal/log", "internal/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
-	"internal/broker/metadata":  {"internal/broker/ids", "internal/metastore", "internal/telemetry", "internal/core/...", "internal/clock", "internal/probe"},
-	"internal/broker/partition": {"internal/history", "internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/repair", "internal/mirror/...", "internal/broker/ids", "internal/log", "internal/batch", "internal/vfs", "internal/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/assert", "internal/clock", "internal/probe"},
-	"internal/broker/admin":     {"internal/broker/metadata", "internal/broker/api", "internal/broker/ids", "internal/wire", "internal/metastore", "internal/config", "internal/core/...", "internal/assert", "internal/clock"},
-	"internal/broker":           {"internal/..."},
-	"internal/sim/kernel":       {"internal/core/types", "internal/vfs", "internal/metastore/mem", "internal/telemetry", "internal/assert", "internal/clock", "internal/probe"},
-	"internal/sim/kafkamodel":   {"internal/sim/kernel", "internal/core/...", "internal/batch"},
-	"internal/sim/workload":     {"internal/sim/kernel", "internal/sim/kafkamodel", "internal/core/...", "internal/batch", "internal/log", "internal/vfs", "internal/wire"},
-	"internal/sim/cluster":      simulatorDeps("internal/sim/kernel", "internal/sim/workload"),
-	"internal/sim/mirrors":      simulatorDeps("internal/sim/kernel", "internal/sim/kafkamodel", "internal/sim/workload", "internal/sim/cluster"),
-	"internal/sim/exhaust":      simulatorDeps(),
-	"internal/sim/scenario":     simulatorDeps(),
-	"internal/sim":              {"internal/sim/kernel", "internal/sim/cluster", "internal/sim/mirrors", "internal/probe"},
-	"internal/browse":           {"internal/broker/...", "internal/config", "internal/core/...", "internal/log", "internal/telemetry"},
-	"internal/console/...":      {"internal/garbage", "internal/..."},
-	"internal/demo/...":         {"internal/..."},
-	"internal/cli":              {"internal/cli/..."},
-	"internal/cli/cmdenv":       commandDeps(),
-	"internal/cli/admincmd":     commandDeps("internal/cli/cmdenv", "internal/auth/userimport"),
-	"internal/cli/archivecmd":   commandDeps("internal/cli/cmdenv", "internal/archive/..."),
-	"internal/cli/mirrorcmd":    commandDeps("internal/cli/cmdenv"),
-	"internal/cli/nodecmd": commandDeps("internal/cli/cmdenv", "internal/seeds", "internal/declared",
-		"internal/garbage"),
-	"internal/cli/clustercmd":      commandDeps("internal/cli/cmdenv", "internal/cli/nodecmd", "internal/rebalance"),
-	"internal/cli/devcmd":          commandDeps("internal/cli/cmdenv", "internal/sim/...", "internal/demo", "internal/probe"),
-	"internal/compare/...":         {"internal/batch", "internal/core/types"},
-	"internal/testkit/history/...": {"internal/log", "internal/batch", "internal/vfs", "internal/core/types"},
+	"internal/broker/clients/quota":    {"internal/core/meta"},
+	"internal/broker/api/...":          {"internal/broker/clients/quota", "internal/protocol/wire", "internal/storage/log", "internal/storage/batch", "internal/config", "internal/telemetry", "internal/core/...", "internal/protocol/net", "internal/storage/vfs", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
+	"internal/broker/coordinator/...":  {"internal/broker/coordinator/...", "internal/broker/api", "internal/broker/ids", "internal/protocol/wire", "internal/storage/log", "internal/storage/batch", "internal/telemetry", "internal/core/...", "internal/config", "internal/storage/vfs", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
+	"internal/broker/controller/...":   {"internal/metastore", "internal/core/...", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
+	"internal/broker/follow/...":       {"internal/base/clock", "internal/protocol/source", "internal/storage/batch", "internal/core/...", "internal/base/assert", "internal/base/probe"},
+	"internal/broker/repair":           {"internal/storage/logread", "internal/storage/log", "internal/storage/batch", "internal/protocol/source", "internal/base/clock", "internal/core/types", "internal/base/probe"},
+	"internal/broker/clients":          {"internal/storage/batch", "internal/protocol/net", "internal/protocol/wire", "internal/core/..."},
+	"internal/broker/clients/handover": {"internal/broker/clients", "internal/broker/api", "internal/mirror/mirrorconfig", "internal/storage/batch", "internal/base/clock", "internal/protocol/wire", "internal/core/..."},
+	"internal/broker/clients/redirect": {"internal/broker/api", "internal/broker/clients", "internal/base/clock", "internal/config", "internal/core/...", "internal/protocol/wire"},
+	"internal/broker/health":           {"internal/protocol/auth/tlsconfig", "internal/config", "internal/core/...", "internal/telemetry"},
+	"internal/broker/monitor":          {"internal/core/..."},
+	"internal/broker/listeners":        {"internal/protocol/auth/...", "internal/config", "internal/protocol/net", "internal/base/properties", "internal/protocol/source", "internal/protocol/wire"},
+	"internal/broker/archived":         {"internal/storage/archive", "internal/config", "internal/core/...", "internal/storage/history", "internal/storage/log"},
+	"internal/broker/ids":              {"internal/core/types"},
+	"internal/mirror/...": {"internal/mirror/...", "internal/broker/health", "internal/storage/archive",
+		"internal/storage/history", "internal/broker/clients", "internal/broker/repair", "internal/broker/clients/quota",
+		"internal/base/clock", "internal/broker/ids", "internal/protocol/source", "internal/broker/coordinator/...", "internal/storage/log",
+		"internal/storage/batch", "internal/storage/vault", "internal/metastore", "internal/core/...", "internal/config",
+		"internal/telemetry", "internal/broker/api", "internal/protocol/wire", "internal/storage/vfs", "internal/base/assert"},
+	"internal/broker/logdir":           {"internal/broker/api", "internal/broker/ids", "internal/storage/log", "internal/storage/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
+	"internal/broker/metadata":         {"internal/broker/ids", "internal/metastore", "internal/telemetry", "internal/core/...", "internal/base/clock", "internal/base/probe"},
+	"internal/broker/partition":        {"internal/storage/history", "internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/repair", "internal/mirror/...", "internal/broker/ids", "internal/storage/log", "internal/storage/batch", "internal/storage/vfs", "internal/protocol/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
+	"internal/broker/admin":            {"internal/broker/metadata", "internal/broker/api", "internal/broker/ids", "internal/protocol/wire", "internal/metastore", "internal/config", "internal/core/...", "internal/base/assert", "internal/base/clock"},
+	"internal/broker":                  {"internal/..."},
+	"internal/sim/kernel":              {"internal/core/types", "internal/storage/vfs", "internal/metastore/mem", "internal/telemetry", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
+	"internal/sim/kafkamodel":          {"internal/sim/kernel", "internal/core/...", "internal/storage/batch"},
+	"internal/sim/workload":            {"internal/sim/kernel", "internal/sim/kafkamodel", "internal/core/...", "internal/storage/batch", "internal/storage/log", "internal/storage/vfs", "internal/protocol/wire"},
+	"internal/sim/cluster":             simulatorDeps("internal/sim/kernel", "internal/sim/workload"),
+	"internal/sim/mirrors":             simulatorDeps("internal/sim/kernel", "internal/sim/kafkamodel", "internal/sim/workload", "internal/sim/cluster"),
+	"internal/sim/exhaust":             simulatorDeps(),
+	"internal/sim/scenario":            simulatorDeps(),
+	"internal/sim":                     {"internal/sim/kernel", "internal/sim/cluster", "internal/sim/mirrors", "internal/base/probe"},
+	"internal/operator/browse":         {"internal/broker/...", "internal/config", "internal/core/...", "internal/storage/log", "internal/telemetry"},
+	"internal/operator/console/...":    {"internal/base/garbage", "internal/..."},
+	"internal/operator/demo/...":       {"internal/..."},
+	"internal/operator/cli":            {"internal/operator/cli/..."},
+	"internal/operator/cli/cmdenv":     commandDeps(),
+	"internal/operator/cli/admincmd":   commandDeps("internal/operator/cli/cmdenv", "internal/protocol/auth/userimport"),
+	"internal/operator/cli/archivecmd": commandDeps("internal/operator/cli/cmdenv", "internal/storage/archive/..."),
+	"internal/operator/cli/mirrorcmd":  commandDeps("internal/operator/cli/cmdenv"),
+	"internal/operator/cli/nodecmd": commandDeps("internal/operator/cli/cmdenv", "internal/metastore/seeds", "internal/operator/declared",
+		"internal/base/garbage"),
+	"internal/operator/cli/clustercmd": commandDeps("internal/operator/cli/cmdenv", "internal/operator/cli/nodecmd", "internal/operator/rebalance"),
+	"internal/operator/cli/devcmd":     commandDeps("internal/operator/cli/cmdenv", "internal/sim/...", "internal/operator/demo", "internal/base/probe"),
+	"internal/operator/compare/...":    {"internal/storage/batch", "internal/core/types"},
+	"internal/testkit/history/...":     {"internal/storage/log", "internal/storage/batch", "internal/storage/vfs", "internal/core/types"},
 
-	"internal/auth/...":            {"internal/auth/...", "internal/properties", "internal/batch", "internal/wire"},
-	"internal/net/...":             {"internal/wire", "internal/vfs", "internal/telemetry", "internal/core/types", "internal/assert"},
-	"internal/wire/...":            {"internal/vfs", "internal/core/errcode", "internal/core/types", "internal/assert"},
-	"internal/source/...":          {"internal/auth/...", "internal/properties", "internal/wire", "internal/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/assert", "internal/probe"},
-	"internal/config/...":          {"internal/archive/bucket", "internal/auth/jaas", "internal/properties", "internal/log", "internal/core/types"},
-	"internal/telemetry/...":       {"internal/core/types"},
-	"internal/metastore/...":       {"internal/clock", "internal/metastore", "internal/metastore/...", "internal/core/...", "internal/assert"},
-	"internal/archive":             {"internal/archive/bucket", "internal/batch", "internal/core/...", "internal/log", "internal/vfs"},
-	"internal/archive/bucket":      {"internal/vfs"},
-	"internal/archive/store":       {"internal/archive/bucket"},
-	"internal/testkit/buckettest":  {"internal/archive/bucket"},
-	"internal/history":             {"internal/log", "internal/vfs", "internal/config", "internal/telemetry", "internal/core/..."},
-	"internal/vault/...":           {"internal/vfs", "internal/vfs/...", "internal/batch", "internal/log", "internal/core/...", "internal/assert"},
-	"internal/log/...":             {"internal/properties", "internal/vfs", "internal/vfs/...", "internal/batch", "internal/core/epoch", "internal/core/mutation", "internal/core/txn", "internal/core/types", "internal/assert", "internal/probe"},
-	"internal/batch/...":           {"internal/core/types", "internal/assert"},
-	"internal/vfs/...":             {"internal/vfs", "internal/assert"},
-	"internal/testkit/vectors/...": {},
-	"internal/journal/...":         {"internal/vfs"},
-	"internal/replay/...":          {"internal/vault", "internal/batch", "internal/core/..."},
-	"internal/testkit/mirrortest":  {"internal/mirror/host", "internal/batch", "internal/config", "internal/core/...", "internal/log", "internal/metastore/...", "internal/source", "internal/vfs"},
-	"internal/testkit/authtest":    {"internal/testkit/await"},
-	"internal/testkit/tier":        {},
-	"internal/testkit/ports":       {},
-	"internal/testkit/await":       {},
-	"internal/assert":              {},
-	"internal/testkit/asserttest":  {"internal/assert"},
-	"internal/clock":               {},
-	"internal/properties":          {},
-	"internal/rollout":             {"internal/core/...", "internal/metastore/member"},
-	"internal/declared":            {"internal/mirror/...", "internal/config", "internal/core/meta", "internal/vfs"},
-	"internal/garbage":             {},
-	"internal/seeds":               {},
-	"internal/rebalance":           {"internal/core/balance"},
-	"internal/probe":               {},
-	"internal/core/mutation":       {},
-	"internal/core/...":            {"internal/core/...", "internal/assert", "internal/probe"},
+	"internal/protocol/auth/...":      {"internal/protocol/auth/...", "internal/base/properties", "internal/storage/batch", "internal/protocol/wire"},
+	"internal/protocol/net/...":       {"internal/protocol/wire", "internal/storage/vfs", "internal/telemetry", "internal/core/types", "internal/base/assert"},
+	"internal/protocol/wire/...":      {"internal/storage/vfs", "internal/core/errcode", "internal/core/types", "internal/base/assert"},
+	"internal/protocol/source/...":    {"internal/protocol/auth/...", "internal/base/properties", "internal/protocol/wire", "internal/storage/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/base/assert", "internal/base/probe"},
+	"internal/config/...":             {"internal/storage/archive/bucket", "internal/protocol/auth/jaas", "internal/base/properties", "internal/storage/log", "internal/core/types"},
+	"internal/telemetry/...":          {"internal/core/types"},
+	"internal/metastore/...":          {"internal/base/clock", "internal/metastore", "internal/metastore/...", "internal/core/...", "internal/base/assert"},
+	"internal/storage/archive":        {"internal/storage/archive/bucket", "internal/storage/batch", "internal/core/...", "internal/storage/log", "internal/storage/vfs"},
+	"internal/storage/archive/bucket": {"internal/storage/vfs"},
+	"internal/storage/archive/store":  {"internal/storage/archive/bucket"},
+	"internal/testkit/buckettest":     {"internal/storage/archive/bucket"},
+	"internal/storage/history":        {"internal/storage/log", "internal/storage/vfs", "internal/config", "internal/telemetry", "internal/core/..."},
+	"internal/storage/vault/...":      {"internal/storage/vfs", "internal/storage/vfs/...", "internal/storage/batch", "internal/storage/log", "internal/core/...", "internal/base/assert"},
+	"internal/storage/log/...":        {"internal/base/properties", "internal/storage/vfs", "internal/storage/vfs/...", "internal/storage/batch", "internal/core/epoch", "internal/core/mutation", "internal/core/txn", "internal/core/types", "internal/base/assert", "internal/base/probe"},
+	"internal/storage/batch/...":      {"internal/core/types", "internal/base/assert"},
+	"internal/storage/vfs/...":        {"internal/storage/vfs", "internal/base/assert"},
+	"internal/testkit/vectors/...":    {},
+	"internal/storage/journal/...":    {"internal/storage/vfs"},
+	"internal/operator/replay/...":    {"internal/storage/vault", "internal/storage/batch", "internal/core/..."},
+	"internal/testkit/mirrortest":     {"internal/mirror/host", "internal/storage/batch", "internal/config", "internal/core/...", "internal/storage/log", "internal/metastore/...", "internal/protocol/source", "internal/storage/vfs"},
+	"internal/testkit/authtest":       {"internal/testkit/await"},
+	"internal/testkit/tier":           {},
+	"internal/testkit/ports":          {},
+	"internal/testkit/await":          {},
+	"internal/base/assert":            {},
+	"internal/testkit/asserttest":     {"internal/base/assert"},
+	"internal/base/clock":             {},
+	"internal/base/properties":        {},
+	"internal/operator/rollout":       {"internal/core/...", "internal/metastore/member"},
+	"internal/operator/declared":      {"internal/mirror/...", "internal/config", "internal/core/meta", "internal/storage/vfs"},
+	"internal/base/garbage":           {},
+	"internal/metastore/seeds":        {},
+	"internal/operator/rebalance":     {"internal/core/balance"},
+	"internal/base/probe":             {},
+	"internal/core/mutation":          {},
+	"internal/core/...":               {"internal/core/...", "internal/base/assert", "internal/base/probe"},
 
 	"test/...": {"internal/...", "test/..."},
 }
 
 // simulatorDeps are the production packages that a simulated system may import, and more.
 func simulatorDeps(more ...string) []string {
-	return append(more, "internal/core/...", "internal/log", "internal/batch", "internal/vfs", "internal/vfs/...", "internal/vault", "internal/metastore", "internal/metastore/mem",
-		"internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/wire", "internal/assert", "internal/clock", "internal/source", "internal/probe")
+	return append(more, "internal/core/...", "internal/storage/log", "internal/storage/batch", "internal/storage/vfs", "internal/storage/vfs/...", "internal/storage/vault", "internal/metastore", "internal/metastore/mem",
+		"internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/protocol/wire", "internal/base/assert", "internal/base/clock", "internal/protocol/source", "internal/base/probe")
 }
 
 // commandDeps are the packages that any command may import, and more.
 func commandDeps(more ...string) []string {
-	return append(more, "internal/batch", "internal/broker/...", "internal/config", "internal/console", "internal/core/...", "internal/log",
-		"internal/metastore/...", "internal/net", "internal/properties", "internal/replay", "internal/source", "internal/telemetry", "internal/vault", "internal/vfs/...")
+	return append(more, "internal/storage/batch", "internal/broker/...", "internal/config", "internal/operator/console", "internal/core/...", "internal/storage/log",
+		"internal/metastore/...", "internal/protocol/net", "internal/base/properties", "internal/operator/replay", "internal/protocol/source", "internal/telemetry", "internal/storage/vault", "internal/storage/vfs/...")
 }
 
 // mirrorLayers orders the packages under internal/mirror: each may import only those of
@@ -164,14 +164,14 @@ var reserved = map[string][]string{
 	"go.etcd.io/etcd/server/": {"internal/metastore/embed"},
 	"go.etcd.io/etcd/client/": {"internal/metastore/etcd", "internal/metastore/embed"},
 	"github.com/twmb/franz-go/pkg/kmsg": {
-		"internal/wire", "internal/source", "internal/broker/api", "internal/broker/redirect", "internal/broker/clients", "internal/broker/handover", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/compare", "internal/replay", "internal/sim/cluster", "internal/sim/mirrors",
+		"internal/protocol/wire", "internal/protocol/source", "internal/broker/api", "internal/broker/clients/redirect", "internal/broker/clients", "internal/broker/clients/handover", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/operator/compare", "internal/operator/replay", "internal/sim/cluster", "internal/sim/mirrors",
 	},
-	"github.com/twmb/franz-go/pkg/kgo":        {"internal/cli/clustercmd", "internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/compare", "internal/demo"},
-	"github.com/twmb/franz-go/pkg/kadm":       {"internal/rebalance", "internal/cli/cmdenv", "internal/cli/admincmd", "internal/cli/mirrorcmd", "internal/replay", "internal/demo"},
-	"github.com/aws/aws-sdk-go-v2/service/s3": {"internal/archive/store"},
+	"github.com/twmb/franz-go/pkg/kgo":        {"internal/operator/cli/clustercmd", "internal/operator/cli/cmdenv", "internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay", "internal/operator/compare", "internal/operator/demo"},
+	"github.com/twmb/franz-go/pkg/kadm":       {"internal/operator/rebalance", "internal/operator/cli/cmdenv", "internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay", "internal/operator/demo"},
+	"github.com/aws/aws-sdk-go-v2/service/s3": {"internal/storage/archive/store"},
 	"github.com/IBM/sarama":                   {},
 	// A simulated node draws from its seed alone (I-161): the system's randomness is given to a node by package ids.
-	"crypto/rand": {"internal/broker/ids", "internal/log", "internal/auth", "internal/testkit/authtest", "internal/metastore/embed", "internal/metastore/storetest"},
+	"crypto/rand": {"internal/broker/ids", "internal/storage/log", "internal/protocol/auth", "internal/testkit/authtest", "internal/metastore/embed", "internal/metastore/storetest"},
 }
 
 type goPackage struct {
@@ -272,13 +272,13 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/core/epoch", "time", true)
 	f("internal/core/epoch", "sync", true)
 	f("internal/core/epoch", "tidemark/internal/core/types", false)
-	f("internal/core/epoch", "tidemark/internal/log", true)
-	f("internal/log", "tidemark/internal/batch", false)
-	f("internal/log", "tidemark/internal/wire", true)
-	f("internal/wire", "tidemark/internal/broker", true)
+	f("internal/core/epoch", "tidemark/internal/storage/log", true)
+	f("internal/storage/log", "tidemark/internal/storage/batch", false)
+	f("internal/storage/log", "tidemark/internal/protocol/wire", true)
+	f("internal/protocol/wire", "tidemark/internal/broker", true)
 	f("internal/broker", "go.etcd.io/etcd/server/v3/embed", true)
 	f("internal/metastore/embed", "go.etcd.io/etcd/server/v3/embed", false)
-	f("internal/nowhere", "tidemark/internal/log", true)
+	f("internal/nowhere", "tidemark/internal/storage/log", true)
 	f("internal/mirror", "crypto/rand", true)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/follow/copier", false)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/role/drill", true)

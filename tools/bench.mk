@@ -34,7 +34,7 @@ bench-readiness:
 	$(TEST) -timeout 30m -run '^$$' -bench . -benchtime 10x ./test/readiness/
 
 bench-archive: $(BIN)
-	$(TEST) -tags s3,bench -p 1 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/ ./internal/archive/
+	$(TEST) -tags s3,bench -p 1 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/ ./internal/storage/archive/
 
 bench-console: $(BIN) $(WEB_TOOLS)
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js

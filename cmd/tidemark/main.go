@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/term"
 
-	"tidemark/internal/cli"
+	"tidemark/internal/operator/cli"
 )
 
 // version is set by the linker.

@@ -13,9 +13,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // TestALeaderIsPreparedAgain: what must come before a leader's first answer and

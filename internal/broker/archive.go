@@ -7,20 +7,20 @@ import (
 	"errors"
 	"path/filepath"
 
-	"tidemark/internal/archive"
-	"tidemark/internal/archive/store"
 	"tidemark/internal/broker/archived"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/txn/pointfinder"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/archive/store"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
 )
 
 // newArchive returns nil unless archive.url is set. It contacts nothing.

@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // backlogSize is far more than the logs that a node opens at a time.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/controller"
@@ -25,20 +26,19 @@ import (
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/broker/monitor"
 	"tidemark/internal/broker/partition"
-	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/journal"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/mirror"
-	"tidemark/internal/net"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/net"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/journal"
+	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vault"
-	"tidemark/internal/vfs"
 )
 
 // Options are what tests and commands give a broker beside its configuration. The zero value is right for a node.

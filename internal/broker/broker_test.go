@@ -11,8 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/batch"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator"
@@ -23,9 +22,10 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 func TestRecordsAndEpochsSurviveARestart(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 )
 

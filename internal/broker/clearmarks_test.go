@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // TestDeletedPartitionsAreNotLost: a topic is deleted while a node is down. The checkpoint

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/partition"
@@ -19,8 +18,9 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/storetest"
-	"tidemark/internal/vfs"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 // fleet is several nodes on one store in memory, whose clock the test moves.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 )
 
 // Directories that the node keeps in its first log directory.

@@ -8,10 +8,10 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 func TestAnUnreadableLogDir(t *testing.T) {

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/clock"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/reserve"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/reserve"
 )
 
 const reservePollEvery = 100 * time.Millisecond

@@ -7,9 +7,9 @@ import (
 
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/log"
-	"tidemark/internal/vault"
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // aNodeThatMayFail has one partition with a few records, on a disk of the test's.

@@ -16,8 +16,8 @@ import (
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // beginDrill writes the record of a drill d that is being made.

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // TestAForkWhoseFolderIsLost is an error of the drill, that says what to do: an empty

@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
 )
 
 func (b *Broker) openHistory(context.Context) (err error) {

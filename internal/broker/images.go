@@ -3,10 +3,10 @@ package broker
 import (
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/metadata"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )

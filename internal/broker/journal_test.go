@@ -9,9 +9,9 @@ import (
 
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 func TestAServedEpochSurvivesAPowerLoss(t *testing.T) {

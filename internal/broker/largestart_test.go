@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // A registration would wait behind the logs that are opening, until it times out.

@@ -13,9 +13,9 @@ import (
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/net"
+	"tidemark/internal/protocol/net"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // gate holds requests back until the node is ready: the listeners are bound

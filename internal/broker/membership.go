@@ -19,7 +19,7 @@ import (
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/member"
-	"tidemark/internal/net"
+	"tidemark/internal/protocol/net"
 )
 
 // JoinPath is where a member is asked to take a node in, on its HTTP API.

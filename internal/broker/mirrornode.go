@@ -7,18 +7,18 @@ import (
 	"path/filepath"
 	"time"
 
-	"tidemark/internal/archive"
+	"tidemark/internal/broker/clients/handover"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/broker/handover"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/journal"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/journal"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // mirrorNode is this node as its mirrors see it.

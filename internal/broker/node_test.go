@@ -8,16 +8,16 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/vfs"
-	"tidemark/internal/wire"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

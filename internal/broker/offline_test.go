@@ -9,10 +9,10 @@ import (
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // TestAFileThatCannotBeRead: one bad file takes one partition offline, for as long as it

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // TestAFolderThatIsGoneIsTold: a node whose partition's folder was lost while it

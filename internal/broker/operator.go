@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/embed"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // operator serves requests about the cluster's nodes (api.Operator).

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 
-	"tidemark/internal/auth"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/auth"
+	"tidemark/internal/protocol/source"
 )
 
 // noteOwnLogIn words authentication failures for a broker, and remembers a password that the cluster must store.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // peers is this node as its fetchers see it.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )

@@ -3,12 +3,12 @@ package broker
 import (
 	"context"
 
-	"tidemark/internal/auth"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/protocol/auth"
 )
 
 // access is what decides who may do what; nil if the configuration asks for none.

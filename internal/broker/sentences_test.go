@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/mem"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // TestWhatANodeThatCantStartSays: each refusal names what is wrong and what to do.

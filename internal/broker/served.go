@@ -7,8 +7,8 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // served is the broker as the handlers see its partitions (api.Partitions).

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/shares"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 )
 
 // sharePeerTimeout limits a request to another broker. It exceeds the default of offsets.commit.timeout.ms.

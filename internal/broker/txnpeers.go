@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 )
 
 // newTransactions makes the transaction coordinator, which leads nothing yet.

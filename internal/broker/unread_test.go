@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/partition"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // whatReads are what a partition's owner does to its log and what reads its old records.

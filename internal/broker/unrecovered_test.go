@@ -3,9 +3,9 @@ package broker
 import (
 	"testing"
 
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 // crash leaves the world's disk as kill -9 would.

@@ -8,8 +8,8 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vault"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/vault"
 )
 
 // vaultView is one partition of a topic __vault.<topic>: what this broker's vault

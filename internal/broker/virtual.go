@@ -5,21 +5,21 @@ import (
 	"log/slog"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/partition"
-	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
-	"tidemark/internal/wire"
 )
 
 // VirtualOptions are what a node of the simulator has in place of a machine.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // VirtualMirrors are what the mirrors of a virtual node have in place of connections.

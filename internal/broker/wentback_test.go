@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // wentOnWithout has a node follow the metadata, puts the store back in silence by what that

@@ -3,8 +3,8 @@ package config
 import (
 	"regexp"
 
-	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/archive/bucket"
 )
 
 // Archive is the archive in object storage. Only the node's static configuration can set it, so

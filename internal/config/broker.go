@@ -4,8 +4,8 @@ import (
 	"net"
 	"strconv"
 
-	"tidemark/internal/auth/jaas"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/auth/jaas"
 )
 
 // Broker is a node's complete configuration. Get one from Default or Resolve;

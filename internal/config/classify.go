@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"tidemark/internal/auth/jaas"
-	"tidemark/internal/properties"
+	"tidemark/internal/base/properties"
+	"tidemark/internal/protocol/auth/jaas"
 )
 
 // normalize trims a value, and changes its case where Kafka ignores case.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/properties"
+	"tidemark/internal/base/properties"
 )
 
 const ownPrefix = "TIDEMARK_"

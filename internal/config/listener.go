@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/auth/jaas"
-	"tidemark/internal/properties"
+	"tidemark/internal/base/properties"
+	"tidemark/internal/protocol/auth/jaas"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"tidemark/internal/properties"
+	"tidemark/internal/base/properties"
 )
 
 // Default gives a node's configuration when nothing is set.

@@ -3,7 +3,7 @@ package config
 import (
 	"fmt"
 
-	"tidemark/internal/properties"
+	"tidemark/internal/base/properties"
 )
 
 // Source says where a setting came from, in rising order of precedence.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 )
 

@@ -3,7 +3,7 @@ package mirror
 import (
 	"context"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/peer"

@@ -7,9 +7,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/mirrortest"
 )
 

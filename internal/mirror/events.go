@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 )
 
 // Events gives the event log, oldest first: what the journal has, and beside it

@@ -6,11 +6,11 @@ import (
 
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 	"tidemark/internal/testkit/mirrortest"
-	"tidemark/internal/vault"
 )
 
 // paperVault lists what a test wants a vault to hold.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // restoreEcho is how long the offsets or ACLs that a restore has changed may take to be mirrored.

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Create writes a new mirror; it doesn't start it. What the spec says is checked

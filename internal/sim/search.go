@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/probe"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/sim/kernel"
 )
 

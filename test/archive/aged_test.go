@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/archive/bucket"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/buckettest"
 )

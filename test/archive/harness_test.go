@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/archive"
+	"tidemark/internal/storage/archive"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 	"tidemark/test/seaweed"

@@ -21,10 +21,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/archive"
-	"tidemark/internal/archive/store"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/archive/store"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/process"
 	"tidemark/test/seaweed"

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
-	"tidemark/internal/vfs"
 )
 
 // TestChaos is one run; the package comment says what it does.

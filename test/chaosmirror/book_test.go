@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
+	"tidemark/internal/operator/compare"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/history"
 )
 

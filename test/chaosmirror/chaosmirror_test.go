@@ -14,15 +14,15 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/operator/compare"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
-	"tidemark/internal/vault"
-	"tidemark/internal/vfs"
 	"tidemark/test/chaos/nodes"
 )
 

@@ -19,11 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/compare"
-	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/compare"
+	"tidemark/internal/operator/console"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/links"
 	"tidemark/test/chaos/nodes"

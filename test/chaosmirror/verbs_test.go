@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/console"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
 	"tidemark/test/chaos/harm"

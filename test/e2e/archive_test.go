@@ -14,13 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/archive"
-	"tidemark/internal/cli"
-	"tidemark/internal/console"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli"
+	"tidemark/internal/operator/console"
+	"tidemark/internal/storage/archive"
 	"tidemark/test/e2e/harness"
 )
 

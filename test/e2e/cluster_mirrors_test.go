@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 	"tidemark/test/e2e/harness"
 )
 

@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/operator/console"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/e2e/harness"
 )

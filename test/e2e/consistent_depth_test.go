@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/batch"
 )
 
 // The search begins with the last MiB of each log, which here does not reach the partly mirrored transaction.

@@ -11,9 +11,9 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 	"tidemark/internal/testkit/ports"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
 	"tidemark/test/e2e/harness"
 )
 

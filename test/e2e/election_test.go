@@ -18,8 +18,8 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/log"
 	"tidemark/test/e2e/harness"
 )
 

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/operator/console"
 	"tidemark/test/e2e/harness"
 )
 

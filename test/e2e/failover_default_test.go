@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"tidemark/internal/cli"
-	"tidemark/internal/console"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli"
+	"tidemark/internal/operator/console"
 	"tidemark/test/e2e/harness"
 )
 

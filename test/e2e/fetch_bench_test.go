@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/storage/batch"
 	"tidemark/test/e2e/harness"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/storage/batch"
 	"tidemark/test/e2e/harness"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 	"tidemark/test/e2e/harness"
 )
 

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 	"tidemark/test/e2e/harness"
 	"tidemark/test/relay"
 )

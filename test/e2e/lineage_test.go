@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/operator/compare"
 	"tidemark/test/e2e/harness"
 )
 

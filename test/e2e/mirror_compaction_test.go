@@ -12,13 +12,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/vfs"
 	"tidemark/test/e2e/harness"
 )
 

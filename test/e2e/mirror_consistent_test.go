@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/e2e/harness"
 )

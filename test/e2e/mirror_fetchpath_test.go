@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/batch"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/batch"
 	"tidemark/test/e2e/harness"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 	"tidemark/test/e2e/harness"
 )
 

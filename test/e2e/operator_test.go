@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/cli"
-	"tidemark/internal/console"
+	"tidemark/internal/operator/cli"
+	"tidemark/internal/operator/console"
 	"tidemark/test/e2e/harness"
 )
 

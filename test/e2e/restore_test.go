@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/cli"
-	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/operator/cli"
+	"tidemark/internal/operator/console"
 	"tidemark/test/e2e/harness"
 )
 

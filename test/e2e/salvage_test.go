@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/console"
 	"tidemark/internal/core/types"
+	"tidemark/internal/operator/console"
 	"tidemark/test/e2e/harness"
 )
 

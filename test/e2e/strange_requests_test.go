@@ -21,10 +21,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 	"tidemark/test/e2e/harness"
 )
 

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 	"tidemark/test/e2e/harness"
 )
 

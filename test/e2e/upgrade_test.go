@@ -16,12 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/compare"
 	"tidemark/internal/core/meta"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/operator/compare"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
-	"tidemark/internal/vfs"
 	"tidemark/test/e2e/harness"
 )
 

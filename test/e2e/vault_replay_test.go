@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/cli"
-	"tidemark/internal/replay"
-	"tidemark/internal/vault"
+	"tidemark/internal/operator/cli"
+	"tidemark/internal/operator/replay"
+	"tidemark/internal/storage/vault"
 	"tidemark/test/e2e/harness"
 )
 

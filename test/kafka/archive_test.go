@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/archive"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/seaweed"
 )

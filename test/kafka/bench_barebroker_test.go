@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/storage/batch"
 )
 
 // bareBroker is the floor of the CPU comparison: the least that a Go server must do for kcat.

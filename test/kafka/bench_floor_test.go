@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 )
 
 // TestFigureFileFloor times only the file operations of a failback and of a shutdown, with one

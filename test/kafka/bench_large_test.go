@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/test/process"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 	"tidemark/test/process"
 	"tidemark/test/relay"
 )

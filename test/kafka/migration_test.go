@@ -21,9 +21,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"tidemark/internal/cli/cmdenv"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/test/kafka/cluster"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
+	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
 	"tidemark/test/kafka/cluster"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/storage/batch"
 )
 
 // answer is what a contender said to one question, field by field, in words that don't depend on who was asked: epochs are named by

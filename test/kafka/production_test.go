@@ -20,10 +20,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/streams"

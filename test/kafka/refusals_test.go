@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/compare"
 	"tidemark/internal/core/types"
+	"tidemark/internal/operator/compare"
 	"tidemark/test/kafka/cluster"
 )
 

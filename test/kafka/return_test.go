@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/operator/console"
+	"tidemark/internal/protocol/source"
 	"tidemark/test/kafka/cluster"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/vault"
 	"tidemark/internal/testkit/tier"
-	"tidemark/internal/vault"
 	"tidemark/test/kafka/cluster"
 )
 

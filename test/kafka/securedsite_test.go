@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/properties"
-	"tidemark/internal/source"
+	"tidemark/internal/base/properties"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
 )

@@ -23,7 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"tidemark/internal/compare"
+	"tidemark/internal/operator/compare"
 	"tidemark/test/kafka/cluster"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/tier"
-	"tidemark/internal/wire"
 	"tidemark/test/kafka/cluster"
 )
 

@@ -21,8 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/tier"
-	"tidemark/internal/wire"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/relay"
 )

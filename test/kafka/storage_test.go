@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/compare"
+	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/kafka/cluster"
 )

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 const storyPartitions = 3

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/browse"
+	"tidemark/internal/operator/browse"
 	"tidemark/test/process"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/cli"
+	"tidemark/internal/operator/cli"
 )
 
 const root = "../.."

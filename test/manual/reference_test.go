@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/cli"
+	"tidemark/internal/operator/cli"
 )
 
 // captures returns the distinct values of the pattern's first group.
@@ -92,9 +92,9 @@ func TestHTTPReferenceIsCurrent(t *testing.T) {
 	var api struct {
 		Paths map[string]map[string]struct{ Summary string }
 	}
-	must(t, json.Unmarshal([]byte(read(t, "internal/console/openapi.json")), &api))
+	must(t, json.Unmarshal([]byte(read(t, "internal/operator/console/openapi.json")), &api))
 	const page, update = "docs/http-api.md", "TIDEMARK_UPDATE_DOCS=1 go test ./test/manual -run HTTPReference"
-	want := "# HTTP routes\n\nGenerated from the [OpenAPI document](../internal/console/openapi.json) by `" + update + "`; do not edit.\n" +
+	want := "# HTTP routes\n\nGenerated from the [OpenAPI document](../internal/operator/console/openapi.json) by `" + update + "`; do not edit.\n" +
 		"[CLI and HTTP API](interfaces.md#http-api) covers tokens and retries.\n\n| Method | Route | Purpose |\n|---|---|---|\n"
 	for _, route := range slices.Sorted(maps.Keys(api.Paths)) {
 		for _, method := range slices.Sorted(maps.Keys(api.Paths[route])) {

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // CopyChanges makes the directory to a copy of from, with the files' modification times. It skips files

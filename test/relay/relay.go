@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // API keys of Produce and ApiVersions.

@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/archive"
-	"tidemark/internal/archive/bucket"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/archive/bucket"
 	"tidemark/test/process"
 	"tidemark/test/scenarios/judge"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 	"tidemark/test/kafka/cluster"
 	"tidemark/test/relay"
 )

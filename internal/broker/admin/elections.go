@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Elections changes leaders and replicas on request (api.Cluster). Any broker

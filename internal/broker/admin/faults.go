@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/metastore"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // refusals gives the Kafka error of each refusal of core/control.

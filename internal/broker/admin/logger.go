@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // rootLogger is the name of the node's only logger (KIP-412).

@@ -5,14 +5,14 @@ import (
 	"encoding/binary"
 	"log/slog"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/metadata"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ProducerIDBlock is how many ids one transaction takes (Kafka's block size).

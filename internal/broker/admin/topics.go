@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Topics changes topics by metadata transactions (api.Topics). A change is done

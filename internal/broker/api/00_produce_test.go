@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 func produceOf(acks int16, topic string, id types.TopicID, parts map[int32][]byte) *kmsg.ProduceRequest {

@@ -9,10 +9,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 // want is one partition of a Fetch request.

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // InitProducerId (key 22): a producer id for an idempotent producer.

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // AddPartitionsToTxn (key 24): partitions become part of a producer's transaction.

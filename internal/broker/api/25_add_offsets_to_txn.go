@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // AddOffsetsToTxn (key 25): a group's offsets become part of a producer's

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // EndTxn (key 26): a transaction is committed or aborted. The answer says that the

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // TxnOffsetCommit (key 28): offsets of a group that become its committed ones with

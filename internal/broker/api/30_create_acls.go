@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // CreateAcls (key 30): adds access control entries.

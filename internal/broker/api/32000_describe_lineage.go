@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DescribeLineage (key 32000, Tidemark's own): what a mirror must know of its

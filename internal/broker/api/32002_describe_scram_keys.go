@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DescribeScramKeys (key 32002, Tidemark's own): users' SCRAM credentials with salts

@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // AlterConfigs (key 33): replace all configs of a resource.

@@ -3,8 +3,8 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // SaslAuthenticate (key 36): a message of the log-in, and the server's (KIP-152).

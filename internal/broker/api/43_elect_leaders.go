@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ElectLeaders (key 43): preferred leaders, or unclean elections (KIP-460).

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // AlterPartitionReassignments (key 45): give partitions other replicas (KIP-455).

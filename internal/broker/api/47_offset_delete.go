@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // OffsetDelete, version 0 (KIP-496): removes committed offsets of a group, in

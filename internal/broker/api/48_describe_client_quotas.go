@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/quota"
+	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DescribeClientQuotas (key 48): the quotas of users and clients (KIP-546).

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // AlterUserScramCredentials (key 51): sets and deletes SCRAM credentials (KIP-554).

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/control"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Kafka's FeatureUpdate.UpgradeType.

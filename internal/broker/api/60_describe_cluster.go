@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DescribeCluster (key 60): brokers, cluster id, controller (KIP-700).

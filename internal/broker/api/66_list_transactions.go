@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ListTransactions (key 66): the transactional ids that this broker coordinates

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ConsumerGroupHeartbeat (key 68), versions 0 and 1: all that a member of the new

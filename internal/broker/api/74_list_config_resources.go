@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // configClientMetrics is the resource type of client telemetry subscriptions, of which there are none.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/share"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ShareGroupHeartbeat (key 76), version 1: a member joins (epoch 0), stays or leaves (-1).

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/share"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ShareGroupDescribe (key 77), version 1: the members of share groups. It needs DESCRIBE on each

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // acquireRecordLimit is the acquire mode in which MaxRecords is strict.

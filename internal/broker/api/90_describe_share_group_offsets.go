@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DescribeShareGroupOffsets (key 90): the start offsets of share groups. It needs DESCRIBE on

@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // AlterShareGroupOffsets (key 91), version 0: sets the start offsets of a share group without

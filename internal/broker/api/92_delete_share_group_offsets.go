@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DeleteShareGroupOffsets (key 92), version 0: removes the start offsets of topics from a share

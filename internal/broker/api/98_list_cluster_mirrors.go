@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ListClusterMirrors (key 98, KIP-1279, with mirror.kip1279.enable): the mirrors of this cluster.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // DescribeClusterMirrors (key 99, KIP-1279, with mirror.kip1279.enable): the state

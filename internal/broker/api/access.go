@@ -10,8 +10,8 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // Access decides who may do what (authorizer=acl). Without one, everything is open.

@@ -9,7 +9,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // mirrorWorld is a broker with a mirror "m" of cluster B: topic "copied" runs, "taken" was promoted.

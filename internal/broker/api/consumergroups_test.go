@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // What a member says reaches the coordinator; what it leaves out stays out.

@@ -11,12 +11,12 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // Errors of all interfaces here: a wire.ErrCode or *wire.Error is what the
-// client gets. Errors of internal/log, internal/batch and internal/core/txn may
+// client gets. Errors of internal/storage/log, internal/storage/batch and internal/core/txn may
 // be passed on as they are: CodeOf (errors.go) maps them. A context's error
 // becomes REQUEST_TIMED_OUT. Everything else is UNKNOWN_SERVER_ERROR, and
 // logged. Use ErrReadOnly for writes to a mirrored partition.

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/group/share"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ShareGroups is the group coordinator's part in share groups (KIP-932). The rules of Groups apply.

@@ -3,10 +3,10 @@ package api
 import (
 	"errors"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/txn"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // ErrReadOnly is the answer to a write on a topic that is a mirror.

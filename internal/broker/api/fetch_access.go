@@ -3,7 +3,7 @@ package api
 import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // mayFetch asks for READ of a topic, and where a replica fetches for CLUSTER_ACTION.

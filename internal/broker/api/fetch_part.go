@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // fetchPart is one partition of a Fetch request or of a fetch session.

@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 )
 
 // poll reads what is there, and waits for more until the request is satisfied.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // rackWorld has a leader in rack r1 and followers, one in each of the racks given.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 var (

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 // sessionClient keeps a session as clients do.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // TestAClientThatGoesIsNoError: a request that ends because its client has gone,

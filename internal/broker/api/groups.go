@@ -4,7 +4,7 @@ import (
 	"net"
 
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // What the group APIs (keys 8 to 16, 42, 47) share.

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Routing keeps clients running while the primary changes; see package redirect. It is only

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // guard looks at a request before its handler: it takes out what the client may

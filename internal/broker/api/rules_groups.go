@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // groupRules are those of the group APIs.

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // What the APIs of share groups (KIP-932; keys 76 to 79 and 90 to 92) have in common.

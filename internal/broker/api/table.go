@@ -1,6 +1,6 @@
 package api
 
-import "tidemark/internal/wire"
+import "tidemark/internal/protocol/wire"
 
 // coreAPIs is the table of all APIs but the group APIs (table_groups.go): one
 // row per file. What isn't here isn't advertised; docs/compatibility.md says why.

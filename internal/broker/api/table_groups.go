@@ -1,6 +1,6 @@
 package api
 
-import "tidemark/internal/wire"
+import "tidemark/internal/protocol/wire"
 
 // groupAPIs is the table of the group APIs: one row per file of a group API key.
 func groupAPIs() []entry {

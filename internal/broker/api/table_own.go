@@ -1,6 +1,6 @@
 package api
 
-import "tidemark/internal/wire"
+import "tidemark/internal/protocol/wire"
 
 // draftAPIs is the table of the APIs of proposals that aren't final; each has a
 // switch in Deps.

@@ -1,6 +1,6 @@
 package api
 
-import "tidemark/internal/wire"
+import "tidemark/internal/protocol/wire"
 
 // securityAPIs is the table of the APIs of ACLs, credentials and log-ins: one row per file.
 func securityAPIs() []entry {

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // transactionAPIs is the table of the APIs about transactions: one row per file.

@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker/quota"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/core/acl"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // maxFetchDelay keeps a delayed fetch within clients' request timeouts.

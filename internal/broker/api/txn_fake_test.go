@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // fakeTxns is a transaction coordinator that answers as it was told.

@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // The coordinator returns UNKNOWN_PRODUCER_ID to a producer of a mirror's source that must abort

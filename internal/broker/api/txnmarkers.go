@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // MarkerTimeout bounds the wait until a marker is replicated; it is in the log then,

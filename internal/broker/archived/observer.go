@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"regexp"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/config"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/group"
@@ -17,8 +16,9 @@ import (
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/log"
 )
 
 // Observer reads what a node archives.

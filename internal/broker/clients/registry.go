@@ -9,8 +9,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/net"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/net"
+	"tidemark/internal/protocol/wire"
 )
 
 // Server handles requests, and ends those that only wait when the node shuts down.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 var unloadedProbe = probe.New("groups: a cut meets a coordinator that has yet to load them")

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // TestClampAtItsOffices: a node that was elected and doesn't know it yet finds no group

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // The bytes of Kafka's message definitions (ConsumerGroup*Key, ConsumerGroup*Value).

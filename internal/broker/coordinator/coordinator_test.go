@@ -7,12 +7,12 @@ import (
 	"sync"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 func joinEvent(g, id string) group.Join {

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"context"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 )

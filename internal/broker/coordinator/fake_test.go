@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/core/group"
@@ -16,8 +15,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/probe"
+	"tidemark/internal/base/probe"
+	"tidemark/internal/storage/batch"
 )
 
 var (

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"sync"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/core/group"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 func sourceOffset(partition int32, o types.Offset) OffsetAndMeta {

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/share"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 var _ api.ShareGroups = (*Coordinator)(nil)

@@ -3,13 +3,13 @@ package coordinator
 import (
 	"context"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // encoded is one append, ready to be written.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // What the log refuses of a transaction's offsets: an epoch that is over ends the producer,

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // checkLane is the connection of comparisons, so that they do not wait behind a long poll.

@@ -10,13 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/batch"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 var (

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/auth/tlsconfig"
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/protocol/auth/tlsconfig"
 )
 
 // expiryNotice is how long before its end a certificate becomes a warning.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/auth/tlsconfig"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/protocol/auth/tlsconfig"
 	"tidemark/internal/telemetry"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/auth/tlsconfig"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/protocol/auth/tlsconfig"
 	"tidemark/internal/testkit/authtest"
 )
 

@@ -12,15 +12,15 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/auth"
-	"tidemark/internal/auth/kerberos"
-	"tidemark/internal/auth/namerules"
-	"tidemark/internal/auth/oauth"
-	"tidemark/internal/auth/tlsconfig"
+	"tidemark/internal/base/properties"
 	"tidemark/internal/config"
-	"tidemark/internal/net"
-	"tidemark/internal/properties"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/auth"
+	"tidemark/internal/protocol/auth/kerberos"
+	"tidemark/internal/protocol/auth/namerules"
+	"tidemark/internal/protocol/auth/oauth"
+	"tidemark/internal/protocol/auth/tlsconfig"
+	"tidemark/internal/protocol/net"
+	"tidemark/internal/protocol/wire"
 )
 
 // Lookup finds a user's SCRAM credential.

@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/auth"
-	"tidemark/internal/auth/jaas"
-	"tidemark/internal/auth/oauth"
 	"tidemark/internal/config"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/auth"
+	"tidemark/internal/protocol/auth/jaas"
+	"tidemark/internal/protocol/auth/oauth"
+	"tidemark/internal/protocol/source"
 )
 
 // ErrNoCredentials means that a node cannot authenticate to other brokers. A single node never needs to.

@@ -14,8 +14,8 @@ import (
 	"tidemark/internal/config"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // Names of what lies in a log dir beside the partitions' folders.

@@ -7,9 +7,9 @@ import (
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/faultfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 func TestFolderPartition(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // seenRevisionFile holds the revision of the metadata that this log dir's logs

@@ -14,9 +14,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore/backup"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // keptTopic is what the log dirs tell of one topic.

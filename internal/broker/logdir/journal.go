@@ -3,7 +3,7 @@ package logdir
 import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // WriteBackInterval is how often WriteBackJournals must be called.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // nodeRecordFile holds the revision at which this node last rewrote its own record in the metadata.

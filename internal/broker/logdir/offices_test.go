@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // TestStrangersInOffice: an office that the dir must have seen tells two histories

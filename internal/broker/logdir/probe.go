@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // diskProbeFile is written to learn whether a disk still takes writes.

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/vfs"
-	"tidemark/internal/vfs/reserve"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/reserve"
 )
 
 const (

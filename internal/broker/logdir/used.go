@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // WasUsed reports whether a directory has served a cluster. One that cannot be read may have.

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"sync"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
-	"tidemark/internal/probe"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/ids"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 )

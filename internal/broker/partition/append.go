@@ -5,14 +5,14 @@ import (
 	"errors"
 	"slices"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/batch"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // appendOp is one append on its way through the shard. The caller waits at

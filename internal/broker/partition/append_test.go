@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // TestAWriteBelowTheMinimumAfterwards: with log.flush.acks one round can hold an append, the

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // syncBatch is how many logs may share one sync of their file system.

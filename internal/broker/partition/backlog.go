@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 )
 

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/log"
 )
 
 // deleteOp waits for the in-sync replicas to raise their log starts.

@@ -1,9 +1,9 @@
 package partition
 
 import (
-	"tidemark/internal/assert"
-	"tidemark/internal/batch"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // stopsAtFence judges what a coordinator brings to a partition that a switchover has

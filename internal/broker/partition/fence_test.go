@@ -3,10 +3,10 @@ package partition
 import (
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // A batch that isn't a marker may not get past the fence, whatever led it there.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // appliedCheckpoint remembers the parsed timeline checkpoint beside its text.

@@ -4,10 +4,10 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // flushing is one sync of a partition under way on a goroutine of its own: the

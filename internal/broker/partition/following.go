@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/batch"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/repair"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // Fetching fetches for partitions that follow a leader of this cluster. Want and

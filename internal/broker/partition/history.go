@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/history"
 )
 
 // attachHistory shows the history the partition's log and its new record.

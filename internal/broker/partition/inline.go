@@ -12,10 +12,10 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
 )
 
 // Inline is one partition whose shard has no goroutine: what is sent to it runs

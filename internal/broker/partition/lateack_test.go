@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // The shard commits a write within the lease, but the request's goroutine resumes after it.

@@ -6,13 +6,13 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
+	"tidemark/internal/storage/log"
 )
 
 // Attention that a partition asks of the clock.

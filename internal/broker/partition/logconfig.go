@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // never is what Kafka's Long.MAX_VALUE stands for in intervals; package log says 0.

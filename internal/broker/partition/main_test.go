@@ -3,15 +3,15 @@ package partition
 import (
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/vfs"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

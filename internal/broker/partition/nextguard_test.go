@@ -4,11 +4,11 @@ import (
 	"errors"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // Under KIP-890 a transaction's marker has the next transaction's epoch, and can arrive while

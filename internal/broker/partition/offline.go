@@ -5,14 +5,14 @@ import (
 	"errors"
 	"io/fs"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/metadata"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // What follows when a partition can't be used here: another replica in sync leads it

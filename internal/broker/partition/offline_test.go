@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 func TestUnreadFile(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // show opens the partition if need be and shows it what the image says of it. On

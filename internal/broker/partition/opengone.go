@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // tellGone says that a partition begins empty whose records were here: the checkpoint

@@ -7,22 +7,22 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/repair"
-	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/wire"
 )
 
 // environment is what partitions need of their node, the same for all of them.

@@ -3,12 +3,12 @@ package partition
 import (
 	"errors"
 
+	"tidemark/internal/base/probe"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/probe"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/log"
 )
 
 var probeEpochTwice = probe.New("replica: a follower holds other records in an epoch of its leader")

@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/repair"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/log"
 )
 
 // errUnchecked rejects a comparison with a log that may be wrong itself.

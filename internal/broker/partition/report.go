@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // reportWait bounds the wait for a partition's owner.

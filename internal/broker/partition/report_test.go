@@ -3,9 +3,9 @@ package partition
 import (
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 func TestGroupOffsetsAreNotOfferedUnreplicatedRecords(t *testing.T) {

@@ -3,7 +3,7 @@ package partition
 import (
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // Rules are the rules that the simulator and tests can disable.

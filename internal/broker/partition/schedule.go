@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // PrepareAgain tries the partitions again that are led here and could not be

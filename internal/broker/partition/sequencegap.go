@@ -3,11 +3,11 @@ package partition
 import (
 	"errors"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // SequenceGap is an idempotent producer's first batch after records of its that a promotion lost.

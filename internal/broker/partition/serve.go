@@ -5,14 +5,14 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/batch"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // shown takes what the image says about the partition now: its record (nil: it

@@ -8,16 +8,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/broker/repair"
-	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/telemetry"
 )
 

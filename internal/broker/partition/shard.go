@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 )
 
 // errStopped is what events get that come after their shard was stopped.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/broker/logdir"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // Close closes every log and the shards, and reports whether all logs closed cleanly.

@@ -7,9 +7,9 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
-	"tidemark/internal/wire"
 )
 
 // LogDirs describes each log directory and the partitions in it.

@@ -14,11 +14,11 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // Client reads from upstream brokers.

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/probe"
+	"tidemark/internal/storage/log"
 )
 
 var (

@@ -3,8 +3,8 @@ package repair
 import (
 	"context"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // IsNeeded reports whether a Queue has work to do on a log.

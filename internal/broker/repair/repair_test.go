@@ -9,12 +9,12 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // pair is an upstream log whose cleaner keeps tombstones and markers for no time, and a copy of it.

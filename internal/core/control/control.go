@@ -23,7 +23,7 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )

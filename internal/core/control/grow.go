@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )

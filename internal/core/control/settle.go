@@ -5,10 +5,10 @@ import (
 	"math"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var (

@@ -3,7 +3,7 @@ package control
 import (
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group/share"
 	"tidemark/internal/core/types"

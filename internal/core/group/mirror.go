@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 )

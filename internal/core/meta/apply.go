@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
 )
 

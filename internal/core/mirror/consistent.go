@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )

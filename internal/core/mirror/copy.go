@@ -3,9 +3,9 @@ package mirror
 import (
 	"fmt"
 
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var (

@@ -1,8 +1,8 @@
 package mirror
 
 import (
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var probeOnlyFenced = probe.New("mirror: a source that was only fenced is not compared again")

@@ -1,9 +1,9 @@
 package mirror
 
 import (
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var probeFenceUnsaved = probe.New("mirror: the leader epoch of the source's fence waits for the promotion")

@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var (

@@ -1,5 +1,5 @@
 // Package modellog is a partition's log made of numbers and tags, for tests of
-// the core: what internal/log keeps in files, in a slice.
+// the core: what internal/storage/log keeps in files, in a slice.
 //
 // One record is one batch. Its tag stands for the content: the same offset and
 // epoch with another tag are other bytes. The epoch history is core/epoch's own,

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"math"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var (

@@ -3,7 +3,7 @@ package replica
 import (
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"math"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
 )

@@ -3,7 +3,7 @@ package transaction
 import (
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
 )
 

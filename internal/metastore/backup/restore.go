@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"

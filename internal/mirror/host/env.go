@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/telemetry"

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // Forks is what a node does for drills: folders that hold a mirror's records by hard

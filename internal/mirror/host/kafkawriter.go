@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // DialWriter returns a client that can change a Kafka cluster, pinned unless clusterID is empty.

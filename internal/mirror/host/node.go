@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	nodehealth "tidemark/internal/broker/health"
@@ -15,13 +14,14 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/eventlog"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vault"
-	"tidemark/internal/vfs"
 )
 
 // Node is the broker that mirrors run on.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // RangeSource is a Source that can also fetch on parallel connections. source.Client describes each call.

@@ -7,8 +7,8 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
-	"tidemark/internal/log"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // VaultWriter is the vault, as far as a return to Kafka writes to it.

@@ -11,7 +11,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Source is a client of a mirror's source, as source.Client describes each call.

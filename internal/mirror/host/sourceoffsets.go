@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // SourceOffsets is a ListOffsets response by partition.

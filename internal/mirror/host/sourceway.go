@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // SourceWayOut says what an operator can do about a source that can't be used; empty

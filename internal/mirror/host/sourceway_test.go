@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 )
 
 // Throttle bounds the bytes per second that a mirror takes from its source, over

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // CheckClientLevel rejects client properties that an older node of the cluster could not connect with.

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Filter says which topics and groups a mirror copies. The zero value copies nothing.

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestSettingsOf(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // StandbyName is the name of the mirror that `tidemark standby` creates.

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // PlanStart fixes the start position of a mirror that is being created.

@@ -11,10 +11,10 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/log"
 )
 
 // Outcome is what became of one partition.

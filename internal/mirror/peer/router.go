@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 )
 
 // A verb's change of a partition is its leader's to make (R7). The node that an

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
 )
 
 var opArchiveStatus = operation[struct{}, archiveStatus]{"archive-status", peer.StatusTimeout}

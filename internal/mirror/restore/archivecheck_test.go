@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/archive"
+	"tidemark/internal/storage/archive"
 )
 
 func TestTheRangeOfAFirstUploadDoesNotRunBackwards(t *testing.T) {

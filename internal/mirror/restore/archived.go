@@ -8,14 +8,14 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/history"
 )
 
 // outOfReach is the error for a time or a topic that the history does not have.

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
 )
 
 // addHoles reports the offsets that the archive has lost, and what follows from that.

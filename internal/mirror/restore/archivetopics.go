@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
 )
 
 // archivedAt returns the state that a request names, and the mirror's topics in it. Without r.Archive, it reads

@@ -3,9 +3,9 @@ package restore
 import (
 	"testing"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/storage/archive"
 )
 
 func TestAMirrorOfTheSameSourceGetsTheTopicsAndTheirPoint(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 // changesOf joins the notices that several nodes have of one change.

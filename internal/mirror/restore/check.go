@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 // Notes returns the history's item of `mirror check`.

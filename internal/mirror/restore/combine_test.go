@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 func TestAGapIsWhatNoNodeKnows(t *testing.T) {

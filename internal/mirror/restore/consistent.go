@@ -14,10 +14,10 @@ import (
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/pointfinder"
+	"tidemark/internal/storage/history"
 )
 
 // unnoticedLag is the most that a partition can lag without the history saying that it is behind.

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
+	"tidemark/internal/storage/history"
 )
 
 func TestADeletedOffsetCountsOnlyForItsOwnTopic(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 // includeLastRecords serves a restore to the time that undoes the topics' deletion. That time has their groups and

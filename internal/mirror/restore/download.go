@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/archive"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
 )
 
 var (

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 // gapsOf returns the periods that no node knows, oldest first. A node knows nothing before its history begins.

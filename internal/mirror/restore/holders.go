@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 // offer is what one node can restore of a partition.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/control"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/history"
 )
 
 // selection is the topics that a request names. A valid topic name means only that topic, although

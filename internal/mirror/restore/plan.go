@@ -8,18 +8,18 @@ import (
 	"math"
 	"slices"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/history"
 )
 
 var opPlan = operation[planRequest, []offer]{"history-plan", peer.OperationTimeout}

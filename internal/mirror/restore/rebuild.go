@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
@@ -15,6 +14,7 @@ import (
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
 )
 
 // rebuildName stands for the mirror and the prefix in a rebuild's drill record. It is valid as neither.

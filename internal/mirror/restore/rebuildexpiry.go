@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/outcome"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/storage/log"
 )
 
 var opExpiry = operation[map[string]retention, expiry]{"archive-expiry", peer.OperationTimeout}

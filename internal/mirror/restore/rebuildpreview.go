@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
@@ -14,6 +13,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/archive"
 )
 
 // comparison collects this cluster's state before and after a rebuild.

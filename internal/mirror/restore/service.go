@@ -9,17 +9,17 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/archive"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/pointfinder"
+	"tidemark/internal/storage/archive"
+	"tidemark/internal/storage/history"
 )
 
 // Node is the broker that the service runs on.

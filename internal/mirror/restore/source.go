@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/history"
 )
 
 var opSource = operation[sourceRequest, sourceState]{"history-source", peer.OperationTimeout}

@@ -1,12 +1,12 @@
 package status
 
 import (
-	"tidemark/internal/batch"
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // The types of this file are what operators and their tools see, as JSON, of

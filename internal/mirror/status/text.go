@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/log"
 )
 
 // UTC formats a timestamp for messages.

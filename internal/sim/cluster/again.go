@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/log"
 )
 
 // What the checkers permit where the store was put back in silence, and whoever starts

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	src "tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	src "tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // lane is one producer's writing to one partition.

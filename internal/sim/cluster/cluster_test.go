@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
 )
 
 // The stories of the source documents: with the rule that they are about, no

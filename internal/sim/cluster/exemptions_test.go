@@ -4,15 +4,15 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // scene is a partition with one acknowledged batch at offset 0, and an empty replica of it on broker 1.

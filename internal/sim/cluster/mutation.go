@@ -10,9 +10,9 @@ import (
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/log"
 )
 
 // Mutation is what a mutation switches off in the system of brokers.

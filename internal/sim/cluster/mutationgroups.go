@@ -9,10 +9,10 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/log"
 )
 
 // serviceMutations switch off what groups, deletions, sessions, the vault and restores rest on.

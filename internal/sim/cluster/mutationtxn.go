@@ -7,9 +7,9 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/transaction"
-	"tidemark/internal/log"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/log"
 )
 
 // txnMutations switch off what transactions rest on.

@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // Machine is one machine of the cluster: a disk, clocks, and one process of the

@@ -11,9 +11,9 @@ import (
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	src "tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
-	"tidemark/internal/wire"
 )
 
 // peerLinks are a process's connections to the other brokers.

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // metadataBackup is what an operator keeps: a file (tidemark cluster backup), and

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // How far a folder has followed the metadata is what the furthest of its notes says: one

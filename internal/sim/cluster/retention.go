@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // logStarts are what the checkers know of one partition's log start.

@@ -13,9 +13,9 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
 )
 
 const (

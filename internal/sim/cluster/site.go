@@ -10,8 +10,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
 )
 
 // Site is what a cluster has beside others.

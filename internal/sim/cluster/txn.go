@@ -8,14 +8,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // TxnPartitions is how many partitions __transaction_state has here.

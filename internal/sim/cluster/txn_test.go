@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // aTxnJudge gives the judge of a run that has not begun, and one transaction of it that

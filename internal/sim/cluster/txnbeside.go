@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/batch"
 )
 
 // Transactions beside what takes records away or back: retention and DeleteRecords,

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // What compaction must leave of transactions: the newest committed record of a key, and

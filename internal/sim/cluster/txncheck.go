@@ -9,11 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // txnJudge compares what becomes of transactions with what their producers asked for

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
 )
 
 // later begins a transaction of a judge's first id a second from now, in an epoch of its producer 5.

@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
 )
 
 // Offsets in transactions: producers commit a group's offsets as part of what they write

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
 )
 
 // aJudgeOfOffsets gives the judge of a run that has not begun, and two commits of an offset, of

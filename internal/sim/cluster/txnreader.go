@@ -8,11 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // StableReader reads the committed records of a partition, as clients do

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
 )
 
 // What transactions say goes frame by frame through the brokers' handlers of requests.

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // remembered is what a machine's log held when its process ended.

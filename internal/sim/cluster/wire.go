@@ -7,13 +7,13 @@ import (
 	"math"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	src "tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/workload"
-	src "tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // What speaks Kafka's protocol: followers and consumers with the product's own

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 )
 
 // Search says what to look through.

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/modellog"
 	"tidemark/internal/core/replica"

@@ -3,11 +3,11 @@ package kafkamodel
 import (
 	"slices"
 
-	"tidemark/internal/batch"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/batch"
 )
 
 // Answer is what a source broker says to a fetch, before it is the product's event.

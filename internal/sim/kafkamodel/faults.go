@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/batch"
 )
 
 // The faults are actions of a plan. Each says what it did, or "" if there was nothing to do.

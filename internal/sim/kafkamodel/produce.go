@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/batch"
 )
 
 // anyPart picks a partition of the source.

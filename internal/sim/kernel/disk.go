@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"syscall"
 
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // LogDir is the log directory of every simulated node.

@@ -3,7 +3,7 @@ package kernel
 import (
 	"strings"
 
-	"tidemark/internal/probe"
+	"tidemark/internal/base/probe"
 )
 
 // CodeProbe begins the name of a probe that stands in the product (package probe).

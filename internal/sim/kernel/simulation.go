@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 )
 
 // Spec is what a system builds a simulation from.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/assert"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/assert"
+	"tidemark/internal/base/clock"
 )
 
 // Process is one process of a simulated machine: production code that blocks,

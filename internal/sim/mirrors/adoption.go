@@ -10,9 +10,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/wire"
 )
 
 // adoptions is the profile in which producers keep running through promotions (R33, R34).

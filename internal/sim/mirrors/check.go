@@ -7,17 +7,17 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // arbiter compares what all brokers of all clusters hold with what must be. It

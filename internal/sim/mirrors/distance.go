@@ -7,8 +7,8 @@ import (
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
 )
 
 // distantLink is a link that reports a long round trip, so that mirrors fetch parallel ranges.

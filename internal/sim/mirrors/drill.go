@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -14,6 +13,7 @@ import (
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
 )
 
 // Drills (`mirror drill`, ADR 14 and 23) as an operator orders them, beside everything

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/batch"
 )
 
 // scene is one site's checker, with a batch at offset 0 of a partition on its first broker.

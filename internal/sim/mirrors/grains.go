@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kafkamodel"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
 )
 
 // grain is one batch that was ever written anywhere, as its leader wrote it. Its

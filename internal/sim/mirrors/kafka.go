@@ -6,9 +6,9 @@ import (
 
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kafkamodel"
-	src "tidemark/internal/source"
 )
 
 // kafkaFar is a cluster that is no Tidemark (package kafkamodel), as mirrors meet it: real

@@ -4,11 +4,11 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/batch"
 )
 
 // newestKeys gives the highest offset of each key in batches, of those in [from, to).

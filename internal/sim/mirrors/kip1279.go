@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	src "tidemark/internal/source"
+	src "tidemark/internal/protocol/source"
 )
 
 // Clusters that speak KIP-1279 to each other (MirrorsOptions.KIP1279, docs/internals/adr/0016): none

@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
 )
 
 // farCluster is a cluster as its clients meet it: what its brokers answer. The

@@ -10,11 +10,11 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/log"
 )
 
 // mutation is what a mutation switches off in the system of several clusters.

@@ -6,11 +6,11 @@ import (
 
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/log"
 )
 
 // drillMutations switch off what drills rest on.

@@ -6,8 +6,8 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/log"
 )
 
 const (

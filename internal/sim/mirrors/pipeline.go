@@ -6,15 +6,15 @@ import (
 	"strconv"
 	"time"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // pipeline is an idempotent producer with two batches in flight to one partition. It goes to a

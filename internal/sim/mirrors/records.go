@@ -6,15 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/vault"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs"
 )
 
 // Stored implements cluster.Observer.

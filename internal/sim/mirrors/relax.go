@@ -4,10 +4,10 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
+	"tidemark/internal/storage/log"
 )
 
 // relaxes is the profile in which Kafka turns compaction off while the mirror's replicas crash and lag.

@@ -6,9 +6,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
 )
 
 // site is one Tidemark cluster of the run, with its checker. It implements cluster.Host.

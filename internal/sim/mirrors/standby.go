@@ -10,12 +10,12 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/host"
+	src "tidemark/internal/protocol/source"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
-	src "tidemark/internal/source"
+	"tidemark/internal/storage/log"
 )
 
 // standbyRates are the highest actions per minute of the profile swarm, of which a run has about half.

@@ -7,13 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // Transactions through switchovers (docs/internals/adr/0028). Each cluster has its own coordinators,

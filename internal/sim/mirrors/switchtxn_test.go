@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/cluster"
+	"tidemark/internal/storage/batch"
 )
 
 // aCrossing gives the judge of a run that has not begun, and one transaction of it that was

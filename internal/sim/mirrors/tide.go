@@ -7,9 +7,9 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
+	src "tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
-	src "tidemark/internal/source"
-	"tidemark/internal/wire"
 )
 
 // tideFar is a Tidemark cluster as other clusters' mirrors meet it. The answers

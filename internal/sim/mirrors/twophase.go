@@ -7,9 +7,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/mirror/eventlog"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/wire"
 )
 
 // twoPhase is the profile in which most producers wait between their last write and the commit, as Flink does (R37).

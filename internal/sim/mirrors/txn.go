@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // Transactions of a source, and failovers at a consistent cut (ADR 11). Their

@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kafkamodel"
 	"tidemark/internal/sim/kernel"
+	"tidemark/internal/storage/log"
 )
 
 // world is a run of two or three clusters that mirror each other, with

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // text is a value in one form, whatever its Go type.

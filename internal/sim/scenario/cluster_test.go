@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // world is a story's clusters.

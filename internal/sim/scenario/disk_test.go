@@ -6,9 +6,9 @@ import (
 	"path"
 	"strings"
 
-	"tidemark/internal/log"
-	"tidemark/internal/vault"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs"
 )
 
 // crashNow is what ends a node in the middle of an operation.

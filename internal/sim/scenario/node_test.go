@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/broker/repair"
-	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/epoch"
@@ -21,12 +21,12 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
-	"tidemark/internal/vfs"
 )
 
 const (

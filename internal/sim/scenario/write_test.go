@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // recordBytes is the size of every batch of one plain record: values are padded to it by their key.

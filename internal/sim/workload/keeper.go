@@ -3,8 +3,8 @@ package workload
 import (
 	"slices"
 
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // NoKeeper keeps nothing and says that it does.

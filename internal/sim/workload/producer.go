@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/kernel"
-	"tidemark/internal/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // ClientTimeout is how long a client waits for a response.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/sim/kafkamodel"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // Shadow is what the checkers know of a log, read from its files.

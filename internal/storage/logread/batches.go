@@ -3,9 +3,9 @@ package logread
 import (
 	"errors"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // errLogNotOpen: a partition closes, or its disk is offline, while it is looked at.

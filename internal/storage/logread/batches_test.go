@@ -4,12 +4,12 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/mirrortest"
-	"tidemark/internal/vfs"
 )
 
 func TestLastBatchBelow(t *testing.T) {

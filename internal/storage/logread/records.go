@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // RecordsOf decodes whole batches into their records by offset. Control batches

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 )
 
 // Breaks runs f, which must break the assertion of this number and nothing else.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"tidemark/internal/archive/bucket"
+	"tidemark/internal/storage/archive/bucket"
 )
 
 // ErrInjected is the error of a request that a test has made fail.

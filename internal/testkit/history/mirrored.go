@@ -4,8 +4,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // Timeline is one entry of a partition's lineage, as its cluster tells it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // story is a run of two clusters on one partition: A is written, B mirrors it and is

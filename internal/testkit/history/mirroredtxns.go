@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // MirroredTxn is a transaction that a client wrote to one of several clusters, each

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // txnStory is a run in which K, which is no mirror ever, is written in transactions on two

@@ -5,10 +5,10 @@ import (
 	"path"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // writeReplica lays batches of one record each into a folder, perSegment to a file.

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // CarryingACLs returns a node with the given ACLs, a mirror whose return carries ACLs, and an empty Kafka.

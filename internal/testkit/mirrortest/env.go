@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // NewEnv returns an environment that closes with the test. By default it has the default

@@ -3,13 +3,13 @@ package mirrortest
 import (
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // Record is one record of a made batch.

@@ -7,8 +7,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/log"
 )
 
 // StartedPart is a partition that its leader holds, in a start that has adopted nothing.

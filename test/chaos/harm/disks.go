@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"tidemark/internal/storage/vfs/switchboard"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/vfs/switchboard"
 	"tidemark/test/chaos/nodes"
 )
 

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"testing"
 
-	"tidemark/internal/vfs/switchboard"
+	"tidemark/internal/storage/vfs/switchboard"
 	"tidemark/test/chaos/links"
 	"tidemark/test/process"
 )

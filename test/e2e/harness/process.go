@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/cli"
-	"tidemark/internal/console"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/operator/cli"
+	"tidemark/internal/operator/console"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/process"
 )

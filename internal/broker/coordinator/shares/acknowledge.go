@@ -3,12 +3,12 @@ package shares
 import (
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // saveTimeoutMs limits how long acknowledgements wait for the coordinator. It outlasts an

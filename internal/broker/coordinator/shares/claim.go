@@ -6,12 +6,12 @@ import (
 	"slices"
 	"sync"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 const (

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // recheckMs is the longest that a fetch waits without looking at its partitions. Nothing wakes

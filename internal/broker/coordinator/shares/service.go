@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
@@ -20,7 +20,7 @@ import (
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Deps is what the service needs of its node.

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // The most partitions in one session, and in all sessions of a broker.

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/clock"
-	"tidemark/internal/wire"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/protocol/wire"
 )
 
 const (

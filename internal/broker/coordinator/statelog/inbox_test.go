@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 // servedHere is a node that serves every partition, or refuses.

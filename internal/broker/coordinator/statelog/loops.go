@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
 )
 
 var probeSuperseded = probe.New("coordinator: elected again before it resigned")

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"sync"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 )
 
 // ErrShut is a queue that takes nothing any more.

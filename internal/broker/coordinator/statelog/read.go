@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // ErrNotYet is a load that found the partition not served by this node (yet).

@@ -8,12 +8,12 @@ import (
 	"runtime/debug"
 	"time"
 
+	"tidemark/internal/base/clock"
+	"tidemark/internal/base/probe"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/probe"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 const (

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"unicode/utf16"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // TopicOptions say which topic a coordinator keeps its state in.

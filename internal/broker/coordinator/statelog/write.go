@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // MergedBytes bounds how many bytes of small records go into one batch; what is

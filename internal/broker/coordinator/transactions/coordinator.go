@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // StateTopic is where transactional ids are kept.

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // isBehind reports whether this node's metadata does not show a promotion that a claim's leaders have seen.

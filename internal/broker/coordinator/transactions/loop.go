@@ -5,13 +5,13 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/statelog"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // loop owns the transactional ids of one partition of the state topic, for one

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // The time between two attempts to bring a marker to a broker that refuses it, or

@@ -16,8 +16,8 @@ import (
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 func TestMain(m *testing.M) { await.NoLeaks(m) }

@@ -6,8 +6,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/wire"
 )
 
 // mirrors makes an image in which partition 0 of topic "t" is a mirror with this record, and partition 1 is led by broker 2.

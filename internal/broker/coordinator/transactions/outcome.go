@@ -3,7 +3,7 @@ package transactions
 import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // outcome tells a write that was certainly refused, by its code, from one of which

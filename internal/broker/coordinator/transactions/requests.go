@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // ask has the loop do a task and waits for its answer; no loop is an answer too.

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // findLocalStarts records where each partition's tiered storage ends. It only

@@ -6,7 +6,7 @@ import (
 
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // syncReads holds the notes on reads that the source denies or throttles. It is listed only while there are some.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/readahead"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Before Kafka 3.1 a fetch names its topic and carries no topic id, so the response may come from a

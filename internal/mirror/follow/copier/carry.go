@@ -4,14 +4,14 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // carry carries out the log effects of one step on the shard, puts the others

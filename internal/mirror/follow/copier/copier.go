@@ -12,8 +12,8 @@ import (
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/log"
 )
 
 // Copier is one mirrored partition on this node: the core machine, stepped on

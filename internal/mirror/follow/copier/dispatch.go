@@ -6,7 +6,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // dispatch starts what an effect asks for outside the shard. seq orders the

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // divergenceVersion is the first version of Fetch that reports a diverging epoch.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/host"

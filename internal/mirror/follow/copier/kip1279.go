@@ -7,7 +7,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // mirroredAsker asks sources that tell no timelines, by KIP-1279, what they

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/telemetry"
 	"tidemark/internal/testkit/mirrortest"
 )

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/logread"
 )
 

@@ -8,7 +8,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // TestLeaderlessSourceIsSaid: a partition that nobody leads at the source, and that

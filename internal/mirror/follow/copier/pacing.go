@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/mirror/host"
 )
 

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"tidemark/internal/batch"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/logread"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/mirrortest"
 )
 

@@ -3,7 +3,7 @@ package copier
 import (
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 )
 

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
 )
 
 // vaultReader reads what the vault keeps.

@@ -9,10 +9,10 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/follow/refetch"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
 )
 
 // Refetch restores the records below the log start of the set's replicas, or with req.Compacted

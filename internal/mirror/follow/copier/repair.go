@@ -8,9 +8,9 @@ import (
 
 	"tidemark/internal/broker/repair"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
 )
 
 // queueCheck has an unchecked log compared with the source (R31), and a damaged one refilled from it.

@@ -6,7 +6,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/mirror/follow/readahead"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

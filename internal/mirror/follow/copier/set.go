@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/repair"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"

@@ -10,8 +10,8 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/mirrortest"
 )

@@ -4,13 +4,13 @@ import (
 	"context"
 	"log/slog"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/logread"
 	"tidemark/internal/telemetry"
 )

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"sync"
 
-	"tidemark/internal/batch"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

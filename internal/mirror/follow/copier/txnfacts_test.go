@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/mirrortest"
 )
 

@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/storage/log"
 )
 
 // Mirror is what this node has observed of one mirror's source. An unknown time is 0 or less.

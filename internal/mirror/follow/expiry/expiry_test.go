@@ -3,10 +3,10 @@ package expiry
 import (
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/mirrortest"
 )
 

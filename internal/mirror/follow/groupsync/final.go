@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

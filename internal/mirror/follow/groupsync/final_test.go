@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )
 

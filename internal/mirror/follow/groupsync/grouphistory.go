@@ -5,8 +5,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/history"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/history"
 )
 
 // record gives the history the offsets that were read, each with its topic's id. before is the

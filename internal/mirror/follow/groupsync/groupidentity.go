@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // OffsetFetch names topics, not logs. After a topic is recreated at the source, its groups'

@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // groupRound is one poll of the source's groups. A group or broker that fails does not stop the others.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/group"
@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // A share group's start offsets are copied like committed offsets. Its settings are copied too,

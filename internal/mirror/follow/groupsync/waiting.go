@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // WaitingNotes reports the groups coordinated here with an offset that was read before its records and

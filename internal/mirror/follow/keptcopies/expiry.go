@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // The expiry checks once in each retention period, within these bounds.

@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // discover looks at the source again and again (mirror.metadata.refresh.ms): it

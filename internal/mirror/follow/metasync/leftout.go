@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // filteredOut lists the source's own topics that a filter does not select, sorted.

@@ -5,9 +5,9 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/history"
 	"tidemark/internal/mirror/follow/topicconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/history"
 )
 
 // recordOriginal gives the history a topic as the source has it. While a return or a restore

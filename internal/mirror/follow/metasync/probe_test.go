@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestSlowAddressGetsASecondProbe(t *testing.T) {

@@ -7,14 +7,14 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/broker/quota"
+	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // SyncQuotas names the sync of client quotas.

@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 )
 
 // credentialsPerPlan bounds the credentials of one transaction.

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )
 

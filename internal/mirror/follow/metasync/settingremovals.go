@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/sourceloss"
 	"tidemark/internal/mirror/follow/topicconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // settingsMemory is what one config sync leaves for the next. It is immutable once stored.

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // pendingTopicsMax bounds the names in a mirror's record. Further topics are copied whole.

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 )
 
 // Interval is the time between two divisions.

@@ -3,9 +3,9 @@ package readahead
 import (
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 // divergenceVersion is the first version of Fetch that compares the last fetched epoch.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Original describes what a topic with the given configs here does not show of the source's.

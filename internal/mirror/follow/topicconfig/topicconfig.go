@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"tidemark/internal/config"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // The two retention limits of a topic.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/config"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func pairs(text string) map[string]string {

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 const (

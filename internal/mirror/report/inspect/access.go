@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

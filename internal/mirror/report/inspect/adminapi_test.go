@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestAdminAPIOffLoopbackNeedsAToken(t *testing.T) {

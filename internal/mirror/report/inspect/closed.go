@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // closedTopics finds the topics and prefixes that other users' ACLs hide from the mirror. Under

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"testing"
 
-	"tidemark/internal/auth/tlsconfig"
 	"tidemark/internal/config"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/metastore/storetest"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/auth/tlsconfig"
+	"tidemark/internal/protocol/source"
 )
 
 func TestLiterals(t *testing.T) {

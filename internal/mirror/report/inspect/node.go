@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Listeners compares a node's listeners with the one through which the mirror reaches the source.

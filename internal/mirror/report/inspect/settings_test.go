@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestOnlySettingsThatGiveLessHereAreReported(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Client is the read-only part of a source client that an inspection uses.

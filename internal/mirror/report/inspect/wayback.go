@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // wayBack reports what a user who only reads can know about a return to the source.

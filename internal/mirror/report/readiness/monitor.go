@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/telemetry"
 )

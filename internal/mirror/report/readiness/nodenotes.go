@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/health"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/peer"

@@ -8,11 +8,11 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

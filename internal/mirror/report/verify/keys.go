@@ -7,9 +7,9 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
+	"tidemark/internal/storage/batch"
 )
 
 // side is one of the two logs of a comparison.

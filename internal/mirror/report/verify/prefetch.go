@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 const (

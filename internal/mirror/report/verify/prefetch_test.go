@@ -5,10 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/mirrortest"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // reportsKept is how many reports of a mirror stay on the node.

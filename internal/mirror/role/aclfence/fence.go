@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // dial connects to a mirror's source with the given properties, or else the mirror's.

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/verdict"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

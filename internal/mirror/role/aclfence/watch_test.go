@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 type listing []source.ACL

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // The parts of a drill that each broker does (docs/internals/format/mirror-verb-api.md).

@@ -8,9 +8,9 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/mirrortest"
 )
 

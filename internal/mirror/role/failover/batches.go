@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/clock"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

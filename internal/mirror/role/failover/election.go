@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

@@ -3,10 +3,10 @@ package failover
 import (
 	"context"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 // markerFetchBytes holds about a thousand markers.

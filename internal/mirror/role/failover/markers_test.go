@@ -4,10 +4,10 @@ import (
 	"context"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/mirrortest"
 )
 

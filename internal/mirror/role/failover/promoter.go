@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/sourceloss"

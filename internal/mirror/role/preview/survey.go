@@ -3,12 +3,12 @@ package preview
 import (
 	"context"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

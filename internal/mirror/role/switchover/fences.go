@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // The source's side of a switchover: its fences, as another cluster's mirror asks for

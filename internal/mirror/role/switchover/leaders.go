@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // sourceLeaders records which of the source's brokers run Tidemark.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 )

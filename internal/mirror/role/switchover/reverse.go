@@ -9,15 +9,15 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 )
 
 // The reverse direction of a switchover has the old side connect to this one. Where

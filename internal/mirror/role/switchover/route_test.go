@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // coordinators is a Kafka with one broker, which lists these transactions.

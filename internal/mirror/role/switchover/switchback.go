@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/assert"
+	"tidemark/internal/base/assert"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -15,8 +15,8 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 )
 
 // A switchover that fails, or whose node dies, is given up in the mirror's record, and

@@ -13,10 +13,10 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/asserttest"
 	"tidemark/internal/testkit/mirrortest"
-	"tidemark/internal/wire"
 )
 
 // newAttempt is a switchover of a running mirror, in a cluster of the given level, that has begun.

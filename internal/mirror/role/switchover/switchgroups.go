@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/txn/exactlyonce"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // A switchover's last group sync. All records are mirrored and no transaction is open in them,

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // grownKafka has appended an abort marker at offset 5.

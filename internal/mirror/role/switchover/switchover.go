@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -24,7 +24,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

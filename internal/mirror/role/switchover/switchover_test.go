@@ -16,9 +16,9 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/mirrortest"
-	"tidemark/internal/wire"
 )
 
 // paperSource shows one topic t as a test has it.

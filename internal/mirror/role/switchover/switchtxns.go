@@ -20,7 +20,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/opentxns"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Transactions at a switchover (docs/internals/adr/0028). The source's fence keeps data out and

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // findUnmirrored returns the source's partitions that the mirror selects but no mirror has copied: those of a

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/batch"
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 const (

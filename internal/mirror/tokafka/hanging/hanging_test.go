@@ -7,10 +7,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 // fakeKafka has two brokers, and topics with one partition.

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // ACLStore is the part of Kafka that holds ACLs.

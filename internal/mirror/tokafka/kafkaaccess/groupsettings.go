@@ -9,7 +9,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // GroupStore is the part of Kafka that holds group configs.

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strconv"
 
-	"tidemark/internal/broker/quota"
+	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // QuotaStore is the part of Kafka that holds client quotas.

@@ -6,9 +6,9 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

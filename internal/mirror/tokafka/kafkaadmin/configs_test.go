@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )
 

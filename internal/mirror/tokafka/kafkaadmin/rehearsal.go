@@ -7,14 +7,14 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

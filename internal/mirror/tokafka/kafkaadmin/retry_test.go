@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestAwaitRepeatsARequestThatTimedOutOnce(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // AwaitTopicsKnown waits until a broker's metadata agrees with the controller on which of the

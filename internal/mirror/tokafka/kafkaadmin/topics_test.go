@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // oneTopic is a cluster in which a broker and the controller each answer for a topic with a code.

@@ -8,12 +8,12 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // A vault entry whose records should be at Kafka counts as replayed once this cluster has

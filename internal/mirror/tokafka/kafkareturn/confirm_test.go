@@ -5,8 +5,8 @@ import (
 
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 func TestEntryIsConfirmedOnlyOnceMirroredAgain(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 )
 
 const opRemoved = "source-restore-entries"

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 )
 
 // firstSkipped returns, for each appended partition in which groups have skipped records, the lowest

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 )
 
 const (

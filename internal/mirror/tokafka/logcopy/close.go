@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 // closingSteps bounds the search for an offset at which no transaction is open.

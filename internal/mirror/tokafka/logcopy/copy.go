@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 // Reasons why a partition's copy stops.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 func logOf(values ...string) *memoryLog { return new(memoryLog).data(0, values...) }

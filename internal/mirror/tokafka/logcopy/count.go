@@ -3,9 +3,9 @@ package logcopy
 import (
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 // CountCommitted counts the records that a read_committed consumer gets in each range, in one pass.

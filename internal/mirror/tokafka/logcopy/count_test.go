@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 func TestCountCommitted(t *testing.T) {

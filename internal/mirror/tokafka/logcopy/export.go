@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"io"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/logread"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 type memoryLog struct {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 // The compacted part of a log can have a billion empty offsets. They are filled with the records of aborted

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 var forever = writeback.Retention{Ms: -1, Bytes: -1}

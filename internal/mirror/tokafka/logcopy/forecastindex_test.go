@@ -3,12 +3,12 @@ package logcopy
 import (
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 func TestForecastReadsOnlyTheEndsOfAnIndexedLog(t *testing.T) {

@@ -1,8 +1,8 @@
 package logcopy
 
 import (
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // lookahead bounds the batches that are examined beyond the scanner's. Only those in memory are.

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 func TestRepeatedMarkerDecidesNoLaterTransaction(t *testing.T) {

@@ -3,8 +3,8 @@ package logcopy
 import (
 	"math"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 const (

@@ -3,8 +3,8 @@ package logcopy
 import (
 	"cmp"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // Stream sends writes without waiting for them. Kafka executes them in order.

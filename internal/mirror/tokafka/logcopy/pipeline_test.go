@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 // busyLog has runs of small transactions of two producers, a few plain batches, and gaps of up to maxGap offsets.

@@ -1,9 +1,9 @@
 package logcopy
 
 import (
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 // MeasureWork counts what it takes to copy a log from an offset on.

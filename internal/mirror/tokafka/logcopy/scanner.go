@@ -3,10 +3,10 @@ package logcopy
 import (
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/log"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // Log is a range of a partition.

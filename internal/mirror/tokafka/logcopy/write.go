@@ -3,9 +3,9 @@ package logcopy
 import (
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
+	"tidemark/internal/storage/batch"
 )
 
 const (

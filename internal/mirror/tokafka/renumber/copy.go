@@ -11,9 +11,9 @@ import (
 	"math"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/logread"
 )
 

@@ -9,12 +9,12 @@ import (
 	"sort"
 	"testing"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 func must[T any](v T, err error) T {

@@ -3,10 +3,10 @@ package renumber
 import (
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // Local is a replica's log up to an offset below which every transaction is decided.

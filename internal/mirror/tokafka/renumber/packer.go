@@ -3,8 +3,8 @@ package renumber
 import (
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // packer turns committed records into batches without gaps.

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // Store is a node's directory of offset tables.

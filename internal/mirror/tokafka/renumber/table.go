@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 // blockBytes is how much of a table stays in memory.

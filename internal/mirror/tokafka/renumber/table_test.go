@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 func TestTableTakesAboutAByteForEachTransaction(t *testing.T) {

@@ -10,15 +10,15 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/txn/txnlog"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // SyncProducers names the follower in a mirror's health.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	coremirror "tidemark/internal/core/mirror"

@@ -1,13 +1,13 @@
 package adopter
 
 import (
-	"tidemark/internal/batch"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

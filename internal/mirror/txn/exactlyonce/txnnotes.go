@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/offsetlog"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // What check and failover report about exactly-once applications.

@@ -15,8 +15,8 @@ import (
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/txn/offsetlog"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/mirrortest"
-	"tidemark/internal/vfs"
 )
 
 func TestGroupsAreNamedInEveryState(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 const (

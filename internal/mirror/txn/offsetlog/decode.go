@@ -3,10 +3,10 @@ package offsetlog
 import (
 	"fmt"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // decode reads the complete batches of a fetch response.

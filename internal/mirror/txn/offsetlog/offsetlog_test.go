@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 // transaction encodes an offset commit, a record of another kind and a commit marker.

@@ -11,12 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
-	"tidemark/internal/vfs"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/vfs"
 )
 
 // Mirror is what a Reader needs from its mirror.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"sync"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/txn/adopter"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

@@ -11,10 +11,10 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 

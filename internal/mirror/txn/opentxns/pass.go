@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Every leader of a partition passes its kept transactions to their coordinators, which then

@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/adopter"
-	"tidemark/internal/wire"
+	"tidemark/internal/protocol/wire"
 )
 
 // Node is the broker that the service runs on.

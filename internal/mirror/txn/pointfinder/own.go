@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/offsetlog"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // ownCluster lets an offsetlog.Reader observe this cluster as it observes a mirror's source.

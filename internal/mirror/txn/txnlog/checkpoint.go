@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 const (

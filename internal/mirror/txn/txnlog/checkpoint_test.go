@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/vfs"
+	"tidemark/internal/storage/vfs"
 )
 
 func must(t rapid.TB, err error) {

@@ -12,14 +12,14 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/batch"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 // Source is the part of a source's client that a Reader uses.

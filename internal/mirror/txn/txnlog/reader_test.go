@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/source"
-	"tidemark/internal/vfs"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 // stateTopic is a source whose state topic has one partition, with one record in each batch.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/verdict"
 	"tidemark/internal/core/writeback"
@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const (

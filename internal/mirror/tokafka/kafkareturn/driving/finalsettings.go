@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func (d *driver) acceptsMismatch() bool {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/host"
@@ -19,7 +19,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // guardInterval is the least time between two readings of the settings. Kafka applies retention every five minutes by default.

@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestTheCopysSettingsAreWrittenAgain(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // A handover takes running clients along. It has two steps, both before the fence, and package
-// broker/handover carries them out on each node: consumers forget their leader epochs, and then
+// broker/clients/handover carries them out on each node: consumers forget their leader epochs, and then
 // group memberships end.
 
 const (

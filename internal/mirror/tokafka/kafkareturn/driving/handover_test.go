@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestMembersAtKafkaAreRemovedOnceAndGetTimeToRejoin(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an

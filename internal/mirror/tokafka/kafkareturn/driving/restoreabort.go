@@ -20,7 +20,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // An abort leaves the source as it was before the restore. A topic that has been deleted comes back

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func listsEntries(r *meta.Return) bool { return r.ToSource.ListsEntries && !r.IsUndoing() }

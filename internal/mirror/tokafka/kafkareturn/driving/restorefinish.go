@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // finish gives the topics their final settings or, for an abort, the earlier ones.

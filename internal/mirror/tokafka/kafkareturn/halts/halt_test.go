@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestHaltCodesSurviveWrapping(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/vault"
 )
 
 // permanentError needs an operator. Every other error is retried.

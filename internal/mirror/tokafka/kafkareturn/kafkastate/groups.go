@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Groups is the state of the groups at the source.

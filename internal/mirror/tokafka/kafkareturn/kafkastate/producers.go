@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // producersPerRequest bounds the partitions of one DescribeProducers request.

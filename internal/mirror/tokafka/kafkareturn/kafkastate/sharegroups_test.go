@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // offlineTopic is a Kafka whose share groups cannot be read on the topic "offline".

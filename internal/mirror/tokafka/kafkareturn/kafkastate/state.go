@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Scope says what to read of Kafka.

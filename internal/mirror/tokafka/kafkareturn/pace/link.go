@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // LinkOf returns what an operation may do at Kafka, and the round trip that its requests have had.

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // A created topic is like the source's. The preview names whatever Kafka does not allow of that.

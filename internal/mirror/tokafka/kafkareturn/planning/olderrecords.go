@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // The two clusters' logs can start at different offsets. This file finds what becomes of the records that only one has.

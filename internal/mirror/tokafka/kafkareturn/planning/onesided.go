@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const noteUncompared = "Passwords are neither compared nor copied to Kafka."

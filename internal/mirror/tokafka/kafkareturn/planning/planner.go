@@ -23,7 +23,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // planBytesMax applies below feature level 6, where the mirror's record is one value. It

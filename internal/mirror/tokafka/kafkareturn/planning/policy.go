@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 const noteOperator = "If Strimzi or another topic operator manages these topics, pause it until the %s, " +

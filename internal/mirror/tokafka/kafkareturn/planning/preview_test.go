@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestPreviewsAreBoundedAndKeepNoCredentials(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func (p *planner) rehearsal() kafkaadmin.Rehearsal {

@@ -19,7 +19,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func checkRenumber(env *host.Env, topics []string) error {

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // planACLs compares the source's ACLs with those of the chosen time.

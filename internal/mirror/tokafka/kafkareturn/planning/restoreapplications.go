@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 var restoreReplayNotes = map[string]string{

@@ -25,7 +25,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // planRestoredSettings decides a restored topic's settings and replicas, and has the source

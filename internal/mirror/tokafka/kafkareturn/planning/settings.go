@@ -19,7 +19,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // lifetimeKeys decide how long a topic keeps a record.

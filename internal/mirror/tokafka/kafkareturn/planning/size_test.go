@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestALargePlanNeedsLevel6(t *testing.T) {

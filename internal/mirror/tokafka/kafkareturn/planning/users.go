@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // scramMechanisms are the names of Kafka's codes.

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // checkVersions blocks a finished plan that needs a request which Kafka does not offer.

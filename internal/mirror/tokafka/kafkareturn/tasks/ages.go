@@ -3,11 +3,11 @@ package tasks
 import (
 	"errors"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 )
 
 // surveyAges finds out how old the records from an offset on are.

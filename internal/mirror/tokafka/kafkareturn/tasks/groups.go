@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // LocalGroup is a group with offsets on returned topics.

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/core/txnhistory"
@@ -15,7 +14,8 @@ import (
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 )
 
 // commitsPerStep is how many offsets of Kafka's offsets topic are read before their age is checked.

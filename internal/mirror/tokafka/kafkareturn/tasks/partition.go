@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"tidemark/internal/clock"
+	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // mergedBytes bounds a batch that is merged from smaller ones.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 // Lanes is how many partitions a broker works on at once. It bounds memory and connections.

@@ -3,8 +3,8 @@ package tasks
 import (
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 const (

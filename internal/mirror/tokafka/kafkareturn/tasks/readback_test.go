@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // slowLink has one batch at each offset, and takes a second of simulated time to write one.

@@ -9,11 +9,11 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/mirror/tokafka/renumber"
+	"tidemark/internal/storage/log"
 )
 
 // Tables returns a node's offset tables.

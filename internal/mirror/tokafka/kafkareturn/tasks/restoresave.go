@@ -4,12 +4,12 @@ import (
 	"errors"
 	"io"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // saveNewerAtSource saves what the source's partition has and the staged one does not.

@@ -6,12 +6,12 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
-	"tidemark/internal/log"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/vault"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there

@@ -4,11 +4,11 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 )
 
 // tailWriters finds out who wrote Kafka's log from an offset on.

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/source"
+	"tidemark/internal/protocol/source"
 )
 
 func TestARetryWaitsForFillersThatAreStillBeingAppended(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/core/writeback"

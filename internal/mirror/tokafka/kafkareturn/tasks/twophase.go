@@ -3,10 +3,10 @@ package tasks
 import (
 	"errors"
 
-	"tidemark/internal/batch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 )
 
 // isCommittedOnlyHere reports whether a transaction that the promotion kept is committed here and not at Kafka.

@@ -1,0 +1,101 @@
+package handover
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/protocol/wire"
+)
+
+// fetchBytes bounds a response, whose records pass through memory during a handover.
+const fetchBytes = 4 << 20
+
+// position is what a Fetch says about one partition.
+type position struct {
+	offset types.Offset
+	// hasEpoch is set if the consumer's metadata has a leader epoch that it can be made to forget.
+	// librdkafka sends 0 for none.
+	hasEpoch bool
+}
+
+// fetch serves a consumer without a fetch session, so that each request shows all its positions.
+func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.Response, error) {
+	msg, err := req.Decode()
+	in, ok := msg.(*kmsg.FetchRequest)
+	if err != nil || !ok {
+		return f.Server.Handle(ctx, req)
+	}
+	if in.SessionEpoch > 0 {
+		return wire.Encode(req, &kmsg.FetchResponse{ErrorCode: int16(wire.ErrFetchSessionIDNotFound)}), nil
+	}
+	in.SessionEpoch, in.Rack, in.MaxBytes = -1, "", min(in.MaxBytes, fetchBytes)
+	positions := map[types.TopicPartition]position{}
+	// franz-go ignores metadata without epochs, so a rejection would only make it wait for two refreshes.
+	c := clients.Of(req)
+	forgets := c == nil || c.Client().Software != "kgo"
+	for _, t := range in.Topics {
+		h, name := v.topic(t.Topic, t.TopicID)
+		for i := 0; h != nil && i < len(t.Partitions); i++ {
+			p := &t.Partitions[i]
+			positions[types.TopicPartition{Topic: name, Partition: p.Partition}] = position{types.Offset(p.FetchOffset), forgets && p.CurrentLeaderEpoch > 0}
+			p.CurrentLeaderEpoch = noEpoch
+		}
+	}
+	req.Body = in.AppendTo(nil)
+	for _, h := range v.all {
+		h.readers.add(ctx, c)
+	}
+	resp, err := f.Server.Handle(ctx, req)
+	if err != nil || len(positions) == 0 {
+		return resp, err
+	}
+	return rewrite(req, resp, func(msg kmsg.Response) {
+		v.hideEpochs(msg)
+		for _, t := range msg.(*kmsg.FetchResponse).Topics {
+			h, name := v.topic(t.Topic, t.TopicID)
+			for i := 0; h != nil && i < len(t.Partitions); i++ {
+				tp := types.TopicPartition{Topic: name, Partition: t.Partitions[i].Partition}
+				f.fetched(ctx, c, h, tp, positions[tp], &t.Partitions[i])
+			}
+		}
+	})
+}
+
+// fetched moves a consumer on by one partition's response, which it may replace with an error.
+func (f *filter) fetched(ctx context.Context, c *clients.Connection, h *handover, tp types.TopicPartition, at position, out *kmsg.FetchResponseTopicPartition) {
+	ret, code := h.mirror.Return, wire.ErrCode(out.ErrorCode)
+	switch {
+	case code == wire.ErrTopicAuthorizationFailed:
+	case ret.OpenedAt > 0: // the log is being rolled back, and a consumer would reset its position
+		redirect(out)
+	case code != wire.None:
+	case !f.leads(ret.Topic(tp.Topic), tp.Partition):
+		redirect(out)
+	case !h.readers.observe(c, tp, at, ret.Topic(tp.Topic).Lowers(tp.Partition), f.Now()):
+		redirect(out)
+	case at.offset >= types.Offset(out.HighWatermark) && ret.Phase == meta.ReturnVerifying && h.readers.claimMarker(c, tp, at.offset):
+		// A consumer keeps the epoch of the last batch that it has read, so it needs another one.
+		id, _ := writeback.ProducersOf(ret.ID).Filler(0)
+		if f.WriteMarker(ctx, api.TxnMarker{ProducerID: id}, tp) != wire.None {
+			h.readers.dropMarker(tp)
+		}
+	}
+}
+
+func (f *filter) leads(t *meta.ReturnTopic, partition int32) bool {
+	rec, _ := f.Image().Partition(t.ID, partition)
+	return rec != nil && rec.Leader == f.NodeID
+}
+
+// redirect makes the consumer request metadata and try again.
+func redirect(out *kmsg.FetchResponseTopicPartition) {
+	partition := out.Partition
+	*out = kmsg.NewFetchResponseTopicPartition()
+	out.Partition, out.ErrorCode, out.HighWatermark, out.RecordBatches = partition, int16(wire.ErrNotLeaderOrFollower), -1, []byte{}
+}

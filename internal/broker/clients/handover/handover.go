@@ -1,0 +1,194 @@
+// Package handover prepares running clients for a return to Kafka, whose leader epochs are lower
+// than this cluster's. It makes them forget their epochs, and ends their group memberships.
+//
+// It stands in front of the request handlers and follows the return's record, so every node acts
+// alike and a restart loses nothing. See docs/internals/return.md.
+package handover
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+)
+
+// Deps is what the service needs of its node.
+type Deps struct {
+	NodeID  types.BrokerID
+	Image   func() *meta.Image
+	Now     func() types.Millis
+	Clients *clients.Registry
+	// Offsets returns the committed offsets of a group that this node coordinates.
+	Offsets func(ctx context.Context, group string) ([]group.OffsetEntry, errcode.Code)
+	// WriteMarker appends a transaction marker to a partition that this node leads.
+	WriteMarker func(ctx context.Context, m api.TxnMarker, tp types.TopicPartition) wire.ErrCode
+}
+
+// Service is one node's part in handovers.
+type Service struct {
+	Deps
+	latest atomic.Pointer[view]
+}
+
+// New returns a service, which starts no goroutine.
+func New(d Deps) *Service {
+	s := &Service{Deps: d}
+	s.latest.Store(&view{})
+	return s
+}
+
+// view is the handovers in one image.
+type view struct {
+	image *meta.Image
+	all   []*handover
+	// until is when the first of them ends, or 0.
+	until types.Millis
+}
+
+// handover is that of one return.
+type handover struct {
+	mirror  *meta.MirrorRecord
+	readers *readers
+}
+
+// current returns the handovers in progress, or nil.
+func (s *Service) current() *view {
+	for {
+		old := s.latest.Load()
+		v := old
+		if image := s.Image(); old.image != image || old.until > 0 && s.Now() >= old.until {
+			if v = s.viewOf(image, old); !s.latest.CompareAndSwap(old, v) {
+				continue
+			}
+		}
+		if len(v.all) == 0 {
+			return nil
+		}
+		return v
+	}
+}
+
+func (s *Service) viewOf(image *meta.Image, old *view) *view {
+	v := &view{image: image}
+	for e := range image.Mirrors() {
+		ret := e.Record.Return
+		if ret == nil || !e.Record.IsHandingOver(s.Now()) {
+			continue
+		}
+		h := &handover{mirror: e.Record, readers: newReaders()}
+		if before := old.of(e.ID); before != nil && before.mirror.Return.HandoverAt == ret.HandoverAt {
+			h.readers = before.readers
+		}
+		if v.all = append(v.all, h); !ret.Active() && (v.until == 0 || ret.HeldUntil < v.until) {
+			v.until = ret.HeldUntil
+		}
+	}
+	return v
+}
+
+func (v *view) find(match func(*handover) bool) *handover {
+	if i := slices.IndexFunc(v.all, match); i >= 0 {
+		return v.all[i]
+	}
+	return nil
+}
+
+func (v *view) of(mirror string) *handover {
+	return v.find(func(h *handover) bool { return h.mirror.Name == mirror })
+}
+
+// topic returns the handover of a topic that a message names in either way, or nil.
+func (v *view) topic(name string, id types.TopicID) (*handover, string) {
+	if t, ok := v.image.Topic(id); ok {
+		name = t.Record.Name
+	}
+	return v.find(func(h *handover) bool { return h.covers(name) }), name
+}
+
+func (h *handover) covers(topic string) bool { return h.mirror.Return.Topic(topic) != nil }
+
+// Wrap returns a server that applies the handovers to next's clients.
+func (s *Service) Wrap(next clients.Server) clients.Server { return &filter{next, s} }
+
+type filter struct {
+	clients.Server
+	*Service
+}
+
+func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	if v := f.concerning(req); v != nil {
+		switch req.Key {
+		case wire.KeyFetch:
+			return f.fetch(ctx, req, v)
+		case wire.KeyShareFetch:
+			return f.shareFetch(ctx, req, v)
+		case wire.KeyHeartbeat, wire.KeyJoinGroup, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat:
+			return f.member(ctx, req, v)
+		}
+	}
+	resp, err := f.Server.Handle(ctx, req)
+	// A request that was waiting when the handover began must not reveal an epoch either.
+	if v := f.concerning(req); v != nil && resp != nil && hasEpochs(req.Key) {
+		return rewrite(req, resp, v.hideEpochs)
+	}
+	return resp, err
+}
+
+// concerning returns the handovers in progress if an application has sent the request.
+func (f *filter) concerning(req *wire.Request) *view {
+	if v, c := f.current(), clients.Of(req); v != nil && c != nil && !c.IsTidemark() {
+		return v
+	}
+	return nil
+}
+
+// Connected lists the applications that produce or fetch at this node.
+func (s *Service) Connected() []clients.Client { return s.Clients.Clients() }
+
+// Reconnect closes the connections of producers and idle clients, once in each handover. They
+// then request metadata, which has no leader epochs.
+func (s *Service) Reconnect(mirror string) {
+	h := s.ofMirror(mirror)
+	if h == nil || h.readers.reconnected.Swap(true) {
+		return
+	}
+	for _, c := range s.Clients.Connections() {
+		if client := c.Client(); c.KnowsLeaders() && client.FetchedAt == 0 && client.MayUse(h.covers) {
+			c.Retire()
+		}
+	}
+}
+
+// Unprepared lists the connected consumers that may still know one of this cluster's leader epochs.
+func (s *Service) Unprepared(mirror string) (list []clients.Client) {
+	h := s.ofMirror(mirror)
+	if h == nil {
+		return nil
+	}
+	for _, c := range s.Clients.Connections() {
+		client := c.Client()
+		if at, seen := h.readers.unpreparedAt(c); seen {
+			client.FetchedAt = at
+		} else if !client.MayUse(h.covers) {
+			continue
+		}
+		if client.FetchedAt > 0 {
+			list = append(list, client)
+		}
+	}
+	return clients.Merge(list)
+}
+
+func (s *Service) ofMirror(name string) *handover {
+	if v := s.current(); v != nil {
+		return v.of(name)
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package handover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/protocol/wire"
+)
+
+// joinPause slows down Java's share consumer, which repeats a rejected join at once.
+const joinPause = 100 * time.Millisecond
+
+// member ends a membership when the member itself asks, so a group is empty only after all have
+// been notified. One that went to Kafka unaware would keep its partitions, or fail on a group that
+// Kafka does not know.
+//
+// A classic member is first asked to rejoin, which lets it commit its offsets.
+func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.Response, error) {
+	msg, _ := req.Decode() // the handler reports a malformed request
+	switch in := msg.(type) {
+	case *kmsg.HeartbeatRequest:
+		if f.releasing(ctx, v, in.Group) != nil {
+			return f.heartbeat(ctx, req)
+		}
+	case *kmsg.JoinGroupRequest:
+		if h := f.releasing(ctx, v, in.Group); h != nil {
+			leave := &kmsg.LeaveGroupRequest{Version: 3, Group: in.Group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: in.MemberID, InstanceID: in.InstanceID}}}
+			code, err := f.leave(ctx, req, h, leave, in.MemberID != "")
+			return wire.Encode(req, &kmsg.JoinGroupResponse{ErrorCode: int16(code), Generation: -1, MemberID: in.MemberID}), err
+		}
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		if h := f.releasing(ctx, v, in.Group); h != nil && in.MemberEpoch >= 0 {
+			leave := &kmsg.ConsumerGroupHeartbeatRequest{Version: in.Version, Group: in.Group, MemberID: in.MemberID, MemberEpoch: -1, RebalanceTimeoutMillis: -1}
+			code, err := f.leave(ctx, req, h, leave, in.MemberEpoch > 0)
+			return wire.Encode(req, &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: int16(code)}), err
+		}
+	case *kmsg.ShareGroupHeartbeatRequest:
+		if h := f.releasing(ctx, v, in.GroupID); h != nil && in.MemberEpoch >= 0 {
+			leave := &kmsg.ShareGroupHeartbeatRequest{Version: in.Version, GroupID: in.GroupID, MemberID: in.MemberID, MemberEpoch: -1}
+			code, err := f.leave(ctx, req, h, leave, in.MemberEpoch > 0)
+			if code == wire.ErrCoordinatorLoadInProgress {
+				_ = clock.Sleep(ctx, joinPause) // nobody reads the response if the connection has ended
+			}
+			return wire.Encode(req, &kmsg.ShareGroupHeartbeatResponse{ErrorCode: int16(code)}), err
+		}
+	}
+	return f.Server.Handle(ctx, req)
+}
+
+// releasing returns the handover that moves a group and has begun to end memberships, or nil.
+func (f *filter) releasing(ctx context.Context, v *view, name string) *handover {
+	return v.find(func(h *handover) bool {
+		if h.mirror.Return.ReleasedAt == 0 {
+			return false
+		}
+		offsets, _ := f.Offsets(ctx, name) // there are none if another node coordinates it
+		selected, err := mirrorconfig.NewFilter(h.mirror)
+		return err == nil && selected.Group(name) && slices.ContainsFunc(offsets, func(o group.OffsetEntry) bool { return h.covers(o.Topic) })
+	})
+}
+
+func (f *filter) heartbeat(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	resp, err := f.Server.Handle(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return rewrite(req, resp, func(msg kmsg.Response) {
+		if out := msg.(*kmsg.HeartbeatResponse); out.ErrorCode == 0 {
+			out.ErrorCode = int16(errcode.RebalanceInProgress)
+		}
+	})
+}
+
+// leave sends a request on the client's behalf, with its permissions, and returns the client's error code.
+func (f *filter) leave(ctx context.Context, from *wire.Request, h *handover, msg kmsg.Request, isMember bool) (wire.ErrCode, error) {
+	req := *from
+	req.Key, req.Version, req.Body = wire.Key(msg.Key()), msg.GetVersion(), msg.AppendTo(nil)
+	resp, err := f.Server.Handle(ctx, &req)
+	if err != nil {
+		return wire.None, err
+	}
+	left, err := wire.DecodeResponse(&req, resp)
+	var code wire.ErrCode
+	switch out := left.(type) {
+	case *kmsg.LeaveGroupResponse:
+		code = wire.ErrCode(out.ErrorCode)
+	case *kmsg.ShareGroupHeartbeatResponse:
+		code = wire.ErrCode(out.ErrorCode)
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		code = wire.ErrCode(out.ErrorCode)
+	}
+	switch {
+	case code == wire.ErrGroupAuthorizationFailed, code == wire.ErrNotCoordinator, code == wire.ErrCoordinatorNotAvailable:
+		return code, err
+	case isMember:
+		return errcode.UnknownMemberID, err
+	case h.mirror.Return.OpenedAt > 0: // the coordinator is at Kafka now
+		return wire.ErrNotCoordinator, err
+	}
+	return wire.ErrCoordinatorLoadInProgress, err
+}

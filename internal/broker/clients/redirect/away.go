@@ -1,0 +1,176 @@
+package redirect
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/config"
+	"tidemark/internal/protocol/wire"
+)
+
+// A former primary names the new one's addresses as if they were the only brokers, and gives no
+// partition a leader. Every client then asks one of them for metadata, and so learns the real ids,
+// leaders and epochs. That also works for clients that never return to their bootstrap addresses.
+
+// firstPlaceholderID is far from real broker ids, so that no client keeps a connection under an
+// id that the new primary uses for another node.
+const firstPlaceholderID = 1_000_000_000
+
+var errMoved = fmt.Errorf("%w: the primary is changing or has changed", api.ErrClose)
+
+// Wrap returns a server that sends applications to the primary.
+func (s *Service) Wrap(next clients.Server) clients.Server {
+	f := &filter{Server: next, service: s}
+	for i, address := range s.Config.Addresses {
+		host, port, _ := config.SplitAddress(address) // the configuration has been validated
+		f.brokers = append(f.brokers, kmsg.MetadataResponseBroker{NodeID: firstPlaceholderID + int32(i), Host: host, Port: port})
+	}
+	return f
+}
+
+type filter struct {
+	clients.Server
+	service *Service
+	brokers []kmsg.MetadataResponseBroker
+	turn    atomic.Uint32
+}
+
+func (f *filter) Drain() {
+	f.service.draining.Store(true)
+	f.Server.Drain()
+}
+
+func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	s := f.service
+	if !s.covers(req.Listener) {
+		return f.Server.Handle(ctx, req)
+	}
+	former, leaving := s.role()
+	if !former && !leaving || isHandshake(req.Key) || !isApplication(req) {
+		return f.Server.Handle(ctx, req)
+	}
+	// The fence aborts open transactions. Their producers must not hear of that from this cluster.
+	if leaving && isWrite(req.Key) && !s.hold(ctx, len(req.Body), func() bool { former, leaving = s.role(); return !leaving }) {
+		return f.sendAway(ctx, req) // to the same leader or coordinator, for now
+	}
+	if !former {
+		return f.Server.Handle(ctx, req)
+	}
+	return f.sendAway(ctx, req)
+}
+
+// covers reports whether a listener's applications follow the primary. A hook does not reach the
+// clients that use this cluster's own addresses, so unless one listener is named, all of them
+// send those on while a return takes its clients along.
+func (s *Service) covers(listener string) bool {
+	if s.Config.Listener != "" {
+		return listener == s.Config.Listener
+	}
+	if !s.Config.SendsClientsOn() {
+		return false
+	}
+	for e := range s.Image().Mirrors() {
+		if e.Record.IsHandingOver(s.Now()) {
+			return true
+		}
+	}
+	return false
+}
+
+// isApplication leaves out mirrors, Tidemark's commands and Kafka's admin tools, whose client id
+// is Java's default. A command that was meant for this cluster must never act on the other one.
+func isApplication(req *wire.Request) bool {
+	c := clients.Of(req)
+	return c != nil && !c.IsTidemark() && !strings.HasPrefix(req.ClientID, "tidemark-") && !strings.HasPrefix(req.ClientID, "adminclient-")
+}
+
+func isHandshake(key wire.Key) bool {
+	return key == wire.KeyApiVersions || key == wire.KeySaslHandshake || key == wire.KeySaslAuthenticate
+}
+
+func isWrite(key wire.Key) bool {
+	switch key {
+	case wire.KeyProduce, wire.KeyInitProducerId, wire.KeyAddPartitionsToTxn, wire.KeyAddOffsetsToTxn, wire.KeyTxnOffsetCommit, wire.KeyEndTxn:
+		return true
+	}
+	return false
+}
+
+// sendAway closes the connection: the client may keep it under an id that the primary uses too.
+func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	msg, err := req.Decode()
+	if err != nil {
+		return nil, err
+	}
+	var out kmsg.Response
+	switch in := msg.(type) {
+	case *kmsg.MetadataRequest:
+		if out, err = f.metadata(ctx, req, in); err != nil {
+			return nil, err
+		}
+	case *kmsg.FindCoordinatorRequest:
+		// Java would name this cluster's id to the coordinator, and 4.4 hangs if Kafka then responds with
+		// REBOOTSTRAP_REQUIRED. So it gets an error, and keeps the connection to request metadata.
+		if clients.Of(req).Client().Software == "apache-kafka-java" {
+			return wire.Encode(req, coordinators(in, kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, wire.ErrCoordinatorNotAvailable)), nil
+		}
+		out = coordinators(in, f.next(), wire.None) // if that is the wrong broker, it tells the client so
+	default:
+		if out = elsewhere(msg); out == nil {
+			return nil, errMoved
+		}
+	}
+	resp := wire.Encode(req, out)
+	resp.EndConnection()
+	return resp, nil
+}
+
+// metadata keeps the topics and partitions, so that no client takes them for deleted.
+func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.MetadataRequest) (kmsg.Response, error) {
+	if in.Version == 0 && len(in.Topics) == 0 {
+		in.Topics = nil
+	}
+	in.Version, in.AllowAutoTopicCreation = max(in.Version, 4), false // older versions always create topics
+	inner := *req
+	inner.Version, inner.Body = in.Version, in.AppendTo(nil)
+	resp, err := f.Server.Handle(ctx, &inner)
+	if err != nil {
+		return nil, err
+	}
+	msg, err := wire.DecodeResponse(&inner, resp)
+	if err != nil {
+		return nil, err
+	}
+	out := msg.(*kmsg.MetadataResponse)
+	// Without a cluster id, a client expects no particular cluster or node at the addresses (KIP-1242).
+	out.Brokers, out.ControllerID, out.ClusterID = f.brokers, f.next().NodeID, nil
+	for i := range out.Topics {
+		t := &out.Topics[i]
+		if code := wire.ErrCode(t.ErrorCode); code == wire.ErrUnknownTopicOrPartition || code == wire.ErrUnknownTopicID {
+			t.ErrorCode = int16(wire.ErrLeaderNotAvailable) // the primary may have it
+		}
+		for n, p := range t.Partitions {
+			t.Partitions[n] = kmsg.MetadataResponseTopicPartition{ErrorCode: int16(wire.ErrLeaderNotAvailable), Partition: p.Partition, Leader: -1, LeaderEpoch: -1}
+		}
+	}
+	return out, nil
+}
+
+// coordinators gives the same response for every key.
+func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker, code wire.ErrCode) kmsg.Response {
+	out := &kmsg.FindCoordinatorResponse{ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port}
+	for _, key := range in.CoordinatorKeys {
+		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port})
+	}
+	return out
+}
+
+func (f *filter) next() kmsg.MetadataResponseBroker {
+	return f.brokers[f.turn.Add(1)%uint32(len(f.brokers))]
+}

@@ -1,0 +1,84 @@
+package redirect
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/protocol/wire"
+)
+
+const (
+	notCoordinator = int16(wire.ErrNotCoordinator)
+	notLeader      = int16(wire.ErrNotLeaderOrFollower)
+)
+
+// elsewhere returns a response that makes a client look for another leader or coordinator, or nil
+// if closing the connection does as well. For these requests it does not: franz-go takes a new
+// connection that closes without a response for a configuration error, and fails the request.
+func elsewhere(msg kmsg.Request) kmsg.Response {
+	switch in := msg.(type) {
+	case *kmsg.ProduceRequest:
+		return produceElsewhere(in)
+	case *kmsg.InitProducerIDRequest:
+		return &kmsg.InitProducerIDResponse{ErrorCode: notCoordinator, ProducerID: -1, ProducerEpoch: -1}
+	case *kmsg.AddOffsetsToTxnRequest:
+		return &kmsg.AddOffsetsToTxnResponse{ErrorCode: notCoordinator}
+	case *kmsg.EndTxnRequest:
+		return &kmsg.EndTxnResponse{ErrorCode: notCoordinator, ProducerID: -1, ProducerEpoch: -1}
+	case *kmsg.JoinGroupRequest:
+		return &kmsg.JoinGroupResponse{ErrorCode: notCoordinator, Generation: -1, Protocol: new("")}
+	case *kmsg.SyncGroupRequest:
+		return &kmsg.SyncGroupResponse{ErrorCode: notCoordinator}
+	case *kmsg.HeartbeatRequest:
+		return &kmsg.HeartbeatResponse{ErrorCode: notCoordinator}
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		return &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: notCoordinator}
+	case *kmsg.ShareGroupHeartbeatRequest:
+		return &kmsg.ShareGroupHeartbeatResponse{ErrorCode: notCoordinator}
+	case *kmsg.OffsetFetchRequest:
+		out := &kmsg.OffsetFetchResponse{ErrorCode: notCoordinator}
+		for _, g := range in.Groups {
+			out.Groups = append(out.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: notCoordinator})
+		}
+		return out
+	case *kmsg.AddPartitionsToTxnRequest:
+		return &kmsg.AddPartitionsToTxnResponse{Topics: each(in.Topics, func(t kmsg.AddPartitionsToTxnRequestTopic) kmsg.AddPartitionsToTxnResponseTopic {
+			return kmsg.AddPartitionsToTxnResponseTopic{Topic: t.Topic, Partitions: each(t.Partitions, func(n int32) kmsg.AddPartitionsToTxnResponseTopicPartition {
+				return kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: n, ErrorCode: notCoordinator}
+			})}
+		})}
+	case *kmsg.OffsetCommitRequest:
+		return &kmsg.OffsetCommitResponse{Topics: each(in.Topics, func(t kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {
+			return kmsg.OffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, func(p kmsg.OffsetCommitRequestTopicPartition) kmsg.OffsetCommitResponseTopicPartition {
+				return kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: notCoordinator}
+			})}
+		})}
+	case *kmsg.TxnOffsetCommitRequest:
+		return &kmsg.TxnOffsetCommitResponse{Topics: each(in.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) kmsg.TxnOffsetCommitResponseTopic {
+			return kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, func(p kmsg.TxnOffsetCommitRequestTopicPartition) kmsg.TxnOffsetCommitResponseTopicPartition {
+				return kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: notCoordinator}
+			})}
+		})}
+	}
+	return nil
+}
+
+func produceElsewhere(in *kmsg.ProduceRequest) kmsg.Response {
+	if in.Acks == 0 {
+		return nil
+	}
+	return &kmsg.ProduceResponse{Topics: each(in.Topics, func(t kmsg.ProduceRequestTopic) kmsg.ProduceResponseTopic {
+		return kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, func(p kmsg.ProduceRequestTopicPartition) kmsg.ProduceResponseTopicPartition {
+			out := kmsg.NewProduceResponseTopicPartition()
+			out.Partition, out.ErrorCode, out.BaseOffset = p.Partition, notLeader, -1
+			return out
+		})}
+	})}
+}
+
+func each[In, Out any](list []In, f func(In) Out) []Out {
+	out := make([]Out, len(list))
+	for i, item := range list {
+		out[i] = f(item)
+	}
+	return out
+}

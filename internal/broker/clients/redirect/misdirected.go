@@ -1,0 +1,54 @@
+package redirect
+
+import (
+	"context"
+
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+)
+
+// After a move, an old broker address may lead to a node with another id. Java keeps such a
+// connection under the old id, and uses it for this cluster's node of that id until it is closed.
+// After an election, in contrast, a client finds the right node within a few requests.
+const (
+	misdirectedFor = types.Millis(1000)
+	// misdirectedAgain is the age at which an error counts as a separate incident.
+	misdirectedAgain = types.Millis(10_000)
+)
+
+// Misdirected is told that a request belongs to another leader or coordinator. It closes an
+// application's connection on which that continues. ctx ends with the connection.
+func (s *Service) Misdirected(ctx context.Context, req *wire.Request) {
+	if c := clients.Of(req); c == nil || c.IsTidemark() || !s.hasMovedAddresses() {
+		return
+	}
+	conn, now := req.Conn, s.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	since, known := s.misdirected[conn]
+	switch {
+	case !known:
+		s.misdirected[conn] = now
+		context.AfterFunc(ctx, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			delete(s.misdirected, conn)
+		})
+	case now-since > misdirectedAgain:
+		s.misdirected[conn] = now
+	case now-since >= misdirectedFor:
+		conn.Retire()
+	}
+}
+
+// hasMovedAddresses reports whether another cluster's addresses may lead here.
+func (s *Service) hasMovedAddresses() bool {
+	for e := range s.Image().Mirrors() {
+		if e.Record.Want == meta.WantStopped {
+			return true
+		}
+	}
+	return s.Config.Hook != ""
+}

@@ -1,0 +1,58 @@
+package admincmd
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/console"
+	"tidemark/internal/protocol/auth/userimport"
+)
+
+type userImportCmd struct {
+	cmdenv.Target
+	Path    string `arg:"" type:"path" help:"A JAAS or properties file, a copy of __cluster_metadata-0, or the output of kafka-configs.sh --zookeeper --describe --entity-type users."`
+	Replace bool   `help:"Overwrite credentials that already exist."`
+	DryRun  bool   `help:"Show the result without changing anything."`
+}
+
+func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	found, err := userimport.Read(c.Path)
+	for _, w := range found.Warnings {
+		fmt.Fprintln(s.Err, "warning:", w)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
+	}
+	req := console.UserImport{Replace: c.Replace, DryRun: true}
+	for _, id := range found.IDs() {
+		k := found.Credentials[id]
+		req.Credentials = append(req.Credentials, console.UserCredential{User: id.User, Mechanism: id.Mechanism,
+			Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey, Iterations: int32(k.Iterations)})
+	}
+	client, err := c.Client()
+	if err != nil {
+		return err
+	}
+	// The dry run validates every credential before any is stored.
+	done, err := client.ImportUsers(ctx, req)
+	if req.DryRun = c.DryRun; err == nil && !c.DryRun {
+		done, err = client.ImportUsers(ctx, req)
+	}
+	if err != nil {
+		return err
+	}
+	table, kept := cmdenv.Table{Columns: []string{"USER", "MECHANISM", "RESULT"}}, 0
+	for _, u := range done.Users {
+		if table.Rows = append(table.Rows, []string{u.User, u.Mechanism, u.Result}); u.Result == "kept" {
+			kept++
+		}
+	}
+	if kept > 0 {
+		fmt.Fprintf(s.Err, "warning: existing credentials kept: %d; their passwords may differ from the imported ones, and --replace overwrites them\n", kept)
+	}
+	if c.DryRun {
+		fmt.Fprintln(s.Err, "dry run: nothing was changed")
+	}
+	return c.Print(s.Out, done, func() cmdenv.Table { return table })
+}

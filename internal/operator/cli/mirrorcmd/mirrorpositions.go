@@ -1,0 +1,126 @@
+package mirrorcmd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+)
+
+type mirrorPositionsCmd struct {
+	named
+	Lower string `help:"Print this file with its offsets lowered to the safe positions; - is standard input. Offsets are lines such as {\"orders\":{\"0\":150}}, as in Spark's checkpoints." placeholder:"FILE"`
+}
+
+// position is the first offset of a partition at which this cluster's records can differ from the source's.
+type position struct {
+	Topic      string       `json:"topic"`
+	Partition  int32        `json:"partition"`
+	SafeOffset types.Offset `json:"safeOffset"`
+	// SourceEnd is as last seen, -1 if never. The source may have gone further.
+	SourceEnd types.Offset `json:"sourceEnd"`
+}
+
+// offsets are by topic and partition.
+type offsets map[string]map[int32]types.Offset
+
+func (c *mirrorPositionsCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	cl, err := c.Client()
+	if err != nil {
+		return err
+	}
+	st, err := cl.Status(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	list := safePositions(st)
+	if len(list) == 0 {
+		return fmt.Errorf("mirror %s has no promoted partition; positions exist only after a failover", c.Name)
+	}
+	if c.Lower != "" {
+		return c.lower(s, st)
+	}
+	if left := len(st.Partitions) - len(list); left > 0 {
+		fmt.Fprintf(s.Err, "%d partitions are not promoted, and are left out\n", left)
+	}
+	return c.Print(s.Out, list, func() cmdenv.Table {
+		t := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "SAFE-OFFSET", "SOURCE-END"}}
+		for _, p := range list {
+			t.Rows = append(t.Rows, []string{p.Topic, fmt.Sprint(p.Partition), fmt.Sprint(p.SafeOffset), fmt.Sprint(p.SourceEnd)})
+		}
+		return t
+	})
+}
+
+func safePositions(st status.Status) (list []position) {
+	for _, p := range st.Partitions {
+		if p.Promotion != nil {
+			list = append(list, position{p.Topic, p.Partition, p.Promotion.LastMirroredOffset, p.Promotion.SrcEndLastSeen})
+		}
+	}
+	return list
+}
+
+func (c *mirrorPositionsCmd) lower(s cmdenv.Streams, st status.Status) (err error) {
+	var text []byte
+	if c.Lower == "-" {
+		text, err = io.ReadAll(s.In)
+	} else {
+		text, err = os.ReadFile(c.Lower)
+	}
+	if err != nil {
+		return err
+	}
+	lowered, notes, err := lowerOffsets(text, st)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Lower, err)
+	}
+	for _, note := range notes {
+		fmt.Fprintln(s.Err, cmdenv.Escape(note))
+	}
+	_, err = s.Out.Write(lowered)
+	return err
+}
+
+// lowerOffsets rewrites the lines of text that are offsets, and copies the others.
+func lowerOffsets(text []byte, st status.Status) (_ []byte, notes []string, _ error) {
+	promotions := map[types.TopicPartition]*status.Promotion{}
+	for _, p := range st.Partitions {
+		promotions[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Promotion
+	}
+	lines, found := bytes.Split(text, []byte("\n")), false
+	for i, line := range lines {
+		var stored offsets
+		if json.Unmarshal(line, &stored) != nil || len(stored) == 0 {
+			continue
+		}
+		for _, topic := range slices.Sorted(maps.Keys(stored)) {
+			for _, n := range slices.Sorted(maps.Keys(stored[topic])) {
+				tp := types.TopicPartition{Topic: topic, Partition: n}
+				switch promotion, mirrored := promotions[tp]; {
+				case !mirrored:
+					notes = append(notes, fmt.Sprintf("%s: unchanged, because it is not in this mirror", tp))
+				case promotion == nil:
+					return nil, nil, fmt.Errorf("%s is not promoted yet; fail it over first", tp)
+				case stored[topic][n] > promotion.LastMirroredOffset:
+					notes = append(notes, fmt.Sprintf("%s: lowered from %d to %d", tp, stored[topic][n], promotion.LastMirroredOffset))
+					stored[topic][n] = promotion.LastMirroredOffset
+				}
+			}
+		}
+		lines[i], _ = json.Marshal(stored) // maps of numbers
+		found = true
+	}
+	if !found {
+		return nil, nil, fmt.Errorf(`no line has offsets in the form {"TOPIC":{"PARTITION":OFFSET}}`)
+	}
+	return bytes.Join(lines, []byte("\n")), notes, nil
+}

@@ -1,0 +1,240 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/console"
+)
+
+// adminFlag names the credentials with which a command changes Kafka.
+type adminFlag struct {
+	AdminConfig string `help:"Client properties of a Kafka user that may make the changes. Default: the mirror's." type:"existingfile" placeholder:"FILE"`
+}
+
+func (f adminFlag) adminProperties() (map[string]string, error) {
+	return optionalProperties("--admin-config", f.AdminConfig)
+}
+
+func optionalProperties(flag, path string) (map[string]string, error) {
+	if path == "" {
+		return nil, nil
+	}
+	file := cmdenv.ReadClientFile(path)
+	_, err := file.Config([]string{"kafka.invalid:9092"}) // only validates; the node knows the address
+	if err == nil && len(file.Props) == 0 {
+		err = errors.New("the file has no properties; for a listener without security, set security.protocol=PLAINTEXT")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", cmdenv.ErrUsage, flag, err)
+	}
+	return file.Props, nil
+}
+
+type mirrorReturnCmd struct {
+	named
+	adminFlag
+	acceptFlag
+	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
+	Append             []string       `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
+	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
+	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
+	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
+	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
+	Carry              []string       `help:"Also give Kafka this cluster's ACLs, client quotas, or both: acls,quotas. Nothing is removed there." enum:"acls,quotas" placeholder:"WHAT"`
+	SourceConfig       string         `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
+	ReplicationFactor  int16          `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
+	KeepBrokerSettings bool           `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
+	CopyOnly           bool           `help:"Copy and keep up, but do not cut over until the command is repeated without this."`
+	MoveClients        bool           `help:"Take running clients along: end group memberships and prepare consumers for Kafka's leader epochs. A route hook implies it."`
+	Timeout            time.Duration  `help:"Accept writes here again if the cutover takes longer (default: 1m)."`
+	Wait               *time.Duration `help:"How long to wait for group members and open transactions that a crash left at Kafka (default: until they should have timed out)." placeholder:"DURATION"`
+	Plan               string         `help:"Plan id from --dry-run, which stands for its options except credentials, --copy-only and --timeout. Default: show a preview and use its plan."`
+	DryRun             bool           `help:"Show the plan without changing anything." xor:"action"`
+	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
+	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
+	Force              bool           `help:"With --abort: do not contact Kafka, and list what is left to restore."`
+	Yes                bool           `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
+	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
+		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
+		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
+		return r, err
+	}
+	switch {
+	case c.Force && !c.Abort:
+		return r, fmt.Errorf("%w: --force applies only with --abort", cmdenv.ErrUsage)
+	case c.Wait != nil && *c.Wait < 0:
+		return r, fmt.Errorf("%w: --wait cannot be negative", cmdenv.ErrUsage)
+	case (c.Abort || c.Status) && (!reflect.ValueOf(r).IsZero() || c.Wait != nil):
+		return r, fmt.Errorf("%w: --abort and --status apply to the whole return and take none of its options", cmdenv.ErrUsage)
+	}
+	r.AdminConfig, err = c.adminProperties()
+	return r, err
+}
+
+func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	r, invalid := c.request()
+	cl, err := c.Client()
+	if err = cmp.Or(invalid, err, cmdenv.Askable(s, c.Yes || c.DryRun || c.Status)); err != nil {
+		return err
+	}
+	if c.Status || c.Abort {
+		st, err := cl.ReturnStatus(ctx, c.Name)
+		if err != nil {
+			return err
+		} else if c.Abort {
+			return c.abort(ctx, s, cl, st, r)
+		}
+		return c.printReturn(ctx, s, cl, st)
+	}
+	if r.Plan == "" || c.DryRun || !c.Yes {
+		if r.Plan, err = c.confirmPlan(ctx, s, cl, r); err != nil || c.DryRun {
+			return err
+		}
+	}
+	if _, err := cl.StartReturn(ctx, c.Name, r); err != nil {
+		return err
+	}
+	return c.follow(ctx, s, cl)
+}
+
+const (
+	waitPoll = 2 * time.Second
+	// leastWait also applies if Kafka does not say how long to wait; it exceeds the default transaction timeout.
+	leastWait  = 75 * time.Second
+	waitMargin = 15 * time.Second
+)
+
+// previewSettled repeats the preview, with a countdown, while its only blockers time out at Kafka.
+// A dry run waits only with --wait.
+func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (whole status.ReturnPlan, err error) {
+	var deadline, printedAt time.Time
+	err = cmdenv.Watch(ctx, waitPoll, func() (done bool, err error) {
+		whole, err = cl.PreviewReturn(ctx, c.Name, r)
+		p := c.proposed(whole)
+		if err != nil || len(p.Waits) == 0 || len(p.Waits) < len(p.Blockers) || c.DryRun && c.Wait == nil {
+			return true, err
+		}
+		limit, what := leastWait, []string(nil)
+		for _, w := range p.Waits {
+			limit, what = max(limit, time.Duration(w.ExpectedMs)*time.Millisecond+waitMargin), append(what, w.For)
+		}
+		if deadline.IsZero() {
+			if deadline = time.Now().Add(*cmp.Or(c.Wait, &limit)); time.Until(deadline) > 0 {
+				printLines(s, "", p.Blockers...)
+			}
+		}
+		left := time.Until(deadline)
+		if left > 0 && time.Since(printedAt) > repeatEvery {
+			printedAt = time.Now()
+			printLines(s, "", fmt.Sprintf("waiting up to %s for Kafka to end %s", left.Round(time.Second), strings.Join(what, " and ")))
+		}
+		return left <= 0, nil
+	})
+	return whole, cmp.Or(err, ctx.Err())
+}
+
+// proposed is the plan that the prompt offers. With --yes, a choice is never made for the operator.
+func (c *mirrorReturnCmd) proposed(p status.ReturnPlan) status.ReturnPlan {
+	if p.Recommendation != nil && !c.Yes && !c.DryRun {
+		return *p.Recommendation
+	}
+	return p
+}
+
+func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (string, error) {
+	p, err := c.previewSettled(ctx, s, cl, r)
+	if p = c.proposed(p); err == nil {
+		err = c.printPlan(s, p)
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
+		return "", errors.New("nothing was changed; accept the recommended plan, or choose --append or --rebuild for each topic")
+	case len(p.Blockers) > 0:
+		return "", errors.New("the return is blocked; nothing was changed, and -o wide shows all details")
+	case p.Plan == "" && c.DryRun:
+		return "", nil
+	case p.Plan == "":
+		return "", fmt.Errorf("the topics are still mirrored, and nothing was changed; run `tidemark mirror switchover %s` first", c.Name)
+	case r.Plan != "" && r.Plan != p.Plan:
+		return "", fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
+	}
+	warning := fmt.Sprintf("This writes to Kafka cluster %s as plan %s describes.", cmdenv.Escape(p.ClusterID), p.Plan)
+	var rebuilt []string
+	for _, t := range p.Topics {
+		if t.Mode == meta.ModeRebuild && !p.Resumes {
+			rebuilt = append(rebuilt, t.Topic)
+		}
+	}
+	if len(rebuilt) > 0 {
+		warning += " It deletes and recreates " + verdict.Names(rebuilt) + " there."
+	}
+	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
+	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {
+		warning += " It aborts the listed hanging transactions, which cannot be undone."
+	}
+	if groups := groupsLeftShort(p); groups != "" {
+		warning += " These groups skip some records: " + cmdenv.Escape(groups) + "."
+	}
+	if !c.CopyOnly {
+		warning += " The topics then become read-only here."
+	}
+	if p.MoveClients && !c.CopyOnly {
+		warning += " Running consumers lose their group memberships on both clusters, and rejoin at Kafka."
+	}
+	return p.Plan, cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
+}
+
+func (c *mirrorReturnCmd) abort(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus, r status.ReturnRequest) error {
+	if st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted {
+		return fmt.Errorf("mirror %s: no return is in progress; the last one is %s", c.Name, st.Phase)
+	}
+	warning := "This aborts the return and lets clients write here."
+	if c.Force {
+		warning += " Kafka keeps the temporary settings. If clients have moved there, there will be two primaries."
+	}
+	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+		return err
+	}
+	if _, err := cl.AbortReturn(ctx, c.Name, status.ReturnAbort{AdminConfig: r.AdminConfig, Force: c.Force}); err != nil {
+		return err
+	}
+	return c.follow(ctx, s, cl)
+}
+
+// follow reports progress until the return ends or needs the operator.
+func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
+	st, err := followOperation(ctx, s, func() (status.ReturnStatus, error) { return cl.ReturnStatus(ctx, c.Name) }, returnHeadline)
+	if err == nil && ctx.Err() == nil {
+		st, err = c.awaitDeparture(ctx, s, cl, st)
+	}
+	if err = cmp.Or(ctx.Err(), err); err != nil {
+		return fmt.Errorf("%w; the return continues on the cluster: see `%s`", err, c.runnable("tidemark mirror return "+c.Name+" --status"))
+	}
+	switch err := c.printReturn(ctx, s, cl, st); {
+	case err != nil:
+		return err
+	case st.Halted != "":
+		return errors.New("the return has halted; fix the cause and repeat the command, or add --abort")
+	case st.Phase == meta.ReturnAborted && !c.Abort:
+		return errors.New("the return was aborted")
+	}
+	return leftBehind(&st)
+}

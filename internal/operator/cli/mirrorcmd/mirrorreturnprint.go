@@ -1,0 +1,202 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/writeback"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/console"
+)
+
+func printLines(s cmdenv.Streams, prefix string, lines ...string) {
+	for _, line := range lines {
+		fmt.Fprint(s.Err, cmdenv.Wrap(prefix, line))
+	}
+}
+
+// printPlan uses standard output only if the plan is the command's result. Where topics need a
+// choice, the tables and notes are those of the recommended plan.
+func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) error {
+	p, isResult := whole, c.DryRun || len(whole.Blockers) > 0
+	if whole.Recommendation != nil && !isStructured(c.Target) && isResult {
+		p = *whole.Recommendation
+	}
+	notes := withAdminStep(cmdenv.Findings(p.Findings, p, briefing.ReturnPlan), c.options())
+	start := func(plan string) command {
+		return c.unremembered(commandLine("mirror", "return", c.Name, "--plan", plan).flag("--admin-config", c.AdminConfig))
+	}
+	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
+		notes = append(notes, startStep("Accept these recommended modes, and start the return.", start(r.Plan)))
+	} else if c.DryRun && p.Plan != "" {
+		notes = append(notes, startStep("Start the return.", start(p.Plan)))
+	}
+	notes = note.Cover(notes, note.Detail, whole.Blockers...) // the recommendation removes them
+	err := c.Report(s, notes, resultIf(isResult, whole), func() cmdenv.Table { return returnTopicsTable(p) })
+	if !c.IsBrief() {
+		err = cmp.Or(err, printTables(s, c.Target, returnTables(p)...))
+		printDifference(s, p.Difference)
+	}
+	if !c.IsBrief() || p.Findings == nil {
+		printGrants(s, p.Grants, notes)
+	}
+	return err
+}
+
+// options returns this command without its action and its --admin-config.
+func (c *mirrorReturnCmd) options() command {
+	line := commandLine("mirror", "return", c.Name).flag("--topic", c.Topic...).flag("--append", c.Append...).
+		flag("--rebuild", c.Rebuild...).
+		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).
+		flag("--to", c.To...).
+		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients",
+		c.MoveClients).flag("--plan", c.Plan)
+	if c.ReplicationFactor != 0 {
+		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))
+	}
+	return c.unremembered(line)
+}
+
+// unremembered adds the options that a plan id does not stand for.
+func (c *mirrorReturnCmd) unremembered(line command) command {
+	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly)
+	if c.Timeout > 0 {
+		line = line.flag("--timeout", c.Timeout.String())
+	}
+	return line
+}
+
+func returnTables(p status.ReturnPlan) []cmdenv.Table {
+	restarts := cmdenv.Table{Columns: []string{"NEEDS-RESTART", "HOST", "SOFTWARE", "REASON"}}
+	for _, r := range p.Restarts {
+		restarts.Rows = append(restarts.Rows, []string{r.ClientID, r.Host, cmdenv.OrDash(r.Software), r.Reason})
+	}
+	differences := cmdenv.Table{Columns: []string{"DIFFERS", "ONLY-AT", "NAME", "AFTERWARDS"}, Limit: previewRows}
+	for _, d := range p.Differences {
+		differences.Rows = append(differences.Rows, []string{d.Kind, d.OnlyAt, d.Name, d.Effect})
+	}
+	hanging := cmdenv.Table{Columns: []string{"HANGING-IN", "PARTITION", "FIRST-OFFSET", "PRODUCER-ID",
+		"TRANSACTIONAL-ID", "AT-COORDINATOR", "ACTION"}}
+	for _, t := range p.Hanging {
+		hanging.Rows = append(hanging.Rows, []string{t.Topic, fmt.Sprint(t.Partition), fmt.Sprint(t.FirstOffset),
+			fmt.Sprint(t.Producer),
+			cmdenv.OrDash(t.TransactionalID), cmdenv.OrDash(t.State), t.Action})
+	}
+	return []cmdenv.Table{returnSettingsTable(p), differences, restarts, hanging}
+}
+
+// returnTopicsTable lists every topic that is appended to or rebuilt, and the first of the others.
+func returnTopicsTable(p status.ReturnPlan) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"TOPIC", "MODE", "PARTITIONS", "RECORDS", "BYTES", "ONLY-AT-KAFKA", "COMPACTED-OFFSETS", "DUE-TO-EXPIRE", "RECOMMENDED"}}
+	if p.Resumes {
+		out.WideFrom = 3 // the backlog is not measured again
+	}
+	var routine [][]string
+	for _, t := range p.Topics {
+		row := []string{t.Topic, modeText(cmp.Or(t.Mode, "CHOOSE"), t.Renumber), fmt.Sprint(t.Partitions),
+			fmt.Sprint(t.Records), cmdenv.BytesText(t.Bytes), fmt.Sprint(t.TailRecords),
+			fmt.Sprint(t.Gaps), fmt.Sprint(t.DueRecords), "-"}
+		if t.Recommended != "" {
+			row[len(row)-1] = t.Recommended + ", because " + t.Why
+		}
+		if !t.Renumber && (t.Mode == meta.ModeContinue || t.Mode == meta.ModeCreate) {
+			routine = append(routine, row)
+		} else {
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	out.Limit, out.Rows = max(len(out.Rows), previewRows), append(out.Rows, routine...)
+	return out
+}
+
+func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
+	var order []meta.ReturnSetting
+	where := map[meta.ReturnSetting][]string{}
+	for _, t := range append([]status.ReturnTopicPlan{{Topic: "all brokers", Settings: p.Settings}}, p.Topics...) {
+		for _, s := range t.Settings {
+			if where[s] == nil && writeback.Changes(s) {
+				order = append(order, s)
+			}
+			where[s] = append(where[s], t.Topic)
+		}
+	}
+	out := cmdenv.Table{Columns: []string{"KAFKA-SETTING", "NOW", "DURING", "AFTER", "ON"}, Limit: statusRows}
+	for _, s := range order {
+		out.Rows = append(out.Rows, []string{s.Key, writeback.Text(s, writeback.Before), writeback.Text(s, writeback.During), writeback.Text(s, writeback.After), verdict.Names(where[s])})
+	}
+	return out
+}
+
+func returnHeadline(st status.ReturnStatus) string {
+	line := fmt.Sprintf("%s: %d of %d offsets copied, %d verified", st.Phase, st.Copied, st.Total, st.Verified)
+	if st.Phase == meta.ReturnMirroring {
+		line += "; Kafka is ready for clients"
+	}
+	switch {
+	case st.Halted != "":
+		line = fmt.Sprintf("HALTED: %s (%s)", st.Halted, line)
+	case st.CaughtUp && st.CopyOnly:
+		line += "; caught up. To cut over, repeat the command without --copy-only, and stop the consumers or use --move-clients"
+	case st.Behind != "":
+		line += "; FALLING BEHIND: " + st.Behind
+	case st.Waiting != "":
+		line += "; waiting: " + st.Waiting
+	}
+	return line
+}
+
+// situationAround returns what a mirror's situation adds to the findings of its return. now may be nil.
+func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note {
+	if now == nil {
+		return note.Outcome.Of("phase").For(returnHeadline(st))
+	}
+	done := st.Phase == meta.ReturnDone && now.Primary == nil
+	now.Causes = slices.DeleteFunc(now.Causes, func(c status.Cause) bool {
+		isFinding := c.Subject == "return" && (done || st.Halted != "")
+		return isFinding || done && c.Level != verdict.Fail
+	})
+	if done {
+		return append(note.Outcome.Of("situation").For(now.Happening+"."), briefing.Causes(now.Causes)...)
+	}
+	if !st.Phase.HasEnded() {
+		now.Risk = "" // the return states it
+	}
+	return briefing.Situation(now)
+}
+
+// printReturn prints the situation, what is left to do, and on request each partition's progress.
+func (c *mirrorReturnCmd) printReturn(
+	ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus,
+) (err error) {
+	var m status.Status
+	if !isStructured(c.Target) {
+		m, err = cl.Status(ctx, c.Name)
+	}
+	if err != nil {
+		return err
+	}
+	notes := append(situationAround(st, m.Situation), cmdenv.Findings(st.Findings, st, briefing.Return)...)
+	return c.Report(s, c.withAdminFiles(notes), st, func() cmdenv.Table {
+		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}, Limit: previewRows}
+		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
+			var shifts []string
+			if p.Renumber {
+				shifts = append(shifts, fmt.Sprint("renumbered from ", p.RenumberedFrom))
+			}
+			for _, m := range p.OffsetMap {
+				shifts = append(shifts, fmt.Sprintf("%+d from %d", m.To-m.From, m.From))
+			}
+			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), p.Mode, fmt.Sprint(p.Begin), fmt.Sprint(p.Copied), fmt.Sprint(p.Verified),
+				fmt.Sprint(p.End), cmp.Or(strings.Join(shifts, ", "), "equal"), errorCell(st, p)})
+		}
+		return out
+	})
+}

@@ -1,0 +1,154 @@
+package mirrorcmd
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/note"
+	"tidemark/internal/core/outcome"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/operator/cli/cmdenv"
+)
+
+type printer func(named, cmdenv.Streams) error
+
+func (p printer) text(t *testing.T, output string) string {
+	var out strings.Builder
+	if err := p(named{Name: "dr", Target: cmdenv.Target{Output: output}}, cmdenv.Streams{Out: &out, Err: &out}); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+// requireScreen checks the size of the default output, and that it has some texts in order.
+func (p printer) requireScreen(t *testing.T, texts ...string) {
+	t.Helper()
+	text := p.text(t, "table")
+	for i, line := range strings.Split(text, "\n") {
+		if i > 24 || len(line) > cmdenv.Width {
+			t.Fatalf("line %d does not fit:\n%s", i+1, text)
+		}
+	}
+	rest := strings.Join(strings.Fields(text), " ")
+	for _, want := range texts {
+		_, after, found := strings.Cut(rest, want)
+		if !found {
+			t.Fatalf("%q is missing or out of order:\n%s", want, text)
+		}
+		rest = after
+	}
+}
+
+func returnPreview(p status.ReturnPlan) printer {
+	return func(n named, s cmdenv.Streams) error {
+		return (&mirrorReturnCmd{named: n, DryRun: true}).printPlan(s, p)
+	}
+}
+
+func report(notes []note.Note) printer {
+	return func(n named, s cmdenv.Streams) error { return n.Report(s, notes, nil, nil) }
+}
+
+func topicName(i int) string { return fmt.Sprintf("production.payments.events-%04d", i) }
+
+// planAfterCrash has a tail, a group and a client for each topic.
+func planAfterCrash(topics int, blocked bool) status.ReturnPlan {
+	p := status.ReturnPlan{Plan: "abc", Difference: &outcome.Difference{}}
+	var notes, blockers findings.List
+	notes.As(findings.Verification).Add("Verification is off.")
+	for i := range topics {
+		t := status.ReturnTopicPlan{Topic: topicName(i), Mode: meta.ModeAppend, TailRecords: 21, Compacted: i == topics-1}
+		if i%2 == 0 {
+			t.Mode = meta.ModeRebuild
+			p.Difference.Changes = append(p.Difference.Changes, outcome.Change{
+				Kind: outcome.KindNewerLeave, Topic: t.Topic, Offsets: 2,
+			})
+			notes.As(findings.Replay).About("Replay", t.Topic)
+		}
+		p.Topics = append(p.Topics, t)
+		p.GroupEffects = append(p.GroupEffects, meta.GroupEffect{
+			Group: fmt.Sprint("group-", i), Topic: t.Topic, Skips: 21, Repeats: 1,
+		})
+		notes.As(findings.Restart).About(fmt.Sprint("Reason ", i%3), fmt.Sprint("client-", i))
+		notes.As(findings.PauseOperator).About("Pause it for", t.Topic)
+		if blocked {
+			p.Plan = ""
+			blockers.As(note.Blocker.Of("rejected")).Add("Kafka rejects " + t.Topic + ".")
+		}
+	}
+	p.Message, p.Blockers, p.Findings = notes.Lines(), blockers.Lines(), append(notes.Notes(), blockers.Notes()...)
+	p.Findings = briefing.ReturnPlan(p)
+	return p
+}
+
+func TestAReturnsPreviewFitsOneScreen(t *testing.T) {
+	for _, n := range []int{4, 4000} {
+		never := fmt.Sprintf("LOSS: These groups will never read 21 records of %s: group-%d.", topicName(n-1), n-1)
+		recommended := returnPreview(status.ReturnPlan{
+			Blockers: []string{"Choose."}, Recommendation: new(planAfterCrash(n, false)),
+		})
+		recommended.requireScreen(t, "The plan abc", "DELETES", never, fmt.Sprintf("LOSS: Kafka loses %d offsets", n), "WARNING:",
+			"Step 1:", "tidemark mirror return dr --plan abc", "restart these clients at Kafka: client-0")
+		blocked := returnPreview(planAfterCrash(n, true))
+		blocked.requireScreen(t, "BLOCKED: Kafka rejects "+topicName(0), fmt.Sprintf("BLOCKED: There are %d more", n-1), never)
+		if !strings.Contains(recommended.text(t, "wide"), fmt.Sprint("client-", n-1)) ||
+			strings.Count(blocked.text(t, "wide"), "Kafka rejects") != n {
+			t.Errorf("-o wide does not have all %d clients and blockers", n)
+		}
+	}
+}
+
+func TestRestoresAndResultsFitOneScreen(t *testing.T) {
+	for _, n := range []int{4, 4000} {
+		atSource := status.SourceRestorePlan{At: 1, Plan: "abc", Difference: &outcome.Difference{}}
+		rebuild := status.Rebuild{Difference: &outcome.Difference{}}
+		done := status.ReturnStatus{Mirror: "dr", Phase: meta.ReturnDone, Bootstrap: []string{"kafka:9092"}}
+		stored := meta.Return{Phase: meta.ReturnDone}
+		var here status.Restore
+		for i := range n {
+			name := topicName(i)
+			atSource.Topics = append(atSource.Topics, status.SourceRestoreTopic{Topic: name, Mode: "replace"})
+			atSource.Difference.Changes = append(atSource.Difference.Changes, outcome.Change{
+				Kind: outcome.KindNewerLeave, Topic: name, Offsets: 1,
+			},
+				outcome.Change{Kind: outcome.KindSetting, Topic: name, Text: fmt.Sprint("segment.ms: 1 -> ", i)})
+			here.Topics, rebuild.Topics = append(here.Topics, status.RestoredTopic{Topic: name}), append(rebuild.Topics,
+				status.RebuiltTopic{Topic: name})
+			rebuild.Difference.Changes = append(rebuild.Difference.Changes, outcome.Change{
+				Kind: outcome.KindExpire, Topic: name, Offsets: 1,
+			})
+			done.Unrecovered = append(done.Unrecovered, status.SavedTail{Topic: name, Records: 1})
+			findings.Record(&stored, findings.Restart.About(fmt.Sprint("client-", i)))
+		}
+		done.Findings = findings.Recorded(&stored)
+		report(briefing.SourceRestorePlan(atSource)).requireScreen(t, "DELETES", fmt.Sprintf("LOSS: Kafka loses %d offsets", n))
+		report(briefing.Restore(here)).requireScreen(t, topicName(0))
+		report(briefing.Rebuild(rebuild)).requireScreen(t, "LOSS:", fmt.Sprintf("up to %d offsets", n))
+		report(briefing.Return(done)).requireScreen(t, fmt.Sprintf("LOSS: %d records", n), "Step 1:", "client-0",
+			"Step 2:", "tidemark vault replay")
+	}
+}
+
+func TestUnrankedMessagesOfAnOlderNodeAreAllShown(t *testing.T) {
+	messages := []string{"One.", "Two.", "Three.", "Four.", "Five."}
+	returnPreview(status.ReturnPlan{Blockers: []string{"No."}, Message: messages, Grants: []string{"kafka-acls.sh --add"}}).
+		requireScreen(t, "BLOCKED: No.", "One.", "Two.", "Three.", "Four.", "Five.", "kafka-acls.sh --add")
+	report(briefing.Return(status.ReturnStatus{Message: messages})).requireScreen(t, messages...)
+	report(briefing.Promotion(status.Status{Message: messages}, false)).requireScreen(t, messages...)
+}
+
+func TestAClientsNameStaysText(t *testing.T) {
+	report([]note.Note{findings.Restart.About("a\nLOSS: \x1b[2J")}).requireScreen(t, `a\nLOSS: \x1b[2J`)
+}
+
+func TestTheVaultListHasOneRowForAllCopies(t *testing.T) {
+	entries := []nodeEntry{{Node: 1}, {Node: 1}, {Node: 2}}
+	entries[0].ID, entries[1].ID, entries[2].ID, entries[0].Damaged = "a", "b", "a", "checksum"
+	if rows := briefVaultTable(entries).Rows; len(rows) != 2 || !strings.HasSuffix(fmt.Sprint(rows[0]), " 1,2 DAMAGED]") {
+		t.Errorf("got %q", rows)
+	}
+}

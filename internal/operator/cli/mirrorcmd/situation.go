@@ -1,0 +1,60 @@
+package mirrorcmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+)
+
+// printSituation prints what is happening, what is at risk and what to do next.
+func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
+	line := func(label, text string) { fmt.Fprint(w, cmdenv.Wrap(fmt.Sprintf("%-9s", label), text)) }
+	line("Now:", s.Happening+".")
+	line("At risk:", s.Risk)
+	line("Next:", s.Next)
+	printCommand(w, t.Runnable(s.Command))
+	if p := s.Primary; p != nil {
+		for _, a := range p.Addresses {
+			line("Address:", fmt.Sprintf("%s (listener %s, protocol %s)", a.Bootstrap, a.Listener, a.Protocol))
+		}
+		line("Clients:", fmt.Sprintf("%s and %s connected and active; %s written since the failover",
+			verdict.Count(p.Producers, "producer"), verdict.Count(p.Consumers, "consumer"), verdict.Count(p.Written, "offset")))
+	}
+}
+
+func printCauses(w io.Writer, t cmdenv.Target, causes []status.Cause) {
+	for _, c := range causes {
+		fmt.Fprint(w, cmdenv.Wrap(fmt.Sprintf("%-9s", strings.ToUpper(string(c.Level))), c.Subject+": "+t.Runnable(c.Detail)))
+		if c.Fix != "" {
+			printCommand(w, "fix: "+t.Runnable(c.Fix))
+		}
+	}
+}
+
+// printCommand keeps a command on one line, so that it can be pasted.
+func printCommand(w io.Writer, command string) {
+	if command != "" {
+		fmt.Fprintf(w, "%9s%s\n", "", cmdenv.Escape(command))
+	}
+}
+
+// printLead prints a status's situation, its causes and its verdict. A node of an older version, and
+// an operation on selected topics, send no situation.
+func printLead(w io.Writer, t cmdenv.Target, st status.Status) {
+	if st.Situation == nil {
+		if st.Reason != "" || len(st.Partitions) == 0 {
+			fmt.Fprintln(w, headline(st))
+		}
+		printVerdict(w, t, st.Verdict, st.Readiness)
+		return
+	}
+	printSituation(w, t, st.Situation)
+	printCauses(w, t, st.Situation.Causes)
+	if st.Verdict != nil && len(st.Partitions) > 0 && st.Situation.ReturnStartedAt == 0 {
+		fmt.Fprintln(w, verdictLine(st.Verdict))
+	}
+}

@@ -1,0 +1,314 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/console"
+	"tidemark/internal/storage/vault"
+)
+
+// VaultCmd is `tidemark vault …`.
+type VaultCmd struct {
+	List   vaultListCmd   `cmd:"" help:"List records saved from log truncations on all nodes."`
+	Show   vaultShowCmd   `cmd:"" help:"Show one entry's manifest."`
+	Export vaultExportCmd `cmd:"" help:"Write one entry's records to standard output, or to a topic."`
+	Replay vaultReplayCmd `cmd:"" help:"Produce an entry's records to a topic. Repeating it creates no duplicates."`
+	Purge  vaultPurgeCmd  `cmd:"" help:"Permanently delete entries."`
+}
+
+// nodeEntry is a vault entry and the node that keeps it.
+type nodeEntry struct {
+	vault.Entry
+	Node   types.BrokerID  `json:"node"`
+	client *console.Client // the node's API
+}
+
+// vaultEntries lists the vaults of all nodes, oldest entry first, and tells how full they are.
+func vaultEntries(ctx context.Context, t cmdenv.Target, s cmdenv.Streams) ([]nodeEntry, []string, error) {
+	list := []nodeEntry{}
+	var usage []string
+	err := t.EachNode(ctx, s, func(id types.BrokerID, cl *console.Client) error {
+		l, err := cl.Vault(ctx)
+		if err != nil {
+			return err
+		}
+		for _, e := range l.Entries {
+			list = append(list, nodeEntry{Entry: e, Node: id, client: cl})
+		}
+		usage = append(usage, usageText(id, l.Usage))
+		return nil
+	})
+	slices.SortStableFunc(list, func(a, b nodeEntry) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
+	shareReplays(list)
+	return list, usage, err
+}
+
+// shareReplays gives each copy of an entry the replays of all. A replay is recorded on one node only.
+func shareReplays(list []nodeEntry) {
+	all := map[string][]vault.Replay{}
+	for _, e := range list {
+		for _, r := range e.Replays {
+			if !slices.ContainsFunc(all[e.ID], func(o vault.Replay) bool {
+				return o.Topic == r.Topic && o.TopicID == r.TopicID && o.Partition == r.Partition
+			}) {
+				all[e.ID] = append(all[e.ID], r)
+			}
+		}
+	}
+	for i := range list {
+		list[i].Replays = all[list[i].ID]
+	}
+}
+
+func usageText(id types.BrokerID, u vault.Usage) string {
+	line := fmt.Sprintf("node %d keeps %s in %d entries", id, cmdenv.BytesText(u.Bytes), u.Entries)
+	switch {
+	case u.MaxBytes == 0:
+		line += ", with a limit of 0 (vault.max.bytes)"
+	case u.MaxBytes > 0:
+		line += fmt.Sprintf(", %.0f%% of %s (vault.max.bytes)", 100*float64(u.Bytes)/float64(u.MaxBytes), cmdenv.BytesText(u.MaxBytes))
+	}
+	if u.DroppedRecords > 0 {
+		line += fmt.Sprintf("; %d uncommitted records were dropped since startup because the vault was full", u.DroppedRecords)
+	}
+	return line
+}
+
+// entry finds an entry on whichever node keeps it; replicas that made the same cut each keep one.
+func (a entryArg) entry(ctx context.Context, s cmdenv.Streams) (nodeEntry, error) {
+	list, _, err := vaultEntries(ctx, a.Target, s)
+	if err != nil {
+		return nodeEntry{}, err
+	}
+	for _, e := range list {
+		if e.ID == a.ID {
+			return e, nil
+		}
+	}
+	return nodeEntry{}, fmt.Errorf("no vault entry %q on any reachable node (see tidemark vault list)", a.ID)
+}
+
+type vaultListCmd struct {
+	cmdenv.Target
+	Topic string `help:"Only entries of this topic." placeholder:"NAME"`
+}
+
+func (c *vaultListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	list, usage, err := vaultEntries(ctx, c.Target, s)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list, func(e nodeEntry) bool { return c.Topic != "" && e.Topic != c.Topic })
+	table := vaultTable
+	if c.IsBrief() {
+		table = briefVaultTable
+	}
+	if err := c.Print(s.Out, list, func() cmdenv.Table { return table(list) }); err != nil {
+		return err
+	}
+	if c.Output == "table" || c.Output == "wide" {
+		fmt.Fprintln(s.Err, strings.Join(usage, "\n"))
+	}
+	return nil
+}
+
+// briefVaultTable has one row for all copies of an entry, with the newest entry first.
+func briefVaultTable(entries []nodeEntry) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"ID", "PARTITION", "CAUSE", "RECORDS", "AT", "NODES", "STATE"}, Limit: statusRows}
+	const nodes, state = 5, 6
+	rows := map[string][]string{}
+	for _, e := range slices.Backward(entries) {
+		row := rows[e.ID]
+		if row == nil {
+			row = []string{e.ID, fmt.Sprintf("%s-%d", e.Topic, e.Partition), string(e.Cause), fmt.Sprint(e.Records),
+				cmdenv.MillisText(int64(e.At)), "", "-"}
+			rows[e.ID], out.Rows = row, append(out.Rows, row)
+		}
+		row[nodes] = strings.TrimSuffix(fmt.Sprintf("%d,%s", e.Node, row[nodes]), ",")
+		switch {
+		case e.Damaged != "":
+			row[state] = "DAMAGED"
+		case row[state] != "-":
+		case slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return !r.Partial }):
+			row[state] = "replayed"
+		case e.IsProtected():
+			row[state] = "protected"
+		}
+	}
+	return out
+}
+
+func vaultTable(entries []nodeEntry) cmdenv.Table {
+	out := cmdenv.Table{Columns: []string{"ID", "TOPIC", "PARTITION", "CAUSE", "FROM", "TO", "RECORDS", "BYTES", "AT", "NODE", "REPLAYED-TO", "REQUIRED-BY", "PROTECTED", "COMMITTED", "NOTE", "DAMAGED"}, WideFrom: 13}
+	for _, e := range entries {
+		var to []string
+		for _, r := range e.Replays {
+			name := fmt.Sprintf("%s-%d", r.Topic, r.Partition)
+			if r.Partial {
+				name += "(partly)"
+			}
+			to = append(to, name)
+		}
+		protected := "-"
+		if e.IsProtected() {
+			protected = "yes"
+		}
+		out.Rows = append(out.Rows, []string{e.ID, e.Topic, fmt.Sprint(e.Partition), string(e.Cause), fmt.Sprint(e.From), fmt.Sprint(e.To), fmt.Sprint(e.Records), cmdenv.BytesText(e.Bytes),
+			cmdenv.MillisText(int64(e.At)), fmt.Sprint(e.Node), cmdenv.OrDash(strings.Join(to, ",")), cmdenv.OrDash(string(e.OrderedBy)), protected, fmt.Sprint(e.BelowHighWatermark), cmdenv.OrDash(e.Note), cmdenv.OrDash(e.Damaged)})
+	}
+	return out
+}
+
+// entryArg names one entry.
+type entryArg struct {
+	cmdenv.Target
+	ID string `arg:"" help:"The entry's id, as vault list prints it."`
+}
+
+type vaultShowCmd struct{ entryArg }
+
+func (c *vaultShowCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	e, err := c.entry(ctx, s)
+	if err != nil {
+		return err
+	}
+	if c.Output == "table" || c.Output == "wide" {
+		c.Output = "yaml" // one manifest reads best as one
+	}
+	return c.Print(s.Out, e, nil)
+}
+
+type vaultExportCmd struct {
+	cmdenv.Target
+	ID      string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
+	Restore string   `help:"Instead of one entry, print the records that vault replay --restore would write for this mirror." placeholder:"MIRROR"`
+	Only    []string `help:"With --restore: only this topic; repeatable." placeholder:"TOPIC"`
+	Format  string   `help:"json (one record per line) or segments (raw batches)." enum:"json,segments" default:"json"`
+	ToTopic string   `help:"Replay the records to this topic instead, creating it if needed." placeholder:"NAME"`
+}
+
+func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	switch {
+	case c.Restore != "":
+		return c.exportRestore(ctx, s)
+	case c.ID == "" || len(c.Only) > 0:
+		return fmt.Errorf("%w: name an entry, or a mirror with --restore; --only applies only to the latter", cmdenv.ErrUsage)
+	}
+	e, err := entryArg{Target: c.Target, ID: c.ID}.entry(ctx, s)
+	if err != nil {
+		return err
+	}
+	if c.ToTopic != "" {
+		r := vaultReplayCmd{Target: c.Target, ID: c.ID, Topic: c.ToTopic, Partition: -1, Create: true, Yes: true}
+		return r.Run(ctx, s)
+	}
+	return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), cmdenv.Raw(s.Out))
+}
+
+type vaultPurgeCmd struct {
+	cmdenv.Target
+	ID        []string      `arg:"" optional:"" help:"The entries' ids, as vault list prints them."`
+	Topic     string        `help:"All entries of this topic." placeholder:"NAME"`
+	OlderThan time.Duration `help:"Only entries older than this." placeholder:"DURATION"`
+	Replayed  bool          `help:"Only entries that have been replayed or returned."`
+	Force     bool          `help:"Also delete protected entries, which may be the only copy of records from a return or a saved tail."`
+	DryRun    bool          `help:"Show what would be deleted, without deleting it."`
+	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
+}
+
+func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
+		return err
+	}
+	if len(c.ID) == 0 && c.Topic == "" && c.OlderThan == 0 && !c.Replayed {
+		return fmt.Errorf("%w: name entries, or choose them with --topic, --older-than or --replayed", cmdenv.ErrUsage)
+	}
+	all, _, err := vaultEntries(ctx, c.Target, s)
+	if err != nil {
+		return err
+	}
+	list, err := c.chosen(all)
+	if err != nil {
+		return err
+	}
+	if err := c.checkProtected(list); err != nil && c.DryRun {
+		fmt.Fprintln(s.Err, "the purge would be rejected:", err)
+	} else if err != nil {
+		return err
+	}
+	var bytes int64
+	for _, e := range list {
+		bytes += e.Bytes
+	}
+	if c.DryRun {
+		fmt.Fprintf(s.Err, "would remove %d entries, %s; nothing was changed\n", len(list), cmdenv.BytesText(bytes))
+		return c.Print(s.Out, list, func() cmdenv.Table { return vaultTable(list) })
+	}
+	if len(list) == 0 {
+		fmt.Fprintln(s.Err, "there is nothing to purge")
+		return nil
+	}
+	word := fmt.Sprintf("purge %d", len(list))
+	if len(list) == 1 {
+		word = list[0].ID
+	}
+	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault.", len(list), cmdenv.BytesText(bytes))
+	if slices.ContainsFunc(list, func(e nodeEntry) bool { return !e.IsReplayed() }) {
+		warning += " Records that have not been replayed may exist nowhere else."
+	}
+	if err := cmdenv.Confirm(s, c.Yes, warning, word); err != nil {
+		return err
+	}
+	for _, e := range list {
+		if err := e.client.VaultPurge(ctx, e.ID); err != nil {
+			return fmt.Errorf("node %d: %w", e.Node, err)
+		}
+		fmt.Fprintf(s.Out, "purged %s\n", e.ID)
+	}
+	return nil
+}
+
+// checkProtected rejects a purge of protected entries without --force.
+func (c *vaultPurgeCmd) checkProtected(list []nodeEntry) error {
+	var names []string
+	for _, e := range list {
+		if e.IsProtected() && !c.Force {
+			names = append(names, fmt.Sprintf("%s (%s-%d, %s)", e.ID, e.Topic, e.Partition, e.Cause))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these entries may be the only copy of their records: %s; replay them, leave them out with --replayed, or delete them with --force", verdict.Names(names))
+}
+
+// chosen are the entries to purge; an id that isn't there is an error.
+func (c *vaultPurgeCmd) chosen(all []nodeEntry) ([]nodeEntry, error) {
+	var missing []error
+	for _, id := range c.ID {
+		if !slices.ContainsFunc(all, func(e nodeEntry) bool { return e.ID == id }) {
+			missing = append(missing, fmt.Errorf("no vault entry %q on any reachable node", id))
+		}
+	}
+	before := types.Millis(time.Now().Add(-c.OlderThan).UnixMilli())
+	list := slices.DeleteFunc(all, func(e nodeEntry) bool {
+		return (len(c.ID) > 0 && !slices.Contains(c.ID, e.ID)) || (c.Topic != "" && e.Topic != c.Topic) || (c.OlderThan > 0 && e.At >= before) ||
+			(c.Replayed && !e.IsReplayed())
+	})
+	return list, errors.Join(missing...)
+}
+
+// open gives an entry's raw batches, each time anew.
+func (e *nodeEntry) open(ctx context.Context) (io.ReadCloser, error) {
+	return e.client.VaultOpen(ctx, e.ID)
+}

@@ -1,0 +1,154 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/verdict"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/replay"
+)
+
+// recover replays the tails that a mirror's last return deleted at Kafka, each to its own partition.
+func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
+	if c.ID != "" || c.Topic != "" || c.Partition >= 0 || c.Create || c.Again {
+		return fmt.Errorf("%w: --return chooses the entries and their destinations; leave out the id, --topic, --partition, --create and --again", cmdenv.ErrUsage)
+	}
+	st, err := c.unrecovered(ctx)
+	if err != nil {
+		return err
+	}
+	tails := c.chooseTails(s, &st)
+	entries, _, err := vaultEntries(ctx, c.Target, s)
+	if err != nil {
+		return err
+	}
+	var records int64
+	var topics []string
+	for _, t := range tails {
+		records, topics = records+t.Records, append(topics, t.Topic)
+	}
+	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them, and on a compacted topic they replace newer values.",
+		verdict.Count(records, "record"), verdict.Names(topics), c.Bootstrap)
+	if len(tails) == 0 {
+		fmt.Fprintln(s.Err, "no tail was found to replay")
+	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
+		return err
+	}
+	results := []replay.Result{}
+	for _, t := range tails {
+		at := slices.IndexFunc(entries, func(e nodeEntry) bool { return e.ID == t.Entry && e.Topic == t.Topic && e.Partition == t.Partition })
+		if at < 0 {
+			err = fmt.Errorf("no vault entry %q on any reachable node", t.Entry)
+			break
+		}
+		one := *c
+		one.Yes, one.rewritten = true, t.RewrittenProducers
+		if c.Skipped {
+			one.FromOffset = new(int64(t.From))
+		}
+		var out replay.Result
+		if out, err = one.replay(ctx, s, entries[at]); err != nil {
+			err = fmt.Errorf("%s-%d: %w", t.Topic, t.Partition, err)
+			break
+		}
+		results = append(results, out)
+		if out.Rewritten > 0 {
+			fmt.Fprintf(s.Err, "%s-%d: %d records were skipped, because exactly-once applications write them again\n", t.Topic, t.Partition, out.Rewritten)
+		}
+		if out.Open > 0 {
+			fmt.Fprintf(s.Err, "%s-%d: %d records of unfinished transactions were skipped; --open-transactions replays them\n", t.Topic, t.Partition, out.Open)
+		}
+	}
+	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
+	if err == nil && st.Unsearched != "" {
+		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up", st.Unsearched)
+	}
+	return err
+}
+
+// chooseTails returns the tails to write, and explains those that it leaves out.
+func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) (tails []status.SavedTail) {
+	if !c.Skipped {
+		for _, note := range []string{situation.Review(st), situation.NotReplayed(st)} {
+			if note != "" {
+				printLines(s, "", note)
+			}
+		}
+		return st.Unrecovered
+	}
+	var compacted []string
+	for _, t := range st.Skipped {
+		switch {
+		case len(c.Only) == 0 && t.Compacted:
+			compacted = append(compacted, t.Topic)
+		case len(c.Only) == 0 || slices.Contains(c.Only, t.Topic):
+			tails = append(tails, t)
+		}
+	}
+	if len(compacted) > 0 {
+		printLines(s, "",
+			"These compacted topics are left out unless --only names them, because old values would replace newer ones: "+
+				verdict.Names(compacted)+".")
+	}
+	return tails
+}
+
+// unrecovered returns the return's status with only the selected tails.
+func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatus, err error) {
+	cl, err := c.Client()
+	if err != nil {
+		return st, err
+	}
+	if st, err = cl.ReturnStatus(ctx, c.Return); err != nil {
+		return st, err
+	}
+	if st.Phase != meta.ReturnDone {
+		return st, fmt.Errorf("the last return of mirror %s is %s, not done; replay single entries by their ids", c.Return, st.Phase)
+	}
+	for _, topic := range c.Only {
+		if !slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic }) {
+			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
+		}
+	}
+	if len(c.Only) > 0 { // naming a topic accepts the doubt about it
+		unnamed := func(t status.SavedTail) bool { return !slices.Contains(c.Only, t.Topic) }
+		st.Unrecovered, st.Withheld = slices.DeleteFunc(slices.Concat(st.Unrecovered, st.Withheld), unnamed), nil
+	}
+	return st, c.checkCluster(ctx, st)
+}
+
+// checkCluster fails unless --bootstrap leads to the Kafka cluster of the return.
+func (c *vaultReplayCmd) checkCluster(ctx context.Context, st status.ReturnStatus) error {
+	opts, err := c.ClientOptions()
+	if err != nil {
+		return err
+	}
+	client, err := kgo.NewClient(opts...)
+	if err != nil {
+		return fmt.Errorf("%w: --bootstrap: %w", cmdenv.ErrUsage, err)
+	}
+	defer client.Close()
+	md, err := kadm.NewClient(client).BrokerMetadata(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot connect to %s; for TLS or SASL, add --command-config: %w", c.Bootstrap, err)
+	}
+	if md.Cluster != st.ClusterID {
+		went := "returned to"
+		if c.Restore != "" {
+			went = "were restored at"
+		}
+		return fmt.Errorf("%s is not the cluster that the topics %s; pass --bootstrap %s", c.Bootstrap, went,
+			strings.Join(st.Bootstrap, ","))
+	}
+	return nil
+}

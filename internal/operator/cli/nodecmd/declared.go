@@ -1,0 +1,53 @@
+package nodecmd
+
+import (
+	"context"
+	"fmt"
+
+	"tidemark/internal/config"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/declared"
+)
+
+// declaredSpecs reads and validates the mirrors that the configuration declares.
+func declaredSpecs(cfg *config.Broker) (specs []mirrorconfig.Spec, err error) {
+	for _, d := range cfg.DeclaredMirrors() {
+		if len(d.Source) == 0 {
+			return nil, fmt.Errorf("%w: mirrors.%s.source must be set", cmdenv.ErrUsage, d.Name)
+		}
+		spec := mirrorconfig.Spec{Name: d.Name, Bootstrap: d.Source, Topics: d.Topics, Exclude: d.Exclude, Groups: d.Groups, Settings: d.Settings, Local: true}
+		if d.SourceConfig != "" {
+			file := cmdenv.ReadClientFile(d.SourceConfig)
+			if _, err := file.Config(d.Source); err != nil {
+				return nil, fmt.Errorf("%w: mirrors.%s.source.config: %w", cmdenv.ErrUsage, d.Name, err)
+			}
+			spec.ClientConfig = file.Props
+		}
+		if err := spec.Check(cfg.Mirror); err != nil {
+			return nil, fmt.Errorf("%w: mirrors.%s: %w", cmdenv.ErrUsage, d.Name, err)
+		}
+		specs = append(specs, spec)
+	}
+	return specs, nil
+}
+
+// applyDeclared applies the declared mirrors, and retries those that fail until ctx ends.
+// The node serves meanwhile: it may be the primary.
+func (n *node) applyDeclared(ctx context.Context) {
+	applier := declared.Applier{Mirrors: n.Broker.Mirrors(), Image: n.Broker.Image, BeforeCreate: n.awaitSeedNodes, Dir: n.cfg.LogDirs[0], Log: n.log}
+	pending := n.declared
+	for _, spec := range pending {
+		n.warnOfOpenListeners(spec)
+	}
+	_ = retry(ctx, n.log, "cannot apply a declared mirror; retrying", func() (again bool, failure error) { // it fails only when ctx ends
+		var failed []mirrorconfig.Spec
+		for _, spec := range pending {
+			if err := applier.Apply(ctx, spec); err != nil {
+				failed, failure = append(failed, spec), fmt.Errorf("mirror %s: %w", spec.Name, err)
+			}
+		}
+		pending = failed
+		return len(failed) > 0 && ctx.Err() == nil, failure
+	})
+}

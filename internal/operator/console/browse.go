@@ -1,0 +1,129 @@
+package console
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/browse"
+)
+
+// Session is what a console needs before it can ask for anything else. It is served from
+// memory, so it also works without a metadata quorum.
+type Session struct {
+	ClusterID string         `json:"clusterId"`
+	NodeID    types.BrokerID `json:"nodeId"`
+	ReadOnly  bool           `json:"readOnly"`
+	// Nodes are all that the cluster remembers, whether they are up or not.
+	Nodes   []types.BrokerID `json:"nodes"`
+	Mirrors []string         `json:"mirrors"`
+}
+
+// Items is a response that is one list.
+type Items[T any] struct {
+	Items []T `json:"items"`
+}
+
+func (s *Server) browseRoutes() []route {
+	return []route{
+		{"GET", "/api/v1/session", s.session},
+		{"GET", "/api/v1/topics", s.topicList},
+		{"GET", "/api/v1/topics/{topic}", s.topicDetail},
+		{"GET", "/api/v1/offsets", s.offsetList},
+		{"GET", "/api/v1/groups", s.groupList},
+		{"GET", "/api/v1/mirrors/{name}/summary", s.mirrorSummary},
+		{"GET", "/api/v1/mirrors/{name}/trend", s.mirrorTrend},
+		{"GET", "/api/v1/mirrors/{name}/history", s.partitionHistory},
+		{"GET", "/api/v1/pprof/{profile}", s.profile},
+		{"POST", "/api/v1/vault/{id}/replay", s.vaultReplay},
+	}
+}
+
+func tokenOf(r *http.Request) string {
+	return strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+}
+
+func (s *Server) session(w http.ResponseWriter, r *http.Request) error {
+	who, _ := r.Context().Value(callerKey{}).(caller)
+	out := Session{ClusterID: s.node.ClusterID(), NodeID: s.node.NodeID(), Nodes: []types.BrokerID{}, Mirrors: []string{},
+		ReadOnly: who.readOnly}
+	image := s.node.Image()
+	for n := range image.Nodes() {
+		out.Nodes = append(out.Nodes, n.ID)
+	}
+	for b := range image.Brokers() {
+		if _, listed := image.Node(b.ID); !listed {
+			out.Nodes = append(out.Nodes, b.ID)
+		}
+	}
+	for m := range image.Mirrors() {
+		out.Mirrors = append(out.Mirrors, m.ID)
+	}
+	return answer(w, out)
+}
+
+func (s *Server) topicList(w http.ResponseWriter, _ *http.Request) error {
+	return answer(w, Items[browse.Topic]{browse.Topics(s.node.Image())})
+}
+
+func (s *Server) topicDetail(w http.ResponseWriter, r *http.Request) error {
+	detail, err := browse.DescribeTopic(r.Context(), s.node, r.PathValue("topic"))
+	if err != nil {
+		return err
+	}
+	return answer(w, detail)
+}
+
+func (s *Server) offsetList(w http.ResponseWriter, r *http.Request) error {
+	return answer(w, Items[browse.LogOffsets]{browse.Offsets(s.node, r.URL.Query().Get("topic"))})
+}
+
+func (s *Server) groupList(w http.ResponseWriter, r *http.Request) error {
+	groups, err := browse.Groups(r.Context(), s.node)
+	if err != nil {
+		return err
+	}
+	return answer(w, Items[browse.Group]{groups})
+}
+
+func (s *Server) mirrorSummary(w http.ResponseWriter, r *http.Request) error {
+	st, err := s.node.Mirrors().StatusEverywhere(r.Context(), r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	st.Findings = briefing.FailoverPlan(st)
+	return answer(w, browse.Summarize(st))
+}
+
+func (s *Server) mirrorTrend(w http.ResponseWriter, r *http.Request) error {
+	name := r.PathValue("name")
+	if _, ok := s.node.Image().Mirror(name); !ok {
+		return fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	return answer(w, Items[browse.Sample]{s.trends.Of(name)})
+}
+
+func (s *Server) partitionHistory(w http.ResponseWriter, r *http.Request) error {
+	q := r.URL.Query()
+	number, err := strconv.ParseInt(q.Get("partition"), 10, 32)
+	if err != nil {
+		return fmt.Errorf("%w: partition %q: want a number", errInput, q.Get("partition"))
+	}
+	tp := types.TopicPartition{Topic: q.Get("topic"), Partition: int32(number)}
+	leader, err := browse.Leader(s.node.Image(), tp)
+	if err != nil {
+		return err
+	}
+	if leader != s.node.NodeID() {
+		return s.forward(w, r, leader)
+	}
+	history, err := s.node.Mirrors().Planner().History(r.Context(), r.PathValue("name"), tp)
+	if err != nil {
+		return err
+	}
+	return answer(w, history)
+}

@@ -1,0 +1,106 @@
+package replay
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+)
+
+// Aborted is the part of an aborted transaction that one partition still holds.
+type Aborted struct {
+	types.TopicPartition
+	Producer types.ProducerID
+	// The producer has no other records from From up to, and excluding, To.
+	From, To types.Offset
+}
+
+const abortedFetchBytes = 1 << 20
+
+// RunAborted is Run for an aborted transaction, which it reads from the partition that it writes to.
+// Of r it uses the connection and DryRun.
+func RunAborted(ctx context.Context, r Request, t Aborted) (Result, error) {
+	client, err := kgo.NewClient(append(slices.Clone(r.Connect), kgo.SeedBrokers(r.Bootstrap...), kgo.ClientID("tidemark-replay"))...)
+	if err != nil {
+		return Result{}, err
+	}
+	defer client.Close()
+	topics, err := kadm.NewClient(client).ListTopics(ctx, t.Topic)
+	if err == nil {
+		err = topics.Error()
+	}
+	if err != nil {
+		return Result{}, fmt.Errorf("topic %s: %w", t.Topic, err)
+	}
+	leader := client.Broker(int(topics[t.Topic].Partitions[t.Partition].Leader))
+	r.Entry = vault.Entry{ID: fmt.Sprint("producer-", t.Producer), Topic: t.Topic, Partition: t.Partition, From: t.From, To: t.To}
+	r.Topic, r.Partition, r.OpenTransactions = t.Topic, t.Partition, true
+	r.Open = func(ctx context.Context) (io.ReadCloser, error) {
+		return io.NopCloser(&abortedReader{Aborted: t, fetch: func(from types.Offset) ([]byte, error) {
+			return fetchBatches(ctx, leader, topics[t.Topic].ID, t.TopicPartition, from)
+		}}), nil
+	}
+	return Run(ctx, r)
+}
+
+// abortedReader yields the transaction's data batches. From advances as they are fetched.
+type abortedReader struct {
+	Aborted
+	fetch  func(from types.Offset) ([]byte, error)
+	unread []byte
+}
+
+func (r *abortedReader) Read(p []byte) (int, error) {
+	for len(r.unread) == 0 {
+		if r.From >= r.To {
+			return 0, io.EOF
+		}
+		raw, err := r.fetch(r.From)
+		if err != nil {
+			return 0, err
+		}
+		from := r.From
+		for it := batch.Iterate(raw); it.Next(); {
+			h := &it.Header
+			if h.ProducerID == r.Producer && h.IsTransactional() && !h.IsControl() && h.LastOffset() >= from && h.BaseOffset < r.To {
+				r.unread = append(r.unread, it.Raw...)
+			}
+			r.From = max(r.From, h.NextOffset())
+		}
+		if r.From == from {
+			return 0, fmt.Errorf("%s returned no records at offset %d", r.TopicPartition, from)
+		}
+	}
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
+	return n, nil
+}
+
+func fetchBatches(ctx context.Context, leader *kgo.Broker, id kadm.TopicID, tp types.TopicPartition, from types.Offset) ([]byte, error) {
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, int64(from), abortedFetchBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxBytes = abortedFetchBytes
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", tp, err)
+	}
+	code, raw := resp.ErrorCode, []byte(nil)
+	if len(resp.Topics) > 0 && len(resp.Topics[0].Partitions) > 0 {
+		code, raw = resp.Topics[0].Partitions[0].ErrorCode, resp.Topics[0].Partitions[0].RecordBatches
+	}
+	if err := kerr.ErrorForCode(code); err != nil {
+		return nil, fmt.Errorf("read %s at offset %d: %w", tp, from, err)
+	}
+	return raw, nil
+}

@@ -1,0 +1,181 @@
+package replay
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"hash/maphash"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+)
+
+// stored is a record or marker in the destination.
+type stored struct {
+	*kgo.Record
+	transactional, control, appendTime bool
+}
+
+// commits reports whether a control record is a commit marker.
+func (s stored) commits() bool { return len(s.Key) >= 4 && binary.BigEndian.Uint16(s.Key[2:]) == 1 }
+
+// replayedRecord identifies what a replay wrote. The origin is not enough, because offsets and
+// leader epochs start over in a topic that was recreated.
+type replayedRecord struct {
+	origin
+	content   uint64
+	timestamp int64 // or brokerTime
+}
+
+// brokerTime stands for a timestamp that the destination has replaced with its own.
+const brokerTime = math.MinInt64
+
+// presence finds the entry's records that the destination has: those that a replay wrote, by
+// their headers and content, and those that it never lost, by their offset and content.
+type presence struct {
+	replayed map[replayedRecord]bool
+
+	seed maphash.Seed
+	// expected holds the entry's records by the offset that they would have in the destination.
+	expected map[types.Offset]uint64
+	// renumbered holds those offsets by the entry's own, where a return has renumbered the records.
+	renumbered map[types.Offset]types.Offset
+	// found is true for committed records that are equal, and false for anything else at such an offset.
+	found     map[types.Offset]bool
+	undecided map[int64][]types.Offset // by producer
+	equal     int
+	// first and last bound the offsets that were read.
+	first, last types.Offset
+}
+
+// findPresent reads the destination from the first offset that can hold the entry's records.
+func findPresent(ctx context.Context, r *Request, d destination, wanted func(*batch.Header) bool) (*presence, error) {
+	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
+		undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
+	from := types.Offset(0)
+	if r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition {
+		// A topic that ended below the entry has an earlier replay at lower offsets. Those records
+		// have their own timestamps, or the broker's, which is later than the entry.
+		oldest := cmp.Or(r.Entry.At, math.MaxInt64)
+		err := walk(ctx, r, func(h *batch.Header, raw []byte) error {
+			if !wanted(h) {
+				return nil
+			}
+			return eachRecord(raw, func(rec *batch.Record) error {
+				if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil &&
+					rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
+					p.renumbered[rec.Offset] = at.Renumbered.Begin + types.Offset(len(p.renumbered))
+				}
+				if !r.Deliver {
+					p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
+				}
+				oldest = min(oldest, rec.Timestamp)
+				return nil
+			})
+		})
+		if err == nil && oldest > 0 {
+			from, err = d.firstAt(ctx, oldest)
+		}
+		if err != nil {
+			return nil, err
+		}
+		from = min(from, r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
+		if len(p.renumbered) > 0 {
+			from = min(from, r.Entry.AtKafka.Renumbered.Begin)
+		}
+	}
+	var err error
+	p.first, p.last, err = d.scan(ctx, from, p.observe)
+	return p, err
+}
+
+// offsetOf returns the offset that one of the entry's records would have in the destination.
+func (p *presence) offsetOf(r *Request, own types.Offset) types.Offset {
+	if at, ok := p.renumbered[own]; ok {
+		return at
+	}
+	return r.Entry.KafkaOffset(own)
+}
+
+func (p *presence) observe(s stored) {
+	at := types.Offset(s.Offset)
+	if id, ok := originOf(s.Headers); ok {
+		written := p.identify(id, s.Record)
+		if s.appendTime {
+			written.timestamp = brokerTime
+		}
+		p.replayed[written] = true
+	}
+	want, expected := p.expected[at]
+	if expected {
+		p.found[at] = false
+	}
+	switch {
+	case s.control:
+		if s.commits() {
+			p.confirm(p.undecided[s.ProducerID]...)
+		}
+		delete(p.undecided, s.ProducerID)
+	case !expected || p.hash(s.Record) != want:
+	case s.transactional:
+		p.undecided[s.ProducerID] = append(p.undecided[s.ProducerID], at)
+	default:
+		p.confirm(at)
+	}
+}
+
+// identify takes a record that ends with the headers of a replay.
+func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
+	own := kgo.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:max(len(r.Headers)-originHeaders, 0)]}
+	return replayedRecord{id, p.hash(&own), r.Timestamp.UnixMilli()}
+}
+
+// wasReplayed reports whether an earlier replay wrote the record that this one would write.
+func (p *presence) wasReplayed(id origin, r *kgo.Record) bool {
+	want := p.identify(id, r)
+	return p.replayed[want] || p.replayed[replayedRecord{id, want.content, brokerTime}]
+}
+
+func (p *presence) confirm(offsets ...types.Offset) {
+	for _, at := range offsets {
+		p.found[at] = true
+	}
+	p.equal += len(offsets)
+}
+
+// isInPlace reports whether the destination never lost the record that belongs at an offset. If
+// everything that it has at the entry's offsets is equal, a gap is a record that compaction
+// has removed, and writing it would bring back an old value.
+func (p *presence) isInPlace(at types.Offset) bool {
+	equal, found := p.found[at]
+	return equal || !found && p.equal > 0 && p.equal == len(p.found) && p.first <= at && at <= p.last
+}
+
+func (p *presence) hash(r *kgo.Record) uint64 {
+	var h maphash.Hash
+	h.SetSeed(p.seed)
+	field := func(b []byte) {
+		maphash.WriteComparable(&h, len(b))
+		maphash.WriteComparable(&h, b == nil)
+		_, _ = h.Write(b) // never fails
+	}
+	maphash.WriteComparable(&h, r.Timestamp.UnixMilli())
+	field(r.Key)
+	field(r.Value)
+	for _, header := range r.Headers {
+		maphash.WriteComparable(&h, header.Key)
+		field(header.Value)
+	}
+	return h.Sum64()
+}
+
+func asClientRecord(rec *batch.Record) *kgo.Record {
+	out := &kgo.Record{Offset: int64(rec.Offset), Key: rec.Key, Value: rec.Value, Timestamp: timeOf(rec.Timestamp)}
+	for _, h := range rec.Headers() {
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
+	}
+	return out
+}

@@ -1,0 +1,30 @@
+package source
+
+import (
+	"context"
+	"hash/crc32"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+)
+
+// shareStateConnections is how many connections to a broker carry ShareState requests. A broker
+// handles a connection's requests in turn, and each of these waits for replication. Their
+// purposes are negative.
+const shareStateConnections = 4
+
+// ShareState sends a share group's delivery state to its coordinator in this cluster.
+func (c *Client) ShareState(ctx context.Context, broker types.BrokerID, req *wire.ShareStateRequest) (*wire.ShareStateResponse, error) {
+	if c.over != nil {
+		return askBroker[*wire.ShareStateResponse](ctx, c, broker, req)
+	}
+	cn, err := c.brokerConn(ctx, broker, -1-purpose(crc32.ChecksumIEEE([]byte(req.Group))%shareStateConnections))
+	if err != nil {
+		return nil, err
+	}
+	resp, err := cn.ask(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return resp.(*wire.ShareStateResponse), nil
+}

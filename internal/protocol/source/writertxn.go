@@ -1,0 +1,154 @@
+package source
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+)
+
+// AppendMarkers writes transaction markers without a coordinator. Each takes one offset.
+func (w Writer) AppendMarkers(ctx context.Context, leader types.BrokerID, tp types.TopicPartition, markers []batch.Marker) error {
+	resp, err := sendWrite[*kmsg.WriteTxnMarkersResponse](ctx, w, leader, markersRequest(tp, markers))
+	if err != nil {
+		return err
+	}
+	return markersError(resp)
+}
+
+func markersRequest(tp types.TopicPartition, markers []batch.Marker) *kmsg.WriteTxnMarkersRequest {
+	req := &kmsg.WriteTxnMarkersRequest{}
+	topics := []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}
+	for _, m := range markers {
+		req.Markers = append(req.Markers, kmsg.WriteTxnMarkersRequestMarker{ProducerID: int64(m.ProducerID), ProducerEpoch: m.ProducerEpoch,
+			Committed: m.Kind == batch.Commit, CoordinatorEpoch: m.CoordinatorEpoch, Topics: topics})
+	}
+	return req
+}
+
+func markersError(resp *kmsg.WriteTxnMarkersResponse) error {
+	err := incomplete("WriteTxnMarkers")
+	for _, m := range resp.Markers {
+		for _, t := range m.Topics {
+			for _, p := range t.Partitions {
+				if err = Rejection("WriteTxnMarkers", Code(p.ErrorCode), nil); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return err
+}
+
+// Transactor is a transactional id as its coordinator knows it.
+type Transactor struct {
+	Name        string
+	Coordinator types.BrokerID
+	// ID is types.NoProducer if the transactional id has not been initialized.
+	ID    types.ProducerID
+	Epoch int16
+	// State is Kafka's name, such as Ongoing or PrepareCommit.
+	State string
+	// TimeoutMs is the transaction timeout, and StartedAt the start of the open transaction.
+	TimeoutMs, StartedAt types.Millis
+	// Topics are those in the open transaction.
+	Topics []string
+}
+
+// IsOngoing reports whether the last description showed an undecided transaction.
+func (t *Transactor) IsOngoing() bool { return t.State == "Ongoing" }
+
+// FindTransactor finds a transactional id's coordinator. DescribeTransactor fills in the rest.
+func (w Writer) FindTransactor(ctx context.Context, name string) (*Transactor, error) {
+	resp, err := sendWrite[*kmsg.FindCoordinatorResponse](ctx, w, types.NoBroker, &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorType: 1})
+	if err != nil {
+		return nil, err
+	}
+	return &Transactor{Name: name, Coordinator: types.BrokerID(resp.NodeID), ID: types.NoProducer}, Rejection("FindCoordinator", Code(resp.ErrorCode), nil)
+}
+
+// DescribeTransactor updates t. Unlike InitTransactor it leaves an open transaction alone.
+func (w Writer) DescribeTransactor(ctx context.Context, t *Transactor) error {
+	resp, err := sendWrite[*kmsg.DescribeTransactionsResponse](ctx, w, t.Coordinator, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{t.Name}})
+	if err != nil {
+		return err
+	}
+	if len(resp.TransactionStates) != 1 {
+		return incomplete("DescribeTransactions")
+	}
+	s := resp.TransactionStates[0]
+	if Code(s.ErrorCode) == errcode.TransactionalIDNotFound {
+		t.ID, t.State = types.NoProducer, ""
+		return nil
+	}
+	t.ID, t.Epoch, t.State = types.ProducerID(s.ProducerID), s.ProducerEpoch, s.State
+	t.TimeoutMs, t.StartedAt = types.Millis(s.TimeoutMillis), types.Millis(s.StartTimestamp)
+	t.Topics = nil
+	for _, topic := range s.Topics {
+		t.Topics = append(t.Topics, topic.Topic)
+	}
+	return Rejection("DescribeTransactions", Code(s.ErrorCode), nil)
+}
+
+// OpenTransactions describes a coordinator's undecided transactions, as far as the user may see them.
+func (w Writer) OpenTransactions(ctx context.Context, coordinator types.BrokerID) (open []*Transactor, err error) {
+	resp, err := sendWrite[*kmsg.ListTransactionsResponse](ctx, w, coordinator, &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}})
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range resp.TransactionStates {
+		t := &Transactor{Name: s.TransactionalID, Coordinator: coordinator}
+		if err := w.DescribeTransactor(ctx, t); err != nil {
+			return open, err
+		}
+		if t.IsOngoing() {
+			open = append(open, t)
+		}
+	}
+	return open, Rejection("ListTransactions", Code(resp.ErrorCode), nil)
+}
+
+// InitTransactor gets a producer id or raises its epoch, with the longest of a few timeouts that Kafka accepts.
+func (w Writer) InitTransactor(ctx context.Context, t *Transactor) (err error) {
+	err = Rejection("InitProducerId", errcode.InvalidTransactionTimeout, nil)
+	for _, minutes := range []int32{24 * 60, 60, 15, 5, 1} {
+		if t.TimeoutMs > 0 && types.Millis(minutes)*60_000 > t.TimeoutMs {
+			continue // rejected before
+		}
+		var resp *kmsg.InitProducerIDResponse
+		req := &kmsg.InitProducerIDRequest{TransactionalID: &t.Name, TransactionTimeoutMillis: minutes * 60_000, ProducerID: -1, ProducerEpoch: -1}
+		if resp, err = sendWrite[*kmsg.InitProducerIDResponse](ctx, w, t.Coordinator, req); err != nil {
+			return err
+		}
+		t.ID, t.Epoch = types.ProducerID(resp.ProducerID), resp.ProducerEpoch
+		if err = Rejection("InitProducerId", Code(resp.ErrorCode), nil); CodeOf(err) != errcode.InvalidTransactionTimeout {
+			break
+		}
+	}
+	return err
+}
+
+// BeginTransaction adds a partition to t's transaction.
+func (w Writer) BeginTransaction(ctx context.Context, t *Transactor, tp types.TopicPartition) error {
+	resp, err := sendWrite[*kmsg.AddPartitionsToTxnResponse](ctx, w, t.Coordinator, &kmsg.AddPartitionsToTxnRequest{TransactionalID: t.Name,
+		ProducerID: int64(t.ID), ProducerEpoch: t.Epoch, Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}})
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return incomplete("AddPartitionsToTxn")
+	}
+	return Rejection("AddPartitionsToTxn", Code(resp.Topics[0].Partitions[0].ErrorCode), nil)
+}
+
+// EndTransaction decides t's transaction. The coordinator writes the marker afterwards.
+func (w Writer) EndTransaction(ctx context.Context, t *Transactor, commit bool) error {
+	resp, err := sendWrite[*kmsg.EndTxnResponse](ctx, w, t.Coordinator, &kmsg.EndTxnRequest{TransactionalID: t.Name, ProducerID: int64(t.ID), ProducerEpoch: t.Epoch, Commit: commit})
+	if err != nil {
+		return err
+	}
+	return Rejection("EndTxn", Code(resp.ErrorCode), nil)
+}

@@ -1,0 +1,258 @@
+package log
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vfs"
+)
+
+// Bytes that are taken out of a log because of damage stay in its directory, in files named
+// <first offset>.<end offset> and one of these suffixes, until the log start passes them.
+const (
+	// damagedSuffix also records that the log lacks those offsets.
+	damagedSuffix = ".damaged"
+	// removedSuffix means nothing to the log.
+	removedSuffix = ".removed"
+)
+
+func (r OffsetRange) fileName(suffix string) string {
+	return FileName(r.From, "."+FileName(r.To, suffix))
+}
+
+func parseRangeFile(name string) (r OffsetRange, suffix string, ok bool) {
+	r.From, suffix, _ = parseFileName(name)
+	r.To, suffix, ok = parseFileName(strings.TrimPrefix(suffix, "."))
+	return r, suffix, ok && (suffix == damagedSuffix || strings.HasSuffix(suffix, removedSuffix))
+}
+
+func (r OffsetRange) contains(other OffsetRange) bool {
+	return r.From <= other.From && other.To <= r.To
+}
+
+// Damage (R) lists the offsets whose records were destroyed on this disk and have not been copied again.
+// The ranges are in order and do not overlap.
+func (l *Log) Damage() []OffsetRange {
+	stored := l.damage.Load()
+	if stored == nil {
+		return nil
+	}
+	var out []OffsetRange
+	start := l.View().LogStart
+	for _, r := range *stored {
+		if r.To > start {
+			out = append(out, OffsetRange{max(r.From, start), r.To})
+		}
+	}
+	return out
+}
+
+// DamagedOffsets (R) counts the offsets in Damage.
+func (l *Log) DamagedOffsets() (n int64) {
+	for _, r := range l.Damage() {
+		n += int64(r.To - r.From)
+	}
+	return n
+}
+
+// ErrDamaged means that a read has reached records that the disk has destroyed.
+var ErrDamaged = errors.New("damaged on this disk; see Damaged records in docs/troubleshooting.md")
+
+// UndamagedEnd (R) lowers the end of a read to the next damaged range, for readers that must not take
+// that for a compaction gap. It returns ErrDamaged if the read begins in one.
+func (l *Log) UndamagedEnd(from, end types.Offset) (types.Offset, error) {
+	for _, r := range l.Damage() {
+		switch {
+		case from < r.From:
+			return min(end, r.From), nil
+		case from < r.To:
+			return from, fmt.Errorf("offsets %s are %w", r, ErrDamaged)
+		}
+	}
+	return end, nil
+}
+
+// linkDamage gives a fork the damaged ranges of a directory whose segments it shares.
+func linkDamage(fsys vfs.FS, from, to string) error {
+	names, err := fsys.List(from)
+	for _, name := range names {
+		if strings.HasSuffix(name, damagedSuffix) && err == nil {
+			err = fsys.Link(join(from, name), join(to, name))
+		}
+	}
+	return err
+}
+
+func (l *Log) isKnownDamage(r OffsetRange) bool {
+	stored := l.damage.Load()
+	return stored != nil && slices.ContainsFunc(*stored, func(known OffsetRange) bool { return known.contains(r) })
+}
+
+// loadDamage takes the damaged ranges from the sorted names of the log's files.
+func (l *Log) loadDamage(names []string) {
+	var ranges []OffsetRange
+	for _, name := range names {
+		r, suffix, ok := parseRangeFile(name)
+		l.hasRangeFiles = l.hasRangeFiles || ok
+		switch last := len(ranges) - 1; {
+		case !ok || suffix != damagedSuffix:
+		case last >= 0 && r.From <= ranges[last].To:
+			ranges[last].To = max(ranges[last].To, r.To)
+		default:
+			ranges = append(ranges, r)
+		}
+	}
+	if ranges == nil {
+		l.damage.Store(nil)
+	} else {
+		l.damage.Store(&ranges)
+	}
+}
+
+// reloadDamage makes changes to the range files durable, and loads them.
+func (l *Log) reloadDamage() error {
+	names, err := l.fs.List(l.dir)
+	if err != nil {
+		return err
+	}
+	l.loadDamage(names)
+	return l.fs.SyncDir(l.dir)
+}
+
+// saveExtent copies bytes of a segment to a range file. The caller syncs the directory.
+func (l *Log) saveExtent(f vfs.File, e extent, suffix string) error {
+	if e.From >= e.To {
+		suffix = removedSuffix
+	}
+	name := join(l.dir, e.fileName(suffix))
+	if err := vfs.CopySynced(l.fs, name+vfs.TempSuffix, f, e.pos, e.size); err != nil {
+		_ = l.fs.Remove(name + vfs.TempSuffix) // Open does it too
+		return err
+	}
+	l.hasRangeFiles = true
+	return l.fs.Rename(name+vfs.TempSuffix, name)
+}
+
+// pruneDamage removes the range files that the log start has passed or that were copied again,
+// and ends the others at the log end.
+func (l *Log) pruneDamage(copied ...OffsetRange) error {
+	if !l.hasRangeFiles {
+		return nil
+	}
+	names, err := l.fs.List(l.dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		r, suffix, ok := parseRangeFile(name)
+		live := OffsetRange{max(r.From, l.marks.start), min(r.To, l.marks.end)}
+		isCopied := slices.ContainsFunc(copied, func(c OffsetRange) bool { return c.contains(live) })
+		switch {
+		case !ok:
+		case r.To <= l.marks.start, suffix == damagedSuffix && isCopied:
+			err = l.fs.Remove(join(l.dir, name))
+		case suffix == damagedSuffix && r.From >= l.marks.end:
+			err = l.fs.Rename(join(l.dir, name), join(l.dir, r.fileName(removedSuffix)))
+		case suffix == damagedSuffix && r.To > l.marks.end:
+			err = l.fs.Rename(join(l.dir, name), join(l.dir, OffsetRange{r.From, l.marks.end}.fileName(suffix)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return l.reloadDamage()
+}
+
+// Suspect (R) reports that a reader has met a damaged batch at or soon after an offset.
+func (l *Log) Suspect(o types.Offset) {
+	if l.o.OnSuspect != nil && !l.isKnownDamage(OffsetRange{o, o + 1}) {
+		l.o.OnSuspect(o)
+	}
+}
+
+// Inspection is the damage that was found in one segment of an open log.
+type Inspection struct {
+	segment pin
+	found   []extent
+}
+
+// Inspect (R) verifies every batch in the segment that holds an offset.
+func (l *Log) Inspect(o types.Offset) (Inspection, error) {
+	p, _, err := l.pinFor(max(o, l.View().LogStart))
+	if err != nil || p.seg == nil {
+		return Inspection{}, err
+	}
+	defer p.seg.release()
+	s, err := p.intactBatches(l.View())
+	if err != nil {
+		return Inspection{}, err
+	}
+	err = s.run(nil)
+	return Inspection{p, s.damaged}, l.settled(&p, err)
+}
+
+// RecordDamage (W) adds an inspection's findings to Damage. The segment stays as it is until a Refill.
+func (l *Log) RecordDamage(i Inspection) error {
+	if err := l.usable(); err != nil || len(i.found) == 0 {
+		return err
+	}
+	if i.segment.cuts != l.cuts || i.segment.seg.retired.Load() {
+		return ErrCheckOvertaken
+	}
+	f, err := i.segment.file()
+	if err != nil {
+		return err
+	}
+	for _, e := range i.found {
+		if l.isKnownDamage(e.OffsetRange) {
+			continue
+		}
+		if err := l.saveExtent(f, e, damagedSuffix); err != nil {
+			return l.refuse("save damaged batches", err)
+		}
+	}
+	if err := l.reloadDamage(); err != nil {
+		return l.fail("save damaged batches", err)
+	}
+	return nil
+}
+
+// badBatch says that the bytes at some position of a segment's file are not a batch.
+type badBatch struct {
+	file string
+	error
+}
+
+func (e *badBatch) Unwrap() error { return e.error }
+
+// suspectIfDamaged calls Suspect if an error comes from the bytes of a segment.
+func (l *Log) suspectIfDamaged(err error) {
+	if base, ok := damagedSegment(err); ok && l.o.OnSuspect != nil {
+		l.o.OnSuspect(base)
+	}
+}
+
+// damagedSegment returns the base offset of the segment whose bytes caused an error.
+func damagedSegment(err error) (base types.Offset, ok bool) {
+	if err == nil {
+		return 0, false
+	}
+	file := ""
+	if bad, ok := errors.AsType[*badBatch](err); ok {
+		file = bad.file
+	} else if corrupt, ok := errors.AsType[*CorruptError](err); ok {
+		file = corrupt.File
+	}
+	base, suffix, _ := parseFileName(file[strings.LastIndexByte(file, '/')+1:])
+	return base, strings.HasPrefix(suffix, logSuffix)
+}
+
+// String names the first and the last offset.
+func (r OffsetRange) String() string { return fmt.Sprintf("%d to %d", r.From, r.To-1) }
+
+// unbounded is the end of the last segment while the log end is unknown.
+const unbounded types.Offset = math.MaxInt64

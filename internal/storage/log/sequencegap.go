@@ -1,0 +1,36 @@
+package log
+
+import (
+	"tidemark/internal/core/txn"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+)
+
+// Producer (R) is txn.State.Producer.
+func (l *Log) Producer(id types.ProducerID) (x txn.Producer, lastOffset types.Offset, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.producers.Producer(id)
+}
+
+// GapBefore (W) is txn.State.GapBefore for a batch that AppendAsLeader found out of order.
+func (l *Log) GapBefore(h *batch.Header, promotedAt types.Offset) (txn.Batch, txn.Gap, bool) {
+	b := producerBatch(h, l.marks.end)
+	gap, ok := l.producers.GapBefore(b, promotedAt)
+	return b, gap, ok
+}
+
+// checkSequence checks a client's batch against its producer's last one.
+func (l *Log) checkSequence(b txn.Batch, a LeaderAppend) (txn.Verdict, error) {
+	switch {
+	case a.AcceptGap:
+		return txn.Verdict{}, nil
+	case a.Promoted && b.FirstSequence > 0 && !b.Transactional && !l.producers.Knows(b.ProducerID):
+		return txn.Verdict{}, txn.ErrOutOfOrderSequence
+	case a.RefuseGaps:
+		if err := l.producers.CheckBegin(b); err != nil {
+			return txn.Verdict{}, err
+		}
+	}
+	return l.producers.Check(b)
+}

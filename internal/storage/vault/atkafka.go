@@ -1,0 +1,101 @@
+package vault
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vfs"
+)
+
+// atKafkaFile holds an entry's AtKafka. It is written from feature level 6 on.
+const atKafkaFile = "kafka.json"
+
+// AtKafka says where an entry's records should be in Apache Kafka. It is not evidence that they are.
+type AtKafka struct {
+	TopicID types.TopicID `json:"topicId"`
+	// Map translates the entry's offsets to Kafka's.
+	Map meta.OffsetMap `json:"map,omitempty"`
+	// MayExpire is set if Kafka is expected to delete them.
+	MayExpire bool `json:"mayExpire,omitempty"`
+	// Renumbered is set if Map applies only below its From. It is written from feature level 8 on.
+	Renumbered *Renumbered `json:"renumbered,omitempty"`
+}
+
+// Renumbered says that an entry's committed records from offset From on are at Kafka's offsets Begin to End.
+type Renumbered struct {
+	From  types.Offset `json:"from"`
+	Begin types.Offset `json:"begin"`
+	End   types.Offset `json:"end"`
+}
+
+// IsProtected reports whether the entry comes from a return or a saved tail, and may be the
+// only copy of its records.
+func (e *Entry) IsProtected() bool {
+	return !e.IsReplayed() && (e.IsImported() || e.AtKafka != nil)
+}
+
+// KafkaOffset returns the offset that one of the entry's records should have at Kafka.
+func (e *Entry) KafkaOffset(o types.Offset) types.Offset {
+	if e.AtKafka == nil {
+		return o
+	}
+	return e.AtKafka.Map.Position(o+1) - 1
+}
+
+// NoteAtKafka records where an entry's records should be in Apache Kafka.
+func (v *Vault) NoteAtKafka(id string, at AtKafka) error {
+	return v.annotate(id, atKafkaFile, func(Entry) (any, func(*Entry)) { return at, func(e *Entry) { e.AtKafka = &at } })
+}
+
+// annotate replaces one of the files next to an entry's manifest. next returns the file's
+// content, and the same change for the entry in memory.
+func (v *Vault) annotate(id, file string, next func(Entry) (content any, apply func(*Entry))) error {
+	if v.opts.ReadOnly {
+		return ErrReadOnly
+	}
+	v.noting.Lock()
+	defer v.noting.Unlock()
+	e, err := v.Show(id)
+	if err != nil {
+		return err
+	}
+	if e.Damaged != "" {
+		return fmt.Errorf("%s: %s", id, e.Damaged)
+	}
+	content, apply := next(e)
+	data, err := json.MarshalIndent(content, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := vfs.WriteAtomic(v.opts.FS, path.Join(e.dir, file), append(data, '\n')); err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if kept, ok := v.entries[id]; ok {
+		changed := *kept
+		apply(&changed)
+		v.putLocked(&changed)
+	}
+	return nil
+}
+
+// readAtKafka loads an entry's AtKafka. If the file is damaged, the entry stays protected.
+func (v *Vault) readAtKafka(e *Entry) {
+	data, err := vfs.ReadFile(v.opts.FS, path.Join(e.dir, atKafkaFile), manifestLimit)
+	if e.AtKafka = nil; errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if e.AtKafka = new(AtKafka); err == nil {
+		err = json.Unmarshal(data, e.AtKafka)
+	}
+	if err != nil {
+		e.AtKafka = &AtKafka{MayExpire: true}
+		v.opts.Logger.Warn("cannot read where a vault entry belongs at Kafka", "entry", e.ID, "error", err)
+	}
+}

@@ -1,0 +1,60 @@
+package vault
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vfs"
+)
+
+// replaysFile lists, beside the manifest, where an entry was replayed to.
+const replaysFile = "replays.json"
+
+// Replay says that an entry's records were written into a topic again.
+type Replay struct {
+	Topic     string        `json:"topic"`
+	TopicID   types.TopicID `json:"topicId,omitzero"`
+	Partition int32         `json:"partition"`
+	Records   int64         `json:"records"` // written, then or in earlier tries
+	At        types.Millis  `json:"at"`
+	// Delivered is set if records that groups had skipped were appended again.
+	Delivered bool `json:"delivered,omitempty"`
+	// Partial is set if the replay of a restore left out records that may exist nowhere else. It is written from
+	// feature level 8 on.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// IsReplayed reports whether a replay has covered the whole entry.
+func (e *Entry) IsReplayed() bool {
+	return slices.ContainsFunc(e.Replays, func(r Replay) bool { return !r.Partial })
+}
+
+// NoteReplay writes down a replay that is complete. A later one into the same
+// partition replaces it.
+func (v *Vault) NoteReplay(id string, r Replay) error {
+	return v.annotate(id, replaysFile, func(e Entry) (any, func(*Entry)) {
+		list := append(slices.DeleteFunc(slices.Clone(e.Replays), func(o Replay) bool {
+			return o.Topic == r.Topic && o.TopicID == r.TopicID && o.Partition == r.Partition
+		}), r)
+		return list, func(e *Entry) { e.Replays = list }
+	})
+}
+
+// readReplays reads the notes; what can't be read is told and counts as none.
+func (v *Vault) readReplays(e *Entry) {
+	data, err := vfs.ReadFile(v.opts.FS, path.Join(e.dir, replaysFile), manifestLimit)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &e.Replays)
+	}
+	if err != nil {
+		e.Replays = nil
+		v.opts.Logger.Warn("cannot read the replay history", "entry", e.ID, "error", err)
+	}
+}
