@@ -99,7 +99,7 @@ var edges = map[string][]string{
 	"internal/operator/declared":      {"internal/mirror/...", "internal/config", "internal/core/meta", "internal/storage/vfs"},
 	"internal/base/garbage":           {},
 	"internal/metastore/seeds":        {},
-	"internal/operator/rebalance":     {"internal/core/balance"},
+	"internal/operator/rebalance":     {"internal/core/control/balance"},
 	"internal/base/probe":             {},
 	"internal/core/mutation":          {},
 	"internal/core/...":               {"internal/core/...", "internal/base/assert", "internal/base/probe"},

@@ -9,9 +9,9 @@ import (
 
 	"tidemark/internal/broker/archived"
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/pointfinder"
 	"tidemark/internal/protocol/source"

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/readiness"

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/inspect"

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"

@@ -21,8 +21,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/core/catalog"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/archive/store"
 	"tidemark/internal/testkit/await"

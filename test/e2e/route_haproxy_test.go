@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/authtest"

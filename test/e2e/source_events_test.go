@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"

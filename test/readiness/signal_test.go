@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/tier"

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tidemark/internal/broker"
-	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"

@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/core/delivery"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )

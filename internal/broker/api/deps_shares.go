@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/group/share"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"tidemark/internal/config"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/protocol/auth/tlsconfig"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/protocol/auth/tlsconfig"
 	"tidemark/internal/telemetry"
 )

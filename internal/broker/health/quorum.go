@@ -3,8 +3,8 @@ package health
 import (
 	"fmt"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // databaseWarnPercent is the share of its quota from which the metadata database is a warning.

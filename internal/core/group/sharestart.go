@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/types"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/timeline"
 )
 

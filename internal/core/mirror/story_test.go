@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/modellog"
 	"tidemark/internal/core/replica"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 )

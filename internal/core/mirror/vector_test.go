@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/modellog"
 	"tidemark/internal/core/replica"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/vectors"

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/modellog"
 	"tidemark/internal/core/replica"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 )

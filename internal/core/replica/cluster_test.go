@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/types"
 )
 

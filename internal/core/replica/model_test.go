@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/types"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/standby/adoption"
 )
 
 // settingFields are the settings that a mirror may have of its own, over the node's.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

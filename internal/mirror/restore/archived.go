@@ -8,9 +8,9 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"

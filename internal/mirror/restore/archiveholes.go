@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/archive"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/archive"

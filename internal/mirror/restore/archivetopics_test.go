@@ -3,8 +3,8 @@ package restore
 import (
 	"testing"
 
-	"tidemark/internal/core/catalog"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/storage/archive"
 )
 

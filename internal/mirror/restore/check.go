@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/history"
 )

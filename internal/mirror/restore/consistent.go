@@ -10,10 +10,10 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/pointfinder"

@@ -3,7 +3,7 @@ package restore
 import (
 	"testing"
 
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/history"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/catalog"
 )
 
 // restoreMetadata adds the mirrors, ACLs, quotas and group settings before the first topic appears.

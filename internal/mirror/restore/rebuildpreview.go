@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/archive"
 )

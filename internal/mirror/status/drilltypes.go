@@ -1,8 +1,8 @@
 package status
 
 import (
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // DrillRequest asks for a drill: a fork of mirrored topics and groups that clients may

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 )
 

@@ -1,7 +1,7 @@
 package status
 
 import (
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // Loss says what one partition lacks of its source if it is failed over now, or

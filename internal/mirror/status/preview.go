@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 )
 

@@ -1,8 +1,8 @@
 package status
 
 import (
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/types"
 )
 

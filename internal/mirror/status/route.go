@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 )
 

@@ -1,8 +1,8 @@
 package status
 
 import (
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // The states of a Situation.

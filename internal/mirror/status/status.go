@@ -1,9 +1,9 @@
 package status
 
 import (
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"

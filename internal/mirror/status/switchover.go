@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // SwitchoverRequest changes sides without losing a record.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 )

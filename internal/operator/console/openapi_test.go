@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/core/control"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/follow/refetch"

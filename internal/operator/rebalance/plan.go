@@ -1,4 +1,4 @@
-// Package rebalance applies the assignments of core/balance through Kafka's admin API.
+// Package rebalance applies the assignments of core/control/balance through Kafka's admin API.
 // It keeps no state: a new plan includes the reassignments in progress, and so resumes them.
 package rebalance
 
@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/core/balance"
+	"tidemark/internal/core/control/balance"
 )
 
 const defaultFactor = 3

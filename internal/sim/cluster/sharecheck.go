@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/broker/api"
-	"tidemark/internal/core/delivery"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"

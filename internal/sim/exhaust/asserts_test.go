@@ -3,7 +3,7 @@ package exhaust
 import (
 	"testing"
 
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/testkit/asserttest"
 )
 

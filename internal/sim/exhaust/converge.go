@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 )
 
 // roundsMost is how many fair rounds a state without faults may need to come to rest.

@@ -3,7 +3,7 @@
 // what core/{epoch,timeline,replica,mirror,control,meta} decide is the product's own.
 //
 // A state holds both clusters' partition records, each replica's log
-// (core/modellog), checkpoint and vault, what each process knows, transactions and
+// (core/replica/modellog), checkpoint and vault, what each process knows, transactions and
 // answers on their way, and how often each operation may still happen. A world
 // (world.go) says where the search begins and how often that is.
 // A step is one operation from outside (a write, a crash, an election, a verb) or

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/core/modellog"
+	"tidemark/internal/core/replica/modellog"
 )
 
 func TestOnlyAnExcusedRecordMayBeMissing(t *testing.T) {

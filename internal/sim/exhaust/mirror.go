@@ -5,8 +5,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/modellog"
 	"tidemark/internal/core/replica"
+	"tidemark/internal/core/replica/modellog"
 	"tidemark/internal/core/types"
 )
 

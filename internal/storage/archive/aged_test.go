@@ -12,7 +12,7 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/store"
 	"tidemark/internal/storage/batch"

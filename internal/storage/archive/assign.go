@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 )
 

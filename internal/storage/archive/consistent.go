@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/catalog"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 

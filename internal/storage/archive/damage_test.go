@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
 	"tidemark/internal/storage/vfs"

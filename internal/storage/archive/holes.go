@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vfs"

@@ -12,8 +12,8 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/catalog"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
 )

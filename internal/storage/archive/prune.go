@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
 )

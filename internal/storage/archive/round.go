@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"

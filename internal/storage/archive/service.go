@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/storage/archive/bucket"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/core/catalog"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
 	"tidemark/internal/storage/batch"

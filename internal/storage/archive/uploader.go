@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/core/catalog"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/storage/archive/bucket"
 	"tidemark/internal/storage/log"
 )

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"reflect"
 
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 

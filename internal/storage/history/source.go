@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
 )
 

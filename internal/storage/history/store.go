@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/vfs"
 )

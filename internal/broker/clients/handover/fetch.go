@@ -8,8 +8,8 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/protocol/wire"
 )
 

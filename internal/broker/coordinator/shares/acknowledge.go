@@ -5,8 +5,8 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/core/delivery"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
-	"tidemark/internal/core/delivery"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"

@@ -2,7 +2,7 @@ package shares
 
 import (
 	"tidemark/internal/broker/api"
-	"tidemark/internal/core/delivery"
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"

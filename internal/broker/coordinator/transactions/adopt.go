@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 )

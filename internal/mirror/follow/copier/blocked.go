@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
 

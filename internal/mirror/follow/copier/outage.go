@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"

@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 )

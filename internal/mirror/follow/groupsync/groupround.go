@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 )

@@ -3,8 +3,8 @@ package groupsync
 import (
 	"testing"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 func TestAnOffsetThatWaitsMakesTheCopyIncomplete(t *testing.T) {

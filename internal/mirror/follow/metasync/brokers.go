@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
 

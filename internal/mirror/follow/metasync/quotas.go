@@ -11,9 +11,9 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/protocol/source"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"

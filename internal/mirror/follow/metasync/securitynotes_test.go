@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )

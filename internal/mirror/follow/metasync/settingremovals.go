@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/protocol/source"
 )

@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"

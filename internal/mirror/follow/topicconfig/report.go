@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // Notes warns once of each difference that can affect applications, and names the topics that have it.

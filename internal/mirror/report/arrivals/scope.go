@@ -7,8 +7,8 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 )
 
 // scope is a mirror's partitions.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 )
 

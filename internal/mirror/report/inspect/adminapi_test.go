@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
 

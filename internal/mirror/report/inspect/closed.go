@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/protocol/auth/tlsconfig"
 	"tidemark/internal/protocol/source"

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/config"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/protocol/source"
 )
 

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 const superUsersFix = "copy the source's super.users to every node here, or grant ACLs"

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // brokerSettings reports the settings under which this node would give applications less than the source does.

@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/protocol/source"
 )
 

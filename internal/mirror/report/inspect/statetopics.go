@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"slices"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // stateTopics recognizes, by their customary names, the topics in which other systems keep their state.

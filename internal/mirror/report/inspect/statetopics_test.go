@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 func TestStateTopics(t *testing.T) {

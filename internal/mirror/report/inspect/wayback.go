@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/telemetry"
 )
 

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/health"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/inspect"
 	"tidemark/internal/mirror/role/route"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // Probe holds the last result of a test that is too slow to repeat for each status.

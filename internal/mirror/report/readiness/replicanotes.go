@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )

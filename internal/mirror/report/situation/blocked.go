@@ -3,7 +3,7 @@ package situation
 import (
 	"fmt"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 

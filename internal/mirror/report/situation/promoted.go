@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 

@@ -1,7 +1,7 @@
 package situation
 
 import (
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/status"
 )
 

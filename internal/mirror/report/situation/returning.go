@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 )

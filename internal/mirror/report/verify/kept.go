@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/sourceloss"
+	"tidemark/internal/core/standby/sourceloss"
 )
 
 // skipKept reports whether a partition belongs to a kept copy, and adds its topic to the result.

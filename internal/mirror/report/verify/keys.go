@@ -7,8 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/storage/batch"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )

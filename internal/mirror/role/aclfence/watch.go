@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/protocol/source"
 )
 

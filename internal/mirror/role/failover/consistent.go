@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"

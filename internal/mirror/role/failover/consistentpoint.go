@@ -8,9 +8,9 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"

@@ -9,7 +9,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/groupsync"

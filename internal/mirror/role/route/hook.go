@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // outputKept bounds what is kept of each of the hook's output streams.

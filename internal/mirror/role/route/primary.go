@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // placement sorts a mirror's topics by the cluster that is their primary.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 )

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"tidemark/internal/base/assert"
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"

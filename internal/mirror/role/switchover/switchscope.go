@@ -6,8 +6,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/sourceloss"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/peer"
 )
 

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/core/adoption"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/protocol/source"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/protocol/source"
 )
 

@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/protocol/source"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"

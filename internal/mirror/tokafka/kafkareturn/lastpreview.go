@@ -4,8 +4,8 @@ import (
 	"maps"
 	"sync"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 )
 

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/batch"
 )
 

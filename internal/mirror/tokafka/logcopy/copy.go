@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/batch"
 )
 

@@ -3,8 +3,8 @@ package logcopy
 import (
 	"slices"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/batch"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/storage/batch"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"io"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/logread"
 )

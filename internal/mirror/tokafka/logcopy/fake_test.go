@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/batch"
 )
 

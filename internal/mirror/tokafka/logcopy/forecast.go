@@ -2,8 +2,8 @@ package logcopy
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 )
 
 // markerBytes is the size of a transaction marker in Kafka's log.

@@ -1,8 +1,8 @@
 package logcopy
 
 import (
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/batch"
 )
 

@@ -3,8 +3,8 @@ package logcopy
 import (
 	"cmp"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/storage/logread"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/txn/txnlog"

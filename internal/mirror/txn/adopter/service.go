@@ -1,6 +1,6 @@
 // Package adopter collects the evidence with which a promoted standby takes over the transactional
 // producers of its source: the source's transaction state on each node, and the last markers in
-// each partition. core/adoption decides what it means.
+// each partition. core/standby/adoption decides what it means.
 package adopter
 
 import (
@@ -13,8 +13,8 @@ import (
 
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/config"
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"

@@ -1,8 +1,8 @@
 package adopter
 
 import (
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

@@ -8,10 +8,10 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/sourceloss"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )

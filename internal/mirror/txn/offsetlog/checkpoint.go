@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/vfs"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )

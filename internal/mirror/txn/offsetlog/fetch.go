@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vfs"

@@ -1,6 +1,6 @@
 // Package offsetlog follows a source cluster's __consumer_offsets topic and samples its high
 // watermarks, so that a consistent failover can include consumer offsets. Every standby node
-// runs one Reader per mirror. What the observations mean is decided in core/txnhistory.
+// runs one Reader per mirror. What the observations mean is decided in core/standby/txnhistory.
 package offsetlog
 
 import (
@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/vfs"

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/storage/batch"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
 )

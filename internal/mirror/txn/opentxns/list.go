@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/adoption"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

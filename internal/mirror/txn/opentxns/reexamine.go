@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 )

@@ -1,6 +1,6 @@
 // Package opentxns handles the transactions that are open in a mirror's logs at a promotion (R37). It
 // chooses those to keep, passes them to this cluster's coordinators, and lists the kept and the
-// aborted ones for the operator. core/adoption decides.
+// aborted ones for the operator. core/standby/adoption decides.
 package opentxns
 
 import (
@@ -8,9 +8,9 @@ import (
 	"log/slog"
 
 	"tidemark/internal/broker/coordinator/transactions"
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/adoption"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 )

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/offsetlog"
 	"tidemark/internal/protocol/source"

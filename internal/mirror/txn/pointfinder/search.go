@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/restorepoint"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/offsetlog"
 )

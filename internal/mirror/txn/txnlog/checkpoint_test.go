@@ -13,7 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/vfs"

@@ -3,7 +3,7 @@ package txnlog
 import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/types"
 )
 

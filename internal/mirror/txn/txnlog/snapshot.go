@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/standby/adoption"
 )
 
 // snapshot is the body of a version 1 checkpoint, which releases up to 0.4.0 read and write.

@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"iter"
 
-	"tidemark/internal/core/adoption"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/types"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/core/catalog"
+	"tidemark/internal/core/standby/catalog"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/storage/archive"

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"

@@ -6,8 +6,8 @@ import (
 	"io"
 	"time"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/rebalance"
 )

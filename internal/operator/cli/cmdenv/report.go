@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"

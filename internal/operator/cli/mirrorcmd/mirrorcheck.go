@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/operator/cli/cmdenv"
 )
 

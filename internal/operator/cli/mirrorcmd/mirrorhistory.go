@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"

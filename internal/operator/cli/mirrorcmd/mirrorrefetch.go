@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/follow/refetch"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"

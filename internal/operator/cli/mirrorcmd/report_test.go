@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"

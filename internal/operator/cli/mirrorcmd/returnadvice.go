@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/storage/vault"

@@ -9,8 +9,8 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 )
 
 // Topic is what has happened to a topic since the chosen time.

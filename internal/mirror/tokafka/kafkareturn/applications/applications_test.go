@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 )
 
 // pipeline has the application "first" from a to b, and "second" from b to c. Neither has used its idle topic

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // Splits returns the ways in which the restore leaves applications inexact. hasHistory reports

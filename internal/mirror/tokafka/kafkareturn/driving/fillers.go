@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"

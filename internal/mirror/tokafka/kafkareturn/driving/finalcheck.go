@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"

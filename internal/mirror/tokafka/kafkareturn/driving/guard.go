@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"

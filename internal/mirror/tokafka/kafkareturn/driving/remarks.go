@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // remarks are notes that reach the stored operation with its next change. Storing them at once would

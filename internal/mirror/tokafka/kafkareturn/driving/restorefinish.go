@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"

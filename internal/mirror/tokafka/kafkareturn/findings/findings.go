@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // List collects sentences in order, each once, with the names that it applies to.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
 )
 
 // The short forms of findings that only previews have.

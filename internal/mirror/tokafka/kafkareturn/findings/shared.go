@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // NoteUnrehearsed precedes the topics whose rehearsal is skipped.

@@ -6,7 +6,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"

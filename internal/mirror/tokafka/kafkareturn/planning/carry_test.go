@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 )

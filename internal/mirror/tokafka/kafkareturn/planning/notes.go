@@ -7,8 +7,8 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"

@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"

@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/applications"

@@ -5,8 +5,8 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"

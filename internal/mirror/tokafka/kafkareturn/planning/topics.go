@@ -8,9 +8,9 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/note"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"

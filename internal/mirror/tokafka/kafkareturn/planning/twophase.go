@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/note"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/txn/opentxns"

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/outcome"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )

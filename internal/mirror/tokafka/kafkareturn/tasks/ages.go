@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"
 )

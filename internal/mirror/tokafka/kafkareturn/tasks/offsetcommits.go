@@ -9,9 +9,9 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/statelog"
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/protocol/source"

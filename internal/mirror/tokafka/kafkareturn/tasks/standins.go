@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 )

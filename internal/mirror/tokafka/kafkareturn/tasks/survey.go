@@ -3,7 +3,7 @@ package tasks
 import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"

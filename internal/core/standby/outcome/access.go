@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 // Need is a permission that an operation, or the mirror after it, uses at Kafka.

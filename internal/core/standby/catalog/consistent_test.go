@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/group"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 

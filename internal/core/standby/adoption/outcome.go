@@ -3,8 +3,8 @@ package adoption
 import (
 	"slices"
 
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/transaction"
-	"tidemark/internal/core/txnhistory"
 	"tidemark/internal/core/types"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // groupMove sums up a group's changes of position on one topic.

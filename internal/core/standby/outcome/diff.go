@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
-	"tidemark/internal/core/writeback"
 )
 
 // The kinds of change.

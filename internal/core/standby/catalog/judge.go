@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/verdict"
 )
 
 // Shortfalls says why a rebuild from the point would not give applications what they had at its time.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/group"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 

@@ -3,7 +3,7 @@ package restorepoint
 import (
 	"slices"
 
-	"tidemark/internal/core/txnhistory"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 )
 

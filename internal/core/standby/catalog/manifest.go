@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/restorepoint"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/verdict"
+	"tidemark/internal/core/standby/verdict"
 )
 
 func aclChanges(before, after map[acl.Binding]bool) (changes []Change) {

@@ -10,8 +10,8 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/core/writeback"
 )
 
 // State is the part of a Kafka cluster that an operation concerns.

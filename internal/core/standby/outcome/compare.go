@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/writeback"
+	"tidemark/internal/core/standby/writeback"
 )
 
 // Compare lists the ways in which Kafka is not as a completed plan should have left it. Clients
