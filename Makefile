@@ -119,7 +119,7 @@ test-long: ## every suite below in its long form, or those in SUITES
 
 test-slow: ## what make test shortens: the simulator, forming a cluster from seeds, HAProxy without DNS, and readiness
 	$(GO) test -timeout 30m ./internal/sim/... ./internal/operator/cli/nodecmd
-	TIDEMARK_STRICT=1 $(GO) test -run HostNames ./test/haproxy
+	TIDEMARK_STRICT=1 $(GO) test -run HostNames ./test/fixture/haproxy
 	$(if $(LONG),TIDEMARK_STRICT=1 $(GO) test -parallel 4 -timeout 30m ./test/readiness ./internal/storage/archive)
 
 explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
@@ -135,7 +135,7 @@ race: ## all Go-only tests under the race detector, with the simulator's searche
 RACE := -race "-gcflags=all=-l -dwarf=false"
 RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
 race-ci:
-	CGO_ENABLED=1 GOGC=400 $(GO) build $(RACE) ./test/e2e/harness
+	CGO_ENABLED=1 GOGC=400 $(GO) build $(RACE) ./test/fixture/harness
 	CGO_ENABLED=1 timeout 900 sh -c '$(GO) test -vet=off $(RACE) -short ./internal/broker/... && $(GO) test -vet=off $(RACE) -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
 
 fuzz: ## every fuzz target for T (default 60s) each
@@ -146,13 +146,13 @@ sim-night: $(BIN) ## the simulator on fresh seeds for T (60s; 2h with LONG=1); f
 	$(BIN) sim --search --profile all --fresh --for $(T) -j 2 --all --out .cache/sim-night --probes require
 
 test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard
-	$(TEST) -tags deploy -v -timeout 20m ./test/deploy/
+	$(TEST) -tags deploy -v -timeout 20m ./test/release/deploy/
 
 test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium; SCREENSHOTS=DIR saves every view
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
 
 guest: $(BIN) $(RELEASE_BIN) jars ## the deb under systemd and the image under podman, in a Debian guest whose power is cut; run it as root
-	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,guest -v -timeout 2h ./test/guest/
+	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,guest -v -timeout 2h ./test/release/guest/
 
 ROLL ?= $(RELEASES)
 upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward under load from those in ROLL (default: all)
@@ -160,13 +160,13 @@ upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a
 	  { echo "deploy/package/server.properties has changed, so dpkg would stop each upgrade with a question"; exit 1; }
 	for old in $(RELEASES); do echo "upgrading from $$old"; \
 	  case " $(ROLL) " in *" $$old "*) rolling=./test/e2e/ ;; *) rolling= ;; esac; \
-	  TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/upgrade/ $$rolling || exit 1; done
+	  TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/release/upgrade/ $$rolling || exit 1; done
 
 limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
-	$(TEST) -tags limits -v ./test/limits/ $(ARGS)
+	$(TEST) -tags limits -v ./test/scale/limits/ $(ARGS)
 
 large: $(BIN) ## three nodes with many partitions: F=ConsistentFailover, BusyPartitions or NodeLoss; ARGS sets the sizes
-	$(TEST) -tags limits -v -timeout 3h -run '$(F)' ./test/large/ $(ARGS)
+	$(TEST) -tags limits -v -timeout 3h -run '$(F)' ./test/scale/large/ $(ARGS)
 
 CHAOS = TIDEMARK_BIN=$(abspath $(FAULTS)) TIDEMARK_CHAOS_TIME=$(T) TIDEMARK_CHAOS_SEED=$(SEED) $(GO) test -count=1 -v -timeout 3h
 chaos: $(FAULTS) $(if $(JAVA),jars) ## a cluster killed, cut off and robbed of its disks under load for T (default 60s; 10m, 1h), SEED repeats the schedule, JAVA=1 adds Java's producer
@@ -192,25 +192,25 @@ scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixe
 	TIDEMARK_SCENARIOS=$(or $(N),$(if $(LONG),200)) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
 
 clients: $(BIN) jars-3.9 ## 27 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs
-	GO=$(GO) test/clients/build-drivers .cache/clients .cache/kafka
+	GO=$(GO) test/apps/clients/build-drivers .cache/clients .cache/kafka
 	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients \
-	  $(KAFKA_TEST) 2h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/clients/
+	  $(KAFKA_TEST) 2h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/apps/clients/
 
 connect: $(BIN) jars ## a Kafka Connect worker with Debezium through a failover and a return
-	test/connect/fetch-plugins .cache/connect
-	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect $(KAFKA_TEST) 15m ./test/connect/
+	test/apps/connect/fetch-plugins .cache/connect
+	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect $(KAFKA_TEST) 15m ./test/apps/connect/
 
 ENGINES ?= flink spark
 flink: $(BIN) jars ## Flink and Spark through crashes, a lost tail, a switchover and returns; F selects tests, LOGS=DIR keeps logs
-	test/flink/build-jobs .cache/flink $(ENGINES)
-	TIDEMARK_FLINK_JOBS=$(CURDIR)/.cache/flink $(KAFKA_TEST) 30m $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '$(F)' ./test/flink/
+	test/apps/flink/build-jobs .cache/flink $(ENGINES)
+	TIDEMARK_FLINK_JOBS=$(CURDIR)/.cache/flink $(KAFKA_TEST) 30m $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '$(F)' ./test/apps/flink/
 
 archive: $(BIN) ## the archive against SeaweedFS on loopback
 	$(TEST) -tags s3 -timeout 15m ./test/archive/
 
 soak: $(BIN) jars ## a standby of Apache Kafka under mixed traffic and operations for T (default 1h); fails if memory or stored data keeps growing. LOGS=DIR keeps profiles
 	TIDEMARK_SOAK_TIME=$(if $(filter file,$(origin T)),1h,$(T)) $(JARS) \
-	  $(TEST) -tags kafka,soak -timeout 0 -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) ./test/soak/
+	  $(TEST) -tags kafka,soak -timeout 0 -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) ./test/scale/soak/
 
 V ?= 2.1 2.8 3.9
 kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name

@@ -23,8 +23,8 @@ import (
 
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
-	"tidemark/test/seaweed"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/seaweed"
 )
 
 const (

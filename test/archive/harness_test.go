@@ -21,8 +21,8 @@ import (
 
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
-	"tidemark/test/seaweed"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/seaweed"
 )
 
 const waitLimit = 2 * time.Minute

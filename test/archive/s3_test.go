@@ -26,8 +26,8 @@ import (
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/archive/store"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
-	"tidemark/test/seaweed"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/seaweed"
 )
 
 const quickUploads = "archive.interval.ms=300"

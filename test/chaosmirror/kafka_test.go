@@ -12,7 +12,7 @@ import (
 
 	"tidemark/test/chaos/harm"
 	"tidemark/test/chaos/links"
-	kafka "tidemark/test/kafka/cluster"
+	kafka "tidemark/test/fixture/cluster"
 )
 
 // kafkaFirst is the place of Kafka's first broker.

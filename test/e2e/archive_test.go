@@ -21,7 +21,7 @@ import (
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/storage/archive"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func archivingTo(dir string, more ...harness.Option) []harness.Option {

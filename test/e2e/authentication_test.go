@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestSaslHandshakeV0(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/types"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // startLedBy starts three nodes with n partitions on each, all led by node 1.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestProduceAndConsumeAcrossARestart(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/protocol/wire"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // askFrame sends one request by a frame made by hand, for keys that no client library knows.

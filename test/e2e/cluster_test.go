@@ -23,7 +23,7 @@ import (
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // clusterNode shows a node to the HTTP API, as `tidemark serve` does.

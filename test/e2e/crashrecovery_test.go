@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // crashCluster is three real processes with embedded metadata.

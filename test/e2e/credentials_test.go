@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // Java accepts client certificates under an expired or SHA-1 authority, and Go does not.

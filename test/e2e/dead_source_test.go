@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestReportsWithDeadSource(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"tidemark/test/e2e/harness"
-	"tidemark/test/process"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/process"
 )
 
 // newBinaryNode returns a stopped node that runs this version, also as its CLI.

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestDrillInheritsPermissions(t *testing.T) {

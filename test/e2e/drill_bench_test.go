@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // BenchmarkDrill measures a drill, and compares what it says of a failover with the

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 const manyTopics = 205

@@ -11,7 +11,7 @@ import (
 
 	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // alterConfig deletes the config if value is empty.

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // One log takes long to open. Clients of the partition that was written last do not wait for it. The mirror continues afterwards.

@@ -20,7 +20,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/log"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // fetchAt sends one Fetch v12 to a node, as a consumer that says which epoch it believes in and which its last record has.

@@ -20,8 +20,8 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/copier"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/harness"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/storetest"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // startUsersEtcd runs an etcd of the user's own, with TLS and a user for Tidemark,

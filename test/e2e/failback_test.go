@@ -17,7 +17,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // side is one of two clusters that change roles. It keeps, apart from the

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // BenchmarkFailover measures the time from the failover of a mirror to a node

@@ -18,7 +18,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // terminal returns a function that runs a command against a node and types a line at its prompt.

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // BenchmarkFetchPath reads a partition over one connection with pipelined

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // fetchedFrom counts the bytes of Fetch answers by the broker that gave them.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 type saramaHandler struct{ y *tally }

@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	reports "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // valuesUntil reads a topic's only partition up to and without a value.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // leader is who leads the topic's only partition, and who else could: a live

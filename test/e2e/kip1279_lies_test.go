@@ -10,7 +10,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // describedBy alters what a source tells of its mirrors, behind the answer's header.

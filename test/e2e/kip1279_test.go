@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/mirror"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/wire"
-	"tidemark/test/e2e/harness"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 // kipSide is a side that others see through relays: it speaks KIP-1279 to them and

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // mirrors names a mirror of a source at a side, which is not started.

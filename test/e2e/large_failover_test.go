@@ -8,8 +8,8 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/copier"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/harness"
 )
 
 // One group's offsets exceed both a value of the metadata store and a batch of the offsets topic.

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // hint is what an answer says of a partition's leader (KIP-951).

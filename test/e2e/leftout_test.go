@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // startFiltered mirrors one of the source's two topics, with a route hook.

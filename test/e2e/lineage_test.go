@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/operator/compare"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // record is a partition's record as a node's image shows it, an empty one if there is none.

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/goleak"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // TestMain runs the tests, or is a node that one of them has started.

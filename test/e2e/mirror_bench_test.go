@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // benchMiB is how much the catch-up benchmark copies; TIDEMARK_BENCH_MIB says otherwise.

@@ -13,7 +13,7 @@ import (
 
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // sourceOfVersion returns a fake source that offers the mirror only the API versions of an old Kafka.

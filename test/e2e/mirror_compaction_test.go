@@ -19,7 +19,7 @@ import (
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 var (

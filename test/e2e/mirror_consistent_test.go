@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // txnSource writes transactions into a node's topic "tx" as a coordinator and its

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestMirrorCountersEndWithTheirTopic(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // cutStory is a standby whose topic t lost offsets 2 and 3 ("2 lost", "3 lost")

@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func commit(t testing.TB, adm *kadm.Client, group, topic string, offsets ...int64) {

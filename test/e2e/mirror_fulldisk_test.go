@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/broker"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/vfs"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // fillable is a file system that reports no free space while full is set.

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // Deleting the local topic deletes its group offsets. They must be copied again although they have not changed at the source.

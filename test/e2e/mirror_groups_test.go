@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // groupOf gives what the mirror says of one group's offset of partition 0.

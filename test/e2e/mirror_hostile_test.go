@@ -19,7 +19,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func newKfake(t testing.TB, opts ...kfake.Opt) (*kfake.Cluster, *kgo.Client) {

@@ -13,7 +13,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // idlessSource has topic t with three mirrored records. It offers the API versions of Kafka 2.3 until upgraded is set.

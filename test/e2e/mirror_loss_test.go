@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // bigRecords of produceBig are more than one fetch brings (mirror.partition.fetch.bytes): a mirror

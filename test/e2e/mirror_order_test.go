@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // TestAnOrderSentTwiceIsOneOrder repeats orders to change sides, as a client does that

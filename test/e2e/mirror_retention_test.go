@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/compare"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 var eagerRetention = harness.WithSetting("log.retention.check.interval.ms", "20")

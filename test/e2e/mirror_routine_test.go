@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func awaitEventKind(t *testing.T, standby *harness.Broker, kind string) {

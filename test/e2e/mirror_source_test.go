@@ -22,7 +22,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/storage/log"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // awaitReason waits until a partition says why it doesn't move, and has failed.

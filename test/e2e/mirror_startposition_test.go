@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func startingFrom(position string) map[string]string {

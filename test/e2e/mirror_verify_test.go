@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // A mirror is compared with its source by itself; each comparison leaves a report that outlives the node.

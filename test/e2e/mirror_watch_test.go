@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func eventsOf(b *harness.Broker, kind string) (out []mirrorstatus.Event) {

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestARequestThatIsTooOldIsLoggedWithItsClient(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/broker"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // apiNode shows a node to its HTTP API, as the command line's nodes do.

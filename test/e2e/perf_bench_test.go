@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // BenchmarkProduce measures acks=all writes of 1 KiB records by one client to six partitions.

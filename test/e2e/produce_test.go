@@ -14,7 +14,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // builtBatch makes the bytes of one batch.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // A restart repeats the failover, in case it was interrupted.

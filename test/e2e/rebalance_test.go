@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestRebalanceGrowsMirroredTopics(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // TestALateAnswerIsNotTaken (KAFKA-18991): a leader's answer to a fetch is on its

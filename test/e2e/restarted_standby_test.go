@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // A standby that has started since its source died has seen no partition grow, and has a backlog of logs to open.

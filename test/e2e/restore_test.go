@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // trio is a cluster of three nodes that keep its metadata themselves.

@@ -9,8 +9,8 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
-	"tidemark/test/copier"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/harness"
 )
 
 // awaitResults waits until the last application of a pipeline has made progress.

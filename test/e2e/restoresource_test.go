@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestRestoreAtATidemarkSource(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/e2e/harness"
-	"tidemark/test/haproxy"
+	"tidemark/test/fixture/haproxy"
+	"tidemark/test/fixture/harness"
 )
 
 func byName(address string) string { return strings.Replace(address, "127.0.0.1", "localhost", 1) }

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func (h scriptedHook) expect(t *testing.T, want ...string) {

@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // scriptedHook is a route hook that logs its runs, and fails or hangs on request.

@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/console"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // TestRestoreWithoutBackup: the only node's metadata loses its log, later its

@@ -23,7 +23,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // brokersLogIn are the settings of a node's own log-in at other brokers.

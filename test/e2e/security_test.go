@@ -22,7 +22,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // guardedBroker enforces ACLs. Its first listener, on loopback, is the operator's: it

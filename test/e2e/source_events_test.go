@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // withKeptCopy mirrors the topics live and gone, and deletes the second at the source.

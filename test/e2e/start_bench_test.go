@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // BenchmarkStart measures how long a node with many partitions takes to start

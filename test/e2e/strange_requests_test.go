@@ -25,7 +25,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // strangeRequests is how many requests the test below sends; TIDEMARK_STRANGE_REQUESTS asks for more, TIDEMARK_STRANGE_SEED for others.

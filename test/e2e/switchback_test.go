@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // switchback is a mirror of three nodes whose switchover at node 1 has closed its source, and

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func TestSwitchoverThatSkipsATopicExits3(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // setThrottle changes a rate of one broker as kafka-reassign-partitions does; -1 takes it away.

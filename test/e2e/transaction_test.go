@@ -18,7 +18,7 @@ import (
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // protocols are the two that producers of transactions speak: before KIP-890, and since.

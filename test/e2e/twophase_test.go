@@ -15,7 +15,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // restart begins a new instance, as Flink does for each transaction.

@@ -15,7 +15,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/history"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // workload is idempotent acks=all producers and members of one group at work on a

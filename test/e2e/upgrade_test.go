@@ -22,7 +22,7 @@ import (
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // oldProgramVariable names the executable of an older version that TestRollingUpgradeOfThreeNodes

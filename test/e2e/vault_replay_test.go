@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // records reads a partition from the start.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // What the vault keeps of a topic can be read by any Kafka client, and by nobody be written.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // rawConn is a connection that speaks frames made by hand.

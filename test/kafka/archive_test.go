@@ -16,8 +16,8 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/seaweed"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/seaweed"
 )
 
 // TestArchiveOutlivesBothClusters loses Kafka and the standby, rebuilds from a locked bucket and returns to a new Kafka.

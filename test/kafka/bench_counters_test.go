@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 const counterPartitions = 5

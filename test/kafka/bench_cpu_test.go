@@ -20,8 +20,8 @@ import (
 
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
 )
 
 const (

@@ -22,8 +22,8 @@ import (
 
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/chaos/links"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
 )
 
 // docs/internals/benchmarks.md describes the method of these benchmarks.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // TestFigureCatchUp: how fast a follower that was away gets back in sync, and what that does to those who write meanwhile.

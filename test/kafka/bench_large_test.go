@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/base/clock"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 const quietTopicPartitions = 50

@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // counts are how many partitions the figures of many partitions have; TIDEMARK_PERF_PARTITIONS asks for one count alone.

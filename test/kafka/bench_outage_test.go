@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // operate runs one command of the binary against a system's first node and gives how long it took.

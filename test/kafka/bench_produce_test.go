@@ -17,8 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
 )
 
 // Load: one topic of 9 partitions with three replicas, records of 1,000 random bytes, no compression, idempotent acks=all with

@@ -14,7 +14,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // BenchmarkRehearsal replaces 100 topics with and without the rehearsal, which is part of the

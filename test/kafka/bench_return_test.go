@@ -13,9 +13,9 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/streams"
 )
 
 const returnPartitions = 6

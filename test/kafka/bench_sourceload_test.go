@@ -21,8 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
 )
 
 // meteredKafka is a broker whose request metrics can be read over JMX, on loopback.

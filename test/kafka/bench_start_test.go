@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // TestRecoveryStart measures a node's start after a clean stop and after kill -9, while a client writes to

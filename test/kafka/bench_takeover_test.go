@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/storage/vfs"
-	"tidemark/test/process"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/relay"
 )
 
 // partitionsPerGroup gives 50,000 partitions 2,000 groups.

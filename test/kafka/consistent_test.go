@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 const consistentPartitions = 3

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 func TestConsoleAgainstKafka(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/member"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // contender is one of the two clusters that are asked the same: brokers 1, 2 and 3, each a process,

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/relay"
 )
 
 // startBehindRelay starts a Kafka whose client listener is behind a relay. Its internal listener is not.

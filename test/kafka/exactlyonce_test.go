@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/copier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/streams"
 )
 
 // sourceKill is one failover of two exactly-once applications under load.

@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/compare"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/streams"
 )
 
 // awaitDescribed waits until `mirror describe` contains a text.

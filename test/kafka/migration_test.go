@@ -24,7 +24,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 var migratedTopics = []string{"aged", "compacted", "plain", "transactional"}

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // ends gives the end offsets of the topics' partitions.

@@ -23,8 +23,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/relay"
 )
 
 // javaMember is Java's consumer in the new protocol (KIP-848), as a process that reads until it is ended.

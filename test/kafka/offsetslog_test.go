@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/copier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/streams"
 )
 
 // The standby joins two brokers whose offsets topic is already compacted, as in production.

@@ -18,7 +18,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // decode runs a command with JSON output.

@@ -25,8 +25,8 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/streams"
 )
 
 // production is a Kafka configured as real ones are, and its standby.

@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/compare"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // TestTopicMadeAnew deletes and creates a mirrored topic at the source: the standby keeps what it has and says why.

@@ -21,7 +21,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // restoreCase undoes mistakes at Kafka. Its standby mirrors the topics that contain its name.

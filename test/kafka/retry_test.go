@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/relay"
 )
 
 const (

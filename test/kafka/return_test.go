@@ -22,7 +22,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/protocol/source"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // returnCase has a node of its own, and the topics with its name as a prefix. The mirror's user

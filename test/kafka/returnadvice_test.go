@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/mirror/status"
-	"tidemark/test/copier"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/streams"
 )
 
 func TestReturnAdviceIsRight(t *testing.T) {

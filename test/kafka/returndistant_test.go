@@ -16,7 +16,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // startDistantKafka starts a Kafka on which admin may do everything, and writer everything but operations on the cluster.

@@ -17,7 +17,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 const (

@@ -15,8 +15,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/streams"
 )
 
 func (r *roundTrip) start(request status.ReturnRequest) {

@@ -18,7 +18,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 func TestReturnReportsWhatItChanges(t *testing.T) {

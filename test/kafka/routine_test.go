@@ -16,7 +16,7 @@ import (
 
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // TestRoutineEvents uses a Kafka with Amazon MSK's default authorization.

@@ -14,9 +14,9 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/copier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/streams"
 )
 
 // requireOneScreen checks the length of a preview or a result.

@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/authtest"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // TestSecuredCluster replicates among three nodes over each kind of listener, and then connects

@@ -17,7 +17,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // appRun is one run of the Java application, and a pattern for its result.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // said is one entry as either tool prints it, in one form.

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // Concurrent fetches share requests, and must return what each would have returned alone.

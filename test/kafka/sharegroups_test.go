@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 var (

@@ -23,8 +23,8 @@ import (
 
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/relay"
 )
 
 // shareCase has one topic with ten records, and one share group that has finished four of them at Kafka.

@@ -16,7 +16,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // realSource is a Kafka cluster with a super user's client. Its helpers use partition 0.

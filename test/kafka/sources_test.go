@@ -13,7 +13,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 func TestVersionsFetchQuota(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // node adds this package's assertions about the mirror "standby" to a process.Node.

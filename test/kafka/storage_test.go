@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // TestKafkaReadsOurFolders lets Kafka's own tool dump our segments and indexes, and Kafka's own broker serve a copy of our partition.

@@ -19,7 +19,7 @@ import (
 	"testing"
 
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // These tests connect only to the brokers that they are given. The others need no broker, dial

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // txnDifferences are the questions about transactions that we mean to answer otherwise than Kafka.

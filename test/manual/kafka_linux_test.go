@@ -1,6 +1,6 @@
 package manual
 
-import "tidemark/test/relay"
+import "tidemark/test/fixture/relay"
 
 // serveAsKafka starts a node behind a relay that hides Tidemark's own APIs, so that a standby
 // takes it for Apache Kafka. `make kafka` runs returns against the real one.

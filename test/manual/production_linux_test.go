@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/haproxy"
+	"tidemark/test/fixture/haproxy"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // site stands in for the machines of one page. Each gets a directory and a loopback address.

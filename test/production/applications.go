@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/process"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/streams"
 )
 
 // StartApplications starts the profile's applications at either cluster: Streams, with empty local state, and the

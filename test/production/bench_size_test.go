@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/authtest"
-	"tidemark/test/copier"
-	"tidemark/test/process"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
-	"tidemark/test/streams"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
-	"tidemark/test/streams"
 )
 
 // TestBothSitesCrash kills a standby together with Kafka, starts it again and fails over consistently.

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 	"tidemark/test/production"
 )
 

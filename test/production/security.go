@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tidemark/internal/testkit/authtest"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
 )
 
 // User is a SCRAM user of both clusters.

@@ -22,9 +22,9 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
-	"tidemark/test/streams"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/streams"
 )
 
 // Mirror is the name of the standby's mirror.

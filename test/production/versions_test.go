@@ -14,8 +14,8 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
-	"tidemark/test/streams"
 )
 
 // TestReturnWithOlderAPIs returns transactions to a service that has only some of Kafka's requests, and a canary.

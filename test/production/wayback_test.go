@@ -12,8 +12,8 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/tier"
+	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
-	"tidemark/test/streams"
 )
 
 // TestWayBack crashes Kafka with an unmirrored tail, fails over, and returns by the printed commands while Streams runs.

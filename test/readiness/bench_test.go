@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
-	"tidemark/test/process"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/process"
 )
 
 // BenchmarkBackgroundEvaluation measures the parts of a background round that grow with the partitions: the history's

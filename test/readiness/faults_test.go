@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // fault is one way to break a standby while the application keeps working at the source.

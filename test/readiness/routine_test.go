@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 // Each event must end without a finding or an alert, and without an operator. The rules wait longer than this test does.

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/tier"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 func (s *site) await(what string, f func() error) {

@@ -23,7 +23,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
-	"tidemark/test/e2e/harness"
+	"tidemark/test/fixture/harness"
 )
 
 const year = 365 * 24 * time.Hour

@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/archive/bucket"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 	"tidemark/test/scenarios/judge"
 )
 

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/relay"
 )
 
 // fixedSeeds together cover every feature. Choose them again after a change to the generator.

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/copier"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/process"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/process"
 )
 
 // continuation is a pipeline of applications, and a standby of three nodes with an archive.

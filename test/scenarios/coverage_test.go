@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 )
 
 // features are what a complete run must exercise. A step counts one when it has happened.

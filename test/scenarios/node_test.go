@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // node is a scenario's Tidemark.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/test/copier"
+	"tidemark/test/fixture/copier"
 	"tidemark/test/scenarios/judge"
 )
 

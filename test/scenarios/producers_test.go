@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 	"tidemark/test/scenarios/judge"
 )
 

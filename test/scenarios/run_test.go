@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 	"tidemark/test/scenarios/judge"
 )
 

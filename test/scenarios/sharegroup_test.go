@@ -6,7 +6,7 @@ import (
 	"cmp"
 	"math/rand/v2"
 
-	"tidemark/test/kafka/cluster"
+	"tidemark/test/fixture/cluster"
 	"tidemark/test/scenarios/judge"
 )
 

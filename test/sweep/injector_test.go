@@ -14,7 +14,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/relay"
 )
 
 type fault string

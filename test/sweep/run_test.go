@@ -20,8 +20,8 @@ import (
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
-	"tidemark/test/e2e/harness"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 const (

@@ -21,8 +21,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/storage/vault"
-	"tidemark/test/kafka/cluster"
-	"tidemark/test/relay"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/relay"
 )
 
 const (

@@ -21,7 +21,7 @@ import (
 
 	"tidemark/internal/storage/vfs/switchboard"
 	"tidemark/test/chaos/links"
-	"tidemark/test/process"
+	"tidemark/test/fixture/process"
 )
 
 // Network gives namespaces for so many nodes, or proxies where those can't be

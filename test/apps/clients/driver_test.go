@@ -1,0 +1,98 @@
+//go:build kafka
+
+package clients
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"tidemark/test/fixture/cluster"
+)
+
+const (
+	java44     = "java44"
+	java39     = "java39"
+	librdkafka = "librdkafka"
+	franz      = "franz"
+	sarama     = "sarama"
+)
+
+var libraries = []string{java44, java39, librdkafka, franz, sarama}
+
+// driver is the process that runs one library's clients.
+type driver struct {
+	requests io.Writer
+	apps     sync.Map // *app by name
+}
+
+func driverCommand(t *testing.T, library string) []string {
+	dir := os.Getenv("TIDEMARK_CLIENT_DRIVERS")
+	if dir == "" {
+		t.Fatal("TIDEMARK_CLIENT_DRIVERS is not set: run `make clients`")
+	}
+	jars := cluster.Libs(t)
+	switch library {
+	case librdkafka:
+		return []string{filepath.Join(dir, "venv/bin/python"), "drivers/python/driver.py"}
+	case franz, sarama:
+		return []string{filepath.Join(dir, "golang"), library}
+	case java39:
+		jars = filepath.Join(jars, "../3.9")
+	}
+	return []string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djava.io.tmpdir=" + t.TempDir(),
+		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
+		"-cp", filepath.Join(dir, "classes") + ":" + filepath.Join(jars, "*"), "Driver"}
+}
+
+// startDriver runs a driver until the test ends. The library's own log goes to logDir.
+func startDriver(t *testing.T, library, logDir string, args ...string) *driver {
+	command := append(driverCommand(t, library), args...)
+	cmd := exec.Command(command[0], command[1:]...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	log, err := os.Create(filepath.Join(logDir, library+".log"))
+	must(t, err)
+	defer log.Close()
+	cmd.Stderr = log
+	requests, err := cmd.StdinPipe()
+	must(t, err)
+	events, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	d := &driver{requests: requests}
+	var reading sync.WaitGroup
+	reading.Go(func() { d.dispatch(events) })
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		reading.Wait()
+		_ = cmd.Wait()
+	})
+	return d
+}
+
+func (d *driver) dispatch(events io.Reader) {
+	for lines := bufio.NewScanner(events); lines.Scan(); {
+		name, rest, _ := strings.Cut(lines.Text(), " ")
+		event, rest, _ := strings.Cut(rest, " ")
+		if a, ok := d.apps.Load(name); ok {
+			a.(*app).receive(event, rest)
+		}
+	}
+}
+
+// request sends one line. If the driver has died, its applications stop making progress, which the test reports.
+func (d *driver) request(words ...any) { _, _ = fmt.Fprintln(d.requests, words...) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,189 @@
+//go:build kafka
+
+package connect
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/haproxy"
+	"tidemark/test/fixture/process"
+)
+
+const (
+	waitLimit = 90 * time.Second
+	topic     = "shop.public.orders"
+	// unconfirmed is the last row of the lost tail. PostgreSQL may or may not deliver it again, so it is not compared.
+	unconfirmed = 16
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// stack is Kafka behind HAProxy, its standby, and a worker that copies a table's changes to a file.
+type stack struct {
+	t      *testing.T
+	db     *postgres
+	kafka  *cluster.Cluster
+	worker *worker
+	// source and standby are the clusters' own addresses, which do not move.
+	source, logDir string
+	node           *process.Node
+}
+
+func startStack(t *testing.T) *stack {
+	s := &stack{t: t, logDir: t.ArtifactDir(), node: process.NewNode(t, process.Binary(t, "connect"))}
+	routed := ports.Address(t)
+	port, err := strconv.Atoi(strings.TrimPrefix(routed, "127.0.0.1:"))
+	must(t, err)
+	direct := ports.Free(t)
+	s.kafka = cluster.Start(t, cluster.Options{Brokers: 1, Ports: []int{direct}, Advertised: []int{port}})
+	s.source = fmt.Sprint("127.0.0.1:", s.kafka.Node(1).Internal)
+	proxy := haproxy.Start(t, "standby", []haproxy.Route{{Listen: routed, Source: []string{fmt.Sprint("127.0.0.1:", direct)}, Standby: []string{s.node.Addr}}})
+	s.worker = startWorker(t, routed, s.logDir)
+	s.db = startPostgres(t, s.logDir)
+	s.node.LogFile = filepath.Join(s.logDir, "tidemark.log")
+	s.node.SetCommand("serve").Set("mirror.route.hook="+proxy.Hook(), "mirror.route.addresses="+routed).StartReady()
+	s.worker.repeat(http.MethodPut, "/connectors/capture/config", map[string]string{
+		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
+		"database.hostname": "127.0.0.1", "database.port": s.db.port, "database.user": "test", "database.password": "unused", "database.dbname": "postgres",
+		"status.update.interval.ms": "500", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
+	})
+	return s
+}
+
+func (s *stack) mirror(operation string, args ...string) string {
+	s.t.Helper()
+	code, stdout, stderr := s.node.Command(append([]string{"mirror", operation, "standby"}, args...)...)
+	if operation != "check" && code != 0 { // the caller validates a check's output
+		s.t.Fatalf("mirror %s: exit code %d\n%s%s", operation, code, stdout, stderr)
+	}
+	return stdout + stderr
+}
+
+func (s *stack) addSink(name string) {
+	s.worker.repeat(http.MethodPut, "/connectors/"+name+"/config", map[string]string{
+		"connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector", "topics": topic, "file": filepath.Join(s.logDir, name),
+	})
+}
+
+// rowID matches a change event as JSON, and as the file sink prints it.
+var rowID = regexp.MustCompile(`"?after"?[:=]\{"?id"?[:=](\d+)`)
+
+// rowsIn returns the distinct rows of change events. Both connectors deliver at least once.
+func rowsIn(text []byte) (ids []int) {
+	for _, match := range rowID.FindAllSubmatch(text, -1) {
+		id, _ := strconv.Atoi(string(match[1])) // digits
+		if id != unconfirmed {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+func rows(first, last int) (ids []int) {
+	for id := first; id <= last; id++ {
+		if id != unconfirmed {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (s *stack) awaitSink(name string, want []int) {
+	s.t.Helper()
+	await.NoErrorEvery(s.t, 200*time.Millisecond, waitLimit, "the sink has the rows", func() error {
+		text, err := os.ReadFile(filepath.Join(s.logDir, name))
+		if got := rowsIn(text); err == nil && !slices.Equal(got, want) {
+			err = fmt.Errorf("%s has %v, want %v", name, got, want)
+		}
+		return err
+	})
+}
+
+// expectTopic reads the topic at one cluster, independently of the worker.
+func (s *stack) expectTopic(address string, want []int) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
+	defer cancel()
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics(topic), kgo.KeepControlRecords())
+	must(s.t, err)
+	defer client.Close()
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
+	must(s.t, err)
+	var text []byte
+	for next := int64(0); next < ends[topic][0].Offset; {
+		fetches := client.PollFetches(ctx)
+		must(s.t, fetches.Err())
+		fetches.EachRecord(func(r *kgo.Record) { text, next = append(text, r.Value...), r.Offset+1 })
+	}
+	if got := rowsIn(text); !slices.Equal(got, want) {
+		s.t.Errorf("the topic has the rows %v, want %v", got, want)
+	}
+}
+
+// The worker is never restarted.
+func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
+	s := startStack(t)
+	await.Within(t, waitLimit, "Debezium streams", func() bool { return s.db.query("select active from pg_replication_slots") == "t" })
+	s.db.insert(1, 10)
+	s.addSink("sink")
+	s.awaitSink("sink", rows(1, 10))
+
+	s.mirror("create", "--source", s.source, "--exclude", "connect-offsets")
+	await.Within(t, waitLimit, "the check warns of the offsets topic", func() bool { return strings.Contains(s.mirror("check"), "Kafka Connect would lose") })
+	s.mirror("alter", "--exclude", "", "--yes")
+	await.Within(t, waitLimit, "the offsets topic is mirrored", func() bool { return strings.Contains(s.mirror("status", "-o", "wide"), "connect-offsets") })
+	s.mirror("wait")
+
+	t.Log("Kafka crashes with changes that PostgreSQL has released and the standby lacks")
+	s.mirror("pause")
+	lsn := s.db.insert(11, unconfirmed)
+	s.awaitSink("sink", rows(1, 16))
+	await.Within(t, waitLimit, "the slot advances", func() bool { return s.db.hasConfirmed(lsn) })
+	s.kafka.Kill(1)
+	s.db.insert(17, 20)
+	if out := s.mirror("failover", "--yes"); !strings.Contains(out, "now lead to the standby") {
+		t.Fatalf("the addresses did not move:\n%s", out)
+	}
+	lsn = s.db.insert(21, 30)
+	s.awaitSink("sink", rows(1, 30))
+	await.Within(t, waitLimit, "offsets are committed at the standby", func() bool { return s.db.hasConfirmed(lsn) })
+	withoutTail := slices.Concat(rows(1, 10), rows(17, 30))
+	s.expectTopic(s.node.Addr, withoutTail)
+	s.addSink("late")
+	s.awaitSink("late", withoutTail)
+
+	t.Log("the return keeps Kafka's tail, and the connector that was added meanwhile")
+	s.kafka.Restart(1)
+	s.mirror("return", "--admin-config", authtest.File(t, "client.id=return\n"), "--append", "*", "--wait", waitLimit.String(), "--yes")
+	lsn = s.db.insert(31, 40)
+	s.awaitSink("sink", rows(1, 40))
+	await.Within(t, waitLimit, "offsets are committed at Kafka", func() bool { return s.db.hasConfirmed(lsn) })
+	s.worker.repeat(http.MethodPost, "/connectors/capture/tasks/0/restart", nil)
+	s.db.insert(41, 50)
+	s.awaitSink("sink", rows(1, 50))
+	s.worker.awaitRunning("capture", "sink", "late")
+	s.expectTopic(s.source, rows(1, 50))
+}

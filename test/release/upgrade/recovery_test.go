@@ -1,0 +1,189 @@
+//go:build upgrade
+
+package upgrade
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
+)
+
+// startLevel7 starts the release, and skips the test if that is older than 0.4.0.
+func startLevel7(t *testing.T, settings ...string) *node {
+	t.Parallel()
+	n := startNode(t, os.Getenv("TIDEMARK_OLD_BIN"))
+	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(harness.Context(t), n.Client())
+	must(t, err)
+	for _, f := range versions.SupportedFeatures {
+		if f.Name == meta.FeatureMetadata && f.MaxVersion < meta.LevelCheckedPlans {
+			t.Skip("this release is below feature level 7")
+		}
+	}
+	if len(settings) > 0 { // which older releases may reject
+		n.Kill()
+		n = startNode(t, n.Bin, settings...)
+	}
+	return n
+}
+
+// crashAndUpgrade kills the release, and finalizes the current version.
+func (n *node) crashAndUpgrade() {
+	n.Kill()
+	n.start(os.Getenv("TIDEMARK_BIN"))
+	n.run("cluster upgrade")
+}
+
+// follow mirrors a new topic of a source.
+func (n *node) follow(source *node, address string) {
+	source.run("topic create mirrored")
+	source.produce(source.Client(), "mirrored", mirroredRecords)
+	n.run("mirror create dr --source", address)
+	n.run("mirror wait dr --timeout 1m")
+}
+
+func (n *node) awaitOutput(command, want string) {
+	n.t.Helper()
+	await.NoError(n.t, harness.Patience, command+" prints "+want, func() error {
+		out, err := n.try(command)
+		if err == nil && !strings.Contains(out, want) {
+			return fmt.Errorf("it prints %s", out)
+		}
+		return err
+	})
+}
+
+func expectValues(t *testing.T, got, want []string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// TestReleasedDataOfAnArchive rebuilds a cluster from an archive that both versions have written.
+func TestReleasedDataOfAnArchive(t *testing.T) {
+	url := "file://" + t.TempDir()
+	n := startLevel7(t, "archive.url="+url, "archive.interval.ms=200")
+	source := startNode(t, n.Bin)
+	n.follow(source, source.Addr)
+	n.awaitOutput("archive verify "+url, fmt.Sprint(mirroredRecords, " records"))
+
+	n.crashAndUpgrade()
+	source.produce(source.Client(), "mirrored", vaultedRecords)
+	n.awaitOutput("archive verify "+url, fmt.Sprint(mirroredRecords+vaultedRecords, " records"))
+	n.Kill()
+	rebuilt := startNode(t, n.Bin, "archive.url="+url)
+	rebuilt.run("archive rebuild --yes")
+	expectValues(t, rebuilt.values("mirrored"), source.values("mirrored"))
+}
+
+// TestReleasedDataOfShareGroups upgrades a primary with a delivery state, and its standby with a mirrored start offset.
+func TestReleasedDataOfShareGroups(t *testing.T) {
+	const start = 30
+	n := startLevel7(t)
+	source := startNode(t, n.Bin)
+	n.follow(source, source.Addr)
+	reset := kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+		{Topic: "mirrored", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: start}}}}}
+	cl := source.Client()
+	await.NoError(t, harness.Patience, "the start offset is set", func() error {
+		resp, err := reset.RequestWith(harness.Context(t), cl)
+		if err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
+	source.acceptShared(start, mirroredRecords)
+	source.produce(cl, "mirrored", vaultedRecords)
+	n.run("mirror wait dr --timeout 1m")
+	n.awaitOutput("mirror groups dr -o json", fmt.Sprint(`"standby": `, mirroredRecords))
+
+	source.Kill()
+	n.crashAndUpgrade()
+	n.run("mirror failover dr --yes")
+	n.acceptShared(mirroredRecords, mirroredRecords+vaultedRecords)
+	source.start(n.Bin)
+	source.acceptShared(mirroredRecords, mirroredRecords+vaultedRecords)
+}
+
+// acceptShared requires that the share group gets exactly the offsets from next up to end.
+func (n *node) acceptShared(next, end int64) {
+	ctx, cl := harness.Context(n.t), n.Client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("mirrored"))
+	defer cl.Close()
+	for next < end {
+		fetches := cl.PollFetches(ctx)
+		must(n.t, ctx.Err())
+		for _, r := range fetches.Records() {
+			if r.Offset != next {
+				n.t.Fatalf("got offset %d, want %d", r.Offset, next)
+			}
+			r.Ack(kgo.AckAccept)
+			next++
+		}
+	}
+	must(n.t, cl.FlushAcks(ctx))
+}
+
+// TestReleasedDataOfTransactionalIDs takes the list of ids through a rollback and its conversion while the source is away.
+func TestReleasedDataOfTransactionalIDs(t *testing.T) {
+	n := startLevel7(t)
+	released, current := n.Bin, os.Getenv("TIDEMARK_BIN")
+	source := startNode(t, released)
+	n.follow(source, source.Addr)
+	ids := []string{"billing-0-1", "billing-0-2"}
+	for i, next := range []string{current, released} {
+		cl := source.Client(kgo.TransactionalID(ids[i]))
+		must(t, cl.BeginTransaction())
+		source.produce(cl, "mirrored", 1)
+		n.awaitOutput("mirror transactions dr", ids[i])
+		must(t, n.Stop())
+		if next == released {
+			source.Kill()
+		}
+		n.start(next)
+	}
+	n.awaitOutput("mirror transactions dr", ids[1])
+	n.crashAndUpgrade()
+	must(t, n.Stop())
+	n.start(current)
+	for _, id := range ids {
+		n.awaitOutput("mirror transactions dr", id)
+	}
+}
+
+// TestReleasedDataOfAReturn finishes a return that another writer has halted under the release.
+func TestReleasedDataOfAReturn(t *testing.T) {
+	n, via := startLevel7(t), relay.Start(t)
+	via.RenameClients() // so that the source passes for Kafka
+	source := startNode(t, n.Bin, "advertised.listeners=PLAINTEXT://"+via.Addr())
+	via.Point(source.Addr)
+	n.follow(source, via.Addr())
+	n.run("mirror failover dr --yes")
+	n.produce(n.Client(), "mirrored", vaultedRecords)
+	want := n.values("mirrored")
+	writeBeforeNextProduce(via, source)
+	if _, err := n.try("mirror return dr --yes"); err == nil {
+		t.Fatal("the return has not halted")
+	}
+
+	n.crashAndUpgrade()
+	n.awaitOutput("mirror return dr --status -o json", "RETURN_INTERFERENCE")
+	n.run("mirror return dr --abort --yes")
+	n.run("mirror return dr --rebuild mirrored --yes")
+	expectValues(t, source.values("mirrored"), want)
+	entries, err := n.vault()
+	must(t, err)
+	if !strings.Contains(fmt.Sprint(entries), "stray") {
+		t.Error("the other writer's record is not in the vault")
+	}
+}

@@ -1,0 +1,137 @@
+//go:build upgrade
+
+// Package upgrade checks that the current binary opens what a release wrote.
+// `make upgrade` builds the binaries and runs it for each release.
+package upgrade
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/harness"
+)
+
+// node adds this package's workload to a process, whose binary also serves as its CLI.
+type node struct {
+	*harness.Process
+	t *testing.T
+}
+
+func startNode(t *testing.T, bin string, settings ...string) *node {
+	settings = append(settings, "authorizer=acl", "super.users=User:ANONYMOUS",
+		"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "mirror.group.sync.ms=100",
+		"log.flush.offset.checkpoint.interval.ms=500")
+	n := &node{t: t, Process: harness.NewProcess(t, 1, nil, settings...)}
+	n.start(bin)
+	return n
+}
+
+func (n *node) start(bin string) {
+	n.t.Helper()
+	must(n.t, n.Start(harness.Program{Path: bin}))
+}
+
+// try runs a command against the node and returns its standard output.
+func (n *node) try(command string, args ...string) (string, error) {
+	return n.Try(append(strings.Fields(command), args...)...)
+}
+
+func (n *node) run(command string, args ...string) string {
+	n.t.Helper()
+	out, err := n.try(command, args...)
+	must(n.t, err)
+	return out
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestReleasedDataOpens(t *testing.T) {
+	released, current := os.Getenv("TIDEMARK_OLD_BIN"), os.Getenv("TIDEMARK_BIN")
+	if released == "" || current == "" {
+		t.Fatal("TIDEMARK_OLD_BIN and TIDEMARK_BIN must name binaries: run `make upgrade`")
+	}
+	for name, upgrade := range map[string]func(n *node, want state){
+		"clean stop": func(n *node, _ state) {
+			must(n.t, n.Stop())
+			n.start(current)
+		},
+		"crash": func(n *node, _ state) {
+			n.Kill()
+			n.start(current)
+		},
+		"metadata backup": func(n *node, _ state) {
+			backup := filepath.Join(n.t.TempDir(), "backup")
+			n.run("cluster backup", backup)
+			must(n.t, n.Stop())
+			must(n.t, os.RemoveAll(filepath.Join(n.Dir, "metadata")))
+			n.Bin = current
+			n.run("cluster restore --yes --data-dir", n.Dir, backup)
+			n.start(current)
+			n.run("mirror resume dr")
+		},
+		"rollback before finalizing": func(n *node, want state) {
+			for _, bin := range []string{current, released, current} {
+				must(n.t, n.Stop())
+				n.start(bin)
+				n.run("mirror wait dr --timeout 1m")
+				n.expect(want)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source, n := startNode(t, released), startNode(t, released)
+			want := populate(source, n)
+			upgrade(n, want)
+			n.expect(want)
+
+			n.run("cluster upgrade")
+			n.run("mirror wait dr --timeout 1m")
+			must(t, n.Stop())
+			n.start(current)
+			n.expect(want)
+			checkStillWorks(source, n, want)
+		})
+	}
+}
+
+func (n *node) expect(want state) {
+	n.t.Helper()
+	await.NoError(n.t, harness.Patience, n.Bin+" serves what the release wrote", func() error {
+		got, err := n.state()
+		if diff := cmp.Diff(want, got); err == nil && diff != "" {
+			return fmt.Errorf("-before +after:\n%s", diff)
+		}
+		return err
+	})
+}
+
+// checkStillWorks uses the upgraded mirror, vault and transactional id.
+func checkStillWorks(source, n *node, before state) {
+	source.produce(source.Client(), "mirrored", 10)
+	await.NoError(n.t, harness.Patience, "mirroring continues", func() error {
+		return n.hasRecords("mirrored", mirroredRecords+10)
+	})
+	n.run("mirror verify dr")
+	n.run("mirror failover dr --yes")
+	for id := range before.Vault {
+		n.run("vault replay --yes", id)
+	}
+	must(n.t, n.hasRecords("mirrored", mirroredRecords+10+vaultedRecords))
+	n.transact(kgo.TryCommit)
+	await.NoError(n.t, harness.Patience, "a new transaction is readable", func() error {
+		return n.hasRecords("own", ownRecords+transactionRecords)
+	})
+}

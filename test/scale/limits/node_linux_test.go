@@ -1,0 +1,92 @@
+//go:build limits
+
+// Package limits runs the binary with little memory, few descriptors and a small disk: make limits.
+package limits
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/test/fixture/process"
+)
+
+const timeout = 5 * time.Minute
+
+// node adds this package's workload to a process.Node. ctx ends if the node exits by itself.
+type node struct {
+	*process.Node
+	t   *testing.T
+	ctx context.Context
+}
+
+func must(t *testing.T, err error) {
+	if t.Helper(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startNode runs a node in a directory of its own, after the shell commands in setup. launcher runs that shell.
+func startNode(t *testing.T, setup string, launcher ...string) *node {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	n := &node{process.NewNode(t, "env"), t, ctx}
+	n.CLI, n.OwnEnd = process.Binary(t, "limits"), func(error) { cancel() }
+	dir := t.TempDir()
+	n.Dir, n.Env = dir+"/data", []string{"DIR=" + dir, "GOGC=100"}
+	n.SetCommand("serve").Set("offsets.topic.num.partitions=2", "mirror.metadata.refresh.ms=500")
+	n.Args = slices.Concat(launcher, []string{"sh", "-ec", setup + `; exec "$@"`, "sh", n.CLI}, n.Args)
+	t.Cleanup(func() {
+		if !n.Running() {
+			t.Error("the node is not running")
+		}
+		n.Kill()
+		cancel()
+	})
+	n.restart(syscall.SIGKILL)
+	return n
+}
+
+func (n *node) restart(sig syscall.Signal) {
+	n.End(sig)
+	n.MustStart()
+	must(n.t, n.AwaitLog("HTTP API is up"))
+}
+
+func (n *node) client(opts ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(),
+		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+	must(n.t, err)
+	n.t.Cleanup(c.Close)
+	return c
+}
+
+// produce writes one record to each partition of topic t.
+func (n *node) produce(c *kgo.Client, partitions, offset, size int) {
+	n.t.Helper()
+	records := make([]*kgo.Record, partitions)
+	for p := range records {
+		records[p] = &kgo.Record{Topic: "t", Partition: int32(p), Key: fmt.Append(nil, p, offset), Value: make([]byte, size)}
+	}
+	must(n.t, c.ProduceSync(n.ctx, records...).FirstErr())
+}
+
+// consume checks that each record is where produce put it.
+func (n *node) consume(count int) {
+	n.t.Helper()
+	c := n.client(kgo.ConsumeTopics("t"))
+	defer c.Close()
+	for count > 0 {
+		fetches := c.PollFetches(n.ctx)
+		must(n.t, fetches.Err())
+		for _, r := range fetches.Records() {
+			if count--; string(r.Key) != fmt.Sprint(r.Partition, r.Offset) {
+				n.t.Fatalf("record %q in partition %d at %d", r.Key, r.Partition, r.Offset)
+			}
+		}
+	}
+}

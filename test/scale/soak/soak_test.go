@@ -1,0 +1,140 @@
+//go:build kafka && soak
+
+package soak
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/process"
+)
+
+const (
+	mirror = "standby"
+	// roundEvery is the interval of the operations, and of the samples that follow them.
+	roundEvery = 30 * time.Second
+	// shortestChecked is the shortest run whose first period outlasts the node's fixed windows:
+	// five minutes of metadata revisions, and five of transaction history.
+	shortestChecked = 45 * time.Minute
+)
+
+// Everything that expires does so within minutes, so that an hour covers many lifetimes.
+var (
+	kafkaSettings = map[string]string{
+		"log.retention.check.interval.ms": "5000", "log.cleaner.backoff.ms": "5000", "log.segment.delete.delay.ms": "1000",
+		"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", "offsets.topic.segment.bytes": "1048576",
+		"log.cleaner.delete.retention.ms": "60000", "producer.id.expiration.ms": "120000", "producer.id.expiration.check.interval.ms": "10000",
+		"transactional.id.expiration.ms": "120000", "transaction.remove.expired.transaction.cleanup.interval.ms": "10000",
+	}
+	standbySettings = []string{
+		"mirror.history.ms=120000", "vault.max.age.ms=180000", "log.retention.check.interval.ms=10000", "log.segment.delete.delay.ms=1000",
+		"offsets.retention.minutes=2", "offsets.retention.check.interval.ms=10000", "offsets.topic.num.partitions=2", "offsets.topic.segment.bytes=65536",
+		"log.cleaner.delete.retention.ms=60000", "producer.id.expiration.ms=120000", "transactional.id.expiration.ms=120000",
+		"http.pprof.enable=true",
+		"gap.policy=continue", // on a busy machine, Kafka's restart can outlast the retention
+	}
+)
+
+// site is a Kafka broker with its standby.
+type site struct {
+	t       *testing.T
+	kafka   *cluster.Cluster
+	client  *kgo.Client
+	admin   *kadm.Client
+	standby *process.Node
+	token   string
+}
+
+func startSite(t *testing.T) *site {
+	s := &site{t: t, token: rand.Text(), standby: process.NewNode(t, process.Binary(t, "make soak"))}
+	s.kafka = cluster.Start(t, cluster.Options{Authorizer: true, Props: kafkaSettings})
+	var err error
+	if s.client, err = connect(s.kafka.AdminBootstrap()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.client.Close)
+	s.admin = kadm.NewClient(s.client)
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(tokenFile, []byte(s.token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.standby.Env = []string{"TIDEMARK_TOKEN_FILE=" + tokenFile}
+	s.standby.LogFile = filepath.Join(t.ArtifactDir(), "standby.log")
+	s.standby.SetCommand("standby", "--source", s.kafka.AdminBootstrap()).Set(standbySettings...).Set("http.token.file=" + tokenFile)
+	s.standby.StartReady()
+	return s
+}
+
+func connect(bootstrap string, opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.MetadataMinAge(100 * time.Millisecond), kgo.UnknownTopicRetries(300)}, opts...)...)
+}
+
+// TestSoak runs for TIDEMARK_SOAK_TIME. Pauses and crashes of Kafka end after three of the five
+// periods: they renew the mirror's sessions, which would hide what grows within one.
+func TestSoak(t *testing.T) {
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("TIDEMARK_SOAK_TIME"), "1h"))
+	if err != nil || length < roundEvery {
+		t.Fatalf("TIDEMARK_SOAK_TIME must be a duration of at least %s: %v", roundEvery, err)
+	}
+	s := startSite(t)
+	stopTraffic := s.startTraffic()
+	s.standby.Run("mirror", "wait", mirror, "--for", "mirroring")
+
+	var samples []sample
+	t.Log(header())
+	tick := time.NewTicker(roundEvery)
+	defer tick.Stop()
+	start := time.Now()
+	for round := 0; time.Since(start) < length; round++ {
+		<-tick.C
+		ctx, cancel := context.WithTimeout(t.Context(), process.Timeout)
+		s.operate(ctx, round, time.Since(start) < length*3/periods)
+		samples = append(samples, s.sample(ctx, time.Since(start)))
+		cancel()
+		t.Log(samples[round])
+	}
+
+	stopTraffic()
+	s.standby.Run("mirror", "wait", mirror)
+	s.standby.Run("mirror", "verify", mirror)
+	if err := s.standby.Stop(); err != nil {
+		t.Error(err)
+	}
+	if length < shortestChecked {
+		t.Skipf("growth is not checked in a run of less than %s", shortestChecked)
+	}
+	checkLevels(t, samples, length)
+}
+
+func checkLevels(t *testing.T, samples []sample, length time.Duration) {
+	levels, err := medians(samples, length)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Log("medians of the periods:")
+	t.Log(header())
+	for _, level := range levels {
+		t.Log(level)
+	}
+	for _, problem := range growth(levels) {
+		t.Error(problem)
+	}
+}
+
+func header() string {
+	line := fmt.Sprintf("%7s", "time")
+	for _, s := range series {
+		line += " " + s.name
+	}
+	return line
+}
