@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"tidemark/internal/testkit/repo"
 )
 
 // Env names the folder of the vectors, if set.
@@ -22,23 +24,7 @@ func Dir(t testing.TB) string {
 	if dir := os.Getenv(Env); dir != "" {
 		return dir
 	}
-	return filepath.Join(root(), "testdata", "vectors")
-}
-
-// root is the repository: the nearest folder above the test's own with a go.mod.
-func root() string {
-	dir, err := os.Getwd()
-	if err != nil {
-		panic("vectors: no working directory: " + err.Error())
-	}
-	for at := dir; ; at = filepath.Dir(at) {
-		if _, err := os.Stat(filepath.Join(at, "go.mod")); err == nil {
-			return at
-		}
-		if at == filepath.Dir(at) {
-			panic("vectors: no go.mod above " + dir)
-		}
-	}
+	return repo.Path("testdata", "vectors")
 }
 
 // envelope is what all files share.

@@ -300,7 +300,7 @@ func TestLostTail(t *testing.T) {
 	f.mirror("failover", "--yes")
 	f.feed(f.node.Addr, numbers(300, 400))
 
-	stored, err := java(t, "flink", "../../deploy/flink/CheckpointOffsets.java", j.checkpoint, "source").Output()
+	stored, err := java(t, "flink", "../../../deploy/flink/CheckpointOffsets.java", j.checkpoint, "source").Output()
 	must(t, err)
 	if want := fmt.Sprintf(`{"%s":{"0":125,"1":125}}`, j.in()); strings.TrimSpace(string(stored)) != want {
 		t.Fatalf("the checkpoint has %s, want %s", stored, want)

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	root     = "../.."
+	root     = "../../.."
 	patience = 2 * time.Minute
 )
 

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	root = "../.."
+	root = "../../.."
 	// outside is the address at which the guest reaches the forwarded ports. It can reach nothing else.
 	outside     = "10.0.2.100"
 	stepTimeout = 15 * time.Minute

@@ -1,4 +1,4 @@
-rule_files: [../../../deploy/production/archive-alerts.yml]
+rule_files: [../../../../deploy/production/archive-alerts.yml]
 evaluation_interval: 1h
 tests:
   - interval: 1h
