@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 )
@@ -68,5 +69,5 @@ func (d *Disk) notes(node types.BrokerID) []verdict.Note {
 	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "disk-filling",
 		Fix: "grow the volume, or shorten the retention",
 		Detail: fmt.Sprintf("at its present rate, %s of node %d is full in %s", d.Path, node,
-			verdict.Span(types.Millis(left*1000)))}}
+			phrase.Span(types.Millis(left*1000)))}}
 }

@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 )
@@ -36,9 +37,9 @@ func (q Quorum) notes(node types.BrokerID) (notes []verdict.Note) {
 	case len(q.Down) > 0:
 		say(verdict.Warn, "start their nodes, or run `tidemark cluster remove MEMBER` for each that is gone",
 			"the quorum of %s can lose %d more, because these members are down: %s",
-			verdict.Count(q.Voters, "voter"), max(spare, 0), verdict.Names(q.Down))
+			phrase.Count(q.Voters, "voter"), max(spare, 0), phrase.Names(q.Down))
 	default:
-		say(verdict.Pass, "", "%s running", verdict.Count(q.Voters, "voter"))
+		say(verdict.Pass, "", "%s running", phrase.Count(q.Voters, "voter"))
 	}
 	if q.MaxBytes > 0 && q.Bytes*100 >= q.MaxBytes*databaseWarnPercent {
 		level := verdict.Warn

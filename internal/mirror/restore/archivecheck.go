@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
@@ -67,7 +68,7 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 		case at.Error != "":
 			warn("check archive.url, the node's credentials and the bucket's policy", "Broker %d: %s", n.Node, at.Error)
 		case at.Pending > 0:
-			warn("wait for the upload", "Broker %d is still uploading %s", n.Node, verdict.Count(at.Pending, "whole partition"))
+			warn("wait for the upload", "Broker %d is still uploading %s", n.Node, phrase.Count(at.Pending, "whole partition"))
 		case now-cmp.Or(at.Reached, at.Started) > tolerance:
 			warn("check the bandwidth to the bucket, and that all partitions are online", "Broker %d is behind", n.Node)
 		}
@@ -75,7 +76,7 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 			incomplete = fmt.Sprintf("As broker %d reads it, %s", n.Node, at.Shortfalls[0])
 		}
 		if at.Skipped > 0 {
-			problems = append(problems, fmt.Sprintf("On broker %d, %s left the log before the upload", n.Node, verdict.Count(at.Skipped, "offset")))
+			problems = append(problems, fmt.Sprintf("On broker %d, %s left the log before the upload", n.Node, phrase.Count(at.Skipped, "offset")))
 		}
 	}
 	if incomplete != "" && complete > 0 {
@@ -96,7 +97,7 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 		note.Level, note.Fix = verdict.Warn, cmp.Or(note.Fix, "wait for the first upload")
 	}
 	if n := len(newest.Gaps); n > 0 {
-		problems = append(problems, fmt.Sprintf("It has %s, the latest from %s to %s", verdict.Count(n, "gap"), status.TimeText(newest.Gaps[n-1].From), status.TimeText(newest.Gaps[n-1].To)))
+		problems = append(problems, fmt.Sprintf("It has %s, the latest from %s to %s", phrase.Count(n, "gap"), status.TimeText(newest.Gaps[n-1].From), status.TimeText(newest.Gaps[n-1].To)))
 	}
 	note.Detail = strings.Join(append([]string{note.Detail}, problems...), ". ")
 	return note

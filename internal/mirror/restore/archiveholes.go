@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/archive"
@@ -48,7 +48,7 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 		}
 	}
 	first := len(p.Warnings)
-	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost "+verdict.Count(offsets, "offset")+
+	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost "+phrase.Count(offsets, "offset")+
 		", which consumers skip: %s.")
 	p.warnOf(note.Loss.Of("hole-keys"), compacted,
 		"Keys that were changed or deleted in a hole have an older value, or none, in: %s.")

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -52,7 +52,7 @@ func (s *Service) archivedAt(
 		err = cause.error
 	case len(others) > 0:
 		err = fmt.Errorf("%w: the archive has the topics under mirror %s; use that name, with --archive %s",
-			mirrorconfig.ErrSpec, verdict.Names(slices.Compact(slices.Sorted(slices.Values(others)))), point.Archive)
+			mirrorconfig.ErrSpec, phrase.Names(slices.Compact(slices.Sorted(slices.Values(others)))), point.Archive)
 	case len(topics) == 0:
 		err = fmt.Errorf("%w: the archive has no topics of mirror %s at %s", mirrorconfig.ErrSpec, mirror, status.TimeText(at))
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/history"
@@ -38,10 +39,10 @@ func noteOf(h status.History) verdict.Note {
 		}
 	case len(shortened[history.LimitSpace]) > 0:
 		note.Level, note.Fix = verdict.Warn, "add disk space or inodes, raise mirror.history.max.bytes, or shorten mirror.history.ms"
-		note.Detail = fmt.Sprintf("for lack of space the history reaches back only %s for %s", reach, verdict.Names(shortened[history.LimitSpace]))
+		note.Detail = fmt.Sprintf("for lack of space the history reaches back only %s for %s", reach, phrase.Names(shortened[history.LimitSpace]))
 	case len(shortened[history.LimitError]) > 0:
 		note.Level, note.Fix = verdict.Warn, "see the nodes' logs; the log directories must support hard links"
-		note.Detail = fmt.Sprintf("removed segments could not be kept, so the history reaches back only %s for %s", reach, verdict.Names(shortened[history.LimitError]))
+		note.Detail = fmt.Sprintf("removed segments could not be kept, so the history reaches back only %s for %s", reach, phrase.Names(shortened[history.LimitError]))
 	default:
 		note.Detail = fmt.Sprintf("the history reaches back %s of the configured %s", reach, time.Duration(h.WantedMs)*time.Millisecond)
 		if len(h.Incomplete) > 0 {
@@ -49,7 +50,7 @@ func noteOf(h status.History) verdict.Note {
 		}
 	}
 	if n := len(h.Gaps); n > 0 {
-		note.Detail += fmt.Sprintf(". It has %s, the latest %s", verdict.Count(n, "gap"), GapText(h.Gaps[n-1]))
+		note.Detail += fmt.Sprintf(". It has %s, the latest %s", phrase.Count(n, "gap"), GapText(h.Gaps[n-1]))
 	}
 	return note
 }

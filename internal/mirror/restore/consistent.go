@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/restorepoint"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -151,7 +151,7 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 	if leftOut > 0 {
 		p.addWarning(note.Loss.Of("consistent-point"),
 			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s.",
-				verdict.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
+				phrase.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
 	}
 	switch choice.Flaw {
 	case restorepoint.NoPoint:

@@ -12,8 +12,8 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -114,8 +114,8 @@ func (p *plan) summary(verb string) string {
 			offsets += int64(part.End - part.Start)
 		}
 	}
-	return fmt.Sprintf("%s with %s and %s %s restored to %s under the prefix %s", verdict.Count(len(p.topics), "topic"), verdict.Count(offsets, "offset"),
-		verdict.Count(len(p.Groups), "group"), verb, status.TimeText(p.At), `"`+p.Prefix+`".`)
+	return fmt.Sprintf("%s with %s and %s %s restored to %s under the prefix %s", phrase.Count(len(p.topics), "topic"), phrase.Count(offsets, "offset"),
+		phrase.Count(len(p.Groups), "group"), verb, status.TimeText(p.At), `"`+p.Prefix+`".`)
 }
 
 // forking is one partition while its replicas are created.

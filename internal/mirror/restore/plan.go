@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -292,7 +292,7 @@ func (p *plan) warn() {
 
 func (p *plan) warnOf(kind note.Note, names []string, format string) {
 	if len(names) > 0 {
-		p.addWarning(kind, fmt.Sprintf(format, verdict.Names(names)))
+		p.addWarning(kind, fmt.Sprintf(format, phrase.Names(names)))
 	}
 }
 

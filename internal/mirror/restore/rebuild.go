@@ -8,9 +8,9 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -256,7 +256,7 @@ func forkedTopics(image *meta.Image, p *plan) (topics []control.ForkedTopic) {
 }
 
 func (r *rebuild) summary(p *plan, verb string) string {
-	return fmt.Sprintf("%s %s and %s as of %s, from archive %s.", verb, verdict.Count(len(p.topics), "topic"), verdict.Count(len(p.Groups), "group"), status.TimeText(p.At), r.point.Archive)
+	return fmt.Sprintf("%s %s and %s as of %s, from archive %s.", verb, phrase.Count(len(p.topics), "topic"), phrase.Count(len(p.Groups), "group"), status.TimeText(p.At), r.point.Archive)
 }
 
 func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) status.Rebuild {
@@ -284,9 +284,9 @@ func (r *rebuild) report(p *plan, leftOut []string, progress archive.Progress) s
 		out.Topics, out.TotalBytes = append(out.Topics, shown), out.TotalBytes+shown.Bytes
 	}
 	if len(r.earlier) > 0 && !r.RestoreRetention {
-		out.Message = append(out.Message, fmt.Sprintf("Already rebuilt: %s.", verdict.Count(len(r.earlier), "topic")))
+		out.Message = append(out.Message, fmt.Sprintf("Already rebuilt: %s.", phrase.Count(len(r.earlier), "topic")))
 	}
-	switch topics := verdict.Count(len(r.earlier)+len(p.topics), "topic"); {
+	switch topics := phrase.Count(len(r.earlier)+len(p.topics), "topic"); {
 	case r.RestoreRetention && progress.Done:
 		out.Message = append(out.Message, "Turned retention back on for "+topics+". Records that have expired are now deleted.")
 	case r.RestoreRetention:

@@ -8,9 +8,9 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/archive"
@@ -148,7 +148,7 @@ func (c *comparison) addMetadata() {
 	}
 	if len(kept) > 0 {
 		c.out.Warnings = append(c.out.Warnings, "This cluster keeps what it has, although the lost one differed: "+
-			verdict.Names(kept)+".")
+			phrase.Names(kept)+".")
 	}
 }
 

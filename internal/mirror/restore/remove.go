@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -69,7 +69,7 @@ func (s *Service) Discard(ctx context.Context, mirror, prefix string, dryRun boo
 	if dryRun {
 		verb = "This deletes"
 	}
-	return []string{fmt.Sprintf("%s %s and everything written there since: %s.", verb, verdict.Count(len(topics), "restored topic"), verdict.Names(topics))}, nil
+	return []string{fmt.Sprintf("%s %s and everything written there since: %s.", verb, phrase.Count(len(topics), "restored topic"), phrase.Names(topics))}, nil
 }
 
 // ErrNoRestore is matched by the error of a Discard that finds nothing.
@@ -129,7 +129,7 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 		}
 		lines = []string{fmt.Sprintf("Erased the history of topic %s (%d bytes) on every node.", r.Topic, t.Bytes)}
 		if len(partly) > 0 {
-			lines = append(lines, "Deleted records are still on disk in these partitions, because they share a segment with records that remain: "+verdict.Names(partly)+
+			lines = append(lines, "Deleted records are still on disk in these partitions, because they share a segment with records that remain: "+phrase.Names(partly)+
 				". Purge again after that segment has left the log.")
 		}
 	}
@@ -140,7 +140,7 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 		}
 	}
 	if len(copies) > 0 {
-		lines = append(lines, "These restored copies keep their records until you delete them: "+verdict.Names(copies)+".")
+		lines = append(lines, "These restored copies keep their records until you delete them: "+phrase.Names(copies)+".")
 	}
 	if s.d.Archive != nil {
 		lines = append(lines, "The archive keeps the records that it has, and they can be restored from it until `tidemark archive prune` has deleted them.")

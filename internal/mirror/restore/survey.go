@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -150,7 +150,7 @@ func flag(name, value string) string {
 func (s *Service) Announce(n history.Notice) {
 	subject := "at the source"
 	if name := n.Topic + n.Group; name != "" {
-		subject = "to " + verdict.Names([]string{name}) + " at the source"
+		subject = "to " + phrase.Names([]string{name}) + " at the source"
 	}
 	s.d.Emit(status.Event{
 		At: n.At, Mirror: n.Mirror, Kind: "DESTRUCTIVE_CHANGE", Topic: n.Topic, Group: n.Group, From: types.NoOffset, To: types.NoOffset,

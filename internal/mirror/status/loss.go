@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -167,18 +167,18 @@ func (s *LossSum) words(partitions int) string {
 		}
 	}
 	unknown, known := s.Unknown-s.MadeAgain, partitions-s.Unknown-s.SourceDeleted
-	say(s.Damaged > 0, "Disk damage here has destroyed up to %s.", verdict.Count(s.Damaged, "mirrored record"))
+	say(s.Damaged > 0, "Disk damage here has destroyed up to %s.", phrase.Count(s.Damaged, "mirrored record"))
 	say(unknown > 0, "The loss is not known for %d of %d partitions: they are unavailable here, or have not fetched from the source.", unknown, partitions)
-	say(s.MadeAgain > 0, "The source recreated the topics of %s; writes to the new topics are not here and not counted.", verdict.Count(s.MadeAgain, "partition"))
+	say(s.MadeAgain > 0, "The source recreated the topics of %s; writes to the new topics are not here and not counted.", phrase.Count(s.MadeAgain, "partition"))
 	say(s.Records > 0, "At most %d records in %d of %d partitions are missing (transaction markers count too).", s.Records, s.Behind, partitions)
 	say(s.BelowStart > 0, "%d of them are below the log start here.", s.BelowStart)
 	say(s.Records > s.BelowStart && s.Ms == UnknownMs, "Their age is not known.")
 	say(s.Records > s.BelowStart && s.Ms != UnknownMs, "The lag is %s.", SpanText(s.Ms))
 	say(s.Records > 0, "Writes to the source after %s are not counted.", UTC(s.SeenAt))
-	say(known > 0 && s.Records == 0, "%s caught up as of %s (%s earlier); a failover can lose later writes.", verdict.Count(known, "mirrored partition"), UTC(s.SeenAt), SpanText(s.Ms))
+	say(known > 0 && s.Records == 0, "%s caught up as of %s (%s earlier); a failover can lose later writes.", phrase.Count(known, "mirrored partition"), UTC(s.SeenAt), SpanText(s.Ms))
 	say(s.Omitted > 0, "Up to %d older records are left out by the chosen start position or retention.", s.Omitted)
-	say(s.Unchecked > 0, "%s may hold deleted keys or aborted records: the source compacted offsets before they were mirrored.", verdict.Count(s.Unchecked, "partition"))
-	say(s.SourceDeleted > 0, "The source deleted the topics of %s; their copies are kept.", verdict.Count(s.SourceDeleted, "partition"))
+	say(s.Unchecked > 0, "%s may hold deleted keys or aborted records: the source compacted offsets before they were mirrored.", phrase.Count(s.Unchecked, "partition"))
+	say(s.SourceDeleted > 0, "The source deleted the topics of %s; their copies are kept.", phrase.Count(s.SourceDeleted, "partition"))
 	return strings.Join(out, " ")
 }
 

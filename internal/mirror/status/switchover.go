@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -87,5 +87,5 @@ func (st *Status) OnlyAtSourceWarning() []string {
 	if len(st.OnlyAtSource) == 0 {
 		return nil
 	}
-	return []string{"These topics are outside the mirror's filter and stay at the source. Clients that move here lose them, and do not create them automatically: " + verdict.Names(st.OnlyAtSource) + "."}
+	return []string{"These topics are outside the mirror's filter and stay at the source. Clients that move here lose them, and do not create them automatically: " + phrase.Names(st.OnlyAtSource) + "."}
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
 )
@@ -63,9 +63,9 @@ func describe(ctx context.Context, b bucket.Bucket, id string) (string, error) {
 	when := func(at types.Millis) string {
 		return time.UnixMilli(int64(at)).UTC().Format("2006-01-02T15:04:05.000Z")
 	}
-	text := fmt.Sprintf("from %s to %s, with %s", when(ix.Listing.Beginning()), when(p.Time), verdict.Count(len(names), "topic"))
+	text := fmt.Sprintf("from %s to %s, with %s", when(ix.Listing.Beginning()), when(p.Time), phrase.Count(len(names), "topic"))
 	if len(names) > 0 {
-		text += ": " + verdict.Names(names)
+		text += ": " + phrase.Names(names)
 	}
 	return text, nil
 }

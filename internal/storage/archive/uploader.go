@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/standby/restorepoint"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive/bucket"
@@ -373,7 +373,7 @@ func (u *Uploader) send(ctx context.Context) error {
 	}
 	r.postponeCompactions()
 	if r.skipped > 0 {
-		u.o.Logger.Warn("records were deleted before they could be archived", "offsets", r.skipped, "partitions", verdict.Names(r.skippedIn))
+		u.o.Logger.Warn("records were deleted before they could be archived", "offsets", r.skipped, "partitions", phrase.Names(r.skippedIn))
 	}
 	u.report(func(s *Status) {
 		s.Reached, s.Pending, s.From = r.reached, r.pending, cmp.Or(s.From, r.time)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -29,7 +29,7 @@ func (p *Point) Shortfalls() (list []string) {
 	}
 	add := func(text string, names []string) {
 		if len(names) > 0 {
-			list = append(list, text+verdict.Names(names))
+			list = append(list, text+phrase.Names(names))
 		}
 	}
 	add("the archive lacks ", missing)
@@ -60,7 +60,7 @@ func (p *Point) Caveats() (list []string) {
 		}
 	}
 	if len(deleted) > 0 {
-		list = append(list, "the source had deleted or recreated "+verdict.Names(deleted))
+		list = append(list, "the source had deleted or recreated "+phrase.Names(deleted))
 	}
 	return list
 }

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 )
 
 // Need is a permission that an operation, or the mirror after it, uses at Kafka.
@@ -81,7 +81,7 @@ func lockouts(before, after map[acl.Binding]bool, facts Facts) (changes []Change
 		}
 	}
 	for _, principal := range sortedKeys(lost) {
-		text := fmt.Sprintf("%s, unless it is a super user, may lose %s", principal, verdict.Names(slices.Compact(slices.Sorted(slices.Values(lost[principal])))))
+		text := fmt.Sprintf("%s, unless it is a super user, may lose %s", principal, phrase.Names(slices.Compact(slices.Sorted(slices.Values(lost[principal])))))
 		changes = append(changes, Change{Kind: KindACL, Harm: Lockout, Text: text})
 	}
 	return changes

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
@@ -133,7 +133,7 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 	}
 	add := func(kind string, harm Harm, offsets int64, format string) {
 		if offsets > 0 {
-			changes = append(changes, Change{Kind: kind, Harm: harm, Offsets: offsets, Text: fmt.Sprintf(format, verdict.Count(offsets, "offset"))})
+			changes = append(changes, Change{Kind: kind, Harm: harm, Offsets: offsets, Text: fmt.Sprintf(format, phrase.Count(offsets, "offset"))})
 		}
 	}
 	add(KindOlderLeave, OlderRecords, older, "loses %s of older records, which this cluster does not have; they go to the vault")
@@ -193,7 +193,7 @@ func Summary(changes []Change) (lines []string) {
 	}
 	for _, text := range texts {
 		if strings.Join(topics[text], "") != "" {
-			text = verdict.Names(topics[text]) + ": " + text
+			text = phrase.Names(topics[text]) + ": " + text
 		}
 		lines = append(lines, text)
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -59,7 +59,7 @@ func (m *groupMove) changes(at Position, expireAnyway bool) (changes []Change) {
 		if n == 0 {
 			return
 		}
-		c := Change{Kind: KindGroup, Topic: at.Topic, Group: at.Group, Harm: harm, Text: fmt.Sprintf("group %q "+format, at.Group, verdict.Count(n, noun))}
+		c := Change{Kind: KindGroup, Topic: at.Topic, Group: at.Group, Harm: harm, Text: fmt.Sprintf("group %q "+format, at.Group, phrase.Count(n, noun))}
 		if noun == "offset" {
 			c.Offsets = n
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 )
 
 func aclChanges(before, after map[acl.Binding]bool) (changes []Change) {
@@ -71,10 +71,10 @@ func readerChanges(acls map[acl.Binding]bool, original, copied string) (changes 
 		}
 	}
 	if len(undenied) > 0 {
-		changes = append(changes, Change{Kind: KindReaders, Harm: NewReaders, Text: fmt.Sprintf("may be read by %s, whom an ACL denies the original", verdict.Names(undenied))})
+		changes = append(changes, Change{Kind: KindReaders, Harm: NewReaders, Text: fmt.Sprintf("may be read by %s, whom an ACL denies the original", phrase.Names(undenied))})
 	}
 	if len(added) > 0 {
-		changes = append(changes, Change{Kind: KindReaders, Text: fmt.Sprintf("may be read by %s, unlike its original", verdict.Names(added))})
+		changes = append(changes, Change{Kind: KindReaders, Text: fmt.Sprintf("may be read by %s, unlike its original", phrase.Names(added))})
 	}
 	return changes
 }

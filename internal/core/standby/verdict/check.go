@@ -1,5 +1,7 @@
 package verdict
 
+import "tidemark/internal/core/phrase"
+
 import "slices"
 
 // Check says whether applications would work on the standby if the source died now.
@@ -30,7 +32,7 @@ func newCheck(mirror string, v Verdict, notes []Note, accepted []string) Check {
 		case len(of) == 0:
 			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded", Fix: "tidemark mirror describe " + mirror}}
 		case of[0].Level == Pass:
-			for _, n := range of[1:min(len(of), namesShown)] {
+			for _, n := range of[1:min(len(of), phrase.NamesShown)] {
 				of[0].Detail += "; " + n.Detail
 			}
 			of[0].Fix, of = "", of[:1]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -45,7 +46,7 @@ type tally struct {
 
 func (t *tally) add(applies bool, name string, records int64, why string) {
 	if applies {
-		t.names, t.records, t.why = append(t.names, name), t.records+records, cmp.Or(t.why, Brief(why))
+		t.names, t.records, t.why = append(t.names, name), t.records+records, cmp.Or(t.why, phrase.Brief(why))
 	}
 }
 
@@ -80,7 +81,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	}
 	say := func(t tally, level Level, kind Kind, fix, format string, args ...any) {
 		if len(t.names) > 0 {
-			notes = append(notes, Note{Area: Data, Level: level, Kind: kind, Detail: Names(t.names) + ": " + fmt.Sprintf(format, args...), Fix: fix, Summary: t.explained})
+			notes = append(notes, Note{Area: Data, Level: level, Kind: kind, Detail: phrase.Names(t.names) + ": " + fmt.Sprintf(format, args...), Fix: fix, Summary: t.explained})
 		}
 	}
 	status, lagLevel := "tidemark mirror status "+e.Mirror, Pass
@@ -90,16 +91,16 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	say(unavailable, Fail, Missing, "tidemark cluster status", "unavailable here: %s", unavailable.why)
 	say(recreated, Fail, Missing, status, "the source recreated the topic, and the new one is not mirrored")
 	say(damaged, Fail, Missing, "see Damaged records in docs/troubleshooting.md",
-		"up to %s damaged on disk and not copied again yet", Count(damaged.records, "record"))
-	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", Count(below.records, "record"))
-	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", Count(behind.records, "record"), Span(lag), Span(e.RPO))
-	say(undated, Fail, Lagging, status, "up to %s behind, of unknown age (RPO %s)", Count(undated.records, "record"), Span(e.RPO))
-	say(deleting, Pass, Lagging, status, "up to %s deleted at the source and not yet here", Count(deleting.records, "record"))
+		"up to %s damaged on disk and not copied again yet", phrase.Count(damaged.records, "record"))
+	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", phrase.Count(below.records, "record"))
+	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", phrase.Count(behind.records, "record"), phrase.Span(lag), phrase.Span(e.RPO))
+	say(undated, Fail, Lagging, status, "up to %s behind, of unknown age (RPO %s)", phrase.Count(undated.records, "record"), phrase.Span(e.RPO))
+	say(deleting, Pass, Lagging, status, "up to %s deleted at the source and not yet here", phrase.Count(deleting.records, "record"))
 	say(doubted, Fail, Unproven, status, "%s", doubted.why)
 	say(moving, Warn, Unproven, status, "%s", moving.why)
 	say(unchecked, Fail, Unproven, status, "may hold deleted keys or aborted records, because the source compacted offsets before they were mirrored; not compared with the source since")
-	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", Span(age))
-	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", Count(omitted.records, "older record"))
+	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", phrase.Span(age))
+	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", phrase.Count(omitted.records, "older record"))
 	if len(e.Partitions) == 0 && e.Kept > 0 {
 		return []Note{{Area: Data, Level: Pass, Detail: "the source has deleted every mirrored topic"}}, asOf
 	}
@@ -107,7 +108,7 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 		return []Note{{Area: Data, Level: Fail, Kind: Unproven, Detail: "no partition is mirrored", Fix: "tidemark mirror describe " + e.Mirror}}, types.NoTimestamp
 	}
 	if len(notes) == 0 {
-		notes = []Note{{Area: Data, Level: Pass, Detail: fmt.Sprintf("%s caught up as of %s ago (RPO %s)", Count(len(e.Partitions), "partition"), Span(age), Span(e.RPO))}}
+		notes = []Note{{Area: Data, Level: Pass, Detail: fmt.Sprintf("%s caught up as of %s ago (RPO %s)", phrase.Count(len(e.Partitions), "partition"), phrase.Span(age), phrase.Span(e.RPO))}}
 	}
 	return notes, asOf
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -96,16 +97,16 @@ func (e Evidence) sync(area Area) ([]Note, types.Millis) {
 		}
 		found, asOf = true, min(asOf, cmp.Or(s.Began, s.LastSuccess))
 		if s.Error != "" {
-			why = "the last sync failed: " + Brief(s.Error)
+			why = "the last sync failed: " + phrase.Brief(s.Error)
 		} else if s.LastSuccess > 0 && e.At-s.LastSuccess > s.MaxAge {
-			why = cmp.Or(why, "the last sync is "+Span(e.At-s.LastSuccess)+" old")
+			why = cmp.Or(why, "the last sync is "+phrase.Span(e.At-s.LastSuccess)+" old")
 		}
 	}
 	if !found || asOf <= 0 {
 		asOf, why = types.NoTimestamp, cmp.Or(why, "no sync has succeeded since the node started")
 	}
 	if why == "" {
-		return []Note{{Area: area, Level: Pass, Detail: fmt.Sprintf("synced %s ago", Span(e.At-asOf))}}, asOf
+		return []Note{{Area: area, Level: Pass, Detail: fmt.Sprintf("synced %s ago", phrase.Span(e.At-asOf))}}, asOf
 	}
 	return []Note{{Area: area, Level: Fail, Kind: Unproven, Detail: why, Fix: "tidemark mirror describe " + e.Mirror}}, asOf
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
@@ -46,12 +47,12 @@ func (set *Set) noteBlockedReads() {
 	var notes []verdict.Note
 	if denied = slices.Compact(denied); len(denied) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Fail,
-			Detail: fmt.Sprintf("%s lacks READ on %s: %s", cfg.Principal(), verdict.Count(len(denied), "topic"), verdict.Names(denied)),
+			Detail: fmt.Sprintf("%s lacks READ on %s: %s", cfg.Principal(), phrase.Count(len(denied), "topic"), phrase.Names(denied)),
 			Fix:    cfg.GrantCommand("Read", source.Denied("topic", denied))})
 	}
 	if len(throttled) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Data, Level: verdict.Warn,
-			Detail: "a client quota at the source is throttling " + verdict.Names(throttled),
+			Detail: "a client quota at the source is throttling " + phrase.Names(throttled),
 			Fix:    fmt.Sprintf("raise consumer_byte_rate or request_percentage for %s or client id %s with kafka-configs.sh", cfg.Principal(), cfg.ClientID)})
 	}
 	set.link.Health.Note(syncReads, notes)

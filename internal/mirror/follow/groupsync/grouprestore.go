@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -52,7 +52,7 @@ func (g *Syncer) RestoreGroups(ctx context.Context) error {
 		return nil
 	}
 	if len(missing) > 0 {
-		return errors.Join(fmt.Errorf("no coordinator has restored the offsets of %s yet", verdict.Names(slices.Collect(maps.Keys(missing)))), err)
+		return errors.Join(fmt.Errorf("no coordinator has restored the offsets of %s yet", phrase.Names(slices.Collect(maps.Keys(missing)))), err)
 	}
 	return g.link.Update(ctx, g.link.Name, func(rec *meta.MirrorRecord) error {
 		if rec.Cut == nil || rec.Cut.ID != cut.ID || rec.Cut.Groups.Restored {
@@ -61,7 +61,7 @@ func (g *Syncer) RestoreGroups(ctx context.Context) error {
 		next := *rec.Cut
 		if next.Groups.Restored = true; len(inUse) > 0 {
 			next.Groups.Warnings = append(slices.Clone(next.Groups.Warnings),
-				"Groups at risk: "+verdict.Names(inUse)+". They already have members here, so their offsets were not restored.")
+				"Groups at risk: "+phrase.Names(inUse)+". They already have members here, so their offsets were not restored.")
 			next.Groups.Offsets = maps.Clone(next.Groups.Offsets)
 			for _, group := range inUse {
 				delete(next.Groups.Offsets, group)

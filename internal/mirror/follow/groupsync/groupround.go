@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
@@ -59,7 +60,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	}
 	r.fail(g.settleDoubts(ctx))
 	if len(r.withheld) > 0 {
-		r.fail(fmt.Errorf("cannot confirm that the source still has the mirrored log of %s", verdict.Names(r.withheld)))
+		r.fail(fmt.Errorf("cannot confirm that the source still has the mirrored log of %s", phrase.Names(r.withheld)))
 	}
 	g.link.Health.Note(host.SyncGroups, r.report())
 	if len(r.faults) == 0 {
@@ -147,10 +148,10 @@ func (r *groupRound) copyGroups(ctx context.Context, names []string, fetch func(
 
 func (r *groupRound) report() []verdict.Note {
 	notes := []verdict.Note{{Area: verdict.Groups, Level: verdict.Pass,
-		Detail: fmt.Sprintf("%s visible to the mirror's user, %d filtered out, %d denied", verdict.Count(r.visible, "group"), len(r.filtered), len(r.denied))}}
+		Detail: fmt.Sprintf("%s visible to the mirror's user, %d filtered out, %d denied", phrase.Count(r.visible, "group"), len(r.filtered), len(r.denied))}}
 	add := func(names []string, area verdict.Area, level verdict.Level, detail, fix string) {
 		if len(names) > 0 {
-			notes = append(notes, verdict.Note{Area: area, Level: level, Detail: detail + ": " + verdict.Names(names), Fix: fix})
+			notes = append(notes, verdict.Note{Area: area, Level: level, Detail: detail + ": " + phrase.Names(names), Fix: fix})
 		}
 	}
 	add(r.filtered, verdict.Groups, verdict.Warn, "the mirror's group filter leaves out", "tidemark mirror alter "+r.link.Name+" --groups '.*'")

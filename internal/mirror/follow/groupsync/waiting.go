@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -34,7 +35,7 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 	}
 	slices.Sort(names)
 	return []verdict.Note{{Area: verdict.Groups, Level: verdict.Pass, Kind: verdict.Lagging,
-		Detail: "offsets wait for their records to be mirrored: " + verdict.Names(names)}}
+		Detail: "offsets wait for their records to be mirrored: " + phrase.Names(names)}}
 }
 
 // storedWaiting returns the source's offsets that the coordinator has stored as waiting on the promoted partitions,

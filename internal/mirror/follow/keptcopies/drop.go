@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -62,7 +62,7 @@ func (j Job) Run(ctx context.Context, req status.RemovalRequest) (status.Removal
 			skipped = append(skipped, name)
 			continue
 		}
-		detail := fmt.Sprintf("%s, topic id %s", verdict.Count(int(t.Record.Partitions), "partition"), t.ID)
+		detail := fmt.Sprintf("%s, topic id %s", phrase.Count(int(t.Record.Partitions), "partition"), t.ID)
 		if at != nil {
 			detail += "; the source has a new topic of this name"
 		}
@@ -75,7 +75,7 @@ func (j Job) Run(ctx context.Context, req status.RemovalRequest) (status.Removal
 	}
 	out, err := req.Planned(items)
 	if len(skipped) > 0 {
-		out.Message = []string{"Left out, because the source has recreated them or has lost its state: " + verdict.Names(skipped) + ". Name each with --topic to drop it."}
+		out.Message = []string{"Left out, because the source has recreated them or has lost its state: " + phrase.Names(skipped) + ". Name each with --topic to drop it."}
 	}
 	if err != nil || req.DryRun {
 		return out, err

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
@@ -90,8 +91,8 @@ func (syncer *Syncer) bootstrapNotes(err error) []verdict.Note {
 		return []verdict.Note{{Area: verdict.Permissions, Level: verdict.Fail,
 			Fix: "tidemark mirror alter " + syncer.link.Name + " --source-config FILE",
 			Detail: "new connections to the source are rejected, so mirroring stops when the open ones end: " +
-				verdict.Brief(err.Error())}}
+				phrase.Brief(err.Error())}}
 	}
 	return []verdict.Note{{Area: verdict.Listeners, Level: verdict.Warn, Fix: "tidemark mirror alter " + syncer.link.Name + " --source HOST:PORT",
-		Detail: "no configured address of the source responds, so the mirror relies on brokers that it has learned: " + verdict.Brief(err.Error())}}
+		Detail: "no configured address of the source responds, so the mirror relies on brokers that it has learned: " + phrase.Brief(err.Error())}}
 }

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
@@ -138,12 +139,12 @@ func quotaNote(image *meta.Image, wanted map[meta.Entity]map[string]string, unsu
 			differing++
 		}
 	}
-	note := verdict.Note{Level: verdict.Pass, Detail: verdict.Count(len(wanted)-differing, "client quota") + " copied"}
+	note := verdict.Note{Level: verdict.Pass, Detail: phrase.Count(len(wanted)-differing, "client quota") + " copied"}
 	if differing > 0 {
 		note.Level, note.Detail = verdict.Warn, fmt.Sprintf("%s; %d overridden here", note.Detail, differing)
 	}
 	if len(unsupported) > 0 {
-		note.Level, note.Detail = verdict.Warn, note.Detail+"; not enforced here: "+verdict.Names(unsupported)
+		note.Level, note.Detail = verdict.Warn, note.Detail+"; not enforced here: "+phrase.Names(unsupported)
 	}
 	return note
 }

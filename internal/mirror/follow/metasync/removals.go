@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/eventlog"
@@ -92,12 +93,12 @@ func (kind removalKind) heldText(items []string) string {
 	if len(items) == 0 {
 		return "the source appears to have lost " + kind.noun + "s, which stay in force here"
 	}
-	return fmt.Sprintf("the source appears to have lost %s; still in force here: %s", verdict.Count(len(items), kind.noun), verdict.Names(items))
+	return fmt.Sprintf("the source appears to have lost %s; still in force here: %s", phrase.Count(len(items), kind.noun), phrase.Names(items))
 }
 
 // removed records that a sync has removed an item. topic may be empty.
 func (syncer *Syncer) removed(kind removalKind, topic, item string) {
-	syncer.emit(eventlog.SyncRemoved, topic, "removed "+kind.noun+": "+verdict.Brief(item))
+	syncer.emit(eventlog.SyncRemoved, topic, "removed "+kind.noun+": "+phrase.Brief(item))
 }
 
 // LossNotes reports what the source appears to have lost.
@@ -105,7 +106,7 @@ func (syncer *Syncer) LossNotes() (notes []verdict.Note) {
 	accept := "if that was intended, run tidemark mirror accept-removals " + syncer.link.Name
 	if lost := syncer.unacceptedTopics(); len(lost) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "fail over; or, " + accept,
-			Detail: "the source appears to have lost its state: all its topics disappeared at once, including " + verdict.Names(lost)})
+			Detail: "the source appears to have lost its state: all its topics disappeared at once, including " + phrase.Names(lost)})
 	}
 	for _, kind := range removalKinds {
 		if held := syncer.guards.held(kind); len(held) > 0 || syncer.isRecorded(kind) {

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -66,20 +67,20 @@ func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []ve
 			unlisted = append(unlisted, t.Name)
 		}
 	}
-	notes := []verdict.Note{{Area: verdict.Topics, Level: verdict.Pass, Detail: verdict.Count(visible, "topic") + " visible at the source"}}
+	notes := []verdict.Note{{Area: verdict.Topics, Level: verdict.Pass, Detail: phrase.Count(visible, "topic") + " visible at the source"}}
 	if visible == 0 {
 		notes[0].Level = verdict.Warn
 	}
 	if len(platform) > 0 {
-		notes[0].Detail += "; left out as the platform's own: " + verdict.Names(platform)
+		notes[0].Detail += "; left out as the platform's own: " + phrase.Names(platform)
 	}
 	if len(filtered) > 0 {
 		notes[0].Level, notes[0].Kind, notes[0].Fix = verdict.Warn, verdict.Chosen, "tidemark mirror alter "+mirror+" --topics RE --exclude RE"
-		notes[0].Detail += "; left out by the mirror's filter: " + verdict.Names(filtered)
+		notes[0].Detail += "; left out by the mirror's filter: " + phrase.Names(filtered)
 	}
 	notes = append(notes, inspect.StateTopics(mirror, filtered)...)
 	if len(unlisted) > 0 {
-		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "the source lists no partitions for " + verdict.Names(unlisted)})
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "the source lists no partitions for " + phrase.Names(unlisted)})
 	}
 	return notes
 }
@@ -99,11 +100,11 @@ func (syncer *Syncer) MissingTopics(image *meta.Image) (notes []verdict.Note) {
 		cfg := syncer.link.Client.Config()
 		fix := cfg.GrantCommand("DescribeConfigs", source.Denied("topic", denied))
 		notes = append(notes,
-			verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: verdict.Names(denied) + ": not mirrored: the source denies reading the topic's configs", Fix: fix},
-			verdict.Note{Area: verdict.Permissions, Level: verdict.Fail, Detail: fmt.Sprintf("%s needs DESCRIBE_CONFIGS on %s", cfg.Principal(), verdict.Names(denied)), Fix: fix})
+			verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: phrase.Names(denied) + ": not mirrored: the source denies reading the topic's configs", Fix: fix},
+			verdict.Note{Area: verdict.Permissions, Level: verdict.Fail, Detail: fmt.Sprintf("%s needs DESCRIBE_CONFIGS on %s", cfg.Principal(), phrase.Names(denied)), Fix: fix})
 	}
 	if len(others) > 0 {
-		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: verdict.Names(others) + ": not mirrored: " + verdict.Brief(cause.Error()), Fix: "tidemark mirror describe " + syncer.link.Name})
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: phrase.Names(others) + ": not mirrored: " + phrase.Brief(cause.Error()), Fix: "tidemark mirror describe " + syncer.link.Name})
 	}
 	return notes
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
@@ -37,10 +38,10 @@ func (d aclDifference) notes() []verdict.Note {
 	switch {
 	case d.unenforced:
 		note.Level, note.ID, note.Fix = verdict.Fail, "acls-not-enforced", "restart each node with --set authorizer=acl"
-		note.Detail = verdict.Count(d.copied, "ACL") + " copied from the source but not enforced here"
+		note.Detail = phrase.Count(d.copied, "ACL") + " copied from the source but not enforced here"
 	case d.unknown > 0:
 		note.Level, note.Fix = verdict.Warn, "compare the output of kafka-acls.sh --list on both clusters"
-		note.Detail = verdict.Count(d.unknown, "ACL") + " of an unknown kind not copied"
+		note.Detail = phrase.Count(d.unknown, "ACL") + " of an unknown kind not copied"
 	}
 	return []verdict.Note{note}
 }
@@ -66,7 +67,7 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "every SCRAM user of the source has a credential here"}
 	switch {
 	case len(missing) > 0:
-		note.Level, note.Detail = verdict.Fail, "no credential here for "+verdict.Names(missing)
+		note.Level, note.Detail = verdict.Fail, "no credential here for "+phrase.Names(missing)
 		note.Fix = "tidemark user add USER, with the password it has at the source, or tidemark user import"
 		note.ID = verdict.IDAbout("missing-users", missing...)
 	case credentials == 0 && usesScram(cfg):
@@ -78,11 +79,11 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 	}
 	if len(onlyHere) > 0 && credentials > 0 {
 		return []verdict.Note{note, {Area: verdict.Users, Level: verdict.Warn, ID: verdict.IDAbout("extra-users", onlyHere...),
-			Detail: "deleted at the source, or never there, but able to authenticate here: " + verdict.Names(onlyHere),
+			Detail: "deleted at the source, or never there, but able to authenticate here: " + phrase.Names(onlyHere),
 			Fix:    "tidemark user remove USER"}}
 	}
 	if len(onlyHere) > 0 {
-		note.Detail += "; not SCRAM users at the source, but able to authenticate here: " + verdict.Names(onlyHere)
+		note.Detail += "; not SCRAM users at the source, but able to authenticate here: " + phrase.Names(onlyHere)
 	}
 	return []verdict.Note{note}
 }

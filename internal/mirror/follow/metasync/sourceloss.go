@@ -10,8 +10,8 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
@@ -125,7 +125,7 @@ func (syncer *Syncer) beginLoss(vanished, listed sourceloss.Topics) {
 		}
 	}
 	if lost := syncer.lostTopics(loss, listed); len(lost) > 0 && link.UnsavedLoss.CompareAndSwap(nil, loss) {
-		syncer.emit(eventlog.SourceStateLost, "", fmt.Sprintf("all topics disappeared from the source at once (%s); nothing is removed here", verdict.Names(lost)))
+		syncer.emit(eventlog.SourceStateLost, "", fmt.Sprintf("all topics disappeared from the source at once (%s); nothing is removed here", phrase.Names(lost)))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 )
 
@@ -22,7 +23,7 @@ func Notes(results map[string]Result) []verdict.Note {
 	for _, text := range slices.Sorted(maps.Keys(topics)) {
 		note := verdict.Note{
 			Area: verdict.Settings, Level: verdict.Warn, ID: "topic-" + keys[text],
-			Detail: fmt.Sprintf("%s: %s", verdict.Names(topics[text]), text),
+			Detail: fmt.Sprintf("%s: %s", phrase.Names(topics[text]), text),
 			Fix:    "give both clusters the same value, or accept this finding",
 		}
 		if IsRetention(keys[text]) {

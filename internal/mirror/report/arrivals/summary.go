@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/clients"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
@@ -123,7 +123,7 @@ func advise(r status.Arrivals, there atSource) []string {
 	case len(topics) == 0:
 		return lines
 	}
-	lines = append(lines, "The source has acknowledged writes since the failover, and this cluster does not have them: "+verdict.Names(topics)+".")
+	lines = append(lines, "The source has acknowledged writes since the failover, and this cluster does not have them: "+phrase.Names(topics)+".")
 	switch {
 	case there.tidemark:
 		return append(lines, "Stop them with a failback on that cluster, which saves them in its vault.")

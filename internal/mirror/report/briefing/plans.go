@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/verdict"
@@ -43,7 +44,7 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 		}
 		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
 	}
-	what := fmt.Sprintf("copies %s of %s to Kafka", verdict.Count(records, "record"), verdict.Count(len(p.Topics), "topic"))
+	what := fmt.Sprintf("copies %s of %s to Kafka", phrase.Count(records, "record"), phrase.Count(len(p.Topics), "topic"))
 	if p.Resumes || len(p.Topics) == 0 {
 		what = "returns the topics to Kafka"
 	}
@@ -76,8 +77,8 @@ func SourceRestorePlan(p status.SourceRestorePlan) []note.Note {
 	what, shown := "restores the state of "+status.TimeText(p.At), changesShown
 	switch {
 	case len(p.Topics) > 0:
-		what, shown = fmt.Sprintf("restores %s of %s as of %s", verdict.Count(offsets, "offset"),
-			verdict.Count(len(p.Topics), "topic"), status.TimeText(p.At)), 1
+		what, shown = fmt.Sprintf("restores %s of %s as of %s", phrase.Count(offsets, "offset"),
+			phrase.Count(len(p.Topics), "topic"), status.TimeText(p.At)), 1
 	case p.At == 0:
 		what = "turns retention and compaction back on"
 	}
@@ -157,12 +158,12 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 	}
 	for _, kind := range slices.Sorted(maps.Keys(topics)) {
 		notes = append(notes,
-			note.Loss.Of(kind).Says(lossTexts[kind], verdict.Count(offsets[kind], "offset")).About(topics[kind]...))
+			note.Loss.Of(kind).Says(lossTexts[kind], phrase.Count(offsets[kind], "offset")).About(topics[kind]...))
 	}
 	lines := outcome.Summary(others)
 	if more := len(lines) - shown; more > 0 {
 		lines = lines[:shown]
-		lines[shown-1] += fmt.Sprintf(" (and %s)", verdict.Count(more, "more lasting change"))
+		lines[shown-1] += fmt.Sprintf(" (and %s)", phrase.Count(more, "more lasting change"))
 	}
 	return append(notes, note.Outcome.Of("").For(lines...)...)
 }
@@ -194,11 +195,11 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 	state := func(s sum, n note.Note, verb string) {
 		topics := slices.Compact(slices.Sorted(slices.Values(s.topics)))
 		if len(topics) > 2 {
-			topics = []string{verdict.Count(len(topics), "topic")}
+			topics = []string{phrase.Count(len(topics), "topic")}
 		}
 		if s.records > 0 {
-			notes = append(notes, n.Says("These groups %s %s of %s", verb, verdict.Count(s.records, "record"),
-				verdict.Names(topics)).About(s.groups...))
+			notes = append(notes, n.Says("These groups %s %s of %s", verb, phrase.Count(s.records, "record"),
+				phrase.Names(topics)).About(s.groups...))
 		}
 	}
 	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay deliver them."), "will never read")

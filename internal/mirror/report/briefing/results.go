@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 )
@@ -125,7 +125,7 @@ func Rebuild(r status.Rebuild) []note.Note {
 	}
 	if len(topics) > 0 {
 		notes = append(notes,
-			note.Outcome.Of("topics").Says("The topics have %s", verdict.Count(offsets, "offset")).About(topics...))
+			note.Outcome.Of("topics").Says("The topics have %s", phrase.Count(offsets, "offset")).About(topics...))
 	}
 	for _, n := range changes(r.Difference, nil, 1) {
 		n.Text = "Once retention is on: " + n.Text

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
@@ -84,7 +85,7 @@ func (a Access) Compare(here Standby) (notes []verdict.Note) {
 	fail := func(id string, subjects []string, detail, fix string) {
 		if len(subjects) > 0 {
 			notes = append(notes, verdict.Note{
-				Area: verdict.ACLs, Level: verdict.Fail, ID: id, Detail: detail + verdict.Names(subjects), Fix: fix,
+				Area: verdict.ACLs, Level: verdict.Fail, ID: id, Detail: detail + phrase.Names(subjects), Fix: fix,
 			})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
@@ -51,7 +52,7 @@ func closedTopics(ctx context.Context, c Client, entries []source.ACL, scope Sco
 		}
 		notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden,
 			Detail: "other users' ACLs hide these " + what + " from " + c.Config().Principal() + ": " +
-				verdict.Names(denied[pattern]),
+				phrase.Names(denied[pattern]),
 			Fix: c.Config().GrantCommand("Read --operation DescribeConfigs", on)})
 	}
 	return notes, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/config"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
@@ -89,7 +90,7 @@ func Disks(node types.BrokerID, disks []Disk, backlog int64) (notes []verdict.No
 			Detail: fmt.Sprintf("node %d has %d MiB free for %d MiB of logs and %d MiB still to mirror", node, d.Free>>20, d.Used>>20, backlog>>20)}
 		switch {
 		case d.Fault != nil:
-			n.Level, n.Detail = verdict.Fail, fmt.Sprintf("node %d: %s", node, verdict.Brief(d.Fault.Error()))
+			n.Level, n.Detail = verdict.Fail, fmt.Sprintf("node %d: %s", node, phrase.Brief(d.Fault.Error()))
 		case left < freeLeast:
 			n.Level = verdict.Fail
 		case left >= max(freeLow, d.Used/5):

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 )
 
@@ -45,7 +46,7 @@ func Rights(node *config.Broker, image *meta.Image, mirrorUser string) []verdict
 	names := slices.Collect(maps.Keys(without))
 	return []verdict.Note{{Area: verdict.Users, Level: verdict.Warn, Fix: superUsersFix,
 		ID:     verdict.IDAbout("no-rights", names...),
-		Detail: "no ACL allows these users anything, and they are not super users here: " + verdict.Names(names)}}
+		Detail: "no ACL allows these users anything, and they are not super users here: " + phrase.Names(names)}}
 }
 
 // superUsers reports a source that has super users when this node has none. That also covers

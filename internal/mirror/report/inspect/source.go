@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
@@ -111,7 +112,7 @@ func topicNotes(cfg *source.Config, md *source.Metadata, names []string) (notes 
 		switch prefix := strings.TrimSuffix(t.Name, probeSuffix); {
 		case named && denied:
 			notes = append(notes, verdict.Note{Area: verdict.Permissions, Level: verdict.Fail, Kind: verdict.Missing,
-				Detail: fmt.Sprintf("%s may not describe topic %s, which --topics names", cfg.Principal(), verdict.Names([]string{t.Name})), Fix: cfg.GrantCommand("Read", source.TopicResource(t.Name))})
+				Detail: fmt.Sprintf("%s may not describe topic %s, which --topics names", cfg.Principal(), phrase.Names([]string{t.Name})), Fix: cfg.GrantCommand("Read", source.TopicResource(t.Name))})
 		case named && t.Code == errcode.UnknownTopicOrPartition:
 			absent = append(absent, t.Name)
 		case denied:
@@ -124,7 +125,7 @@ func topicNotes(cfg *source.Config, md *source.Metadata, names []string) (notes 
 		}
 	}
 	if len(absent) > 0 {
-		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Detail: "named in --topics but not found at the source: " + verdict.Names(absent)})
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Detail: "named in --topics but not found at the source: " + phrase.Names(absent)})
 	}
 	return notes
 }
@@ -142,7 +143,7 @@ func denials(cfg *source.Config, entries []source.ACL, scope Scope) []verdict.No
 		return nil
 	}
 	return []verdict.Note{{Area: verdict.Permissions, Level: verdict.Warn, Kind: verdict.Hidden,
-		Detail: fmt.Sprintf("DENY ACLs hide these topics or prefixes from %s: %s", cfg.Principal(), verdict.Names(hidden)), Fix: "remove those ACLs, or add the topics to --exclude"}}
+		Detail: fmt.Sprintf("DENY ACLs hide these topics or prefixes from %s: %s", cfg.Principal(), phrase.Names(hidden)), Fix: "remove those ACLs, or add the topics to --exclude"}}
 }
 
 // features reports what the source offers its clients and this node does not.
@@ -160,7 +161,7 @@ func features(c Client, broker brokerConfig, node *config.Broker) (notes []verdi
 			c.Config().Principal()+" may not read the cluster's configs",
 			c.Config().GrantCommand("DescribeConfigs", source.ClusterResource))
 	case err != nil:
-		warn("settings-unknown", "not fully checked: "+verdict.Brief(err.Error()), "")
+		warn("settings-unknown", "not fully checked: "+phrase.Brief(err.Error()), "")
 	case len(notes) == 0:
 		notes = []verdict.Note{{Area: verdict.Features, Level: verdict.Pass,
 			Detail: "no delegation tokens, other SASL mechanisms or higher limits at the source"}}
@@ -177,7 +178,7 @@ func unserved(settings map[string]string, node *config.Broker) []string {
 		if strings.HasSuffix(key, "sasl.enabled.mechanisms") && !isOfControllerListener(settings, key) {
 			for _, mechanism := range strings.Fields(strings.ReplaceAll(value, ",", " ")) {
 				if !slices.ContainsFunc(node.Listeners, func(l config.Listener) bool { return slices.Contains(node.Mechanisms(l.Name), mechanism) }) {
-					found["SASL/"+verdict.Brief(mechanism)] = true
+					found["SASL/"+phrase.Brief(mechanism)] = true
 				}
 			}
 		}

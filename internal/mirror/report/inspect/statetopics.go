@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 )
 
@@ -22,7 +23,7 @@ func StateTopics(mirror string, filtered []string) (notes []verdict.Note) {
 	for _, kind := range stateTopics {
 		if names := slices.DeleteFunc(slices.Clone(filtered), func(name string) bool { return !kind.name.MatchString(name) }); len(names) > 0 {
 			notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Kind: verdict.Chosen, Fix: "tidemark mirror alter " + mirror + " --topics RE --exclude RE",
-				Detail: "after a failover, " + kind.loss + ": the mirror's filter leaves out " + verdict.Names(names)})
+				Detail: "after a failover, " + kind.loss + ": the mirror's filter leaves out " + phrase.Names(names)})
 		}
 	}
 	return notes

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/metasync"
@@ -149,20 +150,20 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	}
 	if r != nil && silent > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Groups, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "tidemark cluster status",
-			Detail: verdict.Count(silent, "broker") + " here did not report (unreachable, or an older version)"})
+			Detail: phrase.Count(silent, "broker") + " here did not report (unreachable, or an older version)"})
 	}
 	if len(deleted) > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn,
 			Fix:    fmt.Sprintf("to restore them, see `tidemark mirror history %s`; if the deletion was intended, run `tidemark mirror drop-kept %[1]s`", st.Mirror),
-			Detail: "deleted at the source and kept here: " + verdict.Names(deleted)})
+			Detail: "deleted at the source and kept here: " + phrase.Names(deleted)})
 	}
 	if onlyAtSource > 0 && st.State == status.StateStopped {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Summary: true, Fix: "tidemark mirror status " + st.Mirror,
-			Detail: "the old source has up to " + verdict.Count(onlyAtSource, "record") + " that were not mirrored"})
+			Detail: "the old source has up to " + phrase.Count(onlyAtSource, "record") + " that were not mirrored"})
 	}
 	if v := st.Verified; v != nil && v.Different > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,
-			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), verdict.Count(v.Different, "partition"))})
+			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), phrase.Count(v.Different, "partition"))})
 	}
 	e.Notes = append(e.Notes, replicationNotes(image, st.Partitions)...)
 	e.Notes = append(e.Notes, restoreNotes(image, st)...)

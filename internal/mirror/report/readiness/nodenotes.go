@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/health"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/inspect"
@@ -49,7 +50,7 @@ func (c *Collector) advertisedNames() []verdict.Note {
 		return nil
 	}
 	return []verdict.Note{{Area: verdict.Certificates, Level: verdict.Fail, ID: "advertised-name",
-		Detail: fmt.Sprintf("node %d advertises %s, for which its certificate is not valid", me.ID, verdict.Names(hosts)),
+		Detail: fmt.Sprintf("node %d advertises %s, for which its certificate is not valid", me.ID, phrase.Names(hosts)),
 		Fix:    "add that name to the certificate, or correct advertised.listeners"}}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -36,7 +37,7 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 	say := func(topics []string, level verdict.Level, id, detail, fix string) {
 		if len(topics) > 0 {
 			notes = append(notes, verdict.Note{
-				Area: verdict.Replication, Level: level, ID: id, Detail: verdict.Names(topics) + ": " + detail, Fix: fix,
+				Area: verdict.Replication, Level: level, ID: id, Detail: phrase.Names(topics) + ": " + detail, Fix: fix,
 			})
 		}
 	}
@@ -70,7 +71,7 @@ func uncheckedFollowers(node host.Node, mirror string) []verdict.Note {
 		return nil
 	}
 	note := verdict.Note{Area: verdict.Replication, Level: verdict.Warn, Fix: "wait; that node's log has the cause if this persists",
-		Detail: fmt.Sprintf("%s: the replica on node %d has copied compaction gaps and has not been compared with its leader yet", verdict.Names(names), node.NodeID())}
+		Detail: fmt.Sprintf("%s: the replica on node %d has copied compaction gaps and has not been compared with its leader yet", phrase.Names(names), node.NodeID())}
 	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
 		note.Fix = "tidemark cluster upgrade"
 	}
@@ -88,5 +89,5 @@ func stoppedNodes(image *meta.Image) string {
 	if len(down) == 0 {
 		return ""
 	}
-	return "; " + verdict.Names(down)
+	return "; " + phrase.Names(down)
 }

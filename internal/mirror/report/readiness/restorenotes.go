@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -34,25 +35,25 @@ func restoreNotes(image *meta.Image, st *status.Status) (notes []verdict.Note) {
 			fix += " --topic=" + name
 		}
 		notes = append(notes, verdict.Note{Area: verdict.Producers, Level: verdict.Fail, Fix: fix,
-			Detail: verdict.Names(frozen) + ": the source rejects every write, because a restore's temporary max.message.bytes is in force"})
+			Detail: phrase.Names(frozen) + ": the source rejects every write, because a restore's temporary max.message.bytes is in force"})
 	}
 	unfinished := writeback.Unfinished(e.Record.SourceRestore)
 	atRisk := slices.DeleteFunc(writeback.AtRisk(unfinished), func(name string) bool { return slices.Contains(frozen, name) })
 	if len(atRisk) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
-			Detail: verdict.Names(atRisk) + ": Kafka's next restart may bring back settings of the topics that a restore replaced, and reject every write"})
+			Detail: phrase.Names(atRisk) + ": Kafka's next restart may bring back settings of the topics that a restore replaced, and reject every write"})
 	}
 	reverted, keys := revertedSettings(image, unfinished)
 	if len(reverted) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
 			Detail: fmt.Sprintf("%s: somebody, perhaps a topic operator, has changed %s since a restore, "+
 				"so the source may delete restored records",
-				verdict.Names(reverted), verdict.Names(keys))})
+				phrase.Names(reverted), phrase.Names(keys))})
 	}
 	waiting := slices.DeleteFunc(writeback.Waiting(unfinished), func(name string) bool { return slices.Contains(reverted, name) })
 	if len(waiting) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
-			Detail: verdict.Names(waiting) + ": retention or compaction has been off since a restore"})
+			Detail: phrase.Names(waiting) + ": retention or compaction has been off since a restore"})
 	}
 	return notes
 }

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
@@ -26,7 +27,7 @@ func (f Facts) causes(sourceAway bool) []status.Cause {
 		}
 	}
 	if len(list) == 0 && (!sourceAway || st.State == status.StateStopping) {
-		add(verdict.Fail, "mirror", verdict.Brief(st.Reason))
+		add(verdict.Fail, "mirror", phrase.Brief(st.Reason))
 	}
 	if f.SourceFenced {
 		add(verdict.Fail, "fence", f.oldSource().FenceFault)
@@ -58,7 +59,7 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 		if !seen {
 			at, index[code] = min(len(list), causesMax), min(len(list), causesMax)
 			if len(list) <= causesMax { // the last one also counts the remaining kinds
-				list = append(list, status.Cause{Level: verdict.Warn, Subject: fmt.Sprintf("%s-%d", p.Topic, p.Partition), Detail: verdict.Brief(text), Fix: f.wayOut(p, code)})
+				list = append(list, status.Cause{Level: verdict.Warn, Subject: fmt.Sprintf("%s-%d", p.Topic, p.Partition), Detail: phrase.Brief(text), Fix: f.wayOut(p, code)})
 			}
 		}
 		c := &list[at]

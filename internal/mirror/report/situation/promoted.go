@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
@@ -27,7 +28,7 @@ func (f Facts) promoted() status.Situation {
 			Next: "If the other cluster has taken over, become its mirror.", Command: f.command("failback"), Operations: []string{opFailback}, Suggested: opFailback}
 	case st.State == status.StateStopping || st.State == status.StateStopped && writable < all:
 		s.State, s.Level = status.SituationFailingOver, verdict.Fail
-		s.Happening, s.Risk = fmt.Sprintf("Only %d of %s are writable", writable, verdict.Count(all, "partition")), "Clients cannot write to the others."
+		s.Happening, s.Risk = fmt.Sprintf("Only %d of %s are writable", writable, phrase.Count(all, "partition")), "Clients cannot write to the others."
 		s.Next, s.Command = "Fix the causes below, then repeat the failover.", f.command("failover")
 		s.Operations, s.Suggested = []string{opFailover}, opFailover
 	case source.Source == "" && f.count(hasSplitBrain) == 0:
@@ -100,14 +101,14 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 		s.Operations = append(s.Operations, opRollback, opFailback, opFence)
 	}
 	if l := f.Status.Loss; s.OnlyAtSource > 0 {
-		s.Risk = fmt.Sprintf("The old source had up to %s that are not here, and is unavailable again.", verdict.Count(s.OnlyAtSource, "record"))
+		s.Risk = fmt.Sprintf("The old source had up to %s that are not here, and is unavailable again.", phrase.Count(s.OnlyAtSource, "record"))
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
 	} else if l != nil {
 		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing, counting any transaction markers.",
 			counted(l.Records, "record", "is", "are")),
-			when(l.Unknown > 0, "The loss is not known for %s.", verdict.Count(l.Unknown, "partition")),
-			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", verdict.Count(l.Unchecked, "partition")),
+			when(l.Unknown > 0, "The loss is not known for %s.", phrase.Count(l.Unknown, "partition")),
+			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(l.Unchecked, "partition")),
 			when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)))
 	}
 	s.Risk = cmp.Or(s.Risk, "Anything that was not mirrored is only at the source.")
@@ -152,7 +153,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	switch n := f.count(hasSplitBrain); {
 	case n > 0 && !f.isFenceIntact():
 		s.State, s.Level = status.SituationSplitBrain, verdict.Fail
-		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, verdict.Count(n, "partition"))
+		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, phrase.Count(n, "partition"))
 		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
 		if kind == status.SourceKafka {
 			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.",

@@ -1,6 +1,7 @@
 package situation
 
 import (
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
@@ -18,7 +19,7 @@ func (f Facts) rebuilt() status.Situation {
 		s.Risk += " The ACLs are not enforced, so every client can read the records: set authorizer=acl."
 	}
 	if len(f.WithoutRetention) > 0 {
-		s.Risk += " These topics have no retention limit, and grow: " + verdict.Names(f.WithoutRetention) + "."
+		s.Risk += " These topics have no retention limit, and grow: " + phrase.Names(f.WithoutRetention) + "."
 		s.Next, s.Command = "Once the applications have caught up, turn retention back on. Add the rebuild's --at, if it had one.", "tidemark archive rebuild --restore-retention"
 	}
 	return s

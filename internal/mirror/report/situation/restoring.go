@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -35,7 +36,7 @@ func (f Facts) withRestores(s *status.Situation) {
 	case inProgress(r):
 		f.restoringAtSource(s)
 	case len(f.Copying) > 0 && calm:
-		s.State, s.Level, s.Happening = status.SituationRestoring, verdict.Warn, "Restoring a copy on this cluster, under the prefix "+verdict.Names(f.Copying)
+		s.State, s.Level, s.Happening = status.SituationRestoring, verdict.Warn, "Restoring a copy on this cluster, under the prefix "+phrase.Names(f.Copying)
 		s.Risk, s.Next, s.Command = "Nothing: the source is not touched, and mirroring continues.", "Wait until the copy is ready.", f.command("history")
 	case change == nil:
 	case calm:
@@ -63,9 +64,9 @@ func (f Facts) restoringAtSource(s *status.Situation) {
 		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail,
 			"The restore at the source has halted in the phase "+string(r.Phase)
 		s.Next, s.Suggested = "Fix the cause below and repeat the restore's command, or abort it with --abort.", opRestore
-		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "restore", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
+		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "restore", Detail: phrase.Brief(r.Halted)}}, s.Causes...)
 	} else if r.Waiting != "" {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: verdict.Brief(r.Waiting)})
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: phrase.Brief(r.Waiting)})
 	}
 }
 
@@ -84,7 +85,7 @@ func subjectOf(c *status.DestructiveChange) string {
 	case c.Topic != "":
 		return "Topic " + c.Topic
 	case c.Group != "":
-		return "Group " + verdict.Names([]string{c.Group})
+		return "Group " + phrase.Names([]string{c.Group})
 	}
 	return "ACLs"
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -55,7 +56,7 @@ func (f Facts) returning() status.Situation {
 			s.Next, s.Command = "Stop the client that uses Kafka, abort this return, and preview a new one.", f.command("return", "--abort")
 			s.Operations, s.Suggested = []string{opAbort}, opAbort
 		}
-		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: verdict.Brief(r.Halted)}}, s.Causes...)
+		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: phrase.Brief(r.Halted)}}, s.Causes...)
 	case r.CaughtUp && r.CopyOnly:
 		s.Happening = "Returning to " + kafka + ": the copy has caught up"
 		s.Next, s.Command = "Cut over. Stop the consumers first, or add --move-clients.", f.command("return")
@@ -64,7 +65,7 @@ func (f Facts) returning() status.Situation {
 		s.Level, s.Next = verdict.Fail, "The return is falling behind: "+r.Behind+"."
 	case r.Waiting != "":
 		s.Next = "The return is waiting for the cause below, and then continues by itself."
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: verdict.Brief(r.Waiting)})
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: phrase.Brief(r.Waiting)})
 	}
 	return s
 }
@@ -149,9 +150,9 @@ func (f Facts) afterReturn(s *status.Situation) {
 func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	switch {
 	case r.RouteError != "":
-		return "The route hook has failed, so clients cannot reach Kafka: " + verdict.Brief(r.RouteError) + ".", "Fix the cause, and run the hook again.", "tidemark mirror route " + r.Mirror
+		return "The route hook has failed, so clients cannot reach Kafka: " + phrase.Brief(r.RouteError) + ".", "Fix the cause, and run the hook again.", "tidemark mirror route " + r.Mirror
 	case len(r.Stranded) > 0:
-		return "These clients still use this cluster, which rejects their writes: " + verdict.Names(r.Stranded) + ".",
+		return "These clients still use this cluster, which rejects their writes: " + phrase.Names(r.Stranded) + ".",
 			"Point their broker addresses at Kafka, or restart them there.", ""
 	}
 	return "", "", ""
@@ -192,7 +193,7 @@ func topicsOf(tails []status.SavedTail) string {
 	for _, t := range tails {
 		topics = append(topics, t.Topic)
 	}
-	return verdict.Names(topics)
+	return phrase.Names(topics)
 }
 
 // NotReplayed explains the tails that the recovery's command leaves out, or returns "".
@@ -211,7 +212,7 @@ func Review(r *status.ReturnStatus) string {
 	for _, t := range r.ToReview {
 		ids = append(ids, t.Entry)
 	}
-	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions that end in a tail. Review these vault entries one by one, and replay those that no application writes again: %s.", verdict.Names(ids))
+	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions that end in a tail. Review these vault entries one by one, and replay those that no application writes again: %s.", phrase.Names(ids))
 }
 
 // Skipped names the groups that a finished return has moved past records which are still in Kafka's
@@ -231,6 +232,6 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 		return "", ""
 	}
 	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
-			"all other consumers then get them twice.", verdict.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
+			"all other consumers then get them twice.", phrase.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
 			"--return", " --skipped")
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -118,10 +118,10 @@ func when(applies bool, format string, args ...any) string {
 	return fmt.Sprintf(format, args...)
 }
 
-// counted is verdict.Count with the verb that agrees: "1 record is", "2 records are".
+// counted is phrase.Count with the verb that agrees: "1 record is", "2 records are".
 func counted[N ~int | ~int64](n N, noun, singular, plural string) string {
 	if n == 1 {
 		plural = singular
 	}
-	return verdict.Count(n, noun) + " " + plural
+	return phrase.Count(n, noun) + " " + plural
 }

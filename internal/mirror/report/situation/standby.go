@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -49,7 +50,7 @@ func (f Facts) standby() status.Situation {
 		f.mirroring(&s, active)
 	}
 	if n := f.count(isPromoted); n > 0 {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: verdict.Count(n, "partition"), Partitions: n, Detail: "failed over by topic, and no longer mirrored"})
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: phrase.Count(n, "partition"), Partitions: n, Detail: "failed over by topic, and no longer mirrored"})
 		s.Operations, s.OnlyAtSource = append(s.Operations, opReturn, opRollback, opFence), f.onlyAtSource()
 	}
 	return s
@@ -80,7 +81,7 @@ func (f Facts) sourceDown(s *status.Situation) {
 	}
 	s.Next, s.Command = "If it is lost, fail over. Otherwise mirroring resumes when it is back.", f.command("failover")
 	if groups := status.GroupsOn(st.TransactionalGroups, nil); len(groups) > 0 {
-		s.Risk += " Only a consistent failover keeps these groups exactly-once: " + verdict.Names(groups) + "."
+		s.Risk += " Only a consistent failover keeps these groups exactly-once: " + phrase.Names(groups) + "."
 		s.Command += " --consistent"
 	}
 	s.Operations, s.Suggested = []string{opFailover, opDrill}, opFailover
@@ -100,18 +101,18 @@ func (f Facts) mirroring(s *status.Situation, active int) {
 	}
 	switch {
 	case len(failing) > 0:
-		s.State, s.Happening = status.SituationNotReady, "Not ready for a failover: "+verdict.Count(len(failing), "problem")
+		s.State, s.Happening = status.SituationNotReady, "Not ready for a failover: "+phrase.Count(len(failing), "problem")
 		s.Next = "Fix the causes below. A failover is still possible in an emergency."
 	case lagging:
 		s.State, s.Happening = status.SituationLagging, "Mirroring is "+span(types.Millis(f.Status.Loss.Ms))+" behind the source"
 		if f.Status.Loss.Ms == status.UnknownMs {
-			s.Happening = "Mirroring is " + verdict.Count(f.Status.Loss.Records, "record") + " behind the source"
+			s.Happening = "Mirroring is " + phrase.Count(f.Status.Loss.Records, "record") + " behind the source"
 		}
 		s.Next, s.Command = "Watch the lag. If it does not shrink, check the network, the source's quotas and the mirror's throttle.", f.command("status", "--watch")
 	default:
-		s.State, s.Level, s.Happening = status.SituationHealthy, verdict.Pass, "Ready for a failover: mirroring "+verdict.Count(active, "partition")
+		s.State, s.Level, s.Happening = status.SituationHealthy, verdict.Pass, "Ready for a failover: mirroring "+phrase.Count(active, "partition")
 		if s.Next = "Nothing. A drill rehearses the failover."; warnings > 0 {
-			s.Next, s.Command = fmt.Sprintf("Nothing urgent. Review %s of the readiness check.", verdict.Count(warnings, "warning")), f.command("check")
+			s.Next, s.Command = fmt.Sprintf("Nothing urgent. Review %s of the readiness check.", phrase.Count(warnings, "warning")), f.command("check")
 		}
 	}
 	f.afterReturn(s)
@@ -122,14 +123,14 @@ func (f Facts) sourceCause() []status.Cause {
 	st := f.Status
 	c := status.Cause{Level: verdict.Fail, Subject: "source", Detail: st.Reason, Fix: st.WayOut, Partitions: f.count(isUnreachable)}
 	if i := slices.IndexFunc(st.Partitions, func(p status.PartitionStatus) bool { return isUnreachable(&p) }); i >= 0 {
-		c.Subject = verdict.Count(c.Partitions, "partition")
+		c.Subject = phrase.Count(c.Partitions, "partition")
 		if st.FailingMs == 0 {
 			c.Detail = st.Partitions[i].Reason
 		} else if !strings.HasPrefix(c.Detail, string(core.SourceUnreachable)) {
 			c.Detail = string(core.SourceUnreachable) + ": " + c.Detail
 		}
 	}
-	if c.Detail = verdict.Brief(c.Detail); c.Detail == "" {
+	if c.Detail = phrase.Brief(c.Detail); c.Detail == "" {
 		return nil
 	}
 	return []status.Cause{c}
@@ -137,5 +138,5 @@ func (f Facts) sourceCause() []status.Cause {
 
 // span writes a duration in whole seconds or more.
 func span(d types.Millis) string {
-	return cmp.Or(when(d < 10_000, "%d s", max(d, 0)/1000), verdict.Span(d))
+	return cmp.Or(when(d < 10_000, "%d s", max(d, 0)/1000), phrase.Span(d))
 }

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )
@@ -165,9 +165,9 @@ func (c *keyComparison) difference(from types.Offset, promoted bool) string {
 	case len(unmarked) > 0:
 		return fmt.Sprintf("the transaction at offset %d has ended at the source, and its marker is missing here", slices.Min(unmarked))
 	case len(offsets[here]) > 0:
-		return fmt.Sprintf("%s here that the source does not have, the first at offset %d", verdict.Count(len(offsets[here]), "live key"), slices.Min(offsets[here]))
+		return fmt.Sprintf("%s here that the source does not have, the first at offset %d", phrase.Count(len(offsets[here]), "live key"), slices.Min(offsets[here]))
 	case len(offsets[atSource]) > 0:
-		return fmt.Sprintf("%s at the source missing here, the first at offset %d", verdict.Count(len(offsets[atSource]), "live key"), slices.Min(offsets[atSource]))
+		return fmt.Sprintf("%s at the source missing here, the first at offset %d", phrase.Count(len(offsets[atSource]), "live key"), slices.Min(offsets[atSource]))
 	}
 	return ""
 }

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -162,10 +162,10 @@ func Unfence(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, r statu
 	case rec.Return.Active() || !f.Kept && !f.Canceled:
 		return nil, fmt.Errorf("mirror %s: a switchover or return in progress relies on the fence: %w", rec.Name, status.ErrState)
 	case r.DryRun:
-		return []string{"The source would accept writes again to " + verdict.Names(f.Denied) + "."}, nil
+		return []string{"The source would accept writes again to " + phrase.Names(f.Denied) + "."}, nil
 	}
 	if err := lift(ctx, env, rec, r.AdminConfig); err != nil {
 		return nil, fmt.Errorf("mirror %s: cannot remove the ACL fence: %w; --admin-config must name a user with Alter on the cluster", rec.Name, err)
 	}
-	return []string{"The source accepts writes again to " + verdict.Names(f.Denied) + "."}, nil
+	return []string{"The source accepts writes again to " + phrase.Names(f.Denied) + "."}, nil
 }

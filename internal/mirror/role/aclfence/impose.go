@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
@@ -53,7 +53,7 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 	if rec.ClientConfig["sasl.mechanism"] == "AWS_MSK_IAM" {
 		exempt += " and of all IAM users, whom you must stop with an IAM policy"
 	}
-	return []string{"The source rejects writes to " + verdict.Names(topics) + ", except those of " + exempt + "."}, nil
+	return []string{"The source rejects writes to " + phrase.Names(topics) + ", except those of " + exempt + "."}, nil
 }
 
 func union(a, b []string) []string {
@@ -79,9 +79,9 @@ func planKept(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props 
 }
 
 func describe(rec *meta.MirrorRecord, f *meta.SourceFence, topics []string) []string {
-	lines := []string{fmt.Sprintf("This sets DENY Write for User:* on %s of cluster %s: %s.", verdict.Count(len(topics), "topic"), rec.SourceClusterID, verdict.Names(topics))}
+	lines := []string{fmt.Sprintf("This sets DENY Write for User:* on %s of cluster %s: %s.", phrase.Count(len(topics), "topic"), rec.SourceClusterID, phrase.Names(topics))}
 	if len(f.Open) > 0 {
-		lines = append(lines, "If topics without ACLs are open to everyone there, these also get ALLOW All so that they stay readable: "+verdict.Names(f.Open)+".",
+		lines = append(lines, "If topics without ACLs are open to everyone there, these also get ALLOW All so that they stay readable: "+phrase.Names(f.Open)+".",
 			"That cannot be detected if the mirror's user is a super user. The fence then stops their readers too.")
 	}
 	return append(lines, fmt.Sprintf("Producers there then fail with TOPIC_AUTHORIZATION_FAILED, except super users. A return or `tidemark mirror unfence %s` removes the fence.", rec.Name))

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 )
@@ -54,7 +54,7 @@ func (w *Watch) Observe(ctx context.Context, kafka Lister, f *meta.SourceFence, 
 	switch open := unfenced(f, listed); {
 	case err == nil && len(open) > 0:
 		w.intactSince = 0
-		w.fault.Store(new("the source no longer has the fence's ACLs on " + verdict.Names(open) +
+		w.fault.Store(new("the source no longer has the fence's ACLs on " + phrase.Names(open) +
 			"; an operator that manages ACLs may have removed them"))
 	case w.intactSince == 0:
 		w.intactSince = now

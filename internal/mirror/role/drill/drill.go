@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
@@ -408,7 +408,7 @@ func (d *drill) tell() {
 		}
 	}
 	head := fmt.Sprintf("Drill %s of mirror %s has forked %s and %s under the prefix %q. A failover would have taken at most %.0f ms. %d of %d partitions passed a produce (acks=all) and fetch test.",
-		d.req.Drill, d.mirror, verdict.Count(len(d.topics), "topic"), verdict.Count(groups, "group"), d.report.Prefix, d.report.FailoverMs, proved, len(d.list))
+		d.req.Drill, d.mirror, phrase.Count(len(d.topics), "topic"), phrase.Count(groups, "group"), d.report.Prefix, d.report.FailoverMs, proved, len(d.list))
 	lines := []string{head}
 	if d.report.Loss != nil {
 		lines = append(lines, d.report.Loss.Statement)

@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
@@ -122,6 +122,6 @@ func groupsMessage(g meta.CutGroups) []note.Note {
 		verb = "were"
 	}
 	return append(note.Outcome.Of("offsets").For(fmt.Sprintf("The offsets of %s %s set to the consistent point: %s.",
-		verdict.Count(len(g.Offsets), "transactional group"), verb, verdict.Names(slices.Collect(maps.Keys(g.Offsets))))),
+		phrase.Count(len(g.Offsets), "transactional group"), verb, phrase.Names(slices.Collect(maps.Keys(g.Offsets))))),
 		warnings...)
 }

@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -171,9 +171,9 @@ func failoverMessage(mirror string, list []status.PartitionStatus, took time.Dur
 	if len(lines) > shown {
 		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; `tidemark mirror status %s -o wide` shows all", len(lines)-shown, mirror))
 	}
-	head := fmt.Sprintf("Promoted %s in %d ms", verdict.Count(promoted, "partition"), took.Milliseconds())
+	head := fmt.Sprintf("Promoted %s in %d ms", phrase.Count(promoted, "partition"), took.Milliseconds())
 	if undone > 0 {
-		head += fmt.Sprintf("; %s not writable yet", verdict.Count(undone, "partition"))
+		head += fmt.Sprintf("; %s not writable yet", phrase.Count(undone, "partition"))
 	}
 	head += "."
 	if sum := status.SumLoss(list); sum != nil && promoted > 0 && withTotal {
@@ -231,5 +231,5 @@ func unfinishedFindings(list []status.PartitionStatus, faults map[types.TopicPar
 		return nil
 	}
 	return note.Warning.Of("unfinished").For(fmt.Sprintf("The failover of %s is not complete: %s. "+
-		"Repeat the command before you start their consumers.", verdict.Names(names), reason))
+		"Repeat the command before you start their consumers.", phrase.Names(names), reason))
 }

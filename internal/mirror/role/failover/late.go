@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
@@ -25,7 +25,7 @@ func (svc *Service) rejectLate(name string, topics []string) error {
 	}
 	what := "it"
 	if len(plain) > 0 {
-		what = verdict.Names(plain)
+		what = phrase.Names(plain)
 	} else if e.Record.Want != meta.WantStopped || svc.env.PresentCut(name) != nil || len(topics) > 0 && len(svc.env.UnpromotedOf(name, topics)) == 0 {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -156,11 +156,11 @@ func previewMessage(p *status.Preview) []note.Note {
 	case cut == 0:
 		notes = append(notes,
 			note.Outcome.Of("mirrored").For(fmt.Sprintf("%s would be mirrored; "+
-				"nothing would be truncated from the leaders' logs.", verdict.Count(len(p.Partitions), "partition")))...)
+				"nothing would be truncated from the leaders' logs.", phrase.Count(len(p.Partitions), "partition")))...)
 	default:
 		notes = append(notes,
 			note.Loss.Of("truncation").For(fmt.Sprintf("%s would be mirrored; %s in %d of them would be truncated and "+
-				"saved in the vault.", verdict.Count(len(p.Partitions), "partition"), p.Amount(), cut))...)
+				"saved in the vault.", phrase.Count(len(p.Partitions), "partition"), p.Amount(), cut))...)
 	}
 	if len(groups) > 0 {
 		lowered := note.Warning.Of("offsets").Says("These groups have read past the truncation points, and move back").

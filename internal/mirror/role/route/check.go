@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 )
@@ -21,7 +22,7 @@ import (
 const probeTimeout = 3 * time.Second
 
 func note(level verdict.Level, fix, format string, args ...any) verdict.Note {
-	return verdict.Note{Area: verdict.Routing, Level: level, Fix: fix, Detail: verdict.Brief(fmt.Sprintf(format, args...))}
+	return verdict.Note{Area: verdict.Routing, Level: level, Fix: fix, Detail: phrase.Brief(fmt.Sprintf(format, args...))}
 }
 
 // IsConfigured reports whether a mirror's check is to cover routing.
@@ -108,7 +109,7 @@ func (s *Service) checkCertificate(certificates Certificates, listener string) e
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("its certificate is not valid for %s", verdict.Names(missing))
+		return fmt.Errorf("its certificate is not valid for %s", phrase.Names(missing))
 	}
 	return nil
 }
@@ -121,7 +122,7 @@ func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourc
 		notes = checkAddresses(ctx, addresses)
 	}
 	if writable := writableTopics(image); s.Config.Listener != "" && rec.FailedBack && rec.Want != meta.WantStopped && len(writable) > 0 {
-		notes = append(notes, note(verdict.Warn, "move or delete those topics", "no client is sent to the primary while these topics are writable here: %s", verdict.Names(writable)))
+		notes = append(notes, note(verdict.Warn, "move or delete those topics", "no client is sent to the primary while these topics are writable here: %s", phrase.Names(writable)))
 	}
 	if !s.Enabled() {
 		return notes
@@ -144,7 +145,7 @@ func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourc
 	}
 	if shared := slices.DeleteFunc(slices.Clone(addresses), func(a string) bool { return !slices.Contains(own, a) }); len(shared) > 0 {
 		notes = append(notes, note(verdict.Fail, "give the source a separate listener, and use it with tidemark mirror alter "+rec.Name+" --source",
-			"the mirror itself uses %s, so a cut would disconnect it", verdict.Names(shared)))
+			"the mirror itself uses %s, so a cut would disconnect it", phrase.Names(shared)))
 	}
 	switch {
 	case len(addresses) == 0:

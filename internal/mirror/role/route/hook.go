@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 )
 
 // outputKept bounds what is kept of each of the hook's output streams.
@@ -26,7 +26,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (t tail) text() string { return strings.TrimSpace(verdict.Brief(string(t))) }
+func (t tail) text() string { return strings.TrimSpace(phrase.Brief(string(t))) }
 
 // runHook runs the hook and returns its standard output. At the timeout, or when ctx ends, it
 // kills the hook together with the processes that it started.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 )
 
 // placement sorts a mirror's topics by the cluster that is their primary.
@@ -70,7 +70,7 @@ func obstacle(image *meta.Image, rec *meta.MirrorRecord, returning []string) str
 	_, here := placement(image, rec)
 	here = slices.DeleteFunc(here, func(topic string) bool { _, found := slices.BinarySearch(sorted, topic); return found })
 	if len(here) > 0 {
-		return "these topics stay here: " + verdict.Names(here)
+		return "these topics stay here: " + phrase.Names(here)
 	}
 	return ""
 }
@@ -80,7 +80,7 @@ func obstacle(image *meta.Image, rec *meta.MirrorRecord, returning []string) str
 func switchoverObstacle(image *meta.Image, rec *meta.MirrorRecord) string {
 	why := obstacle(image, rec, nil)
 	if others := image.OnlyAtSource(rec); why == "" && len(others) > 0 {
-		return "these topics are not mirrored, and their clients must keep reaching the source: " + verdict.Names(others)
+		return "these topics are not mirrored, and their clients must keep reaching the source: " + phrase.Names(others)
 	}
 	return why
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 
@@ -34,13 +34,13 @@ func reportNotSwitched(st *status.Status, left *meta.NotSwitched) {
 	if left.PartitionCount > 0 {
 		st.Add(note.Loss.Of("not-switched").For(fmt.Sprintf("NOT_SWITCHED: the switchover skips %s that the mirror selects "+
 			"but has not copied (%s). Their records are only at the source.",
-			verdict.Count(left.PartitionCount, "partition"), firstNames(left.Partitions, left.PartitionCount))))
+			phrase.Count(left.PartitionCount, "partition"), firstNames(left.Partitions, left.PartitionCount))))
 	}
 	if left.GroupCount > 0 {
 		st.Add(note.Loss.Of("not-switched").
 			For(fmt.Sprintf("NOT_SWITCHED: the source's offsets were not written for %s with members in this cluster (%s). "+
 				"They continue from their own offsets; to change those, stop the members and run `tidemark group reset-offsets`.",
-				verdict.Count(left.GroupCount, "group"), firstNames(left.Groups, left.GroupCount))))
+				phrase.Count(left.GroupCount, "group"), firstNames(left.Groups, left.GroupCount))))
 	}
 }
 

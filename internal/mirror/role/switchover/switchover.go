@@ -13,10 +13,10 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/groupsync"
 	"tidemark/internal/mirror/host"
@@ -325,7 +325,7 @@ func (s *sides) plan() []string {
 		return s.aclFencePlan()
 	}
 	if s.tidemark {
-		return []string{fmt.Sprintf("%s would be fenced at the source, drained within %s, and promoted here.", verdict.Count(len(s.list), "partition"), s.timeout)}
+		return []string{fmt.Sprintf("%s would be fenced at the source, drained within %s, and promoted here.", phrase.Count(len(s.list), "partition"), s.timeout)}
 	}
 	if s.willCut() {
 		return []string{fmt.Sprintf("%d partitions would be promoted here once their end offsets are unchanged for %s, within %s. Stop any producer that reaches the source by other addresses.", len(s.list), s.settle, s.timeout)}

@@ -6,8 +6,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/peer"
 )
 
@@ -47,5 +47,5 @@ func (s *sides) keptPlan() []string {
 	if len(s.kept) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("The kept copies of deleted topics (%s) would become writable too; `tidemark mirror drop-kept %s` drops them.", verdict.Count(len(s.kept), "partition"), s.name)}
+	return []string{fmt.Sprintf("The kept copies of deleted topics (%s) would become writable too; `tidemark mirror drop-kept %s` drops them.", phrase.Count(len(s.kept), "partition"), s.name)}
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
@@ -24,10 +24,10 @@ func finishAdvice(to *meta.ToSource) (lines []string) {
 		return !namelist.Has(waiting, name)
 	})
 	if finished := len(to.Finish) - len(deferred); finished > 0 {
-		lines = append(lines, fmt.Sprintf("Finished the restore of %s.", verdict.Count(finished, "topic")))
+		lines = append(lines, fmt.Sprintf("Finished the restore of %s.", phrase.Count(finished, "topic")))
 	}
 	if len(deferred) > 0 {
-		lines = append(lines, "retention.bytes stays unlimited until Kafka's cleaner has removed the fillers of "+verdict.Names(deferred)+".")
+		lines = append(lines, "retention.bytes stays unlimited until Kafka's cleaner has removed the fillers of "+phrase.Names(deferred)+".")
 	}
 	return lines
 }
@@ -42,13 +42,13 @@ func restoreAdvice(ret *meta.Return) []string {
 		return []string{"The restore is being aborted, and the earlier topics are being put back. Keep clients away from them. If that halts, fix the cause and repeat --abort, or add --force to leave them incomplete."}
 	case ret.Phase == meta.ReturnDone && len(ret.Topics) > 0:
 		return []string{fmt.Sprintf("Restored to %s: %s, written and verified, and the offsets of %s.",
-			status.TimeText(to.At), verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"))}
+			status.TimeText(to.At), phrase.Count(ret.Records, "record"), phrase.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && len(to.Offsets) > 0:
-		return []string{fmt.Sprintf("Restored to %s: %s of %s. Start the consumers.", status.TimeText(to.At), verdict.Count(len(to.Offsets), "offset"), verdict.Count(ret.Groups, "group"))}
+		return []string{fmt.Sprintf("Restored to %s: %s of %s. Start the consumers.", status.TimeText(to.At), phrase.Count(len(to.Offsets), "offset"), phrase.Count(ret.Groups, "group"))}
 	case ret.Phase == meta.ReturnDone && to.At == 0:
 		return []string{"No restored topic needed a change."}
 	case ret.Phase == meta.ReturnDone:
-		return []string{fmt.Sprintf("Restored to %s: %s added and %d removed.", status.TimeText(to.At), verdict.Count(len(to.AddACLs), "ACL"), len(to.RemoveACLs))}
+		return []string{fmt.Sprintf("Restored to %s: %s added and %d removed.", status.TimeText(to.At), phrase.Count(len(to.AddACLs), "ACL"), len(to.RemoveACLs))}
 	case ret.Phase == meta.ReturnAborting:
 		return []string{"The restore is being aborted. If the source is lost, add --force."}
 	case ret.Phase == meta.ReturnAborted && ret.Force:
@@ -78,7 +78,7 @@ func advice(name string, ret *meta.Return) []note.Note {
 		wait := "tidemark mirror wait " + name
 		return slices.Concat(note.Outcome.Of("copied").
 			For(fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.",
-				verdict.Count(ret.Records, "record"), verdict.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))),
+				phrase.Count(ret.Records, "record"), phrase.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))),
 			clientAdvice(ret),
 			note.Later.Of("wait").Asks("Wait until the standby is complete again.", wait).
 				For("This cluster is the standby again, and is complete once `"+wait+"` returns."))
@@ -176,7 +176,7 @@ func deletedAdvice(ret *meta.Return) []string {
 	if len(topics) == 0 {
 		return nil
 	}
-	return []string{"Any records of " + verdict.Names(topics) + " that the return has deleted at Kafka are only in the vault. The next return says which of them to replay."}
+	return []string{"Any records of " + phrase.Names(topics) + " that the return has deleted at Kafka are only in the vault. The next return says which of them to replay."}
 }
 
 // stepsAfterRestore says what remains to do once a restore has ended.

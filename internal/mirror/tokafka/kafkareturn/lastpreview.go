@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
@@ -21,7 +21,7 @@ type lastPreviews struct {
 
 func (l *lastPreviews) note(mirror string, p status.LastPreview, blockers []string) {
 	if len(blockers) > 0 {
-		p.Blockers, p.Blocker = len(blockers), verdict.Brief(blockers[0])
+		p.Blockers, p.Blocker = len(blockers), phrase.Brief(blockers[0])
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -116,9 +116,9 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 		*list = append(*list, e.SavedTail)
 	}
 	if len(all) < expected { // with all nodes up, they have been purged
-		st.Unsearched = verdict.Names(downBrokers(r.svc.env.Node.Image()))
+		st.Unsearched = phrase.Names(downBrokers(r.svc.env.Node.Image()))
 		if silent != nil {
-			st.Unsearched = verdict.Brief(silent.Error())
+			st.Unsearched = phrase.Brief(silent.Error())
 		}
 	}
 	return nil
@@ -146,5 +146,5 @@ func (r *Restorer) warnOfUnreplayed(ctx context.Context, name string) []string {
 		entries = append(entries, t.Entry)
 	}
 	return []string{fmt.Sprintf("The records that the previous restore removed have not been replayed. Replay them first if you "+
-		"want them, because afterwards that takes one command for each entry: %s.", verdict.Names(entries))}
+		"want them, because afterwards that takes one command for each entry: %s.", phrase.Names(entries))}
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -79,7 +79,7 @@ func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus) err
 	}
 	outcomes, err := svc.peers.Everywhere(ctx, opSkipped, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
 	if err != nil {
-		st.Unsearched = cmp.Or(st.Unsearched, verdict.Brief(err.Error()))
+		st.Unsearched = cmp.Or(st.Unsearched, phrase.Brief(err.Error()))
 	}
 	var all []savedTail
 	for _, o := range outcomes {

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -66,7 +66,7 @@ func (svc *Service) addStranded(ctx context.Context, st *status.ReturnStatus) er
 	}
 	outcomes, err := svc.peers.Everywhere(ctx, opStranded, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
 	if err != nil {
-		st.Message = append(st.Message, fmt.Sprintf("Not every node has reported whether clients are still connected: %s.", verdict.Brief(err.Error())))
+		st.Message = append(st.Message, fmt.Sprintf("Not every node has reported whether clients are still connected: %s.", phrase.Brief(err.Error())))
 	}
 	for _, o := range outcomes {
 		var names []string

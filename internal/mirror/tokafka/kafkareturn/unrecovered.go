@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -69,7 +69,7 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	}
 	outcomes, err := svc.peers.Everywhere(ctx, opTails, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
 	if err != nil {
-		st.Unsearched = verdict.Brief(err.Error())
+		st.Unsearched = phrase.Brief(err.Error())
 	}
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
 	byAge := map[bool][]savedTail{}
@@ -105,7 +105,7 @@ func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
 		}
 		for p := range image.PartitionsOf(local.ID) {
 			if p.Record != nil && len(down) > len(p.Record.Replicas)/2 {
-				return verdict.Names(down)
+				return phrase.Names(down)
 			}
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	coremirror "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
@@ -72,7 +72,7 @@ func (s *Service) Ended(id string, m *transaction.Metadata) {
 	}
 	topics = slices.Compact(topics)
 	name := cmp.Or(e.Mirror, "MIRROR")
-	who := fmt.Sprintf("the transaction of %q (producer %d) in %s", id, m.ProducerID, verdict.Names(topics))
+	who := fmt.Sprintf("the transaction of %q (producer %d) in %s", id, m.ProducerID, phrase.Names(topics))
 	switch {
 	case m.State == transaction.PrepareAbort:
 		e.Kind = eventlog.KeptAborted

@@ -8,9 +8,9 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/txnhistory"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -97,7 +97,7 @@ func (h *History) unrestored(facts []core.TxnFacts, groups meta.CutGroups) []str
 	if len(topics) == 0 || len(names) == 0 {
 		return nil
 	}
-	return []string{"Groups at risk: " + verdict.Names(names) + ". The source no longer has their transactional offsets, so they keep the offsets that were last copied and may repeat or skip records."}
+	return []string{"Groups at risk: " + phrase.Names(names) + ". The source no longer has their transactional offsets, so they keep the offsets that were last copied and may repeat or skip records."}
 }
 
 // groupsAt selects the offsets to restore.
@@ -119,7 +119,7 @@ func (h *History) groupsAt(facts []core.TxnFacts, point txnhistory.Point) meta.C
 		}
 	}
 	if len(deleted) > 0 {
-		out.Warnings = []string{"These groups will miss input that is already deleted: " + verdict.Names(deleted) + "."}
+		out.Warnings = []string{"These groups will miss input that is already deleted: " + phrase.Names(deleted) + "."}
 	}
 	return out
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
@@ -94,7 +95,7 @@ func (h *History) groupNames(now types.Millis) string {
 		return last.text
 	}
 	groups := status.GroupsOn(h.TransactionalGroups(), nil)
-	next := namedGroups{verdict.Names(groups), now + types.Millis(2*len(groups))}
+	next := namedGroups{phrase.Names(groups), now + types.Millis(2*len(groups))}
 	h.named.Store(&next)
 	return next.text
 }
@@ -140,7 +141,7 @@ func (h *History) TransactionalGroups() []status.TransactionalGroup {
 func (h *History) uncoveredWarning(why error) string {
 	text := fmt.Sprintf("Consumer offsets are not covered: %v. Exactly-once applications may repeat or skip records.", why)
 	if groups := h.groups.WithOffsets(); len(groups) > 0 {
-		text += " Groups at risk if they use transactions: " + verdict.Names(groups) + "."
+		text += " Groups at risk if they use transactions: " + phrase.Names(groups) + "."
 	}
 	return text
 }
@@ -155,10 +156,10 @@ func (h *History) PlainFailoverWarnings(topics []string) []string {
 		lines = []string{h.uncoveredWarning(why)}
 	}
 	for groups := range slices.Chunk(status.GroupsOn(h.TransactionalGroups(), topics), groupsPerLine) {
-		lines = append(lines, "Groups at risk: "+verdict.Names(groups)+". They commit offsets in transactions, and without --consistent they may repeat or skip records.")
+		lines = append(lines, "Groups at risk: "+phrase.Names(groups)+". They commit offsets in transactions, and without --consistent they may repeat or skip records.")
 	}
 	return lines
 }
 
-// groupsPerLine is as many as verdict.Names shows in full.
+// groupsPerLine is as many as phrase.Names shows in full.
 const groupsPerLine = 5

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
@@ -26,7 +26,7 @@ func (s *Service) reportSplit(t *kept, parts adoption.Parts) {
 			names = append(names, tp.String())
 		}
 		if len(names) > 0 {
-			states = append(states, fmt.Sprintf(format, verdict.Names(names)))
+			states = append(states, fmt.Sprintf(format, phrase.Names(names)))
 		}
 	}
 	say("is being committed in %s", parts.Due)
@@ -64,5 +64,5 @@ func (s *Service) ReportAborted(mirror string, c *Chooser, promoted []types.Topi
 		return
 	}
 	s.emit(mirror, eventlog.KeptAborted, fmt.Sprintf("the promotion aborts or truncates the transactions of %s in %s; their producers may be unable to repeat them, and other partitions may have committed parts; see `tidemark mirror transactions %s`",
-		verdict.Names(slices.Sorted(maps.Keys(producers))), verdict.Names(partitions), mirror))
+		phrase.Names(slices.Sorted(maps.Keys(producers))), phrase.Names(partitions), mirror))
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
@@ -60,7 +60,7 @@ func summary(list status.OpenTransactions, op Operation) (notes []note.Note) {
 			}
 		}
 		if len(names) > 0 {
-			notes = append(notes, kind.For(fmt.Sprintf(format, verdict.Names(names)))...)
+			notes = append(notes, kind.For(fmt.Sprintf(format, phrase.Names(names)))...)
 		}
 	}
 	in := func(states ...string) func(status.OpenTransaction) bool {
@@ -97,7 +97,7 @@ func summary(list status.OpenTransactions, op Operation) (notes []note.Note) {
 	if len(list.Incomplete) > 0 {
 		notes = append(notes,
 			note.Warning.Of("transactions-unknown").For(fmt.Sprintf("The list of open transactions is incomplete: %s.",
-				verdict.Brief(strings.Join(list.Incomplete, "; "))))...)
+				phrase.Brief(strings.Join(list.Incomplete, "; "))))...)
 	}
 	return notes
 }

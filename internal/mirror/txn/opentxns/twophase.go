@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
@@ -96,5 +96,5 @@ func (s *Service) openTwoPhaseHere(ctx context.Context, req peer.Request) ([]pee
 // SparedReason says why an operation waits for transactions that it would otherwise abort.
 func SparedReason(spared map[types.ProducerID]string) string {
 	return fmt.Sprintf("the open transactions of %s are not aborted, because a two-phase producer cannot repeat them; "+
-		"stop the Flink job with a savepoint, or list the ids of other producers in mirror.transaction.abort.ids", verdict.Names(slices.Sorted(maps.Values(spared))))
+		"stop the Flink job with a savepoint, or list the ids of other producers in mirror.transaction.abort.ids", phrase.Names(slices.Sorted(maps.Values(spared))))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/operator/cli/cmdenv"
 )
 
@@ -54,7 +54,7 @@ func (c *topicCreateCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		fmt.Fprintf(s.Out, "created %s with the broker's default number of partitions\n", c.Name)
 		return nil
 	}
-	fmt.Fprintf(s.Out, "created %s with %s\n", c.Name, verdict.Count(int(partitions), "partition"))
+	fmt.Fprintf(s.Out, "created %s with %s\n", c.Name, phrase.Count(int(partitions), "partition"))
 	return nil
 }
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -50,7 +50,7 @@ func (c *pruneCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			err = errors.Join(err, fmt.Errorf("older objects were kept, because %s; run `tidemark archive verify %s`", r.Damage, c.URL))
 		}
 		if r.Failed > 0 {
-			err = errors.Join(err, fmt.Errorf("cannot delete %s, such as %s; check the permissions, and that Object Lock's period is not longer than the window", verdict.Count(r.Failed, "object"), r.Error))
+			err = errors.Join(err, fmt.Errorf("cannot delete %s, such as %s; check the permissions, and that Object Lock's period is not longer than the window", phrase.Count(r.Failed, "object"), r.Error))
 		}
 	}
 	return errors.Join(cmdenv.Target{Output: c.Output}.Print(s.Out, results, func() cmdenv.Table { return c.table(results) }), err)

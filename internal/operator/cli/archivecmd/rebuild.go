@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -72,7 +72,7 @@ func (c *rebuildCmd) print(s cmdenv.Streams, r status.Rebuild) error {
 	}
 	if len(r.LeftOut) > 0 {
 		return fmt.Errorf("the archive lacks a partition of %s at that time; "+
-			"repeat the command with the --at of a complete state", verdict.Names(r.LeftOut))
+			"repeat the command with the --at of a complete state", phrase.Names(r.LeftOut))
 	}
 	if len(r.Holes) > 0 && !c.AcceptHoles {
 		return fmt.Errorf("the rebuild would fail for lack of object %s; --accept-holes restores the other records",

@@ -6,7 +6,7 @@ import (
 	"io"
 	"time"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
@@ -67,7 +67,7 @@ func printVerification(w io.Writer, v archive.Verification) {
 			status.TimeText(v.NewestComplete))
 	}
 	if hidden := len(v.Gaps) - gapsShown; hidden > 0 {
-		say("Not shown: %s. --output json lists all.", verdict.Count(hidden, "earlier gap"))
+		say("Not shown: %s. --output json lists all.", phrase.Count(hidden, "earlier gap"))
 	}
 	for _, g := range v.Gaps[max(len(v.Gaps)-gapsShown, 0):] {
 		say("Gap from %s to %s", status.TimeText(g.From), status.TimeText(g.To))
@@ -76,14 +76,14 @@ func printVerification(w io.Writer, v archive.Verification) {
 		fmt.Fprintln(w, "DAMAGED:", cmdenv.Escape(f.Error()))
 		if len(f.Partitions) > 0 {
 			printLines(w, "    ", fmt.Sprintf("It affects %s, from %s on. --accept-holes restores all but %s.",
-				verdict.Names(f.Partitions), status.TimeText(f.Since), verdict.Count(f.Offsets, "offset")))
+				phrase.Names(f.Partitions), status.TimeText(f.Since), phrase.Count(f.Offsets, "offset")))
 		}
 	}
 	if len(v.Missing) > 0 {
-		say("Not in the archive at that time: %s.", verdict.Names(v.Missing))
+		say("Not in the archive at that time: %s.", phrase.Names(v.Missing))
 	}
 	if len(v.Behind) > 0 {
-		say("Only an earlier state is in the archive, from %s at the oldest: %s.", status.TimeText(v.Reached), verdict.Names(v.Behind))
+		say("Only an earlier state is in the archive, from %s at the oldest: %s.", status.TimeText(v.Reached), phrase.Names(v.Behind))
 	}
 	if v.GroupsMissing {
 		say("The groups of some coordinators are not in the archive at that time.")
@@ -96,8 +96,8 @@ func printVerification(w io.Writer, v archive.Verification) {
 	case v.At == 0:
 		say("The archive has no state at or before that time.")
 	case v.Restorable:
-		say("Restorable to %s: %s, %s and %s (%s).", status.TimeText(v.At), verdict.Count(v.Topics, "topic"),
-			verdict.Count(v.Groups, "group"), verdict.Count(v.Records, "record"), cmdenv.BytesText(v.Bytes))
+		say("Restorable to %s: %s, %s and %s (%s).", status.TimeText(v.At), phrase.Count(v.Topics, "topic"),
+			phrase.Count(v.Groups, "group"), phrase.Count(v.Records, "record"), cmdenv.BytesText(v.Bytes))
 	case v.Topics == 0:
 		say("The cluster had no topics at %s.", status.TimeText(v.At))
 	}

@@ -12,7 +12,7 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/mirror"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/rebalance"
 )
@@ -64,10 +64,10 @@ func (c *clusterRebalanceCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return c.Reach(err)
 	}
 	if len(plan.Blocked) > 0 {
-		fmt.Fprintf(s.Err, "warning: %s will be below min.insync.replicas until a new replica catches up: writes with acks=all fail, and new records are not readable\n", verdict.Names(plan.Blocked))
+		fmt.Fprintf(s.Err, "warning: %s will be below min.insync.replicas until a new replica catches up: writes with acks=all fail, and new records are not readable\n", phrase.Names(plan.Blocked))
 	}
 	if len(plan.Throttled) > 0 && rate == 0 {
-		fmt.Fprintf(s.Err, "warning: an earlier throttle remains on %s; a run with --throttle replaces it and then removes it\n", verdict.Names(plan.Throttled))
+		fmt.Fprintf(s.Err, "warning: an earlier throttle remains on %s; a run with --throttle replaces it and then removes it\n", phrase.Names(plan.Throttled))
 	}
 	summary := fmt.Sprintf("%d partitions to rebalance, %s to copy", len(plan.Moves), cmdenv.BytesText(plan.Bytes))
 	if c.DryRun {

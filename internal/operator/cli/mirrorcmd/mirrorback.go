@@ -9,8 +9,8 @@ import (
 	"time"
 
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
@@ -190,7 +190,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	return fmt.Errorf("%w: the mirrored partitions are writable here, but %s and the offsets of %s were not switched over",
-		cmdenv.ErrUnmet, verdict.Count(st.NotSwitched.Partitions, "partition"), verdict.Count(st.NotSwitched.Groups, "group"))
+		cmdenv.ErrUnmet, phrase.Count(st.NotSwitched.Partitions, "partition"), phrase.Count(st.NotSwitched.Groups, "group"))
 }
 
 // onTopics is a verb that says in words what it did.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/operator/cli/cmdenv"
 )
@@ -30,7 +31,7 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		printItems(s.Out, c.Target, check.Items)
 	}
 	if err == nil && !check.Ready {
-		err = fmt.Errorf("%w: mirror %s is not ready for a failover: %s failed", cmdenv.ErrUnmet, c.Name, verdict.Count(len(check.Failures()), "item"))
+		err = fmt.Errorf("%w: mirror %s is not ready for a failover: %s failed", cmdenv.ErrUnmet, c.Name, phrase.Count(len(check.Failures()), "item"))
 	}
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -60,7 +60,7 @@ func arrivalsTable(a status.Arrivals) cmdenv.Table {
 	}
 	for _, p := range a.Producers {
 		name := cmp.Or(p.TransactionalID, fmt.Sprint("id ", p.ProducerID))
-		t.Rows = append(t.Rows, []string{"producer", name, p.State, timeOrDash(p.SourceAt), timeOrDash(p.HereAt), verdict.Names(p.Topics)})
+		t.Rows = append(t.Rows, []string{"producer", name, p.State, timeOrDash(p.SourceAt), timeOrDash(p.HereAt), phrase.Names(p.Topics)})
 	}
 	return t
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -150,7 +150,7 @@ func (c *mirrorFailoverCmd) groupsAtRisk(st status.Status) (names []string) {
 		return nil
 	}
 	for _, name := range status.GroupsOn(st.TransactionalGroups, c.Topic) {
-		names = append(names, verdict.Names([]string{name}))
+		names = append(names, phrase.Names([]string{name}))
 	}
 	return names
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/restore"
@@ -76,13 +76,13 @@ func printReach(s cmdenv.Streams, h status.History) {
 	printLines(s, "", fmt.Sprintf("The history reaches back to %s (%s of %s). Precision: %s. Size: %s.",
 		status.TimeText(h.From), span(h.To-h.From).Round(time.Second), span(h.WantedMs), span(h.PrecisionMs), cmdenv.BytesText(h.Bytes)))
 	if hidden := len(h.Gaps) - gapsShown; hidden > 0 {
-		printLines(s, "", fmt.Sprintf("Not shown: %s. --output json lists all.", verdict.Count(hidden, "earlier gap")))
+		printLines(s, "", fmt.Sprintf("Not shown: %s. --output json lists all.", phrase.Count(hidden, "earlier gap")))
 	}
 	for _, g := range h.Gaps[max(len(h.Gaps)-gapsShown, 0):] {
 		printLines(s, "", "Gap "+restore.GapText(g))
 	}
 	for _, r := range h.Restores {
-		printLines(s, "", fmt.Sprintf("Restored to %s (%s): %s", status.TimeText(r.At), r.State, verdict.Names(r.Topics)))
+		printLines(s, "", fmt.Sprintf("Restored to %s (%s): %s", status.TimeText(r.At), r.State, phrase.Names(r.Topics)))
 	}
 }
 
@@ -100,7 +100,7 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 		} else if change.Group != "" {
 			subject, unit = "group "+change.Group, "offset"
 		}
-		text.WriteString(cmdenv.Wrap(cmdenv.MillisText(int64(change.At))+"  ", fmt.Sprintf("%s: %s (%s)", subject, change.Detail, verdict.Count(change.Size, unit))))
+		text.WriteString(cmdenv.Wrap(cmdenv.MillisText(int64(change.At))+"  ", fmt.Sprintf("%s: %s (%s)", subject, change.Detail, phrase.Count(change.Size, unit))))
 		if i < older {
 			continue
 		}
@@ -114,7 +114,7 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 			cmdenv.Escape(c.Runnable(replace.String()+admin)) + "\n")
 	}
 	if older > 0 {
-		fmt.Fprintf(&text, "Add -o json for the commands of the %s.\n", verdict.Count(older, "older change"))
+		fmt.Fprintf(&text, "Add -o json for the commands of the %s.\n", phrase.Count(older, "older change"))
 	}
 	_, err := io.WriteString(w, cmp.Or(text.String(), "No destructive changes. Bad writes are not listed: restore to a time before the first of them.\n"))
 	return err

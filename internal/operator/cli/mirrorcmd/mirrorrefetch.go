@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/refetch"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -52,13 +52,13 @@ func (c *mirrorRefetchCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if r.Error != "" {
 			failed++
 		}
-		out.Rows = append(out.Rows, []string{r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Node), fmt.Sprint(r.From), fmt.Sprint(r.To), cmdenv.BytesText(r.Bytes), cmp.Or(verdict.Brief(r.Error), result)})
+		out.Rows = append(out.Rows, []string{r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Node), fmt.Sprint(r.From), fmt.Sprint(r.To), cmdenv.BytesText(r.Bytes), cmp.Or(phrase.Brief(r.Error), result)})
 	}
 	if err := c.Print(s.Out, all, func() cmdenv.Table { return out }); err != nil {
 		return err
 	}
 	if failed+unreached > 0 {
-		return fmt.Errorf("%w: %s failed and %s did not respond; their logs are unchanged: run the command again", cmdenv.ErrUnmet, verdict.Count(failed, "replica"), verdict.Count(unreached, "node"))
+		return fmt.Errorf("%w: %s failed and %s did not respond; their logs are unchanged: run the command again", cmdenv.ErrUnmet, phrase.Count(failed, "replica"), phrase.Count(unreached, "node"))
 	}
 	switch {
 	case c.Compacted && len(all.Replicas) == 0:

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -114,7 +114,7 @@ func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Strea
 		for _, t := range p.Topics {
 			replaced = append(replaced, t.Topic)
 		}
-		warning += " It deletes and recreates " + verdict.Names(replaced) + " there."
+		warning += " It deletes and recreates " + phrase.Names(replaced) + " there."
 	}
 	warning += renumberWarning(p.Topics, func(t status.SourceRestoreTopic) (string, bool) { return t.Topic, t.Renumber })
 	return cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
@@ -210,7 +210,7 @@ func (c *mirrorRestoreCmd) followSourceRestore(ctx context.Context, s cmdenv.Str
 	case st.Halted != "":
 		return fmt.Errorf("the restore has halted; fix the cause and repeat the command, or run `%s`", c.command("--abort"))
 	case len(st.Incomplete) > 0:
-		return fmt.Errorf("the restore was aborted, but these topics are not as they were before: %s", verdict.Names(st.Incomplete))
+		return fmt.Errorf("the restore was aborted, but these topics are not as they were before: %s", phrase.Names(st.Incomplete))
 	case st.Phase == meta.ReturnAborted && !c.Abort:
 		return errors.New("the restore was aborted")
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -184,7 +184,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		}
 	}
 	if len(rebuilt) > 0 {
-		warning += " It deletes and recreates " + verdict.Names(rebuilt) + " there."
+		warning += " It deletes and recreates " + phrase.Names(rebuilt) + " there."
 	}
 	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
 	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {

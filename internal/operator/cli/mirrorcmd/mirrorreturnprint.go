@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
@@ -130,7 +131,7 @@ func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
 	}
 	out := cmdenv.Table{Columns: []string{"KAFKA-SETTING", "NOW", "DURING", "AFTER", "ON"}, Limit: statusRows}
 	for _, s := range order {
-		out.Rows = append(out.Rows, []string{s.Key, writeback.Text(s, writeback.Before), writeback.Text(s, writeback.During), writeback.Text(s, writeback.After), verdict.Names(where[s])})
+		out.Rows = append(out.Rows, []string{s.Key, writeback.Text(s, writeback.Before), writeback.Text(s, writeback.During), writeback.Text(s, writeback.After), phrase.Names(where[s])})
 	}
 	return out
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -42,7 +42,7 @@ func (c *mirrorTransactionsListCmd) Run(ctx context.Context, s cmdenv.Streams) e
 			for _, p := range x.Partitions {
 				names = append(names, fmt.Sprintf("%s-%d", p.Topic, p.Partition))
 			}
-			t.Rows = append(t.Rows, []string{cmdenv.OrDash(x.TransactionalID), fmt.Sprint(x.ProducerID), x.State, cmdenv.OrDash(x.Reason), verdict.Names(names)})
+			t.Rows = append(t.Rows, []string{cmdenv.OrDash(x.TransactionalID), fmt.Sprint(x.ProducerID), x.State, cmdenv.OrDash(x.Reason), phrase.Names(names)})
 		}
 		return t
 	})
@@ -73,7 +73,7 @@ func (c *mirrorTransactionsReplayCmd) Run(ctx context.Context, s cmdenv.Streams)
 		return err
 	}
 	warning := fmt.Sprintf("This appends the records of %s to their partitions, outside any transaction. Consumers read them twice if the application has repeated them.",
-		verdict.Count(len(c.Producer), "aborted transaction"))
+		phrase.Count(len(c.Producer), "aborted transaction"))
 	if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name); err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -75,5 +75,5 @@ func renumberWarning[T any](topics []T, describe func(T) (name string, renumbere
 	if len(names) == 0 {
 		return ""
 	}
-	return " The records of " + verdict.Names(names) + " get new offsets."
+	return " The records of " + phrase.Names(names) + " get new offsets."
 }

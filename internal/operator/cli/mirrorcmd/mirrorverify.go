@@ -10,7 +10,7 @@ import (
 	"os"
 	"slices"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -124,7 +124,7 @@ func (c *mirrorVerifyCmd) show(s cmdenv.Streams, v status.Verify, r *status.Veri
 		fmt.Fprintf(s.Err, "%d partitions of the mirror have no replica on this node: verify on the nodes that have one (--api)\n", v.NotHere)
 	}
 	if len(v.Kept) > 0 {
-		fmt.Fprintf(s.Err, "kept copies were not compared, because the source has deleted their topics: %s\n", verdict.Names(v.Kept))
+		fmt.Fprintf(s.Err, "kept copies were not compared, because the source has deleted their topics: %s\n", phrase.Names(v.Kept))
 	}
 	printVerdict(s.Err, c.Target, v.Verdict, nil)
 	skipped := slices.IndexFunc(v.Partitions, func(p status.VerifyPartition) bool { return p.Error != "" })

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -52,9 +52,9 @@ func (c removing) remove(ctx context.Context, s cmdenv.Streams, call removalCall
 	case len(r.Items) == 0:
 		fmt.Fprintln(s.Err, "There is nothing to remove.")
 	case r.DryRun:
-		fmt.Fprintf(s.Err, "%s listed; nothing was changed\n", verdict.Count(len(r.Items), "item"))
+		fmt.Fprintf(s.Err, "%s listed; nothing was changed\n", phrase.Count(len(r.Items), "item"))
 	default:
-		fmt.Fprintf(s.Err, "done: %s\n", verdict.Count(len(r.Items), "item"))
+		fmt.Fprintf(s.Err, "done: %s\n", phrase.Count(len(r.Items), "item"))
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
@@ -50,7 +50,7 @@ func groupsLeftShort(p status.ReturnPlan) string {
 			groups = append(groups, e.Group)
 		}
 	}
-	return verdict.Names(groups)
+	return phrase.Names(groups)
 }
 
 // awaitDeparture gives the clients that a return took along some time to leave, and returns the last status.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 )
@@ -22,7 +22,7 @@ func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
 			line("Address:", fmt.Sprintf("%s (listener %s, protocol %s)", a.Bootstrap, a.Listener, a.Protocol))
 		}
 		line("Clients:", fmt.Sprintf("%s and %s connected and active; %s written since the failover",
-			verdict.Count(p.Producers, "producer"), verdict.Count(p.Consumers, "consumer"), verdict.Count(p.Written, "offset")))
+			phrase.Count(p.Producers, "producer"), phrase.Count(p.Consumers, "consumer"), phrase.Count(p.Written, "offset")))
 	}
 }
 

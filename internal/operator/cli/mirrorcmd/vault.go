@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -289,7 +289,7 @@ func (c *vaultPurgeCmd) checkProtected(list []nodeEntry) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("these entries may be the only copy of their records: %s; replay them, leave them out with --replayed, or delete them with --force", verdict.Names(names))
+	return fmt.Errorf("these entries may be the only copy of their records: %s; replay them, leave them out with --replayed, or delete them with --force", phrase.Names(names))
 }
 
 // chosen are the entries to purge; an id that isn't there is an error.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -38,7 +38,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		records, topics = records+t.Records, append(topics, t.Topic)
 	}
 	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them, and on a compacted topic they replace newer values.",
-		verdict.Count(records, "record"), verdict.Names(topics), c.Bootstrap)
+		phrase.Count(records, "record"), phrase.Names(topics), c.Bootstrap)
 	if len(tails) == 0 {
 		fmt.Fprintln(s.Err, "no tail was found to replay")
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
@@ -98,7 +98,7 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 	if len(compacted) > 0 {
 		printLines(s, "",
 			"These compacted topics are left out unless --only names them, because old values would replace newer ones: "+
-				verdict.Names(compacted)+".")
+				phrase.Names(compacted)+".")
 	}
 	return tails
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/replay"
@@ -141,7 +141,7 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
 	}
 	if out.Unselected > 0 {
-		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", verdict.Count(out.Unselected, "record"))
+		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", phrase.Count(out.Unselected, "record"))
 	}
 	partial := !out.IsLasting()
 	if c.DryRun || partial && c.Restore == "" {

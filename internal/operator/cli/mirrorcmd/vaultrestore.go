@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -148,7 +148,7 @@ func (c *vaultReplayCmd) checkExclusions(ctx context.Context, list []removedReco
 	if unmatched := c.exclude.Unmatched(); len(unmatched) > 0 {
 		return fmt.Errorf("nothing was written, because these exclusions match no record of the replay: %s; "+
 			"compare them with `%s`",
-			verdict.Names(unmatched),
+			phrase.Names(unmatched),
 			c.Runnable(commandLine("vault", "export").flag("--restore", c.Restore).flag("--only", c.Only...).String()))
 	}
 	return nil
@@ -161,7 +161,7 @@ func (c *vaultReplayCmd) confirmRestoreReplay(s cmdenv.Streams, list []removedRe
 		records, topics = records+r.tail.Records, append(topics, r.tail.Topic)
 	}
 	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them, and on a compacted topic they replace newer values.",
-		verdict.Count(records, "record"), verdict.Names(slices.Compact(topics)), c.Bootstrap)
+		phrase.Count(records, "record"), phrase.Names(slices.Compact(topics)), c.Bootstrap)
 	if !c.excludesAny() {
 		warning += " No record is excluded, so any bad ones come back too."
 	}
@@ -198,7 +198,7 @@ func (c *vaultReplayCmd) replayPartitions(ctx context.Context, s cmdenv.Streams,
 	err := lanes.Wait()
 	if err != nil {
 		err = fmt.Errorf("the replay is incomplete for %s: %w",
-			verdict.Names(slices.DeleteFunc(failures, func(name string) bool { return name == "" })), err)
+			phrase.Names(slices.DeleteFunc(failures, func(name string) bool { return name == "" })), err)
 	}
 	return slices.DeleteFunc(results, func(r replay.Result) bool { return r.Entry == "" }), err
 }
@@ -227,10 +227,10 @@ func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
 	if dryRun {
 		written, left = "Would replay ", "Would leave out "
 	}
-	lines = []string{written + verdict.Count(sum.Replayed, "record") + "."}
+	lines = []string{written + phrase.Count(sum.Replayed, "record") + "."}
 	add := func(n int64, why string) {
 		if n > 0 {
-			lines = append(lines, left+verdict.Count(n, "record")+why)
+			lines = append(lines, left+phrase.Count(n, "record")+why)
 		}
 	}
 	add(sum.Excluded, " that you excluded, which the vault keeps.")

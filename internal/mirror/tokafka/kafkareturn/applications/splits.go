@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 )
 
 // Splits returns the ways in which the restore leaves applications inexact. hasHistory reports
@@ -43,7 +43,7 @@ func (f Found) Summary() (lines []string) {
 	for _, app := range f.Applications {
 		if len(app.Inputs) > 0 && len(app.Outputs) > 0 {
 			lines = append(lines, fmt.Sprintf("The exactly-once application %q reads %s and writes %s.",
-				app.Group, verdict.Names(app.Inputs), verdict.Names(app.Outputs)))
+				app.Group, phrase.Names(app.Inputs), phrase.Names(app.Outputs)))
 		}
 	}
 	return lines

@@ -9,9 +9,9 @@ import (
 
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -69,11 +69,11 @@ func (d *driver) cutOver(ctx context.Context) error {
 			findings.Record(r, findings.MoveClients.About(groups.Names...))
 		}
 		if len(groups.Expiring) > 0 {
-			findings.Record(r, d.expiryKind(groups.Expiring), findings.NoteOffsetExpiry+": "+verdict.Names(groups.Expiring)+".")
+			findings.Record(r, d.expiryKind(groups.Expiring), findings.NoteOffsetExpiry+": "+phrase.Names(groups.Expiring)+".")
 		}
 		if len(d.aborted) > 0 {
 			findings.Record(r, findings.Aborted, "Transactions that were open at the fence were aborted: "+
-				verdict.Names(d.aborted)+".")
+				phrase.Names(d.aborted)+".")
 		}
 	})
 }
@@ -105,7 +105,7 @@ func (d *driver) endTransactions(ctx context.Context) error {
 		}
 		reported[o.Partition], d.aborted = true, append(d.aborted, o.Settled.Aborted...)
 		if len(o.Settled.Left) > 0 {
-			err = fmt.Errorf("transactions are still ending here: %s", verdict.Names(o.Settled.Left))
+			err = fmt.Errorf("transactions are still ending here: %s", phrase.Names(o.Settled.Left))
 		}
 		if len(o.Settled.Spared) > 0 {
 			err = errors.New(opentxns.SparedReason(o.Settled.Spared))

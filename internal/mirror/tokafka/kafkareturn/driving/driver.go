@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -363,5 +363,5 @@ func checkRoom(ret *meta.Return, verified tasks.Report) error {
 	}
 	return halts.Outdatedf("Kafka would delete live keys of %s: the logs outgrew retention.bytes while compaction was "+
 		"suspended; raise it on the topics here, "+
-		"abort the return and start a new one, or accept the loss with --allow-expiry", verdict.Names(full))
+		"abort the return and start a new one, or accept the loss with --allow-expiry", phrase.Names(full))
 }

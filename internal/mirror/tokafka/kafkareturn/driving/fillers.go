@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -88,7 +88,7 @@ func (d *driver) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 		}
 		waited := clock.Since(ctx, began)
 		reason := fmt.Errorf("the cleaner at Kafka has yet to remove the filler records of %s",
-			verdict.Count(len(left), "partition"))
+			phrase.Count(len(left), "partition"))
 		if waited > cleanerPatience {
 			reason = fmt.Errorf("%w, such as %s; if it does not, abort and use --renumber", reason, left[0].TopicPartition)
 		}

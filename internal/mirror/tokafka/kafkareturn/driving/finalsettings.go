@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -54,7 +54,7 @@ func (d *driver) applyFinal(ctx context.Context, view kafkastate.View, values so
 	left, err := kafkaadmin.ApplyAllowed(ctx, d.kafka, view.Brokers, values)
 	if len(left) > 0 {
 		d.shown.remarks.add("These settings KEEP their temporary values, because Kafka forbids the topics' own: " +
-			verdict.Names(left) + ".")
+			phrase.Names(left) + ".")
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
@@ -49,7 +49,7 @@ func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func
 	}
 	if d.ret.ReleasedAt > 0 {
 		if d.awaited = groups.Idle(); len(groups.ActiveHere) > 0 {
-			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", verdict.Names(groups.ActiveHere))
+			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", phrase.Names(groups.ActiveHere))
 		}
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func
 	}
 	switch {
 	case len(awaited) > 0:
-		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", verdict.Names(awaited))
+		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", phrase.Names(awaited))
 	case len(groups.Occupied) > 0:
 		d.awaited = tasks.GroupSet{ActiveAtKafka: groups.ActiveAtKafka}.Idle()
 	case d.removed.mayRejoin(now):

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
@@ -81,7 +81,7 @@ func (p *progress) behind(ret *meta.Return) string {
 	}
 	text := "the applications write faster than the return copies"
 	if len(topics) > 0 {
-		text += " " + verdict.Names(topics)
+		text += " " + phrase.Names(topics)
 	}
 	if ret.KeepsOffsets() {
 		return text + "; pause them, or abort and preview again, which recommends --renumber where that keeps up"

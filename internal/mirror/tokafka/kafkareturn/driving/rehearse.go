@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
@@ -80,7 +80,7 @@ func (d *driver) rehearseAndSave(ctx context.Context) error {
 func (d *driver) checkReplicasOnline(ctx context.Context, topics []string) error {
 	access, err := d.kafka.TopicAccess(ctx, topics)
 	if offline := kafkastate.OfflineReplicas(topics, access); len(offline) > 0 {
-		return fmt.Errorf("start Kafka's brokers; replicas of %s are offline", verdict.Names(offline))
+		return fmt.Errorf("start Kafka's brokers; replicas of %s are offline", phrase.Names(offline))
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 )
 
 // remarks are notes that reach the stored operation with its next change. Storing them at once would
@@ -38,7 +38,7 @@ func (r *remarks) noteReverted(key string, on []string) {
 		r.reverted = append(r.reverted, key)
 		r.lines = append(r.lines,
 			fmt.Sprintf("Somebody else changed %s of %s at Kafka during the copy. If that is a topic operator, "+
-				"pause it: it will change the setting again, and Kafka may then delete records.", key, verdict.Names(on)))
+				"pause it: it will change the setting again, and Kafka may then delete records.", key, phrase.Names(on)))
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -130,7 +130,7 @@ func checkReadersStopped(ret *meta.Return, groups tasks.GroupSet) error {
 		return nil
 	}
 	return fmt.Errorf("stop the consumers of these groups on Tidemark, because their topics are renumbered: %s",
-		verdict.Names(running))
+		phrase.Names(running))
 }
 
 // showRenumbered corrects a partition's progress, which is in nominal offsets.

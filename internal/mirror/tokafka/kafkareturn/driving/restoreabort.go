@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/role/aclfence"
@@ -399,7 +399,7 @@ func (d *driver) undoChanges(ctx context.Context, notes *findings.List) error {
 		kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
 	if halts.IsPermanent(err) {
 		notes.Add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, "+
-			"run the restore again.", verdict.Brief(err.Error())))
+			"run the restore again.", phrase.Brief(err.Error())))
 		return nil
 	}
 	if len(to.Finish) > 0 {

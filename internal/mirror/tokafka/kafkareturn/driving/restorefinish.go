@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
@@ -39,7 +39,7 @@ func (d *driver) finish(ctx context.Context, stage writeback.Stage) error {
 	}
 	refused, err := kafkaadmin.ClearStale(ctx, d.kafka, view.Brokers, stale)
 	if len(refused) > 0 {
-		return halts.Errorf(meta.HaltRefused, "the source refuses to change the settings of %s", verdict.Names(refused))
+		return halts.Errorf(meta.HaltRefused, "the source refuses to change the settings of %s", phrase.Names(refused))
 	}
 	if err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -202,7 +202,7 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.Notes = append(r.Notes, unmirrored.Lines()...)
 		if r.IsUndoing() {
-			r.Notes = append(r.Notes, notePutBack+": "+verdict.Names(tasks.TopicsOf(d.parts))+".")
+			r.Notes = append(r.Notes, notePutBack+": "+phrase.Names(tasks.TopicsOf(d.parts))+".")
 		}
 	})
 }

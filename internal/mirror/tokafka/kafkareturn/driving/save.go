@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/hanging"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
@@ -64,7 +64,7 @@ func savedNotes(ret *meta.Return, saved tasks.Report) []string {
 	if len(kept) == 0 {
 		return nil
 	}
-	return []string{"Kafka keeps the tails of these topics at their own offsets: " + verdict.Names(kept) + "."}
+	return []string{"Kafka keeps the tails of these topics at their own offsets: " + phrase.Names(kept) + "."}
 }
 
 // abortHanging aborts the transactions that the operator has confirmed with the plan.

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
@@ -51,7 +51,7 @@ func (d *driver) becomeStandby(ctx context.Context) error {
 	}
 	err := halts.Await(ctx, func() error {
 		if left := d.fencedParts(); len(left) > 0 {
-			return fmt.Errorf("not mirrored yet; check that the mirror's user can read %s", verdict.Names(tasks.TopicsOf(left)))
+			return fmt.Errorf("not mirrored yet; check that the mirror's user can read %s", phrase.Names(tasks.TopicsOf(left)))
 		}
 		return nil
 	})
@@ -61,7 +61,7 @@ func (d *driver) becomeStandby(ctx context.Context) error {
 	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
 		if left, _, _ := localstate.Returnable(d.env.Node.Image(), rec); len(left) > 0 {
-			rec.Return.Notes = append(rec.Return.Notes, "These topics were not returned and are still writable here: "+verdict.Names(left)+".")
+			rec.Return.Notes = append(rec.Return.Notes, "These topics were not returned and are still writable here: "+phrase.Names(left)+".")
 		}
 	})
 }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 )
 
 // List collects sentences in order, each once, with the names that it applies to.
@@ -47,7 +47,7 @@ func (f *List) MoveLast(matches func(string) bool) int {
 func (f *List) Lines() (lines []string) {
 	for _, s := range f.order {
 		if names := f.names[s]; len(names) > 0 {
-			s += ": " + verdict.Names(names) + "."
+			s += ": " + phrase.Names(names) + "."
 		}
 		lines = append(lines, s)
 	}

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 )
 
 // NoteUnrehearsed precedes the topics whose rehearsal is skipped.
@@ -21,7 +21,7 @@ func RejectedRehearsal(rejected map[string]error) string {
 		name = string(outcome.Unrehearsed)
 	}
 	return fmt.Sprintf("Kafka would not create %s again: %s. Change its policy. If the policy objects only to the rehearsal's name or extra partitions, add --accept %s",
-		verdict.Names(topics), verdict.Brief(rejected[topics[0]].Error()), name)
+		phrase.Names(topics), phrase.Brief(rejected[topics[0]].Error()), name)
 }
 
 // NoteSettingsStay precedes the share groups whose configs are not carried.

@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
@@ -85,7 +85,7 @@ func (g Groups) Running(offsets []meta.RestoredOffset) []string {
 // CheckIdle fails if one of the offsets' groups has members.
 func (g Groups) CheckIdle(offsets []meta.RestoredOffset) error {
 	if running := g.Running(offsets); len(running) > 0 {
-		return fmt.Errorf("stop the consumers of these groups at the source, or wait for their sessions to time out: %s", verdict.Names(running))
+		return fmt.Errorf("stop the consumers of these groups at the source, or wait for their sessions to time out: %s", phrase.Names(running))
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
@@ -20,7 +20,7 @@ const quietPeriod = time.Second
 type BusyError []string
 
 func (e BusyError) Error() string {
-	return "stop the producers of these topics at the source, and let their transactions end: " + verdict.Names(e)
+	return "stop the producers of these topics at the source, and let their transactions end: " + phrase.Names(e)
 }
 
 // Spans returns the offsets of those topics that Kafka has.

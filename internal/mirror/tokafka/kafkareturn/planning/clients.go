@@ -8,8 +8,8 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
@@ -186,10 +186,10 @@ func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 		}
 		if c.Member && repeats > 0 {
 			p.notes.As(note.Warning.Of("member-rereads").
-				Says("These franz-go members can reread up to %s unless you stop them", verdict.Count(repeats, "record"))).
+				Says("These franz-go members can reread up to %s unless you stop them", phrase.Count(repeats, "record"))).
 				About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, "+
 					"so its group can read up to %s "+
-					"again. To avoid that, stop these before the cutover", verdict.Count(repeats, "record")), c.ClientID)
+					"again. To avoid that, stop these before the cutover", phrase.Count(repeats, "record")), c.ClientID)
 		}
 	}
 }

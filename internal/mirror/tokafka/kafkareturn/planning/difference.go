@@ -7,9 +7,9 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -66,7 +66,7 @@ func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
 	lines, name := outcome.Summary(changes), harm.On(topics[0])
 	text := lines[0]
 	if len(lines) > 1 {
-		text += fmt.Sprintf(" (and %s of this kind)", verdict.Count(len(lines)-1, "more change"))
+		text += fmt.Sprintf(" (and %s of this kind)", phrase.Count(len(lines)-1, "more change"))
 	}
 	if len(topics) > 1 || topics[0] == "" {
 		name = string(harm)

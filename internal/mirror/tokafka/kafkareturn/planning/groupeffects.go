@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
@@ -37,7 +37,7 @@ func effectLines(effects []meta.GroupEffect, topics []status.ReturnTopicPlan) (l
 			lines = append(lines, skipLine(e.Group, skips, plans[e.Topic]))
 		}
 		if repeats > 0 {
-			lines = append(lines, fmt.Sprintf("Group %q will read %s of %s again.", e.Group, verdict.Count(repeats, "record"), e.Topic))
+			lines = append(lines, fmt.Sprintf("Group %q will read %s of %s again.", e.Group, phrase.Count(repeats, "record"), e.Topic))
 		}
 		skips, repeats = 0, 0
 	}
@@ -46,7 +46,7 @@ func effectLines(effects []meta.GroupEffect, topics []status.ReturnTopicPlan) (l
 
 // skipLine says what a topic's mode means for the records that a group skips.
 func skipLine(group string, skips int64, t status.ReturnTopicPlan) string {
-	records := verdict.Count(skips, "record") + " of " + t.Topic
+	records := phrase.Count(skips, "record") + " of " + t.Topic
 	if t.Mode == meta.ModeRebuild {
 		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
 	}
@@ -71,7 +71,7 @@ func skipCaveats(plan status.ReturnPlan) map[string]string {
 	}
 	caveats := map[string]string{}
 	for _, t := range plan.Topics {
-		switch names := verdict.Names(groups[t.Topic]); {
+		switch names := phrase.Names(groups[t.Topic]); {
 		case names == "":
 		case t.Mode != meta.ModeRebuild && !t.IsDeliverable():
 			caveats[t.Topic] = "; but these groups will never read some of its records: " + names

@@ -10,9 +10,9 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
@@ -39,7 +39,7 @@ func (p *planner) planOneSided(ctx context.Context) error {
 		}
 		if err != nil {
 			p.notes.As(uncompared.About(c.what)).Add(fmt.Sprintf("Kafka's %s could not be compared with those here: %s.",
-				c.what, verdict.Brief(err.Error())))
+				c.what, phrase.Brief(err.Error())))
 		}
 	}
 	p.notes.As(note.Detail.Of("passwords")).Add(noteUncompared)

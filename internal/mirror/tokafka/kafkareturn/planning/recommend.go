@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 
@@ -84,7 +84,7 @@ func (svc *Service) planRenumbered(
 		return nil, err
 	}
 	why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the modes as flags, with --yes.",
-		slow.duration.why(), verdict.Names(slow.duration.renumber))
+		slow.duration.why(), phrase.Names(slow.duration.renumber))
 	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
 	p.shown.Findings = append(p.shown.Findings, note.Warning.Of("too-slow").For(why)...)
 	return p, nil

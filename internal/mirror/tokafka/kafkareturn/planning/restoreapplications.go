@@ -8,10 +8,10 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/txnhistory"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/applications"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
@@ -46,12 +46,12 @@ func (p *restorePlanner) planApplications(ctx context.Context, present kafkastat
 		t := applications.Topic{Name: name, Writers: newer[name].writers, Moved: moved[name]}
 		if newer[name].unread != "" {
 			p.notes.As(note.Warning.Of("writers-unknown")).About("Cannot read who wrote the newer records ("+
-				verdict.Brief(newer[name].unread)+") of", name)
+				phrase.Brief(newer[name].unread)+") of", name)
 			t.Writers.Add(writeback.TailWriters{Plain: true, Producers: facts.transactors.Since(name, facts.since)})
 		}
 		if n := newer[name].onlyHere; n > 0 {
 			changes = append(changes, outcome.Change{Kind: outcome.KindNewerLeave, Topic: name, Offsets: n,
-				Text: "got " + verdict.Count(n, "offset") + " of newer records before its deletion; they go to the vault"})
+				Text: "got " + phrase.Count(n, "offset") + " of newer records before its deletion; they go to the vault"})
 		}
 		restored = append(restored, t)
 	}

@@ -10,9 +10,9 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -104,7 +104,7 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
 	p.topics = slices.Compact(slices.Sorted(slices.Values(p.topics)))
 	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
-		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, verdict.Names(unread), status.TimeText(at))
+		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, phrase.Names(unread), status.TimeText(at))
 	}
 	p.access, err = p.kafka.TopicAccess(ctx, p.topics)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -435,7 +435,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
 	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
 		p.blockers.As(note.Blocker.Of("running-producers")).Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: "+
-			"records are arriving, or a transaction is open.", verdict.Names(busy)))
+			"records are arriving, or a transaction is open.", phrase.Names(busy)))
 		return nil
 	}
 	p.notes.As(p.stopClients()).Add("Keep the producers stopped. A stray record halts the restore, " +

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -31,7 +31,7 @@ func (p *planner) waitForMembers(groups []string) {
 	if len(groups) == 0 {
 		return
 	}
-	what := "the members of " + verdict.Names(groups)
+	what := "the members of " + phrase.Names(groups)
 	p.waitFor(what, fmt.Sprintf("Kafka still has %s. Stop those consumers. Members from before a crash leave after their session.timeout.ms, %s by default.",
 		what, mirrorconfig.Duration(sessionTimeoutMs)), sessionTimeoutMs)
 }
@@ -40,7 +40,7 @@ func (p *planner) waitForOffsets(groups []string) {
 	if len(groups) == 0 {
 		return
 	}
-	what := "open transactions with offsets of " + verdict.Names(groups)
+	what := "open transactions with offsets of " + phrase.Names(groups)
 	p.waitFor(what, fmt.Sprintf("Kafka has %s, whose consumers could not start there. Stop their producers and wait for their transaction.timeout.ms. "+
 		"Transactions that stay open longer are hanging in __consumer_offsets, and must be aborted.", what), 0)
 }
@@ -50,7 +50,7 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 	if len(p.undecided) == 0 {
 		return nil
 	}
-	what, now := "open transactions or writes in flight on "+verdict.Names(p.undecided), p.env.Node.Now()
+	what, now := "open transactions or writes in flight on "+phrase.Names(p.undecided), p.env.Node.Now()
 	var names []string
 	var left types.Millis
 	for _, b := range p.view.Brokers {
@@ -71,6 +71,6 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 		return nil
 	}
 	left += abortIntervalMs
-	p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop the producers %s. Kafka aborts their transactions within %s.", what, verdict.Names(names), mirrorconfig.Duration(left/1000*1000)), left)
+	p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop the producers %s. Kafka aborts their transactions within %s.", what, phrase.Names(names), mirrorconfig.Duration(left/1000*1000)), left)
 	return nil
 }

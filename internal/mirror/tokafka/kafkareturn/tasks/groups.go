@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -121,11 +121,11 @@ func (d *Dispatcher) FindGroups(
 // Idle fails while a group has members on either side.
 func (set GroupSet) Idle() error {
 	if len(set.ActiveHere) > 0 {
-		return fmt.Errorf("stop the consumers of these groups on Tidemark: %s", verdict.Names(set.ActiveHere))
+		return fmt.Errorf("stop the consumers of these groups on Tidemark: %s", phrase.Names(set.ActiveHere))
 	}
 	if len(set.ActiveAtKafka) > 0 {
 		return fmt.Errorf("stop the consumers of these groups on Kafka, or wait for their sessions to time out: %s",
-			verdict.Names(set.ActiveAtKafka))
+			phrase.Names(set.ActiveAtKafka))
 	}
 	return nil
 }

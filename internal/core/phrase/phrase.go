@@ -1,4 +1,5 @@
-package verdict
+// Package phrase writes the counts, lists of names and durations that messages contain.
+package phrase
 
 import (
 	"fmt"
@@ -10,14 +11,14 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// namesShown bounds the names in one sentence.
-const namesShown = 5
+// NamesShown bounds the names in one sentence.
+const NamesShown = 5
 
 // Names lists the first few names in order and counts the rest. Names with control
 // characters are quoted, because clients choose them and terminals print them.
 func Names(names []string) string {
 	sorted := slices.Compact(slices.Sorted(slices.Values(names)))
-	shown := sorted[:min(len(sorted), namesShown)]
+	shown := sorted[:min(len(sorted), NamesShown)]
 	for i, name := range shown {
 		if quoted := strconv.Quote(name); name == "" || quoted[1:len(quoted)-1] != name {
 			shown[i] = quoted
