@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 )
@@ -189,7 +189,7 @@ func TestALostMetaPropertiesIsWrittenAnew(t *testing.T) {
 	closeNode(t, b)
 	f := func(clusterID, directoryID, want string) {
 		t.Helper()
-		text := log.FormatMetaProperties(log.MetaProperties{ClusterID: clusterID, NodeID: 1, DirectoryID: directoryID})
+		text := dirfiles.FormatMetaProperties(dirfiles.MetaProperties{ClusterID: clusterID, NodeID: 1, DirectoryID: directoryID})
 		if err := vfs.WriteAtomic(w.fs, "/data/meta.properties", text); err != nil {
 			t.Fatal(err)
 		}
@@ -204,7 +204,7 @@ func TestALostMetaPropertiesIsWrittenAnew(t *testing.T) {
 	other := types.TopicID{9}.String()
 	f(other, other, "the metadata store holds cluster "+cluster)
 	f(cluster, other, "it belongs to data directory "+dir)
-	if err := vfs.WriteAtomic(w.fs, "/data/meta.properties", log.FormatMetaProperties(log.MetaProperties{ClusterID: cluster, NodeID: 1, DirectoryID: dir})); err != nil {
+	if err := vfs.WriteAtomic(w.fs, "/data/meta.properties", dirfiles.FormatMetaProperties(dirfiles.MetaProperties{ClusterID: cluster, NodeID: 1, DirectoryID: dir})); err != nil {
 		t.Fatal(err)
 	}
 	if end := logEnd(t, mustPartition(t, w.open(), "a", 0)); end != 1 {

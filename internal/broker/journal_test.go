@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 )
@@ -22,7 +23,7 @@ func TestAServedEpochSurvivesAPowerLoss(t *testing.T) {
 		for restart := range 3 {
 			watched, open := faultfs.New(disk), faultfs.NewGate()
 			open.Release()
-			journalWrites := watched.Inject(faultfs.Rule{Kinds: faultfs.Write, Pattern: log.JournalFile + "*", Gate: open})
+			journalWrites := watched.Inject(faultfs.Rule{Kinds: faultfs.Write, Pattern: dirfiles.JournalFile + "*", Gate: open})
 			w.fs = watched
 			b := w.open()
 			if restart == 0 {
@@ -32,7 +33,7 @@ func TestAServedEpochSurvivesAPowerLoss(t *testing.T) {
 			eventually(t, "the partition is served", func() bool { _, err := p.LeaderEpoch(); return err == nil })
 			disk = disk.CrashClone(vfs.CrashConfig{})
 			served, _ := p.LeaderEpoch()
-			text, err := log.ReadCheckpoint(disk, "/data/a-0", epoch.CheckpointFile)
+			text, err := dirfiles.ReadCheckpoint(disk, "/data/a-0", epoch.CheckpointFile)
 			if string(text) != fmt.Sprintf("0\n1\n%d 0\n", served) {
 				t.Errorf("level %d: serving epoch %d, but the disk has %q, %v", level, served, text, err)
 			}
@@ -77,10 +78,10 @@ func TestACleanStopLeavesKafkaFilesWithoutSyncingEach(t *testing.T) {
 	bulk.Inject(faultfs.Rule{Kinds: faultfs.Sync, Pattern: "/data/a-*/*"})
 	closeNode(t, b)
 	disk = disk.CrashClone(vfs.CrashConfig{})
-	if _, err := disk.Stat("/data/" + log.JournalFile); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := disk.Stat("/data/" + dirfiles.JournalFile); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the journal remains: %v", err)
 	}
-	if _, err := disk.Stat("/data/" + log.CleanShutdownFile); err != nil {
+	if _, err := disk.Stat("/data/" + dirfiles.CleanShutdownFile); err != nil {
 		t.Error(err)
 	}
 	for i := range partitions {

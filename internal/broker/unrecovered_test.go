@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 )
@@ -16,7 +16,7 @@ func (w *world) crash(b *Broker, disk *vfs.Mem) {
 }
 
 func (w *world) hasCleanMark() bool {
-	_, err := w.fs.Stat("/data/" + log.CleanShutdownFile)
+	_, err := w.fs.Stat("/data/" + dirfiles.CleanShutdownFile)
 	return err == nil
 }
 

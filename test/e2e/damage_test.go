@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/test/fixture/harness"
 )
 
@@ -40,7 +41,7 @@ func damageValue(t *testing.T, b *harness.Broker, value string) {
 func stopWithoutRecoveryPoints(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	b.Stop(t)
-	for _, name := range []string{log.CleanShutdownFile, log.RecoveryPointFile} {
+	for _, name := range []string{dirfiles.CleanShutdownFile, log.RecoveryPointFile} {
 		if err := os.Remove(filepath.Join(b.Dir, name)); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -547,7 +547,7 @@ func (c *contender) folderTold(folder string, p int32, start int64) (string, err
 			}
 		}
 	}
-	raw, err := log.ReadCheckpoint(vfs.OS(), folder, "leader-epoch-checkpoint")
+	raw, err := dirfiles.ReadCheckpoint(vfs.OS(), folder, "leader-epoch-checkpoint")
 	if err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -32,7 +33,7 @@ type Dir struct {
 	FS          vfs.FS
 	Path        string
 	Checkpoints *log.DirCheckpoints
-	Journal     *log.Journal
+	Journal     *dirfiles.Journal
 
 	fresh      ids.Source
 	id         string // directory.id
@@ -135,14 +136,14 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 
 // readState reads what the last run left beside the partitions' folders.
 func (d *Dir) readState(l *slog.Logger) (err error) {
-	if d.cleanEpoch, d.clean, err = log.TakeCleanShutdown(d.FS, d.Path); err != nil {
+	if d.cleanEpoch, d.clean, err = dirfiles.TakeCleanShutdown(d.FS, d.Path); err != nil {
 		return err
 	}
 	d.recovering.Store(!d.clean)
 	if err := d.readSeen(); err != nil {
 		return err
 	}
-	if d.Journal, err = log.OpenJournal(d.FS, d.Path); err != nil {
+	if d.Journal, err = dirfiles.OpenJournal(d.FS, d.Path); err != nil {
 		return err
 	}
 	var problems []error
@@ -155,7 +156,7 @@ func (d *Dir) readState(l *slog.Logger) (err error) {
 
 // readIdentity checks meta.properties against the configuration.
 func (d *Dir) readIdentity(cfg *config.Broker) error {
-	m, ok, err := log.ReadMetaProperties(d.FS, d.Path)
+	m, ok, err := dirfiles.ReadMetaProperties(d.FS, d.Path)
 	if err != nil {
 		return fmt.Errorf("log dir %s: %w; cannot determine which node owns this directory: restore meta.properties, or recreate it with this node's version, cluster.id and node.id and a unique directory.id",
 			d.Path, err)
@@ -182,7 +183,7 @@ func (d *Dir) readIdentity(cfg *config.Broker) error {
 // is any more: a fresh identity in it would make it another cluster's and another
 // node's folder for good.
 func (d *Dir) missesIdentity(cfg *config.Broker) error {
-	if d.found[log.MetaPropertiesFile] || !d.found[seenRevisionFile] {
+	if d.found[dirfiles.MetaPropertiesFile] || !d.found[seenRevisionFile] {
 		return nil
 	}
 	return fmt.Errorf("log dir %s: meta.properties is missing from a directory that holds data: restore it, or recreate its four lines (version=1, cluster.id=, node.id=%d, directory.id=); if an id is wrong, the startup error names the right one", d.Path, cfg.NodeID)

@@ -10,7 +10,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -185,5 +185,5 @@ func (d *Dir) finish(clean bool, epoch types.BrokerEpoch, now seenMark) error {
 	if err := d.Checkpoints.NoteSizes(epoch); err != nil {
 		return err
 	}
-	return log.WriteCleanShutdown(d.FS, d.Path, epoch)
+	return dirfiles.WriteCleanShutdown(d.FS, d.Path, epoch)
 }

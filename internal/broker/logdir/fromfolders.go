@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -45,7 +46,7 @@ func BackupOfFolders(fsys vfs.FS, cfg *config.Broker, now types.Millis) (b *back
 		if err != nil {
 			return nil, nil, fmt.Errorf("log dir %s: %w", dir, err)
 		}
-		journal, err := log.ReadJournal(fsys, dir)
+		journal, err := dirfiles.ReadJournal(fsys, dir)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -83,7 +84,7 @@ func BackupOfFolders(fsys vfs.FS, cfg *config.Broker, now types.Millis) (b *back
 // clusterOfFolders is the cluster that the log dirs belong to.
 func clusterOfFolders(fsys vfs.FS, cfg *config.Broker) (string, error) {
 	for _, dir := range cfg.LogDirs {
-		m, ok, err := log.ReadMetaProperties(fsys, dir)
+		m, ok, err := dirfiles.ReadMetaProperties(fsys, dir)
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
 			return "", fmt.Errorf("log dir %s: %w", dir, err)
@@ -101,7 +102,7 @@ func clusterOfFolders(fsys vfs.FS, cfg *config.Broker) (string, error) {
 const keptPartitionMax = 1 << 20
 
 // keep notes what one partition's folder says of itself.
-func keep(fsys vfs.FS, journal *log.Journal, folder string, tp types.TopicPartition, topics map[string]*keptTopic) error {
+func keep(fsys vfs.FS, journal *dirfiles.Journal, folder string, tp types.TopicPartition, topics map[string]*keptTopic) error {
 	if tp.Partition > keptPartitionMax {
 		return fmt.Errorf("partition %d is above %d", tp.Partition, keptPartitionMax)
 	}
@@ -126,7 +127,7 @@ func keep(fsys vfs.FS, journal *log.Journal, folder string, tp types.TopicPartit
 }
 
 // appliedIn is what a folder's log has applied (R19), an empty list for a log without records.
-func appliedIn(fsys vfs.FS, journal *log.Journal, folder string) (c timeline.Checkpoint, err error) {
+func appliedIn(fsys vfs.FS, journal *dirfiles.Journal, folder string) (c timeline.Checkpoint, err error) {
 	text, err := journal.Read(fsys, folder, log.TimelineFile)
 	if err == nil {
 		return timeline.ParseCheckpoint(text)

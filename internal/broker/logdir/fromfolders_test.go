@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -21,7 +22,7 @@ func TestBackupOfFolders(t *testing.T) {
 	applied := timeline.Checkpoint{List: list, LeaderEpoch: 12}.Format()
 	world := func() (*vfs.Mem, *config.Broker) {
 		fsys := vfs.NewMem()
-		putFile(t, fsys, "/d/"+log.MetaPropertiesFile, log.FormatMetaProperties(log.MetaProperties{ClusterID: "c", NodeID: 7, DirectoryID: types.TopicID{9}.String()}))
+		putFile(t, fsys, "/d/"+dirfiles.MetaPropertiesFile, dirfiles.FormatMetaProperties(dirfiles.MetaProperties{ClusterID: "c", NodeID: 7, DirectoryID: types.TopicID{9}.String()}))
 		putFile(t, fsys, "/d/a-0/partition.metadata", log.FormatPartitionMetadata(id))
 		putFile(t, fsys, "/d/a-0/"+log.TimelineFile, applied)
 		putFile(t, fsys, "/d/a-2/partition.metadata", log.FormatPartitionMetadata(id)) // nothing was ever written

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
 )
@@ -132,11 +132,11 @@ func (s *Set) settleClusterID(sharedStore bool) error {
 // writeIdentity writes meta.properties where it is missing.
 func (s *Set) writeIdentity() error {
 	for _, d := range s.dirs {
-		if d.found[log.MetaPropertiesFile] {
+		if d.found[dirfiles.MetaPropertiesFile] {
 			continue
 		}
-		m := log.MetaProperties{ClusterID: s.clusterID, NodeID: s.o.Config.NodeID, DirectoryID: d.id}
-		if err := log.WriteMetaProperties(d.FS, d.Path, m); err != nil {
+		m := dirfiles.MetaProperties{ClusterID: s.clusterID, NodeID: s.o.Config.NodeID, DirectoryID: d.id}
+		if err := dirfiles.WriteMetaProperties(d.FS, d.Path, m); err != nil {
 			return fmt.Errorf("log dir %s: %w", d.Path, err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 )
 
 // What the checkers permit where the store was put back in silence, and whoever starts
@@ -139,7 +139,7 @@ func (m *Machine) noteHistories() {
 		if !strings.Contains(name, "-") {
 			continue
 		}
-		text, err := log.ReadCheckpoint(m.Mem, kernel.LogDir+"/"+name, epoch.CheckpointFile)
+		text, err := dirfiles.ReadCheckpoint(m.Mem, kernel.LogDir+"/"+name, epoch.CheckpointFile)
 		if err != nil {
 			continue
 		}

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/sim/workload"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -659,7 +660,7 @@ func (j *Judge) epochBegins(m *Machine, h *Held, v log.View, oldEnd types.Offset
 
 // durable reads a file as a loss of power would leave it.
 func (m *Machine) durable(dir, file string) ([]byte, error) {
-	return log.ReadCheckpoint(m.Mem.CrashClone(vfs.CrashConfig{}), dir, file)
+	return dirfiles.ReadCheckpoint(m.Mem.CrashClone(vfs.CrashConfig{}), dir, file)
 }
 
 // final compares all replicas once more, byte for byte.

@@ -25,6 +25,7 @@ import (
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
 )
@@ -90,7 +91,7 @@ func (n *node) boot() {
 	n.must(n.disk.MkdirAll(logDir))
 	n.must(n.disk.SyncDir("/"))
 	var err error
-	n.cleanEpoch, n.clean, err = log.TakeCleanShutdown(n.disk, logDir)
+	n.cleanEpoch, n.clean, err = dirfiles.TakeCleanShutdown(n.disk, logDir)
 	n.must(err)
 	if !n.clean {
 		n.cleanEpoch = types.NoBrokerEpoch
@@ -231,7 +232,7 @@ func (n *node) stop() {
 		n.must(n.in.Close())
 	}
 	n.must(n.checkpoints.Write())
-	n.must(log.WriteCleanShutdown(n.disk, logDir, n.epoch))
+	n.must(dirfiles.WriteCleanShutdown(n.disk, logDir, n.epoch))
 	n.up, n.in, n.want = false, nil, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 // AppendAsLeader (W) appends one batch: validate, check the producer's
@@ -360,7 +361,7 @@ func (l *Log) appendAborted(s *segment, n int) error {
 	case len(s.aborted) == 0:
 		err := l.fs.Remove(s.path(txnSuffix))
 		l.folderChanged = l.folderChanged || err == nil
-		return ignoreAbsent(err)
+		return vfs.IgnoreAbsent(err)
 	case n > 0:
 		s.unsyncedEntries = true
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 )
@@ -72,26 +73,26 @@ func TestPartitionMetadata(t *testing.T) {
 
 func TestMetaProperties(t *testing.T) {
 	fsys := memFS(t)
-	if _, ok, err := ReadMetaProperties(fsys, "d"); ok || err != nil {
+	if _, ok, err := dirfiles.ReadMetaProperties(fsys, "d"); ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	m := MetaProperties{ClusterID: "a=b:c", NodeID: 7, DirectoryID: "dir"}
-	if err := WriteMetaProperties(fsys, "d", m); err != nil {
+	m := dirfiles.MetaProperties{ClusterID: "a=b:c", NodeID: 7, DirectoryID: "dir"}
+	if err := dirfiles.WriteMetaProperties(fsys, "d", m); err != nil {
 		t.Fatal(err)
 	}
-	got, ok, err := ReadMetaProperties(fsys, "d")
+	got, ok, err := dirfiles.ReadMetaProperties(fsys, "d")
 	if err != nil || !ok || got.ClusterID != m.ClusterID || got.NodeID != 7 || got.DirectoryID != "dir" {
 		t.Fatalf("%+v %t %v", got, ok, err)
 	}
 	kafka := "#\n#Sun Nov 29 19:50:11 UTC 2026\ncluster.id=MkU3OEVBNTcwNTJENDM2Qk\ndirectory.id=Sd-PUcuERJmVwUg5yeNRkg\nnode.id=1\nversion=1\n"
-	if got, err := ParseMetaProperties([]byte(kafka)); err != nil || got.NodeID != 1 || got.DirectoryID != "Sd-PUcuERJmVwUg5yeNRkg" {
+	if got, err := dirfiles.ParseMetaProperties([]byte(kafka)); err != nil || got.NodeID != 1 || got.DirectoryID != "Sd-PUcuERJmVwUg5yeNRkg" {
 		t.Fatalf("%+v %v", got, err)
 	}
-	if got, err := ParseMetaProperties([]byte("version=0\nbroker.id=3\ncluster.id=x\n")); err != nil || got.NodeID != 3 {
+	if got, err := dirfiles.ParseMetaProperties([]byte("version=0\nbroker.id=3\ncluster.id=x\n")); err != nil || got.NodeID != 3 {
 		t.Fatalf("%+v %v", got, err)
 	}
 	for _, bad := range []string{"", "version=1", "version=9\nnode.id=1", "version=1\nnode.id=x", "nonsense"} {
-		if _, err := ParseMetaProperties([]byte(bad)); err == nil {
+		if _, err := dirfiles.ParseMetaProperties([]byte(bad)); err == nil {
 			t.Errorf("%q was read", bad)
 		}
 	}
@@ -100,25 +101,25 @@ func TestMetaProperties(t *testing.T) {
 // TestCleanShutdownMark: found once, gone afterwards, also after a power loss.
 func TestCleanShutdownMark(t *testing.T) {
 	fsys := memFS(t)
-	if err := WriteCleanShutdown(fsys, "d", 42); err != nil {
+	if err := dirfiles.WriteCleanShutdown(fsys, "d", 42); err != nil {
 		t.Fatal(err)
 	}
 	fsys = fsys.CrashClone(vfs.CrashConfig{})
-	if e, found, err := TakeCleanShutdown(fsys, "d"); e != 42 || !found || err != nil {
+	if e, found, err := dirfiles.TakeCleanShutdown(fsys, "d"); e != 42 || !found || err != nil {
 		t.Fatal(e, found, err)
 	}
 	fsys = fsys.CrashClone(vfs.CrashConfig{})
-	if e, found, err := TakeCleanShutdown(fsys, "d"); e != types.NoBrokerEpoch || found || err != nil {
+	if e, found, err := dirfiles.TakeCleanShutdown(fsys, "d"); e != types.NoBrokerEpoch || found || err != nil {
 		t.Fatal(e, found, err)
 	}
-	f, err := fsys.Create("d/" + CleanShutdownFile) // as Kafka before 3.6 leaves it
+	f, err := fsys.Create("d/" + dirfiles.CleanShutdownFile) // as Kafka before 3.6 leaves it
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if e, found, err := TakeCleanShutdown(fsys, "d"); e != types.NoBrokerEpoch || !found || err != nil {
+	if e, found, err := dirfiles.TakeCleanShutdown(fsys, "d"); e != types.NoBrokerEpoch || !found || err != nil {
 		t.Fatal(e, found, err)
 	}
 }

@@ -401,7 +401,7 @@ func (l *Log) replaceSegments(c *Compaction, first int) {
 func (l *Log) renameFiles(base types.Offset, from, to string) error {
 	for _, suffix := range segmentSuffixes {
 		name := join(l.dir, FileName(base, suffix))
-		if err := l.fs.Rename(name+from, name+to); ignoreAbsent(err) != nil {
+		if err := l.fs.Rename(name+from, name+to); vfs.IgnoreAbsent(err) != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func (l *Log) NoteSourceConfig() error {
 	if l.cfg.Compact { // the log keeps its gaps if the comparison finds them at the source too
 		return l.recordCompaction(l.cfg.Compaction())
 	}
-	return removeIfThere(l.fs, join(l.dir, CompactedByFile))
+	return vfs.RemoveIfThere(l.fs, join(l.dir, CompactedByFile))
 }
 
 // recordCompaction durably notes the settings under which the log is about to lose or miss records.
@@ -60,7 +60,7 @@ func (l *Log) recordCompaction(settings types.Compaction) error {
 	if err := writeFile(l.fs, name, fmt.Appendf(nil, compactedByFormat, settings.MinLagMs, settings.DeleteRetentionMs)); err != nil {
 		return l.refuse("write "+CompactedByFile, err)
 	}
-	if err := errors.Join(syncFile(l.fs, name), l.fs.SyncDir(l.dir)); err != nil {
+	if err := errors.Join(vfs.SyncFile(l.fs, name), l.fs.SyncDir(l.dir)); err != nil {
 		return l.fail("write "+CompactedByFile, err)
 	}
 	l.compactedBy.Store(&settings)

@@ -391,7 +391,7 @@ func (l *Log) removeGone(gone *[]*segment) error {
 // syncCut syncs what a cut has left of the segment that stays.
 func (l *Log) syncCut(s *segment, data vfs.File) error {
 	if len(s.aborted) > 0 {
-		if err := syncFile(l.fs, s.path(txnSuffix)); err != nil {
+		if err := vfs.SyncFile(l.fs, s.path(txnSuffix)); err != nil {
 			return err
 		}
 	}

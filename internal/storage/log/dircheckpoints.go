@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -47,10 +48,10 @@ type DirCheckpoints struct {
 	// reorder is set when logs or found have changed since rows was built.
 	reorder bool
 
-	writes  groupCommit[*Log] // its writing lock guards the following
-	rows    []markedRow       // of the last write, sorted
-	content [5][]byte         // of each file, as last written
-	encoded [5][]byte         // of each file, from rows; nil if a mark has changed since
+	writes  dirfiles.GroupCommit[*Log] // its writing lock guards the following
+	rows    []markedRow                // of the last write, sorted
+	content [5][]byte                  // of each file, as last written
+	encoded [5][]byte                  // of each file, from rows; nil if a mark has changed since
 }
 
 // checkpointFiles are the files with the mark that each holds.
@@ -177,7 +178,7 @@ func (c *DirCheckpoints) Begin(tp types.TopicPartition) error {
 // Write writes the files whose content has changed and syncs them. Requests
 // that wait while one write is under way are served by one common write.
 func (c *DirCheckpoints) Write() error {
-	return c.writes.do(nil, c.write)
+	return c.writes.Do(nil, c.write)
 }
 
 // write stores the present marks of the logs. A nil one stands for all.
@@ -207,7 +208,7 @@ func (c *DirCheckpoints) write(logs []*Log) error {
 // attached if it isn't yet. Other logs may keep the marks of the last write.
 func (c *DirCheckpoints) Lower(l *Log) error {
 	c.Attach(l)
-	return c.writes.do(l, c.write)
+	return c.writes.Do(l, c.write)
 }
 
 // markedRow is one partition in the files.

@@ -4,7 +4,7 @@
 // .timeindex, .txnindex), producer snapshots (.snapshot), the epoch history
 // (leader-epoch-checkpoint), partition.metadata and timeline-checkpoint, and it
 // owns the formats of the files that a log directory keeps for all of its
-// partitions (Checkpoints, MetaProperties, clean-shutdown file).
+// partitions (Checkpoints; package dirfiles has the others).
 //
 // It never speaks the wire protocol, never decides who leads, never moves the
 // high watermark by itself, and never renumbers a record.

@@ -2,10 +2,9 @@ package log
 
 import (
 	"errors"
-	"fmt"
 
-	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log/dirfiles"
 )
 
 var (
@@ -15,7 +14,7 @@ var (
 	// ErrOffline says that a write, truncation or sync failed before: what the
 	// disk holds is no longer known, so the log takes no more writes until it
 	// is opened again (DESIGN §3). The first cause is wrapped.
-	ErrOffline = errors.New("log is offline after an I/O error")
+	ErrOffline = dirfiles.ErrOffline
 	// ErrNoSpace says that the disk is full. Nothing of the refused append is
 	// left in the log; a later append succeeds when there is room.
 	ErrNoSpace = errors.New("no space left for the log")
@@ -39,25 +38,4 @@ var (
 )
 
 // CorruptError names a damaged file and the place in it.
-type CorruptError struct {
-	File   string         // path as opened
-	Pos    types.Position // byte of the file where the damage begins; -1 if it's the file as a whole
-	Reason string         // what is wrong, in words
-	Err    error          // cause, may be nil
-}
-
-// Error names file, place and reason.
-func (e *CorruptError) Error() string {
-	s := fmt.Sprintf("%s: corrupt", e.File)
-	if e.Pos >= 0 {
-		s = fmt.Sprintf("%s at byte %d", s, e.Pos)
-	}
-	s += ": " + e.Reason
-	if e.Err != nil {
-		s += ": " + e.Err.Error()
-	}
-	return s
-}
-
-// Unwrap gives the cause.
-func (e *CorruptError) Unwrap() error { return e.Err }
+type CorruptError = dirfiles.CorruptError

@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vfs"
 )
 
 // FlushJob is one flush under way: the owner starts it, Sync may run on any
@@ -120,7 +121,7 @@ func (j *FlushJob) sync() error {
 		}
 	}
 	for _, name := range j.snapshots {
-		if err := ignoreAbsent(syncFile(j.l.fs, join(j.l.dir, name))); err != nil {
+		if err := vfs.IgnoreAbsent(vfs.SyncFile(j.l.fs, join(j.l.dir, name))); err != nil {
 			return err
 		}
 	}

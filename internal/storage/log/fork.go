@@ -147,7 +147,7 @@ func (j *ForkJob) Make(o Fork) error {
 	}
 	for _, s := range j.snapshots {
 		name := FileName(s.at, snapshotSuffix)
-		if err := linkSynced(fsys, join(j.l.dir, name), join(o.Dir, name), s.unsynced); ignoreAbsent(err) != nil {
+		if err := linkSynced(fsys, join(j.l.dir, name), join(o.Dir, name), s.unsynced); vfs.IgnoreAbsent(err) != nil {
 			return err
 		}
 	}
@@ -164,7 +164,7 @@ func (j *ForkJob) Make(o Fork) error {
 		if err := writeFile(fsys, name, file.data); err != nil {
 			return err
 		}
-		if err := syncFile(fsys, name); err != nil {
+		if err := vfs.SyncFile(fsys, name); err != nil {
 			return err
 		}
 	}
@@ -225,7 +225,7 @@ func linkSynced(fsys vfs.FS, from, to string, unsynced bool) error {
 	if !unsynced {
 		return nil
 	}
-	return syncFile(fsys, to)
+	return vfs.SyncFile(fsys, to)
 }
 
 // Marks are what the checkpoint files of the log directory are to say of the fork.

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 var (
@@ -95,7 +96,7 @@ func lacksOnlyEmptyEntries(h, onDisk *epoch.History, end types.Offset) bool {
 func (p *opening) readHistory() (h epoch.History, onDisk *epoch.History, why string, err error) {
 	b, err := p.l.o.Journal.Read(p.l.fs, p.l.dir, epoch.CheckpointFile)
 	if err != nil {
-		return h, nil, "", ignoreAbsent(err)
+		return h, nil, "", vfs.IgnoreAbsent(err)
 	}
 	entries, err := epoch.ParseCheckpoint(b)
 	if err == nil {

@@ -111,7 +111,7 @@ func (x *index[E]) load(s *segment) (ok bool, err error) {
 	suffix, size := zero.layout()
 	f, err := s.fs.Open(s.path(suffix))
 	if err != nil {
-		return false, ignoreAbsent(err)
+		return false, vfs.IgnoreAbsent(err)
 	}
 	defer f.Close()
 	length, err := f.Size()

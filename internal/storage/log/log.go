@@ -280,7 +280,7 @@ func (l *Log) SetTimelineCheckpoint(data []byte) error {
 	}
 	l.timelinesSynced = false
 	data = append(make([]byte, 0, len(data)), data...)
-	if err := l.o.Journal.write(l.fs, l.dir, TimelineFile, data); err != nil {
+	if err := l.o.Journal.Write(l.fs, l.dir, TimelineFile, data); err != nil {
 		return l.refuse("write "+TimelineFile, err)
 	}
 	l.mu.Lock()
@@ -301,7 +301,7 @@ func (l *Log) writeHistory(h *epoch.History) error {
 	if l.o.Rules.EpochUnsynced {
 		return l.writeHistoryUnsynced(h)
 	}
-	err := l.o.Journal.write(l.fs, l.dir, epoch.CheckpointFile, epoch.FormatCheckpoint(h.Entries()))
+	err := l.o.Journal.Write(l.fs, l.dir, epoch.CheckpointFile, epoch.FormatCheckpoint(h.Entries()))
 	if err == nil {
 		l.historyOwed = false
 	}

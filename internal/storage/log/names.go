@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -27,7 +28,7 @@ const (
 // Names of single files in a partition's folder.
 const (
 	// TimelineFile is this product's own file beside Kafka's (R19).
-	TimelineFile = "timeline-checkpoint"
+	TimelineFile = dirfiles.TimelineFile
 	// PartitionMetadataFile holds the topic's id, as Kafka's does.
 	PartitionMetadataFile = "partition.metadata"
 )

@@ -254,7 +254,7 @@ func (p *opening) checkTopicID(names []string) error {
 func (p *opening) readTimelines() error {
 	b, err := p.l.o.Journal.Read(p.l.fs, p.l.dir, TimelineFile)
 	if err != nil {
-		return ignoreAbsent(err)
+		return vfs.IgnoreAbsent(err)
 	}
 	p.l.timelines = append([]byte{}, b...)
 	return nil

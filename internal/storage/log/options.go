@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -44,7 +45,7 @@ type Options struct {
 	// and syncs this log's lines in it (R1 step 4). nil: that step is skipped.
 	Checkpoints *DirCheckpoints
 	// Journal is the log directory's journal. nil: checkpoints go directly to their files.
-	Journal *Journal
+	Journal *dirfiles.Journal
 	// OnOffline is called once, with the cause, when the log goes offline
 	// (DESIGN §3: the whole log directory goes with it). May be nil.
 	OnOffline func(error)

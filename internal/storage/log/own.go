@@ -124,16 +124,3 @@ func (p *opening) ownActive() error {
 	}
 	return nil
 }
-
-// unlinkShared takes a name off a file that has another one, so that writing the
-// name anew leaves the file as it is.
-func unlinkShared(fsys vfs.FS, name string) error {
-	info, err := fsys.Stat(name)
-	if err != nil {
-		return ignoreAbsent(err)
-	}
-	if info.Links < 2 {
-		return nil
-	}
-	return fsys.Remove(name)
-}

@@ -105,7 +105,7 @@ func (p *PastFork) Finish(fsys vfs.FS, o Fork) (Marked, error) {
 		}
 	}
 	for _, name := range p.unsynced {
-		if err := syncFile(fsys, name); err != nil {
+		if err := vfs.SyncFile(fsys, name); err != nil {
 			return Marked{}, err
 		}
 	}

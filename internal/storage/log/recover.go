@@ -3,7 +3,6 @@ package log
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"tidemark/internal/core/txn"
@@ -255,16 +254,9 @@ func (l *Log) removeSegmentFiles(gone []*segment) error {
 
 func removeFiles(fsys vfs.FS, dir string, base types.Offset) error {
 	for _, suffix := range segmentSuffixes {
-		if err := removeIfThere(fsys, join(dir, FileName(base, suffix))); err != nil {
+		if err := vfs.RemoveIfThere(fsys, join(dir, FileName(base, suffix))); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func removeIfThere(fsys vfs.FS, name string) error {
-	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
 	return nil
 }
@@ -384,7 +376,7 @@ func (p *opening) rebuildSealed(s *segment, next types.Offset) error {
 	if len(s.aborted) > 0 {
 		err = vfs.WriteAtomic(l.fs, s.path(txnSuffix), encodeAborted(nil, s.aborted))
 	} else {
-		err = removeIfThere(l.fs, s.path(txnSuffix))
+		err = vfs.RemoveIfThere(l.fs, s.path(txnSuffix))
 	}
 	if err != nil {
 		return err
@@ -472,13 +464,6 @@ func (s *segment) maxTsHolds() (bool, error) {
 		return false, err
 	}
 	return ok && err == nil && h.BaseOffset <= s.maxTsLast && h.MaxTimestamp == s.maxTs, nil
-}
-
-func ignoreAbsent(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
 }
 
 // noteFirst reads the first batch's timestamp, on which segment.ms rests.

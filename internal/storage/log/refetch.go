@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 // ErrRefetchOvertaken means that the log changed under a refetch, or is being compacted.
@@ -203,7 +204,7 @@ func (l *Log) commitRefetch(fresh []*segment) error {
 		}
 		for _, suffix := range segmentSuffixes {
 			err := l.fs.Link(s.path(suffix), join(l.dir, FileName(s.base, suffix)+mark))
-			if err != nil && (suffix != txnSuffix || ignoreAbsent(err) != nil) {
+			if err != nil && (suffix != txnSuffix || vfs.IgnoreAbsent(err) != nil) {
 				return err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 var (
@@ -159,7 +160,7 @@ func (l *Log) replaceAll(s *segment, gone *[]*segment) error {
 		if err := l.takeSnapshot(); err != nil {
 			return l.refuse("restart", err)
 		}
-		if err := syncFile(l.fs, join(l.dir, FileName(s.base, snapshotSuffix))); err != nil {
+		if err := vfs.SyncFile(l.fs, join(l.dir, FileName(s.base, snapshotSuffix))); err != nil {
 			return l.fail("restart", err)
 		}
 	}

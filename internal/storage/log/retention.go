@@ -2,6 +2,7 @@ package log
 
 import (
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vfs"
 )
 
 // RetentionResult tells what retention removed.
@@ -176,7 +177,7 @@ func (l *Log) removeSnapshotsBelow(o types.Offset) error {
 	}
 	for _, at := range snaps {
 		if at < o {
-			if err := removeIfThere(l.fs, join(l.dir, FileName(at, snapshotSuffix))); err != nil {
+			if err := vfs.RemoveIfThere(l.fs, join(l.dir, FileName(at, snapshotSuffix))); err != nil {
 				return l.fail("remove snapshot", err)
 			}
 		}

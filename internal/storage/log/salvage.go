@@ -124,7 +124,7 @@ func lostAbortMarkers(s *segment, scan intactScan, damaged []extent, minEpoch ty
 	markers := make([][]byte, len(damaged))
 	index, err := vfs.ReadFile(s.fs, s.path(txnSuffix), math.MaxInt32)
 	if err != nil {
-		return markers, ignoreAbsent(err)
+		return markers, vfs.IgnoreAbsent(err)
 	}
 	aborted, _ := decodeAborted(index[:len(index)/txnEntrySize*txnEntrySize], unbounded) // its end may be torn
 	producerEpochs := map[types.ProducerID]int16{}
@@ -260,7 +260,7 @@ func (l *Log) replaceExtents(s *segment, f vfs.File, size int64, extents []exten
 		_ = l.fs.Remove(name + vfs.TempSuffix) // Open does it too
 		return err
 	}
-	if err := errors.Join(removeIfThere(l.fs, s.path(indexSuffix)), l.fs.SyncDir(l.dir)); err != nil {
+	if err := errors.Join(vfs.RemoveIfThere(l.fs, s.path(indexSuffix)), l.fs.SyncDir(l.dir)); err != nil {
 		return err
 	}
 	return errors.Join(l.fs.Rename(name+vfs.TempSuffix, name), l.fs.SyncDir(l.dir))
@@ -276,7 +276,7 @@ func (p *opening) keepTail(i int, f vfs.File, size int64) error {
 	for _, later := range l.segs[i+1:] {
 		if later.base < end && err == nil {
 			name := join(l.dir, OffsetRange{later.base, end}.fileName(logSuffix+removedSuffix))
-			err = errors.Join(removeIfThere(l.fs, name), l.fs.Link(later.path(logSuffix), name))
+			err = errors.Join(vfs.RemoveIfThere(l.fs, name), l.fs.Link(later.path(logSuffix), name))
 		}
 	}
 	if vfs.IsNoSpace(err) || vfs.IsNoLink(err) {

@@ -174,7 +174,7 @@ func (s *segment) writeIndexes() (err error) {
 // syncIndexes syncs the index files that exist.
 func (s *segment) syncIndexes() error {
 	for _, suffix := range segmentSuffixes[:3] {
-		if err := ignoreAbsent(syncFile(s.fs, s.path(suffix))); err != nil {
+		if err := vfs.IgnoreAbsent(vfs.SyncFile(s.fs, s.path(suffix))); err != nil {
 			return err
 		}
 	}
@@ -185,7 +185,7 @@ func (s *segment) syncIndexes() error {
 // useful may be left; the content can be made again from the data. A file that has
 // another name, in a fork, keeps its content there.
 func writeFile(fsys vfs.FS, name string, b []byte) error {
-	if err := unlinkShared(fsys, name); err != nil {
+	if err := vfs.UnlinkShared(fsys, name); err != nil {
 		return err
 	}
 	f, err := fsys.Create(name)
@@ -198,19 +198,6 @@ func writeFile(fsys vfs.FS, name string, b []byte) error {
 			_ = fsys.Remove(name) // make room again; a half index is worth nothing
 			return err
 		}
-	}
-	return f.Close()
-}
-
-// syncFile opens, syncs and closes a file, which must exist.
-func syncFile(fsys vfs.FS, name string) error {
-	f, err := fsys.Open(name)
-	if err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		_ = f.Close()
-		return err
 	}
 	return f.Close()
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vfs"
 )
 
 // A producer snapshot inside a segment lets a recovery, a truncation or a restore begin there instead of
@@ -60,7 +61,7 @@ func (l *Log) takeRecentSnapshot() error {
 	if oldest >= l.marks.end || l.beginsSegment(oldest) {
 		return nil
 	}
-	if err := removeIfThere(l.fs, join(l.dir, FileName(oldest, snapshotSuffix))); err != nil {
+	if err := vfs.RemoveIfThere(l.fs, join(l.dir, FileName(oldest, snapshotSuffix))); err != nil {
 		return l.refuse("remove producer snapshot", err)
 	}
 	return nil

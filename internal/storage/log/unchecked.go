@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vfs"
 )
 
 // UncheckedFile is an empty file in the directory of a log that may have missed a tombstone
@@ -99,7 +100,7 @@ func (l *Log) MarkChecked(c Check) error {
 		return ErrCheckOvertaken
 	}
 	// The removal need not be durable: a mark that comes back only causes another comparison.
-	if err := removeIfThere(l.fs, join(l.dir, UncheckedFile)); err != nil {
+	if err := vfs.RemoveIfThere(l.fs, join(l.dir, UncheckedFile)); err != nil {
 		return l.refuse("remove "+UncheckedFile, err)
 	}
 	l.unchecked.Store(false)

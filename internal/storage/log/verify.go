@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -296,7 +297,7 @@ func (v *verifier) snapshots(names []string) {
 // above the first entry must have the epoch that the history gives its offset.
 func (v *verifier) epochs() {
 	v.r.Implied = v.hist.Entries()
-	b, err := ReadCheckpoint(v.fs, v.dir, epoch.CheckpointFile)
+	b, err := dirfiles.ReadCheckpoint(v.fs, v.dir, epoch.CheckpointFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		if v.hist.Len() > 0 {
 			v.corrupt(epoch.CheckpointFile, -1, "absent, the batches imply %v", &v.hist)

@@ -22,7 +22,7 @@ import (
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/cli/nodecmd"
-	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -163,7 +163,7 @@ func sameCluster(cfg *config.Broker, id string) error {
 		return fmt.Errorf("the backup is of cluster %s but cluster.id is %s", id, cfg.ClusterID)
 	}
 	for _, dir := range cfg.LogDirs {
-		m, ok, err := log.ReadMetaProperties(vfs.OS(), dir)
+		m, ok, err := dirfiles.ReadMetaProperties(vfs.OS(), dir)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) || err == nil && !ok:
 		case err != nil:

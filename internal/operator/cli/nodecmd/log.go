@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -250,7 +251,7 @@ func (c *logEpochsCmd) Run(s cmdenv.Streams) error {
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		file = filepath.Join(file, epoch.CheckpointFile)
 	}
-	data, err := log.ReadCheckpoint(vfs.OS(), filepath.Dir(file), filepath.Base(file))
+	data, err := dirfiles.ReadCheckpoint(vfs.OS(), filepath.Dir(file), filepath.Base(file))
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package log
+package dirfiles
 
 import (
 	"bytes"
@@ -17,6 +17,9 @@ const (
 	frameMagic      = "\xffTJ1"
 	frameHeaderSize = 12
 )
+
+// TimelineFile is the name of a partition's timeline checkpoint.
+const TimelineFile = "timeline-checkpoint"
 
 // journaledFiles are the files of a partition that a journal may hold.
 var journaledFiles = []string{epoch.CheckpointFile, TimelineFile}

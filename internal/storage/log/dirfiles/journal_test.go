@@ -1,10 +1,9 @@
-package log
+package dirfiles
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,6 +13,16 @@ import (
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 )
+
+const testDir = "d/t-0"
+
+// memFS returns a disk with the log directory d.
+func memFS(t *testing.T) *vfs.Mem {
+	t.Helper()
+	disk := vfs.NewMem()
+	noError(t, errors.Join(disk.MkdirAll("d"), disk.SyncDir("/")))
+	return disk
+}
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -39,7 +48,7 @@ func wantAfterCrash(t *testing.T, disk *vfs.Mem, dir string, allowed ...string) 
 	for seed := range uint64(12) {
 		keep := min(float64(seed), 0.5)
 		got, err := ReadCheckpoint(disk.CrashClone(vfs.CrashConfig{Seed: seed, KeepBlock: keep, KeepEntry: keep}), dir, TimelineFile)
-		if ignoreAbsent(err) != nil || !slices.Contains(allowed, string(got)) {
+		if vfs.IgnoreAbsent(err) != nil || !slices.Contains(allowed, string(got)) {
 			t.Fatalf("%s after crash %d: %.20q, %v; want one of %.20q", dir, seed, got, err, allowed)
 		}
 	}
@@ -67,7 +76,7 @@ func journalWorkload(t *testing.T, rule faultfs.Rule) bool {
 		default:
 			dir, content := dirs[step-'0'], strings.Repeat(string(rune('a'+i)), 6000-100*i)
 			allowed[dir] = append(allowed[dir], content)
-			if err = j.write(faulty, dir, TimelineFile, []byte(content)); err == nil {
+			if err = j.Write(faulty, dir, TimelineFile, []byte(content)); err == nil {
 				allowed[dir] = []string{content}
 			}
 		}
@@ -98,7 +107,7 @@ func TestJournalRejectsWritesAfterAFailedSync(t *testing.T) {
 	j := enabledJournal(t, faulty, testDir)
 	faulty.Inject(faultfs.Rule{Kinds: faultfs.Sync, Times: 1, Err: syscall.ENOSPC})
 	for range 2 {
-		if err := j.write(faulty, testDir, TimelineFile, []byte("x")); !errors.Is(err, ErrOffline) || vfs.IsNoSpace(err) {
+		if err := j.Write(faulty, testDir, TimelineFile, []byte("x")); !errors.Is(err, ErrOffline) || vfs.IsNoSpace(err) {
 			t.Errorf("got %v, want ErrOffline", err)
 		}
 	}
@@ -108,11 +117,11 @@ func TestJournalKeepsACommitMadeDuringWriteBack(t *testing.T) {
 	disk := memFS(t)
 	faulty, gate, done := faultfs.New(disk), faultfs.NewGate(), make(chan error)
 	j := enabledJournal(t, faulty, testDir)
-	noError(t, j.write(faulty, testDir, TimelineFile, []byte("old")))
+	noError(t, j.Write(faulty, testDir, TimelineFile, []byte("old")))
 	faulty.Inject(faultfs.Rule{Kinds: faultfs.Sync, Pattern: TimelineFile, Gate: gate})
 	go func() { done <- j.WriteBack() }()
 	<-gate.Arrived()
-	noError(t, j.write(faulty, testDir, TimelineFile, []byte("new")))
+	noError(t, j.Write(faulty, testDir, TimelineFile, []byte("new")))
 	gate.Release()
 	noError(t, <-done)
 	wantAfterCrash(t, disk, testDir, "new")
@@ -128,7 +137,7 @@ func TestJournalCommitsShareASync(t *testing.T) {
 		j.commits.next = group
 		results := make(chan error, 20)
 		for i := range cap(results) {
-			go func() { results <- j.write(counted, fmt.Sprint("d/a-", i), TimelineFile, []byte("x")) }()
+			go func() { results <- j.Write(counted, fmt.Sprint("d/a-", i), TimelineFile, []byte("x")) }()
 		}
 		synctest.Wait()
 		if len(results) > 0 {
@@ -144,22 +153,6 @@ func TestJournalCommitsShareASync(t *testing.T) {
 			t.Errorf("%d syncs, want 1", n)
 		}
 	})
-}
-
-func TestJournalForgetsARecreatedPartition(t *testing.T) {
-	disk := memFS(t)
-	o := options(disk)
-	o.Journal = enabledJournal(t, disk)
-	l, _ := mustOpen(t, o)
-	noError(t, errors.Join(l.AssignEpoch(7), l.SetTimelineCheckpoint([]byte("old"))))
-	_, err := l.Delete()
-	noError(t, err)
-	mustOpen(t, o)
-	for _, file := range journaledFiles {
-		if got, err := ReadCheckpoint(disk.CrashClone(vfs.CrashConfig{}), testDir, file); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s of the deleted log survived: %q, %v", file, got, err)
-		}
-	}
 }
 
 func TestJournalDamageIsReported(t *testing.T) {

@@ -1,4 +1,4 @@
-package log
+package dirfiles
 
 import (
 	"bytes"
@@ -29,7 +29,7 @@ var probeJournalRecovered = probe.New("log: checkpoints are recovered from the j
 // shared syncs. Its records override the partitions' own files until WriteBack updates those.
 // It is safe for concurrent use, with one writer for each partition.
 //
-// Locks are taken in the order files, commits.writing, mu.
+// Locks are taken in the order files, commits.Writing, mu.
 type Journal struct {
 	fs      vfs.FS
 	dir     string
@@ -38,13 +38,13 @@ type Journal struct {
 	// files keeps WriteBack from writing a released record into a recreated directory.
 	files sync.RWMutex
 
-	commits   groupCommit[*journalRecord] // its writing lock guards the following
+	commits   GroupCommit[*journalRecord] // its writing lock guards the following
 	size      int64                       // where the next frame goes; 0: the file must be replaced
 	compactAt int64
 	exists    bool
 	failure   error // after an I/O error the file's content is unknown
 
-	mu      sync.Mutex   // guards the following, which change only under commits.writing too
+	mu      sync.Mutex   // guards the following, which change only under commits.Writing too
 	state   journalState // durable records
 	version int64
 }
@@ -54,7 +54,7 @@ func ReadJournal(fsys vfs.FS, dir string) (*Journal, error) {
 	j := &Journal{fs: fsys, dir: dir, state: journalState{}}
 	b, err := vfs.ReadFile(fsys, j.path(), 1<<32)
 	if err != nil {
-		return j, ignoreAbsent(err)
+		return j, vfs.IgnoreAbsent(err)
 	}
 	j.exists = true
 	j.state, err = parseJournal(j.path(), b)
@@ -66,7 +66,7 @@ func OpenJournal(fsys vfs.FS, dir string) (*Journal, error) {
 	j, err := ReadJournal(fsys, dir)
 	if err == nil && j.exists {
 		probeJournalRecovered.Reached()
-		err = syncFile(fsys, j.path())
+		err = vfs.SyncFile(fsys, j.path())
 	}
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func ReadCheckpoint(fsys vfs.FS, dir, file string) ([]byte, error) {
 	return j.Read(fsys, dir, file)
 }
 
-func (j *Journal) path() string { return join(j.dir, JournalFile) }
+func (j *Journal) path() string { return path.Join(j.dir, JournalFile) }
 
 // Enable sets whether checkpoints go to the journal or directly to their files.
 func (j *Journal) Enable(on bool) { j.enabled.Store(on) }
@@ -112,17 +112,17 @@ func (j *Journal) Read(fsys vfs.FS, dir, file string) ([]byte, error) {
 	if r := j.lookup(journalKeyOf(dir, file)); r != nil {
 		return bytes.Clone(r.content), nil
 	}
-	return vfs.ReadFile(fsys, join(dir, file), maxCheckpointBytes)
+	return vfs.ReadFile(fsys, path.Join(dir, file), maxCheckpointBytes)
 }
 
-// write replaces a checkpoint atomically and durably, and keeps content. j may be nil.
-func (j *Journal) write(fsys vfs.FS, dir, file string, content []byte) error {
+// Write replaces a checkpoint atomically and durably, and keeps content. j may be nil.
+func (j *Journal) Write(fsys vfs.FS, dir, file string, content []byte) error {
 	key := journalKeyOf(dir, file)
 	// Even in a disabled journal, an existing record would override the file.
 	if j == nil || !j.enabled.Load() && j.lookup(key) == nil {
-		return vfs.WriteAtomic(fsys, join(dir, file), content)
+		return vfs.WriteAtomic(fsys, path.Join(dir, file), content)
 	}
-	return j.commits.do(&journalRecord{key, content}, j.commit)
+	return j.commits.Do(&journalRecord{key, content}, j.commit)
 }
 
 func (j *Journal) commit(records []*journalRecord) error {
@@ -174,7 +174,7 @@ func (j *Journal) append(fsys vfs.FS, frame []byte) error {
 func (j *Journal) replace(fsys vfs.FS, records []*journalRecord) error {
 	j.size, j.exists = 0, true
 	if len(records) == 0 {
-		err := errors.Join(removeIfThere(fsys, j.path()), fsys.SyncDir(j.dir))
+		err := errors.Join(vfs.RemoveIfThere(fsys, j.path()), fsys.SyncDir(j.dir))
 		j.exists = err != nil
 		return err
 	}

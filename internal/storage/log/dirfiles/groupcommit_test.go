@@ -1,4 +1,4 @@
-package log
+package dirfiles
 
 import (
 	"errors"
@@ -22,13 +22,13 @@ func TestGatherStep(t *testing.T) {
 
 func TestAGroupCommitWritesEachItemOnceAndSharesItsError(t *testing.T) {
 	const callers = 200
-	var c groupCommit[int]
+	var c GroupCommit[int]
 	var writes [callers]int
 	var results, got [callers]error
 	var work sync.WaitGroup
 	for i := range callers {
 		work.Go(func() {
-			got[i] = c.do(i, func(items []int) error {
+			got[i] = c.Do(i, func(items []int) error {
 				err := errors.New("the result of one write")
 				for _, item := range items {
 					writes[item]++

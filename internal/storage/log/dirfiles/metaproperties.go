@@ -1,10 +1,11 @@
-package log
+package dirfiles
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 	"strconv"
 	"strings"
 
@@ -78,7 +79,7 @@ func ParseMetaProperties(data []byte) (MetaProperties, error) {
 
 // ReadMetaProperties reads a log directory's meta.properties; ok is false if there is none.
 func ReadMetaProperties(fsys vfs.FS, dir string) (m MetaProperties, ok bool, err error) {
-	name := join(dir, MetaPropertiesFile)
+	name := path.Join(dir, MetaPropertiesFile)
 	b, err := vfs.ReadFile(fsys, name, 1<<20)
 	if errors.Is(err, fs.ErrNotExist) {
 		return m, false, nil
@@ -94,7 +95,7 @@ func ReadMetaProperties(fsys vfs.FS, dir string) (m MetaProperties, ok bool, err
 
 // WriteMetaProperties writes and syncs a log directory's meta.properties.
 func WriteMetaProperties(fsys vfs.FS, dir string, m MetaProperties) error {
-	return vfs.WriteAtomic(fsys, join(dir, MetaPropertiesFile), FormatMetaProperties(m))
+	return vfs.WriteAtomic(fsys, path.Join(dir, MetaPropertiesFile), FormatMetaProperties(m))
 }
 
 // cleanShutdown is the content of .kafka_cleanshutdown since Kafka 3.6: the
@@ -111,7 +112,7 @@ func WriteCleanShutdown(fsys vfs.FS, dir string, e types.BrokerEpoch) error {
 	if err != nil {
 		return err
 	}
-	return vfs.WriteAtomic(fsys, join(dir, CleanShutdownFile), b)
+	return vfs.WriteAtomic(fsys, path.Join(dir, CleanShutdownFile), b)
 }
 
 // TakeCleanShutdown reads the mark and removes it, synced, before anything is
@@ -119,7 +120,7 @@ func WriteCleanShutdown(fsys vfs.FS, dir string, e types.BrokerEpoch) error {
 // is its broker epoch, -1 if the file doesn't say. An unreadable mark counts as
 // found: its name is the mark.
 func TakeCleanShutdown(fsys vfs.FS, dir string) (epoch types.BrokerEpoch, found bool, err error) {
-	name := join(dir, CleanShutdownFile)
+	name := path.Join(dir, CleanShutdownFile)
 	b, err := vfs.ReadFile(fsys, name, 1<<16)
 	if errors.Is(err, fs.ErrNotExist) {
 		return types.NoBrokerEpoch, false, nil

@@ -1,10 +1,11 @@
-package log
+package dirfiles
 
 import (
 	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
+	"path"
 	"slices"
 
 	"tidemark/internal/base/probe"
@@ -21,10 +22,10 @@ func (j *Journal) WriteBack() error {
 	var skipped error
 	done := map[*journalRecord]bool{}
 	for _, r := range j.records() {
-		dir := join(j.dir, r.partition)
+		dir := path.Join(j.dir, r.partition)
 		switch err := j.overwrite(r); {
 		case err == nil:
-			files, dirs = append(files, join(dir, r.file)), append(dirs, dir)
+			files, dirs = append(files, path.Join(dir, r.file)), append(dirs, dir)
 			done[r] = true
 		case errors.Is(err, fs.ErrNotExist): // the partition was deleted
 			done[r] = true
@@ -53,8 +54,8 @@ func (j *Journal) overwrite(r *journalRecord) error {
 	if j.lookup(r.journalKey) != r {
 		return nil
 	}
-	name := join(join(j.dir, r.partition), r.file)
-	if err := unlinkShared(j.fs, name); err != nil {
+	name := path.Join(path.Join(j.dir, r.partition), r.file)
+	if err := vfs.UnlinkShared(j.fs, name); err != nil {
 		return err
 	}
 	f, err := j.fs.OpenReadWrite(name)
@@ -72,8 +73,8 @@ func (j *Journal) overwrite(r *journalRecord) error {
 }
 
 func (j *Journal) drop(done map[*journalRecord]bool) error {
-	j.commits.writing.Lock()
-	defer j.commits.writing.Unlock()
+	j.commits.Writing.Lock()
+	defer j.commits.Writing.Unlock()
 	if !j.exists {
 		return nil
 	}
@@ -99,7 +100,7 @@ func (j *Journal) Release(dir string) error {
 	for _, file := range journaledFiles {
 		if r := j.lookup(journalKeyOf(dir, file)); r != nil {
 			found = true
-			if err := ignoreAbsent(vfs.WriteAtomic(j.fs, join(dir, file), r.content)); err != nil {
+			if err := vfs.IgnoreAbsent(vfs.WriteAtomic(j.fs, path.Join(dir, file), r.content)); err != nil {
 				return err
 			}
 		}
@@ -107,5 +108,5 @@ func (j *Journal) Release(dir string) error {
 	if !found {
 		return nil
 	}
-	return j.commits.do(&journalRecord{journalKey: journalKeyOf(dir, "")}, j.commit)
+	return j.commits.Do(&journalRecord{journalKey: journalKeyOf(dir, "")}, j.commit)
 }

@@ -1,4 +1,4 @@
-package log
+package dirfiles
 
 import (
 	"sync"
@@ -16,12 +16,12 @@ const (
 	gatherSteps   = 10
 )
 
-// groupCommit lets concurrent callers share one durable write. The first caller of a group
+// GroupCommit lets concurrent callers share one durable write. The first caller of a group
 // performs it, so no goroutine is needed.
-type groupCommit[T any] struct {
-	writing sync.Mutex    // held during a write
-	step    time.Duration // zero unless the last write had crowdMin items; guarded by writing
-	ended   time.Time     // of the last write; guarded by writing
+type GroupCommit[T any] struct {
+	Writing sync.Mutex    // held during a write
+	step    time.Duration // zero unless the last write had crowdMin items; guarded by Writing
+	ended   time.Time     // of the last write; guarded by Writing
 
 	mu   sync.Mutex
 	next *commitGroup[T] // the group that still accepts items; guarded by mu
@@ -33,8 +33,8 @@ type commitGroup[T any] struct {
 	err   error
 }
 
-// do returns the result of a write that began after the call and included item.
-func (c *groupCommit[T]) do(item T, write func([]T) error) error {
+// Do returns the result of a write that began after the call and included item.
+func (c *GroupCommit[T]) Do(item T, write func([]T) error) error {
 	c.mu.Lock()
 	first := c.next == nil
 	if first {
@@ -47,8 +47,8 @@ func (c *groupCommit[T]) do(item T, write func([]T) error) error {
 		<-g.done
 		return g.err
 	}
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.Writing.Lock()
+	defer c.Writing.Unlock()
 	defer close(g.done)
 	if c.step > 0 && time.Since(c.ended) > gatherSteps*c.step {
 		c.step = 0
@@ -67,7 +67,7 @@ func (c *groupCommit[T]) do(item T, write func([]T) error) error {
 	return g.err
 }
 
-func (c *groupCommit[T]) size(g *commitGroup[T]) int {
+func (c *GroupCommit[T]) size(g *commitGroup[T]) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(g.items)
