@@ -8,121 +8,65 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// edges is the allowed dependency direction: each package (or tree, ending in
-// /...) may import the listed packages of this module and no others. A package
-// that isn't listed fails the test: give it a place first.
-var edges = map[string][]string{
-	"cmd/tidemark/...": {"internal/..."},
+// narrower limits what some packages may import from their own group, or from others beyond core and base.
+// Every package also obeys the doc.go of its groups.
+var narrower = map[string]string{
+	"broker/admin":       "broker/api broker/ids broker/metadata config metastore protocol/wire",
+	"broker/api":         "broker/clients/quota config protocol/net protocol/wire storage/batch storage/log storage/vfs telemetry",
+	"broker/archived":    "config storage/archive storage/history storage/log",
+	"broker/clients":     "broker/api config mirror/mirrorconfig protocol/net protocol/wire storage/batch",
+	"broker/controller":  "metastore",
+	"broker/coordinator": "broker/api broker/ids config protocol/wire storage/batch storage/log storage/vfs telemetry",
+	"broker/follow":      "protocol/source storage/batch",
+	"broker/health":      "config protocol/auth/tlsconfig telemetry",
+	"broker/ids":         "",
+	"broker/listeners":   "config protocol",
+	"broker/logdir":      "broker/api broker/ids config metastore storage/log storage/vfs telemetry",
+	"broker/metadata":    "broker/ids metastore telemetry",
+	"broker/monitor":     "",
+	"broker/partition": "broker/api broker/follow broker/ids broker/logdir broker/metadata broker/repair config " +
+		"metastore mirror/host protocol/wire storage telemetry",
+	"broker/repair": "protocol/source storage/batch storage/log storage/logread",
 
-	"internal/broker/clients/quota":    {"internal/core/meta"},
-	"internal/broker/api/...":          {"internal/broker/clients/quota", "internal/protocol/wire", "internal/storage/log", "internal/storage/batch", "internal/config", "internal/telemetry", "internal/core/...", "internal/protocol/net", "internal/storage/vfs", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
-	"internal/broker/coordinator/...":  {"internal/broker/coordinator/...", "internal/broker/api", "internal/broker/ids", "internal/protocol/wire", "internal/storage/log", "internal/storage/batch", "internal/telemetry", "internal/core/...", "internal/config", "internal/storage/vfs", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
-	"internal/broker/controller/...":   {"internal/metastore", "internal/core/...", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
-	"internal/broker/follow/...":       {"internal/base/clock", "internal/protocol/source", "internal/storage/batch", "internal/core/...", "internal/base/assert", "internal/base/probe"},
-	"internal/broker/repair":           {"internal/storage/logread", "internal/storage/log", "internal/storage/batch", "internal/protocol/source", "internal/base/clock", "internal/core/types", "internal/base/probe"},
-	"internal/broker/clients":          {"internal/storage/batch", "internal/protocol/net", "internal/protocol/wire", "internal/core/..."},
-	"internal/broker/clients/handover": {"internal/broker/clients", "internal/broker/api", "internal/mirror/mirrorconfig", "internal/storage/batch", "internal/base/clock", "internal/protocol/wire", "internal/core/..."},
-	"internal/broker/clients/redirect": {"internal/broker/api", "internal/broker/clients", "internal/base/clock", "internal/config", "internal/core/...", "internal/protocol/wire"},
-	"internal/broker/health":           {"internal/protocol/auth/tlsconfig", "internal/config", "internal/core/...", "internal/telemetry"},
-	"internal/broker/monitor":          {"internal/core/..."},
-	"internal/broker/listeners":        {"internal/protocol/auth/...", "internal/config", "internal/protocol/net", "internal/base/properties", "internal/protocol/source", "internal/protocol/wire"},
-	"internal/broker/archived":         {"internal/storage/archive", "internal/config", "internal/core/...", "internal/storage/history", "internal/storage/log"},
-	"internal/broker/ids":              {"internal/core/types"},
-	"internal/mirror/...": {"internal/mirror/...", "internal/broker/health", "internal/storage/archive",
-		"internal/storage/history", "internal/broker/clients", "internal/broker/repair", "internal/broker/clients/quota",
-		"internal/base/clock", "internal/broker/ids", "internal/protocol/source", "internal/broker/coordinator/...", "internal/storage/log",
-		"internal/storage/batch", "internal/storage/vault", "internal/metastore", "internal/core/...", "internal/config",
-		"internal/telemetry", "internal/broker/api", "internal/protocol/wire", "internal/storage/vfs", "internal/base/assert"},
-	"internal/broker/logdir":           {"internal/broker/api", "internal/broker/ids", "internal/storage/log", "internal/storage/vfs/...", "internal/metastore", "internal/metastore/backup", "internal/config", "internal/telemetry", "internal/core/..."},
-	"internal/broker/metadata":         {"internal/broker/ids", "internal/metastore", "internal/telemetry", "internal/core/...", "internal/base/clock", "internal/base/probe"},
-	"internal/broker/partition":        {"internal/storage/history", "internal/broker/logdir", "internal/broker/metadata", "internal/broker/api", "internal/broker/follow", "internal/broker/repair", "internal/mirror/...", "internal/broker/ids", "internal/storage/log", "internal/storage/batch", "internal/storage/vfs", "internal/protocol/wire", "internal/metastore", "internal/config", "internal/telemetry", "internal/core/...", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
-	"internal/broker/admin":            {"internal/broker/metadata", "internal/broker/api", "internal/broker/ids", "internal/protocol/wire", "internal/metastore", "internal/config", "internal/core/...", "internal/base/assert", "internal/base/clock"},
-	"internal/broker":                  {"internal/..."},
-	"internal/sim/kernel":              {"internal/core/types", "internal/storage/vfs", "internal/metastore/mem", "internal/telemetry", "internal/base/assert", "internal/base/clock", "internal/base/probe"},
-	"internal/sim/kafkamodel":          {"internal/sim/kernel", "internal/core/...", "internal/storage/batch"},
-	"internal/sim/workload":            {"internal/sim/kernel", "internal/sim/kafkamodel", "internal/core/...", "internal/storage/batch", "internal/storage/log", "internal/storage/vfs", "internal/protocol/wire"},
-	"internal/sim/cluster":             simulatorDeps("internal/sim/kernel", "internal/sim/workload"),
-	"internal/sim/mirrors":             simulatorDeps("internal/sim/kernel", "internal/sim/kafkamodel", "internal/sim/workload", "internal/sim/cluster"),
-	"internal/sim/exhaust":             simulatorDeps(),
-	"internal/sim/scenario":            simulatorDeps(),
-	"internal/sim":                     {"internal/sim/kernel", "internal/sim/cluster", "internal/sim/mirrors", "internal/base/probe"},
-	"internal/operator/browse":         {"internal/broker/...", "internal/config", "internal/core/...", "internal/storage/log", "internal/telemetry"},
-	"internal/operator/console/...":    {"internal/base/garbage", "internal/..."},
-	"internal/operator/demo/...":       {"internal/..."},
-	"internal/operator/cli":            {"internal/operator/cli/..."},
-	"internal/operator/cli/cmdenv":     commandDeps(),
-	"internal/operator/cli/admincmd":   commandDeps("internal/operator/cli/cmdenv", "internal/protocol/auth/userimport"),
-	"internal/operator/cli/archivecmd": commandDeps("internal/operator/cli/cmdenv", "internal/storage/archive/..."),
-	"internal/operator/cli/mirrorcmd":  commandDeps("internal/operator/cli/cmdenv"),
-	"internal/operator/cli/nodecmd": commandDeps("internal/operator/cli/cmdenv", "internal/metastore/seeds", "internal/operator/declared",
-		"internal/base/garbage"),
-	"internal/operator/cli/clustercmd": commandDeps("internal/operator/cli/cmdenv", "internal/operator/cli/nodecmd", "internal/operator/rebalance"),
-	"internal/operator/cli/devcmd":     commandDeps("internal/operator/cli/cmdenv", "internal/sim/...", "internal/operator/demo", "internal/base/probe"),
-	"internal/operator/compare/...":    {"internal/storage/batch", "internal/core/types"},
-	"internal/testkit/history/...":     {"internal/storage/log", "internal/storage/batch", "internal/storage/vfs", "internal/core/types"},
+	"protocol/auth":   "protocol/wire storage/batch",
+	"protocol/net":    "protocol/wire storage/vfs telemetry",
+	"protocol/source": "config protocol/auth protocol/wire storage/batch",
+	"protocol/wire":   "storage/vfs",
 
-	"internal/protocol/auth/...":      {"internal/protocol/auth/...", "internal/base/properties", "internal/storage/batch", "internal/protocol/wire"},
-	"internal/protocol/net/...":       {"internal/protocol/wire", "internal/storage/vfs", "internal/telemetry", "internal/core/types", "internal/base/assert"},
-	"internal/protocol/wire/...":      {"internal/storage/vfs", "internal/core/errcode", "internal/core/types", "internal/base/assert"},
-	"internal/protocol/source/...":    {"internal/protocol/auth/...", "internal/base/properties", "internal/protocol/wire", "internal/storage/batch", "internal/config", "internal/core/errcode", "internal/core/types", "internal/base/assert", "internal/base/probe"},
-	"internal/config/...":             {"internal/storage/archive/bucket", "internal/protocol/auth/jaas", "internal/base/properties", "internal/storage/log", "internal/core/types"},
-	"internal/telemetry/...":          {"internal/core/types"},
-	"internal/metastore/...":          {"internal/base/clock", "internal/metastore", "internal/metastore/...", "internal/core/...", "internal/base/assert"},
-	"internal/storage/archive":        {"internal/storage/archive/bucket", "internal/storage/batch", "internal/core/...", "internal/storage/log", "internal/storage/vfs"},
-	"internal/storage/archive/bucket": {"internal/storage/vfs"},
-	"internal/storage/archive/store":  {"internal/storage/archive/bucket"},
-	"internal/testkit/buckettest":     {"internal/storage/archive/bucket"},
-	"internal/storage/history":        {"internal/storage/log", "internal/storage/vfs", "internal/config", "internal/telemetry", "internal/core/..."},
-	"internal/storage/vault/...":      {"internal/storage/vfs", "internal/storage/vfs/...", "internal/storage/batch", "internal/storage/log", "internal/core/...", "internal/base/assert"},
-	"internal/storage/log/...":        {"internal/base/properties", "internal/storage/vfs", "internal/storage/vfs/...", "internal/storage/batch", "internal/core/epoch", "internal/core/mutation", "internal/core/txn", "internal/core/types", "internal/base/assert", "internal/base/probe"},
-	"internal/storage/batch/...":      {"internal/core/types", "internal/base/assert"},
-	"internal/storage/vfs/...":        {"internal/storage/vfs", "internal/base/assert"},
-	"internal/testkit/vectors/...":    {},
-	"internal/storage/journal/...":    {"internal/storage/vfs"},
-	"internal/operator/replay/...":    {"internal/storage/vault", "internal/storage/batch", "internal/core/..."},
-	"internal/testkit/mirrortest":     {"internal/mirror/host", "internal/storage/batch", "internal/config", "internal/core/...", "internal/storage/log", "internal/metastore/...", "internal/protocol/source", "internal/storage/vfs"},
-	"internal/testkit/authtest":       {"internal/testkit/await"},
-	"internal/testkit/tier":           {},
-	"internal/testkit/ports":          {},
-	"internal/testkit/await":          {},
-	"internal/base/assert":            {},
-	"internal/testkit/asserttest":     {"internal/base/assert"},
-	"internal/base/clock":             {},
-	"internal/base/properties":        {},
-	"internal/operator/rollout":       {"internal/core/...", "internal/metastore/member"},
-	"internal/operator/declared":      {"internal/mirror/...", "internal/config", "internal/core/meta", "internal/storage/vfs"},
-	"internal/base/garbage":           {},
-	"internal/metastore/seeds":        {},
-	"internal/operator/rebalance":     {"internal/core/control/balance"},
-	"internal/base/probe":             {},
-	"internal/core/mutation":          {},
-	"internal/core/...":               {"internal/core/...", "internal/base/assert", "internal/base/probe"},
+	"storage/archive": "storage/batch storage/log storage/vfs",
+	"storage/batch":   "",
+	"storage/history": "config storage/log storage/vfs telemetry",
+	"storage/journal": "storage/vfs",
+	"storage/log":     "storage/batch storage/vfs",
+	"storage/logread": "storage/batch storage/log",
+	"storage/vault":   "storage/batch storage/log storage/vfs",
+	"storage/vfs":     "",
 
-	"test/...": {"internal/...", "test/..."},
+	// The checkers and the model of Kafka stay independent of the code that they check.
+	"operator/compare": "storage/batch",
+	"sim/kafkamodel":   "sim/kernel storage/batch",
+	"sim/kernel":       "metastore/mem storage/vfs telemetry",
+	"sim/workload":     "protocol/wire sim/kafkamodel sim/kernel storage/batch storage/log storage/vfs",
+	"testkit/history":  "storage/batch storage/log storage/vfs",
+
+	"operator/browse":    "broker config mirror/status storage/log storage/logread telemetry",
+	"operator/declared":  "config mirror storage/vfs",
+	"operator/rebalance": "",
+	"operator/replay":    "storage/batch storage/vault",
+	"operator/rollout":   "metastore/member",
 }
 
-// simulatorDeps are the production packages that a simulated system may import, and more.
-func simulatorDeps(more ...string) []string {
-	return append(more, "internal/core/...", "internal/storage/log", "internal/storage/batch", "internal/storage/vfs", "internal/storage/vfs/...", "internal/storage/vault", "internal/metastore", "internal/metastore/mem",
-		"internal/metastore/backup", "internal/broker", "internal/broker/...", "internal/config", "internal/telemetry", "internal/protocol/wire", "internal/base/assert", "internal/base/clock", "internal/protocol/source", "internal/base/probe")
-}
-
-// commandDeps are the packages that any command may import, and more.
-func commandDeps(more ...string) []string {
-	return append(more, "internal/storage/batch", "internal/broker/...", "internal/config", "internal/operator/console", "internal/core/...", "internal/storage/log",
-		"internal/metastore/...", "internal/protocol/net", "internal/base/properties", "internal/operator/replay", "internal/protocol/source", "internal/telemetry", "internal/storage/vault", "internal/storage/vfs/...")
-}
-
-// mirrorLayers orders the packages under internal/mirror: each may import only those of
-// earlier layers. "." is the root.
+// mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
-	{"mirrorconfig", "logread", "topicconfig", "inspect", "refetch", "offsetlog"},
+	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
 	{"renumber", "eventlog", "situation"},
@@ -132,24 +76,22 @@ var mirrorLayers = [][]string{
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns", "pointfinder"},
-	{"kafkareturn/namelist", "kafkareturn/findings", "kafkareturn/halts", "kafkareturn/applications"},
-	{"kafkareturn/planrecord", "kafkareturn/localstate"},
-	{"kafkareturn/kafkastate"},
-	{"kafkareturn/tasks"},
-	{"kafkareturn/pace"},
-	{"kafkareturn/planning", "kafkareturn/driving"},
+	{"namelist", "findings", "halts", "applications"},
+	{"planrecord", "localstate"},
+	{"kafkastate"},
+	{"tasks"},
+	{"pace"},
+	{"planning", "driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
-	{"."},
+	{"mirror"},
 }
 
 // breaksMirrorLayers reports an import within the mirror tree that does not lead to an earlier layer.
 func breaksMirrorLayers(from, to string) bool {
-	const root = "internal/mirror"
-	layer := func(path string) int {
-		name, _ := filepath.Rel(root, path)
-		return slices.IndexFunc(mirrorLayers, func(names []string) bool { return slices.Contains(names, name) })
+	layer := func(pkg string) int {
+		return slices.IndexFunc(mirrorLayers, func(names []string) bool { return slices.Contains(names, path.Base(pkg)) })
 	}
-	return matches(root+"/...", from) && matches(root+"/...", to) && (layer(to) < 0 || layer(to) >= layer(from))
+	return within("mirror", from) && within("mirror", to) && (layer(to) < 0 || layer(to) >= layer(from))
 }
 
 // pureStd is all that internal/core may import of the standard library: no
@@ -202,35 +144,62 @@ func listPackages(t *testing.T) []goPackage {
 	}
 }
 
-func matches(pattern, path string) bool {
-	if tree, ok := strings.CutSuffix(pattern, "/..."); ok {
-		return path == tree || strings.HasPrefix(path, tree+"/")
-	}
-	return path == pattern
+// within reports whether pkg is the package tree or lies below it.
+func within(tree, pkg string) bool {
+	return pkg == tree || strings.HasPrefix(pkg, tree+"/")
 }
 
-// allowedFor finds the longest entry of edges that covers path.
-func allowedFor(path string) ([]string, bool) {
-	best, found := "", false
-	for pattern := range edges {
-		if matches(pattern, path) && (!found || len(pattern) > len(best)) {
-			best, found = pattern, true
+func withinAny(trees []string, pkg string) bool {
+	return slices.ContainsFunc(trees, func(tree string) bool { return within(tree, pkg) })
+}
+
+var mayImport = regexp.MustCompile(`It may import: ([^.]*)\.`)
+
+// declaredImports returns the trees that the doc.go of a group allows. ok is false if dir is not a group.
+func declaredImports(dir string) (trees []string, ok bool) {
+	text, _ := os.ReadFile(path.Join(dir, "doc.go"))
+	list := mayImport.FindSubmatch(text)
+	if list == nil {
+		return nil, false
+	}
+	return strings.Fields(strings.NewReplacer(",", "", "// ", "").Replace(string(list[1]))), true
+}
+
+// internalFault checks an import between two packages under internal. The outermost group that it leaves decides.
+func internalFault(from, to string) string {
+	elements := strings.Split(from, "/")
+	for depth := range elements {
+		group := path.Join(elements[:depth+1]...)
+		if within(group, to) {
+			continue
+		}
+		allowed, isGroup := declaredImports(group)
+		if depth == 0 && !isGroup {
+			return "is in no group: " + group + "/doc.go must say what it may import"
+		}
+		if isGroup && !withinAny(allowed, to) {
+			return "must not import " + to + ": see " + group + "/doc.go"
+		}
+		break
+	}
+	for tree, allowed := range narrower {
+		if within(tree, from) && !withinAny(append(strings.Fields(allowed), tree, "base", "core"), to) {
+			return "must not import " + to
 		}
 	}
-	return edges[best], found
+	if breaksMirrorLayers(from, to) {
+		return "must not import " + to + ", which is not in an earlier layer"
+	}
+	return ""
 }
 
 // edgeFault says what is wrong with from importing to, or "".
 func edgeFault(from, to string) string {
 	if dep, ours := strings.CutPrefix(to, "tidemark/"); ours {
-		allowed, known := allowedFor(from)
-		if !known {
-			return "has no place in the table of allowed edges"
+		if !within("internal", from) {
+			return ""
 		}
-		if !slices.ContainsFunc(allowed, func(p string) bool { return matches(p, dep) }) || breaksMirrorLayers(from, dep) {
-			return "must not import " + dep
-		}
-		return ""
+		return internalFault(strings.TrimPrefix(from, "internal/"), strings.TrimPrefix(dep, "internal/"))
 	}
 	for prefix, owners := range reserved {
 		if strings.HasPrefix(to, prefix) && !slices.Contains(owners, from) && !strings.HasPrefix(from, "test/") {
@@ -239,13 +208,13 @@ func edgeFault(from, to string) string {
 	}
 	first, _, _ := strings.Cut(to, "/")
 	isStd := !strings.Contains(first, ".")
-	if matches("internal/core/...", from) && (!isStd || !slices.Contains(pureStd, to)) {
+	if within("internal/core", from) && (!isStd || !slices.Contains(pureStd, to)) {
 		return "is pure and must not import " + to
 	}
 	return ""
 }
 
-// TestAllowedImports enforces the dependency direction that docs/internals/architecture.md draws.
+// TestAllowedImports enforces what each group's doc.go allows, and the narrower rules above.
 func TestAllowedImports(t *testing.T) {
 	pkgs := listPackages(t)
 	if len(pkgs) < 10 {
@@ -284,6 +253,10 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/role/drill", true)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror", true)
 	f("internal/broker/ids", "crypto/rand", false)
+	f("internal/mirror/role/failover", "tidemark/internal/mirror/report/verify", true)
+	f("internal/mirror/role/failover", "tidemark/internal/operator/console", true)
+	f("internal/core/meta", "tidemark/internal/base/clock", true)
+	f("internal/storage/log", "tidemark/internal/storage/vault", true)
 }
 
 // systemsIDs are where the system's randomness may be asked for by name.
@@ -297,7 +270,7 @@ var systemsIDs = []string{
 // the node was given and never from the system, or a seed would not be one run (I-161).
 func TestNodesDrawFromWhatTheyWereGiven(t *testing.T) {
 	asked := 0
-	err := filepath.WalkDir("broker", func(path string, e fs.DirEntry, err error) error {
+	visit := func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
@@ -310,8 +283,8 @@ func TestNodesDrawFromWhatTheyWereGiven(t *testing.T) {
 			t.Errorf("%s asks the system for ids: a simulated node's come from its seed; use the node's own source (ids.Source)", path)
 		}
 		return err
-	})
-	if err != nil {
+	}
+	if err := errors.Join(filepath.WalkDir("broker", visit), filepath.WalkDir("mirror", visit)); err != nil {
 		t.Fatal(err)
 	}
 	if asked != len(systemsIDs) {
@@ -336,7 +309,7 @@ func TestBinaryLinksNoTestSupport(t *testing.T) {
 		t.Fatalf("go list: %v", err)
 	}
 	for _, path := range strings.Fields(string(out)) {
-		if matches("tidemark/internal/testkit/...", path) || matches("tidemark/test/...", path) {
+		if within("tidemark/internal/testkit", path) || within("tidemark/test", path) {
 			t.Errorf("the binary links %s", path)
 		}
 	}

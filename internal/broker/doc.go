@@ -13,4 +13,6 @@
 //
 // The tests here run whole nodes on in-memory file systems and an in-memory store.
 // Those with real clients are in test/e2e.
+//
+// It may import: base, config, core, metastore, mirror, protocol, storage, telemetry.
 package broker

@@ -16,4 +16,6 @@
 // Tests: f-tests for values and topic configs, a table of named properties
 // files, a fuzz target for the properties reader, and a check that each key's
 // default parses and lies in its own range.
+//
+// It may import: base, core/types, protocol/auth/jaas, storage/archive/bucket.
 package config

@@ -18,4 +18,6 @@
 // cluster or mirrors. They are built on kernel, kafkamodel and workload.
 //
 // docs/internals/simulation.md tells how to replay, search and read a story.
+//
+// It may import: base, broker, config, core, metastore, mirror, protocol, storage, telemetry.
 package sim

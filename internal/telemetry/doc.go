@@ -12,4 +12,6 @@
 //
 // Tests scrape a registry and compare names, labels and values, and check that
 // every metric has a help text and an allowed prefix.
+//
+// It may import: core/types.
 package telemetry

@@ -1,0 +1,6 @@
+// Package tokafka groups the code that writes records to an unmodified Apache Kafka: the return after a failover, and
+// the restore at the source.
+//
+// It may import: mirror/host, mirror/mirrorconfig, mirror/peer, mirror/status, mirror/follow/topicconfig,
+// mirror/report/briefing, mirror/report/situation, mirror/role/aclfence, mirror/txn/opentxns.
+package tokafka
