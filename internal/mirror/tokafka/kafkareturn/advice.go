@@ -14,14 +14,13 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 func finishAdvice(to *meta.ToSource) (lines []string) {
 	waiting := writeback.Waiting(to.Unfinished)
 	deferred := slices.DeleteFunc(planrecord.UnfinishedNames(to.Finish), func(name string) bool {
-		return !namelist.Has(waiting, name)
+		return !planrecord.Has(waiting, name)
 	})
 	if finished := len(to.Finish) - len(deferred); finished > 0 {
 		lines = append(lines, fmt.Sprintf("Finished the restore of %s.", phrase.Count(finished, "topic")))

@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -116,7 +115,7 @@ func (svc *Service) resumeConfirmed(ctx context.Context, op operation, rec *meta
 		if c.plan != ret.Plan {
 			return op.stale(rec.Name, c.plan)
 		}
-		ret.Accepted = slices.Compact(namelist.Sorted(slices.Concat(ret.Accepted, c.accept)))
+		ret.Accepted = slices.Compact(planrecord.Sorted(slices.Concat(ret.Accepted, c.accept)))
 		driving.ClearHalt(ret)
 		return change(now)
 	})

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/vault"
 )
@@ -41,7 +41,7 @@ func (r *Restorer) serveRemoved(_ context.Context, p peer.Request) ([]peer.Outco
 	}
 	var found []removedEntry
 	for _, e := range entries {
-		if t := topics[e.Topic]; namelist.Has(t.Entries, e.ID) {
+		if t := topics[e.Topic]; planrecord.Has(t.Entries, e.ID) {
 			found = append(found, describeRemoved(t, e))
 		}
 	}

@@ -20,7 +20,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -341,7 +340,7 @@ func (d *driver) nextStep(ctx context.Context, groups tasks.GroupSet) (next func
 		writeback.Advance(r, writeback.PhaseDone)
 		r.FencedAt = now
 		if r.Undo == meta.UndoPossible {
-			r.Committing = slices.Compact(namelist.Sorted(slices.Concat(r.Committing, groups.Names)))
+			r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
 		}
 	}, nil
 }

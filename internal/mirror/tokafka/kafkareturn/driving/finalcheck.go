@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -61,12 +60,12 @@ func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
 	var commits []meta.RestoredOffset
 	if to := d.ret.ToSource; to != nil {
 		commits, what.Acls = to.Offsets, len(to.AddACLs)+len(to.RemoveACLs) > 0
-		what.Topics = slices.Compact(namelist.Sorted(slices.Concat(what.Topics, planrecord.OffsetTopics(commits),
+		what.Topics = slices.Compact(planrecord.Sorted(slices.Concat(what.Topics, planrecord.OffsetTopics(commits),
 			planrecord.UnfinishedNames(to.Finish))))
 		what.Configs = len(d.ret.Topics)+len(to.Finish) > 0
 	}
 	if groups := planrecord.GroupsOf(commits); len(groups) > 0 {
-		what.Groups = func(name string) bool { return namelist.Has(groups, name) }
+		what.Groups = func(name string) bool { return planrecord.Has(groups, name) }
 	}
 	var mismatches []string
 	err = halts.Await(ctx, func() error {

@@ -9,7 +9,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -40,7 +39,7 @@ func (d *driver) correctedOffsets(ctx context.Context, notes *findings.List) ([]
 	slices.SortFunc(needed, planrecord.CompareOffsets)
 	names := planrecord.GroupsOf(needed)
 	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(needed), func(group string) bool {
-		return namelist.Has(names, group)
+		return planrecord.Has(names, group)
 	})
 	if err != nil {
 		return nil, err

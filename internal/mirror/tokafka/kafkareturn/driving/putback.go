@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -51,7 +50,7 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 	names := planrecord.NamesOf(topics)
 	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool {
-		return !namelist.Has(names, o.Topic)
+		return !planrecord.Has(names, o.Topic)
 	})
 }
 
@@ -61,7 +60,7 @@ func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
 		return nil
 	}
 	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool {
-		return namelist.Has(d.ret.Committing, group)
+		return planrecord.Has(d.ret.Committing, group)
 	})
 	if err != nil {
 		return err
@@ -96,7 +95,7 @@ func cutoverOffsets(atKafka, moved, old []meta.RestoredOffset, shares []string) 
 		i, moves := slices.BinarySearchFunc(moved, o, planrecord.CompareOffsets)
 		switch {
 		case moves && o.Offset > moved[i].Offset: // only a consumer at Kafka gets further than the group is here
-		case !namelist.Has(shares, o.Group) || has(moved, o):
+		case !planrecord.Has(shares, o.Group) || has(moved, o):
 			committed = append(committed, o)
 		case !has(old, o):
 			uncertain = append(uncertain, o.Group)
@@ -112,7 +111,7 @@ func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.Restored
 	}
 	names := planrecord.GroupsOf(committed)
 	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(committed), func(group string) bool {
-		return namelist.Has(names, group)
+		return planrecord.Has(names, group)
 	})
 	if err != nil {
 		return err
@@ -155,7 +154,7 @@ func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 	}
 	names := planrecord.GroupsOf(offsets)
 	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
-		return namelist.Has(names, group)
+		return planrecord.Has(names, group)
 	})
 	if err != nil {
 		return nil, err
@@ -225,7 +224,7 @@ func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffse
 	}
 	names := planrecord.GroupsOf(offsets)
 	present, err := kafkastate.ReadGroups(ctx, d.kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
-		return namelist.Has(names, group)
+		return planrecord.Has(names, group)
 	})
 	if err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -125,7 +124,7 @@ func (d *driver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, err
 // checkReadersStopped fails while an application runs whose positions or local state will not fit at Kafka.
 func checkReadersStopped(ret *meta.Return, groups tasks.GroupSet) error {
 	readers, _ := planrecord.RenumberedReaders(ret, groups.Translated(ret))
-	running := slices.DeleteFunc(readers, func(name string) bool { return !namelist.Has(groups.ActiveHere, name) })
+	running := slices.DeleteFunc(readers, func(name string) bool { return !planrecord.Has(groups.ActiveHere, name) })
 	if len(running) == 0 {
 		return nil
 	}

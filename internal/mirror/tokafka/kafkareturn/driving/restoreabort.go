@@ -17,7 +17,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -45,7 +44,7 @@ func recordOld(r *meta.Return, spans map[string]meta.SavedTopic, groups kafkasta
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(r.OldOffsets), func(o meta.RestoredOffset) bool {
-		return namelist.Has(intact, o.Topic)
+		return planrecord.Has(intact, o.Topic)
 	})
 	r.OldOffsets = slices.SortedFunc(slices.Values(append(others, groups.On(intact)...)), planrecord.CompareOffsets)
 }

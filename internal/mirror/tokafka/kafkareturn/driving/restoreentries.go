@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -22,7 +22,7 @@ func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
 	}
 	var notes findings.List
 	for _, t := range r.Topics {
-		entries := slices.Compact(namelist.Sorted(slices.Concat(t.Past.Entries, byTopic[t.Name])))
+		entries := slices.Compact(planrecord.Sorted(slices.Concat(t.Past.Entries, byTopic[t.Name])))
 		switch {
 		case len(entries) == len(t.Past.Entries):
 		case listsEntries(r):

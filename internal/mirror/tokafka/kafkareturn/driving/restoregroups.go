@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -20,7 +19,7 @@ import (
 // affectedGroups reads the groups whose offsets a restore sets or deletes.
 func affectedGroups(ctx context.Context, kafka source.Writer, ret *meta.Return) (kafkastate.Groups, error) {
 	names := planrecord.GroupsOf(ret.ToSource.Offsets)
-	topics := namelist.Sorted(slices.Concat(planrecord.NamesOf(ret.Topics), planrecord.OffsetTopics(ret.ToSource.Offsets)))
+	topics := planrecord.Sorted(slices.Concat(planrecord.NamesOf(ret.Topics), planrecord.OffsetTopics(ret.ToSource.Offsets)))
 	return kafkastate.ReadGroups(ctx, kafka, topics, func(group string) bool {
 		_, planned := slices.BinarySearch(names, group)
 		return planned || ret.ToSource.Replace
@@ -65,7 +64,7 @@ func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.Rest
 	errs, shares := make([]error, len(names)), planrecord.ShareGroupsOf(offsets)
 	err := clock.Each(ctx, len(names), tasks.Lanes, func(i int) {
 		commit := kafka.CommitOffsets
-		if namelist.Has(shares, names[i]) {
+		if planrecord.Has(shares, names[i]) {
 			commit = kafka.AlterShareOffsets
 		}
 		errs[i] = commit(ctx, names[i], byGroup[names[i]])

@@ -7,7 +7,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // BeginAbort gives a restore the phase of an abort, and records what that abort cannot put back.
@@ -85,9 +85,9 @@ func ClearHalt(r *meta.Return) {
 
 // AllowExpiry returns the topics of a return in progress, with the loss accepted where checkRoom applies.
 func AllowExpiry(topics []meta.ReturnTopic, allowed []string) []meta.ReturnTopic {
-	topics, allowed = slices.Clone(topics), namelist.Sorted(allowed)
+	topics, allowed = slices.Clone(topics), planrecord.Sorted(allowed)
 	for i, t := range topics {
-		if namelist.Covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
+		if planrecord.Covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
 			return p.Room > 0
 		}) {
 			topics[i].MayExpire = true

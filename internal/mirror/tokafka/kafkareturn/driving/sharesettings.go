@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -29,7 +29,7 @@ func refreshGroupSettings(
 	}
 	var notes findings.List
 	for _, name := range slices.Sorted(maps.Keys(rejected)) {
-		if namelist.Has(groups.Shares, name) {
+		if planrecord.Has(groups.Shares, name) {
 			return nil, halts.Errorf(meta.HaltRefused, "%s", findings.RejectedSettings(rejected[name]))
 		}
 		notes.About(findings.NoteSettingsStay, name)

@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
@@ -68,7 +67,7 @@ func readListed(
 func (g Groups) On(topics []string) (offsets []meta.RestoredOffset) {
 	for group, committed := range g.Offsets {
 		for tp, o := range committed.Offsets {
-			if namelist.Has(topics, tp.Topic) {
+			if planrecord.Has(topics, tp.Topic) {
 				offsets = append(offsets, meta.RestoredOffset{Group: group, Topic: tp.Topic, Partition: tp.Partition, Before: o.Offset, Offset: o.Offset, Metadata: o.Metadata})
 			}
 		}
@@ -102,7 +101,7 @@ func (g Groups) WithLaterGroups(ret *meta.Return) (all []meta.RestoredOffset, ad
 				continue
 			}
 			o := meta.RestoredOffset{Group: group, Topic: t.Name, Partition: tp.Partition, Before: types.NoOffset, Offset: t.Partitions[tp.Partition].Trim}
-			if namelist.Has(g.Share, group) {
+			if planrecord.Has(g.Share, group) {
 				o.Metadata = g.Offsets[group].Offsets[tp].Metadata
 			}
 			if _, known := slices.BinarySearchFunc(planned, o, planrecord.CompareOffsets); !known {
@@ -117,10 +116,10 @@ func (g Groups) WithLaterGroups(ret *meta.Return) (all []meta.RestoredOffset, ad
 // FetchPositions reads the offsets of groups, of which those in shares are share groups. A group
 // fails if one of its start offsets on the given topics is unknown. Both lists are sorted.
 func FetchPositions(ctx context.Context, kafka PositionReader, names, shares, topics []string) map[string]source.GroupOffsets {
-	isShare := func(name string) bool { return namelist.Has(shares, name) }
+	isShare := func(name string) bool { return planrecord.Has(shares, name) }
 	positions := kafka.GroupOffsets(ctx, slices.DeleteFunc(slices.Clone(names), isShare), false)
 	for name, g := range kafka.ShareOffsets(ctx, slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !isShare(name) }), group.ShareStart) {
-		g.Err = cmp.Or(g.Err, g.FirstUnreadable(func(tp types.TopicPartition) bool { return namelist.Has(topics, tp.Topic) }))
+		g.Err = cmp.Or(g.Err, g.FirstUnreadable(func(tp types.TopicPartition) bool { return planrecord.Has(topics, tp.Topic) }))
 		positions[name] = g
 	}
 	return positions
@@ -137,7 +136,7 @@ type PositionReader interface {
 func (g Groups) UnstartedOn(topics []string) []string {
 	return slices.DeleteFunc(slices.Clone(g.Share), func(name string) bool {
 		return !slices.ContainsFunc(g.Offsets[name].Unstarted, func(tp types.TopicPartition) bool {
-			return namelist.Has(topics, tp.Topic)
+			return planrecord.Has(topics, tp.Topic)
 		})
 	})
 }
@@ -147,7 +146,7 @@ func (g Groups) UnstartedOn(topics []string) []string {
 func (g Groups) DeletePositions(
 	ctx context.Context, kafka source.Writer, name string, partitions []types.TopicPartition,
 ) (someStay bool, err error) {
-	if !namelist.Has(g.Share, name) {
+	if !planrecord.Has(g.Share, name) {
 		return false, kafka.DeleteOffsets(ctx, name, partitions)
 	}
 	others := maps.Clone(g.Offsets[name].Offsets)

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -42,13 +42,13 @@ func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
 	}
 	var fenced []string
 	if f := p.rec.SourceFence; f != nil && p.rec.SourceClusterID == p.ret.ClusterID {
-		fenced = namelist.Sorted(f.Denied)
+		fenced = planrecord.Sorted(f.Denied)
 	}
 	readable = true
 	for _, name := range p.topics {
 		read, describe := p.require(name, acl.Read), p.require(name, acl.DescribeConfigs)
 		readable = readable && read && describe
-		if !namelist.Has(fenced, name) {
+		if !planrecord.Has(fenced, name) {
 			p.require(name, acl.Write)
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -134,8 +134,8 @@ func (p *planner) findNeeds() error {
 	need(reader, acl.Group, p.moving.Names, acl.Describe)
 	need(reader, acl.Cluster, []string{acl.ClusterName}, acl.Describe, acl.DescribeConfigs)
 	for _, b := range p.ret.ACLs {
-		moves := b.Pattern == acl.Literal && (b.Resource == acl.Topic && namelist.Has(p.topics, b.Name) ||
-			b.Resource == acl.Group && namelist.Has(p.moving.Names, b.Name))
+		moves := b.Pattern == acl.Literal && (b.Resource == acl.Topic && planrecord.Has(p.topics, b.Name) ||
+			b.Resource == acl.Group && planrecord.Has(p.moving.Names, b.Name))
 		if !p.carried.mayAllowEveryone || moves {
 			continue
 		}

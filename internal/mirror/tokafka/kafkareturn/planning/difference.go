@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -62,7 +61,7 @@ func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
 	for _, c := range changes {
 		topics = append(topics, c.Topic)
 	}
-	topics = slices.Compact(namelist.Sorted(topics))
+	topics = slices.Compact(planrecord.Sorted(topics))
 	lines, name := outcome.Summary(changes), harm.On(topics[0])
 	text := lines[0]
 	if len(lines) > 1 {

@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // A move to another Kafka is a switchover followed by a return. An early preview plans that return
@@ -24,7 +24,7 @@ func (p *planner) selectMirrored() (topics []string) {
 		topics = append(topics, tp.Topic)
 	}
 	p.early = len(topics) > 0
-	return slices.Compact(namelist.Sorted(topics))
+	return slices.Compact(planrecord.Sorted(topics))
 }
 
 // checkEarly rejects an early preview whose target is the mirror's source.

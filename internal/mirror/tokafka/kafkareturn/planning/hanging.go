@@ -18,7 +18,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -69,7 +69,7 @@ func findOpen(ctx context.Context, kafka source.Writer, topics []string) (open [
 
 func (p *planner) planOpen(ctx context.Context, t hanging.Transaction) error {
 	shown := status.HangingTransaction{Topic: t.Topic, Partition: t.Partition, Producer: t.Producer, Epoch: t.Epoch, FirstOffset: t.FirstOffset, TransactionalID: t.Name, State: t.State}
-	ofTopic, rebuilt := t.Topic != txnhistory.OffsetsTopic, namelist.Has(p.request.Rebuild, t.Topic)
+	ofTopic, rebuilt := t.Topic != txnhistory.OffsetsTopic, planrecord.Has(p.request.Rebuild, t.Topic)
 	overdue := p.env.Node.Now()-t.LastAt > longestTransactionMs
 	switch {
 	case t.Verdict == hanging.Alive && ofTopic: // its marker would invalidate the plan, also of a rebuild
@@ -135,10 +135,10 @@ func (p *planner) planAbort(ctx context.Context, t hanging.Transaction, shown st
 // checkPendingOffsets blocks while a transaction that the return does not abort holds offsets of a
 // moving group. The group's consumers could not fetch their offsets at Kafka.
 func (p *planner) checkPendingOffsets(ctx context.Context, groups tasks.GroupSet) error {
-	asked := slices.DeleteFunc(slices.Clone(groups.AtKafka), func(g string) bool { return !namelist.Has(groups.Names, g) })
+	asked := slices.DeleteFunc(slices.Clone(groups.AtKafka), func(g string) bool { return !planrecord.Has(groups.Names, g) })
 	var pending []string
 	for name, g := range p.kafka.GroupOffsets(ctx, asked, true) {
-		if slices.ContainsFunc(g.Unstable, func(tp types.TopicPartition) bool { return namelist.Has(p.topics, tp.Topic) }) {
+		if slices.ContainsFunc(g.Unstable, func(tp types.TopicPartition) bool { return planrecord.Has(p.topics, tp.Topic) }) {
 			pending = append(pending, name)
 		}
 	}

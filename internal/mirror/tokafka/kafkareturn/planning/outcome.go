@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -31,7 +30,7 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	rebuilt := planrecord.NamesOf(p.deleted(p.ret.Topics))
 	placed := p.earlierPlacements()
 	affected := func(share string) bool {
-		return len(rebuilt) > 0 || p.followsAbort() || len(p.ret.Earlier) > 0 || namelist.Has(p.moving.Names, share)
+		return len(rebuilt) > 0 || p.followsAbort() || len(p.ret.Earlier) > 0 || planrecord.Has(p.moving.Names, share)
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
 		Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected,
@@ -86,7 +85,7 @@ func (p *planner) planOldOffsets(
 		} else {
 			o.Offset = outcome.KeptOffset(o.Offset, sameOffsetsBelow(s), s.Start)
 		}
-		staysActive := groups.Active[o.Group] && !namelist.Has(p.moving.Names, o.Group)
+		staysActive := groups.Active[o.Group] && !planrecord.Has(p.moving.Names, o.Group)
 		waived := outcome.Accepted(p.ret.Accepted).Has(outcome.GroupPosition, o.Topic)
 		if slices.Contains(denied, o.Group) || staysActive && waived {
 			continue
@@ -97,10 +96,10 @@ func (p *planner) planOldOffsets(
 		}
 	}
 	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool {
-		return namelist.Has(rebuilt, o.Topic)
+		return planrecord.Has(rebuilt, o.Topic)
 	})
 	corrected := p.keepPlacements(overwritten, placed)
-	p.waitForMembers(slices.Compact(namelist.Sorted(append(active, groups.Running(corrected)...))))
+	p.waitForMembers(slices.Compact(planrecord.Sorted(append(active, groups.Running(corrected)...))))
 	p.ret.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
 	if len(corrected) == 0 {
 		return kept, nil

@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -89,7 +88,7 @@ func (p *planner) keepPlacements(present []meta.RestoredOffset, placed placement
 		}
 		t.Placed = append(t.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
 		mayChange := t.Renumber || t.Partitions[o.Partition].Map.Position(local) != o.Offset
-		if mayChange && !namelist.Has(p.moving.Names, o.Group) {
+		if mayChange && !planrecord.Has(p.moving.Names, o.Group) {
 			corrected = append(corrected, o)
 		}
 	}
@@ -108,8 +107,8 @@ func (p *planner) warnOfLostOffsets(present kafkastate.Groups) {
 	for _, o := range p.rec.Return.OldOffsets {
 		tp := planrecord.PartitionOf(o)
 		_, has := present.Offsets[o.Group].Offsets[tp]
-		wasDeleted := namelist.Has(p.topics, o.Topic) && p.rec.Return.Topic(o.Topic).Mode == meta.ModeRebuild
-		if wasDeleted && !has && !namelist.Has(p.moving.Names, o.Group) {
+		wasDeleted := planrecord.Has(p.topics, o.Topic) && p.rec.Return.Topic(o.Topic).Mode == meta.ModeRebuild
+		if wasDeleted && !has && !planrecord.Has(p.moving.Names, o.Group) {
 			p.notes.As(note.Warning.Of("offsets-lost")).About("These groups have no offsets at Kafka after an aborted "+
 				"rebuild. Set them before you start the groups. Their positions in the logs here were",
 				fmt.Sprintf("%s at %s (%d)", o.Group, tp, o.Offset))

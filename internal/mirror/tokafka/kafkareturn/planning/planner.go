@@ -20,7 +20,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -73,9 +72,9 @@ type planner struct {
 
 // newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
 func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*planner, error) {
-	r.Renumber = namelist.Sorted(r.Renumber)
-	r.Topics, r.Append, r.Rebuild, r.AllowExpiry = namelist.Sorted(r.Topics), namelist.Sorted(r.Append),
-		namelist.Sorted(r.Rebuild), namelist.Sorted(r.AllowExpiry)
+	r.Renumber = planrecord.Sorted(r.Renumber)
+	r.Topics, r.Append, r.Rebuild, r.AllowExpiry = planrecord.Sorted(r.Topics), planrecord.Sorted(r.Append),
+		planrecord.Sorted(r.Rebuild), planrecord.Sorted(r.AllowExpiry)
 	p := svc.plannerFor(rec)
 	p.request = r
 	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
@@ -95,7 +94,7 @@ func (svc *Service) newPlanner(ctx context.Context, rec *meta.MirrorRecord, r st
 	}
 	p.ret = &meta.Return{ID: svc.env.IDs.Fresh(), Phase: meta.ReturnSaving, Restore: host.RestoreOf(p.image),
 		ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap, ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig,
-		Accepted: r.Accept, Carry: slices.Compact(namelist.Sorted(r.Carry)), Undo: meta.UndoPossible,
+		Accepted: r.Accept, Carry: slices.Compact(planrecord.Sorted(r.Carry)), Undo: meta.UndoPossible,
 		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout)}
 	if p.ret.MoveClients, err = svc.movesClients(rec, r); err != nil {
 		return nil, err
@@ -147,13 +146,13 @@ func (p *planner) selectTopics() error {
 		topics = p.selectMirrored()
 	}
 	r := p.request
-	p.topics = slices.DeleteFunc(topics, func(t string) bool { return len(r.Topics) > 0 && !namelist.Has(r.Topics, t) })
-	appended := namelist.Named(r.Append)
-	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, namelist.Named(r.AllowExpiry), namelist.Named(r.Renumber)) {
-		if !namelist.Has(p.topics, name) {
+	p.topics = slices.DeleteFunc(topics, func(t string) bool { return len(r.Topics) > 0 && !planrecord.Has(r.Topics, t) })
+	appended := planrecord.Named(r.Append)
+	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, planrecord.Named(r.AllowExpiry), planrecord.Named(r.Renumber)) {
+		if !planrecord.Has(p.topics, name) {
 			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s", mirrorconfig.ErrSpec, name, p.rec.Name)
 		}
-		if namelist.Has(appended, name) && namelist.Has(r.Rebuild, name) {
+		if planrecord.Has(appended, name) && planrecord.Has(r.Rebuild, name) {
 			return fmt.Errorf("%w: topic %s cannot be both appended to and rebuilt", mirrorconfig.ErrSpec, name)
 		}
 	}
@@ -198,7 +197,7 @@ func (p *planner) survey(ctx context.Context, kind string) (found tasks.Report, 
 		for n := range local.Record.Partitions {
 			next := tasks.Part{
 				TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID,
-				Rebuild: namelist.Has(p.request.Rebuild, name),
+				Rebuild: planrecord.Has(p.request.Rebuild, name),
 			}
 			if d := p.drafts[name]; d != nil {
 				next.Final = new(d.configs.Retention())

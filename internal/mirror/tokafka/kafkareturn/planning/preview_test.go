@@ -9,7 +9,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
 
@@ -30,7 +30,7 @@ func TestARequestsChoicesWinOverRecalledOnes(t *testing.T) {
 	if got := withOptions(status.ReturnRequest{Append: []string{"a"}}, earlier); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v", got)
 	}
-	if got := withOptions(status.ReturnRequest{Append: []string{namelist.AllTopics}}, earlier); len(got.Rebuild) > 0 {
+	if got := withOptions(status.ReturnRequest{Append: []string{planrecord.AllTopics}}, earlier); len(got.Rebuild) > 0 {
 		t.Errorf("--append '*' rebuilds %v", got.Rebuild)
 	}
 }

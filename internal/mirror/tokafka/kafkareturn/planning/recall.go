@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -93,7 +93,7 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 	unnamed := func(topics []string) []string {
 		return slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return slices.Contains(r.Append, t) || slices.Contains(r.Rebuild, t) })
 	}
-	if !slices.Contains(r.Append, namelist.AllTopics) {
+	if !slices.Contains(r.Append, planrecord.AllTopics) {
 		r.Append, r.Rebuild = slices.Concat(r.Append, unnamed(earlier.Append)), slices.Concat(r.Rebuild, unnamed(earlier.Rebuild))
 	}
 	r.Topics, r.AllowExpiry, r.To = or(r.Topics, earlier.Topics), or(r.AllowExpiry, earlier.AllowExpiry), or(r.To, earlier.To)

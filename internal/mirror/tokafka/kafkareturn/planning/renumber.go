@@ -15,7 +15,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
@@ -33,7 +32,7 @@ func checkRenumber(env *host.Env, topics []string) error {
 // renumbersAll reports whether a return renumbers every topic that a request names.
 func renumbersAll(ret *meta.Return, names []string) bool {
 	return !slices.ContainsFunc(names, func(name string) bool {
-		if name == namelist.AllTopics {
+		if name == planrecord.AllTopics {
 			return ret.KeepsOffsets()
 		}
 		return ret.Topic(name) == nil || !ret.Topic(name).Renumber
@@ -42,7 +41,7 @@ func renumbersAll(ret *meta.Return, names []string) bool {
 
 // chooseNumbering decides whether a returned topic is renumbered, and whether that continues an aborted return.
 func (p *planner) chooseNumbering(t *meta.ReturnTopic, surveys []writeback.Survey) {
-	t.Renumber = namelist.Covers(p.request.Renumber, t.Name)
+	t.Renumber = planrecord.Covers(p.request.Renumber, t.Name)
 	for _, s := range surveys {
 		if f := s.Forecast; t.Renumber && f != nil {
 			f.Bytes, f.Fillers = f.Bytes-f.Fillers, 0
@@ -67,20 +66,20 @@ func (p *planner) chooseNumbering(t *meta.ReturnTopic, surveys []writeback.Surve
 			"Continue with --renumber, or choose --rebuild, for", t.Name)
 	}
 	t.Series = earlier.Series
-	if t.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend && !namelist.Covers(p.request.Append, t.Name) {
+	if t.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend && !planrecord.Covers(p.request.Append, t.Name) {
 		t.Mode = meta.ModeContinue
 	}
 }
 
 // selectRenumbered marks the topics of a restore, which the request may name as they were or as they will be.
 func (p *restorePlanner) selectRenumbered() error {
-	for _, name := range namelist.Named(p.query.Renumber) {
+	for _, name := range planrecord.Named(p.query.Renumber) {
 		if p.ret.Topic(name) == nil && p.ret.Topic(p.query.Prefix+name) == nil {
 			return fmt.Errorf("%w: --renumber names %q, which is not one of the restored topics", mirrorconfig.ErrSpec, name)
 		}
 	}
 	for i, t := range p.ret.Topics {
-		p.ret.Topics[i].Renumber = namelist.Covers(p.query.Renumber, t.Name) || namelist.Has(p.query.Renumber, t.Past.Of)
+		p.ret.Topics[i].Renumber = planrecord.Covers(p.query.Renumber, t.Name) || planrecord.Has(p.query.Renumber, t.Past.Of)
 	}
 	p.notes.As(note.Detail.Of("untranslated")).About("The preview shows the groups' offsets before their translation, in",
 		planrecord.Renumbered(p.ret)...)
@@ -127,7 +126,7 @@ func (p *planner) planRenumberedClients(ctx context.Context) error {
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
 	var ungrouped []string
 	for _, c := range clients.Merge(found.Clients) {
-		reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return namelist.Has(topics, name) })
+		reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return planrecord.Has(topics, name) })
 		if reads && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer") {
 			ungrouped = append(ungrouped, c.ClientID+" at "+c.Host)
 		}

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -132,7 +132,7 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
 	known := slices.Clone(groups.AtKafka)
 	for _, name := range groups.Names {
-		if p.needed[onGroup(name)] != nil && !namelist.Has(groups.AtKafka, name) {
+		if p.needed[onGroup(name)] != nil && !planrecord.Has(groups.AtKafka, name) {
 			known = append(known, name)
 		}
 	}
@@ -153,7 +153,7 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 		}
 	}
 	for i, c := range commits.List {
-		commits.List[i].Moves = namelist.Has(groups.Names, c.Group)
+		commits.List[i].Moves = planrecord.Has(groups.Names, c.Group)
 	}
 	commits.Incomplete = commits.Incomplete || err != nil
 	return commits

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // CheckResume rejects a request for something other than the return in progress.
@@ -19,7 +19,7 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	differs := func(topics []string, mode string) bool {
 		return slices.ContainsFunc(topics, func(name string) bool {
 			t := ret.Topic(name)
-			return name != namelist.AllTopics && (t == nil || mode != "" && t.Mode != mode && t.Mode != meta.ModeCreate)
+			return name != planrecord.AllTopics && (t == nil || mode != "" && t.Mode != mode && t.Mode != meta.ModeCreate)
 		})
 	}
 	switch {

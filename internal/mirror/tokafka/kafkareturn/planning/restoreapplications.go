@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/applications"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
 
@@ -90,7 +90,7 @@ func (p *restorePlanner) findApplications(
 		return found.Topics[name].Unrestorable || outcome.Accepted(p.query.Accept).Has(outcome.SplitApplication, name)
 	})
 	if len(more) > 0 {
-		p.proposed = namelist.Sorted(slices.Concat(p.topics, more))
+		p.proposed = planrecord.Sorted(slices.Concat(p.topics, more))
 	}
 	if suspects := facts.transactional(); facts.unread != nil && len(suspects) > 0 {
 		p.notes.As(note.Warning.Of("applications-unknown")).
@@ -120,10 +120,10 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 	for name, t := range found.Topics {
 		f := writeback.TopicFacts{Name: name, Mode: meta.ModeRebuild}
 		switch {
-		case namelist.Has(p.topics, name):
+		case planrecord.Has(p.topics, name):
 			f.Writers, f.Consumed = t.Writers, len(t.Moved) > 0
 			f.Writers.Plain = f.Writers.Plain || p.query.FenceACL // producers may write until the fence stands
-		case namelist.Has(found.Missing, name):
+		case planrecord.Has(found.Missing, name):
 			f.Mode, f.Writers = meta.ModeAppend, writeback.TailWriters{Plain: true, Producers: t.Writers.Producers}
 		}
 		facts = append(facts, f)

@@ -19,7 +19,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -53,7 +52,7 @@ func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
 			continue
 		}
 		o.Offset = outcome.KeptOffset(o.Offset, p.sharedWith(*t, int(o.Partition), at.ID), t.Partitions[o.Partition].Trim)
-		if o.Offset != o.Before && !namelist.Has(present.Share, o.Group) {
+		if o.Offset != o.Before && !planrecord.Has(present.Share, o.Group) {
 			o.Metadata = "" // it describes the later position
 		}
 		p.to.Offsets = append(p.to.Offsets, o)
@@ -117,7 +116,7 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 		return nil
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool {
-		return namelist.Has(p.query.Groups, name)
+		return planrecord.Has(p.query.Groups, name)
 	}})
 	if err != nil {
 		return p.blockIfRejected(err)

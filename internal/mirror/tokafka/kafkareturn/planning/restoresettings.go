@@ -24,7 +24,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
 
@@ -148,7 +148,7 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
 	if len(overridden) > 0 && localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
 		p.ret.Notes = append(p.ret.Notes, fmt.Sprintf("Topic %s keeps every record until you set %s at the source. --finish needs feature level %d at the time of the restore.",
-			t.Name, strings.Join(namelist.Sorted(overridden), ", "), meta.LevelCheckedPlans))
+			t.Name, strings.Join(planrecord.Sorted(overridden), ", "), meta.LevelCheckedPlans))
 	}
 	c.Pinned = slices.Collect(maps.Keys(c.Wanted))
 	c.Removed = slices.DeleteFunc(slices.Collect(maps.Keys(at.Own)), func(key string) bool { return slices.Contains(c.Pinned, key) })

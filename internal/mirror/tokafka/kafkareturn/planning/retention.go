@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -28,7 +27,7 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 		if f.Bytes > all.Bytes {
 			all.Bytes, all.Fillers = f.Bytes, f.Fillers
 		}
-		if localstate.StoresSafeguards(p.image) && !namelist.Covers(p.request.AllowExpiry, t.Name) {
+		if localstate.StoresSafeguards(p.image) && !planrecord.Covers(p.request.AllowExpiry, t.Name) {
 			t.Partitions[n].Room = f.Room(kafka)
 		}
 	}
@@ -68,7 +67,7 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 func (p *planner) wouldLose(t *meta.ReturnTopic, why, remedy string) {
 	loss := fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
 	switch {
-	case !namelist.Covers(p.request.AllowExpiry, t.Name):
+	case !planrecord.Covers(p.request.AllowExpiry, t.Name):
 		p.blockers.As(note.Blocker.Of("expiry")).Add(fmt.Sprintf("%s %s, or accept the loss with --allow-expiry %s.",
 			loss, remedy, t.Name))
 	case !localstate.StoresSafeguards(p.image):

@@ -17,7 +17,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
@@ -72,7 +71,7 @@ func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicCo
 			return nil, err
 		}
 		d.replicas, at = defaults.Replicas, source.TopicConfigs{Inherited: defaults.Configs}
-	case namelist.Has(p.request.Rebuild, name):
+	case planrecord.Has(p.request.Rebuild, name):
 		// Kafka checks the permission first, which may be one on the cluster that it does not report.
 		_, err := p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: name, Partitions: -1, Replicas: -1}, true)
 		if err != nil && source.CodeOf(err) != errcode.TopicAlreadyExists {

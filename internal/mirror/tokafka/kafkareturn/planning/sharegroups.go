@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -26,10 +26,10 @@ const noteUnstarted = "Kafka reports no start offset of these share groups in so
 func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, sharesAtKafka []string) (served bool, err error) {
 	for _, name := range groups {
 		switch {
-		case !namelist.Has(shares, name) && namelist.Has(sharesAtKafka, name):
+		case !planrecord.Has(shares, name) && planrecord.Has(sharesAtKafka, name):
 			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has share groups of these names, which cannot take a "+
 				"consumer group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out", name)
-		case namelist.Has(shares, name) && namelist.Has(atKafka, name) && !namelist.Has(sharesAtKafka, name):
+		case planrecord.Has(shares, name) && planrecord.Has(atKafka, name) && !planrecord.Has(sharesAtKafka, name):
 			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has consumer groups of these names, which cannot "+
 				"take a share group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out", name)
 		}
@@ -57,7 +57,7 @@ func (p *planner) planGroupSettings(ctx context.Context, wanted tasks.ShareConfi
 	p.ret.GroupSettings = changes
 	for _, name := range slices.Sorted(maps.Keys(rejected)) {
 		switch {
-		case !namelist.Has(required, name):
+		case !planrecord.Has(required, name):
 			p.notes.As(note.Warning.Of("share-settings")).About(findings.NoteSettingsStay, name)
 		case source.CodeOf(rejected[name]) == source.CodeGroupAuthorizationFailed:
 			p.blockers.As(p.denied(acl.AlterConfigs)).About(p.lacks(acl.AlterConfigs,

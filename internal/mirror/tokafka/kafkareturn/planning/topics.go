@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -86,14 +85,14 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 
 func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) string {
 	name, chosen := local.Record.Name, ""
-	if namelist.Has(p.request.Rebuild, name) {
+	if planrecord.Has(p.request.Rebuild, name) {
 		chosen = meta.ModeRebuild
-	} else if namelist.Has(p.request.Append, name) {
+	} else if planrecord.Has(p.request.Append, name) {
 		chosen = meta.ModeAppend
 	}
 	mode, err := writeback.Mode(p.view.Topics[name] != nil, chosen, surveys, p.tombstonesExpire(local))
 	// With equal offsets, a continued log gets the local log start, which removes the outdated values.
-	keepsOlder := mode == meta.ModeAppend || mode == meta.ModeContinue && namelist.Covers(p.request.Renumber, name)
+	keepsOlder := mode == meta.ModeAppend || mode == meta.ModeContinue && planrecord.Covers(p.request.Renumber, name)
 	if chosen == "" && keepsOlder && p.hasLostUpdates(local, surveys) {
 		mode, err = "", writeback.ErrOutdated
 	}
@@ -105,7 +104,7 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 	if hasCommittedHere(surveys) {
 		return p.modeForCommitted(name, mode)
 	}
-	if err != nil && namelist.Has(p.request.Append, namelist.AllTopics) {
+	if err != nil && planrecord.Has(p.request.Append, planrecord.AllTopics) {
 		return meta.ModeAppend
 	} else if err != nil {
 		p.blockers.As(note.Blocker.Of("choose-mode")).

@@ -7,7 +7,6 @@ import (
 
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -38,7 +37,7 @@ func (p *planner) planTwoPhase(ctx context.Context) {
 func (p *planner) modeForCommitted(name, mode string) string {
 	switch {
 	case planrecord.Recreates(mode):
-	case namelist.Has(p.request.Append, name):
+	case planrecord.Has(p.request.Append, name):
 		p.notes.As(note.Loss.Of("committed-here")).About(noteCommittedHere, name)
 	default:
 		p.blockers.As(note.Blocker.Of("committed-here")).About(blockCommittedHere, name)

@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 )
 
 // GroupsOf returns the groups of sorted offsets.
@@ -40,5 +39,5 @@ func OffsetTopics(offsets []meta.RestoredOffset) (topics []string) {
 	for _, o := range offsets {
 		topics = append(topics, o.Topic)
 	}
-	return slices.Compact(namelist.Sorted(topics))
+	return slices.Compact(Sorted(topics))
 }

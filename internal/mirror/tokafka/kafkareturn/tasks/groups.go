@@ -15,7 +15,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
@@ -105,7 +104,7 @@ func (d *Dispatcher) FindGroups(
 		if l.IsShare() {
 			set.SharesAtKafka = append(set.SharesAtKafka, l.ID)
 		}
-		if _, moves := slices.BinarySearch(set.Names, l.ID); !moves || l.IsShare() != namelist.Has(set.Shares, l.ID) {
+		if _, moves := slices.BinarySearch(set.Names, l.ID); !moves || l.IsShare() != planrecord.Has(set.Shares, l.ID) {
 			continue
 		}
 		if kafkastate.IsActive(l) {

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/namelist"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // ShareConfigs holds the share.* configs of groups, by name.
@@ -58,7 +58,7 @@ func ReturnedShareConfigs(
 			continue
 		}
 		wanted := maps.Clone(e.Record.Configs)
-		if namelist.Has(groups.AtKafka, name) {
+		if planrecord.Has(groups.AtKafka, name) {
 			maps.DeleteFunc(wanted, func(key, _ string) bool { return !changed[meta.GroupKey{Group: name, Key: key}] })
 		}
 		configs.add(name, wanted)

@@ -1,8 +1,6 @@
-package namelist
+package planrecord
 
-import (
-	"slices"
-)
+import "slices"
 
 const AllTopics = "*"
 

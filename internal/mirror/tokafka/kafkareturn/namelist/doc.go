@@ -1,2 +1,0 @@
-// Package namelist works with sorted lists of the names of topics and groups.
-package namelist
