@@ -91,7 +91,7 @@ var otherwise = map[string]struct {
 }
 
 // TestVectorISRHighWatermark runs the kinds of isr_hw.json that are the
-// controller's: isr_change_request and election. core/replica's are the others.
+// controller's: isr_change_request and election. core/replica and storage/log run the others.
 func TestVectorISRHighWatermark(t *testing.T) {
 	ran := make(map[string]bool)
 	kinds := map[string]int{}

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -120,105 +121,95 @@ type resyncExpect struct {
 	Stuck            bool         `json:"stuck_without_lmle"`
 }
 
-// resync plays KIP-1279's own procedure: the cut above the last mirrored epoch,
-// then our follower's fetches. The result must be the source's log.
+// resync fails back to a source that reports only its last mirrored leader epoch: listAtStart and FirstCut
+// truncate above that epoch, and the follower's fetches do the rest. The result must be the source's log.
 func resync(t *testing.T, v *lmleVector) {
 	want := expect[resyncExpect](t, v)
-	source, own := v.Source.log(t, v.LogStart), v.Destination.log(t, v.LogStart)
-	cut := own.Start
-	if e, ok := own.History.Next(v.LMLE); ok {
-		cut = e.Start
-	} else if v.LMLE >= 0 {
-		cut = own.End
+	source := modelSource{Log: v.Source.log(t, v.LogStart), cluster: "B", topic: testTopic, epoch: 100}
+	look := source.look()
+	look.Mirrored = &Mirrored{State: mirroredStopped, LastEpoch: v.LMLE, LastOffset: types.NoOffset}
+	rec := meta.PartitionRecord{Timelines: timeline.FreshRoot("root"), LeaderEpoch: 50, Writable: true}
+	local := v.Destination.log(t, v.LogStart)
+	own := &Own{Log: view(&local), HasCheckpoint: true, Checkpoint: timeline.Checkpoint{List: rec.Timelines}}
+
+	switch owed := timeline.FirstCut(own.replica(), listAtStart(&rec, testPolicy(), look, own), source.epoch+1); owed.Kind {
+	case timeline.CutAt:
+		local.Cut(owed.At)
+	case timeline.CutEverything:
+		local.Restart(local.Start)
+	case timeline.CutRefused:
+		t.Fatal(owed.Why)
 	}
-	own.Cut(cut)
-	own.History.TruncateFromEnd(cut)
-	if cut != want.LMLETruncateTo {
-		t.Errorf("cut at %d, want %d", cut, want.LMLETruncateTo)
+	if local.End != want.LMLETruncateTo {
+		t.Errorf("truncated by the LMLE to %d, want %d", local.End, want.LMLETruncateTo)
 	}
-	if diff := cmp.Diff(want.HistoryAfterLMLE, historyPairs(&own.History)); diff != "" {
-		t.Errorf("history after the cut: -want +got\n%s", diff)
+	if diff := cmp.Diff(want.HistoryAfterLMLE, historyPairs(&local.History)); diff != "" {
+		t.Errorf("history after that truncation: -want +got\n%s", diff)
 	}
-	if !follow(&source, &own) {
-		t.Fatal("does not converge")
+	if lowest := follow(t, &source, &local); lowest != want.TruncationPoint {
+		t.Errorf("truncated by the fetches to %d, want %d", lowest, want.TruncationPoint)
 	}
-	point := pointOfAgreement(t, v)
-	if point != want.TruncationPoint || int64(v.Destination.LogEnd-point) != want.RecordsRemoved {
-		t.Errorf("truncated at %d, want %d", point, want.TruncationPoint)
+	if local.End != want.FinalLogEnd || !slices.Equal(local.Records, source.Records) {
+		t.Errorf("final log %v, want %v", &local, &source.Log)
 	}
-	if own.End != want.FinalLogEnd || modellog.Print(own.Records) != modellog.Print(source.Records) {
-		t.Errorf("final log %v, want %v", &own, &source)
+	plan := source.dryRun(t, &rec, testPolicy(), look, own)
+	if plan.CutAt != want.TruncationPoint || int64(plan.offsets()) != want.RecordsRemoved {
+		t.Errorf("the preview removes %d records from %d, want %d from %d",
+			plan.offsets(), plan.CutAt, want.RecordsRemoved, want.TruncationPoint)
 	}
-	withoutCut(t, v, want)
+	withoutCut(t, v, &source, want)
 }
 
-// withoutCut shows the damage if step one is left out: the check can fail.
-func withoutCut(t *testing.T, v *lmleVector, want resyncExpect) {
-	source, own := v.Source.log(t, v.LogStart), v.Destination.log(t, v.LogStart)
-	own.History.BecomeFollower(own.End)
-	if !follow(&source, &own) || want.Stuck {
-		return // Kafka is stuck there; R5's clamp isn't
+// whereKafkaIsStuck has the offsets that diverge in the vectors in which Kafka's follower makes no progress without
+// the LMLE. The follower here does, because its leader answers for an unknown epoch with its last one (R5).
+var whereKafkaIsStuck = map[string][]int64{"ML-009": {0, 1, 2, 3}, "ML-015": {}}
+
+// withoutCut is the control: it shows which records stay wrong if only the fetches truncate.
+func withoutCut(t *testing.T, v *lmleVector, source *modelSource, want resyncExpect) {
+	wantDiverged := want.Without
+	if want.Stuck {
+		wantDiverged = whereKafkaIsStuck[v.ID]
 	}
-	var diverged []int64
+	own := v.Destination.log(t, v.LogStart)
+	own.History.BecomeFollower(own.End)
+	follow(t, source, &own)
+	diverged := []int64{}
 	for _, r := range own.Records {
 		if s, ok := source.At(r.Offset); !ok || s != r {
 			diverged = append(diverged, int64(r.Offset))
 		}
 	}
-	if len(diverged) != len(want.Without) {
-		t.Errorf("without the cut %v differ, want %v", diverged, want.Without)
+	if diff := cmp.Diff(wantDiverged, diverged); diff != "" {
+		t.Errorf("offsets that diverge without the LMLE: -want +got\n%s", diff)
 	}
 }
 
-// pointOfAgreement repeats the two cuts and gives where they end.
-func pointOfAgreement(t *testing.T, v *lmleVector) types.Offset {
-	source, own := v.Source.log(t, v.LogStart), v.Destination.log(t, v.LogStart)
-	if e, ok := own.History.Next(v.LMLE); ok {
-		own.Cut(e.Start)
-	} else if v.LMLE < 0 {
-		own.Cut(own.Start)
-	}
-	lowest := own.End
-	followFrom(&source, &own, &lowest, false)
-	return lowest
-}
-
-// follow copies source to own with the follower, as its verdicts say.
-func follow(source, own *modellog.Log) bool {
-	lowest := own.End
-	return followFrom(source, own, &lowest, true)
-}
-
-func followFrom(source, own *modellog.Log, lowest *types.Offset, data bool) bool {
-	leaderEpoch := types.LeaderEpoch(100)
-	src := modelSource{Log: *source, epoch: leaderEpoch}
+// follow copies source to own as the follower's verdicts say, and returns the lowest log end on the way.
+func follow(t *testing.T, source *modelSource, own *modellog.Log) (lowest types.Offset) {
+	t.Helper()
+	lowest = own.End
 	var f replica.Follower
-	f.Begin(replica.Session{Generation: 1, LeaderEpoch: leaderEpoch, LocalEpoch: leaderEpoch})
+	f.Begin(replica.Session{Generation: 1, LeaderEpoch: source.epoch, LocalEpoch: source.epoch})
 	for range 50 {
 		view := view(own)
-		reply, sent := src.answer(f.Next(&view), 4)
-		reply.LogStart = src.Start
-		verdict := f.Receive(&view, reply)
-		switch verdict.Kind {
+		reply, sent := source.answer(f.Next(&view), 4)
+		switch verdict := f.Receive(&view, reply); verdict.Kind {
 		case replica.VerdictCut:
 			own.Cut(verdict.At)
-			own.History.TruncateFromEnd(verdict.At)
-			*lowest = min(*lowest, own.End)
-		case replica.VerdictRestart:
-			own.Restart(verdict.At)
-			*lowest = verdict.At
+			lowest = min(lowest, own.End)
 		case replica.VerdictAccept, replica.VerdictVouch:
-			if !data || verdict.Append == 0 {
-				return true
+			if verdict.Append == 0 {
+				return lowest
 			}
 			for _, r := range sent[:verdict.Append] {
 				own.Append(r)
 			}
 		default:
-			return false
+			t.Fatalf("the follower of %v stops at %v: %+v", &source.Log, own, verdict)
 		}
 	}
-	return false
+	t.Fatalf("%v does not converge to %v", own, &source.Log)
+	return lowest
 }
 
 func historyPairs(h *epoch.History) [][2]int64 {
@@ -234,16 +225,15 @@ func mayStart(t *testing.T, v *lmleVector) {
 		May bool `json:"may_start_mirroring"`
 	}](t, v)
 	rec := meta.PartitionRecord{MinISR: v.MinISR, Replicas: []types.BrokerID{0, 1, 2, 3, 4}}
-	fetched := true
 	for _, id := range v.ISR {
 		rec.ISR = append(rec.ISR, meta.ISRMember{ID: id})
-		cut := false
-		for _, c := range v.Truncated {
-			cut = cut || c == id
-		}
-		fetched = fetched && cut
 	}
-	if got, why := MayMirror(&rec, fetched); got != want.May {
+	var leader replica.Leader
+	leader.Lead(v.ISR[0], replica.LeaderState{Revision: 1, LeaderEpoch: 1, Replicas: rec.Replicas, ISR: rec.ISR, MinISR: v.MinISR})
+	for _, id := range v.Truncated[1:] { // the first is the leader; a follower fetches once it has truncated
+		leader.Fetched(replica.FollowerFetch{Replica: id, BrokerEpoch: types.NoBrokerEpoch, LeaderEpoch: 1})
+	}
+	if got, why := MayMirror(&rec, leader.HasFetchedAll()); got != want.May {
 		t.Errorf("%s: got %v (%s)", v.Title, got, why)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
@@ -43,6 +44,27 @@ func (s *modelSource) look() Source {
 	last, _ := v.LastEpoch()
 	return Source{ClusterID: s.cluster, TopicID: s.topic, LeaderEpoch: s.epoch, LogStart: s.Start, LogEnd: s.End,
 		Timelines: s.timelines, IsMirror: s.isMirror, Fenced: s.fenced, LastEpoch: last, Path: s.path}
+}
+
+// dryRun plans a start from this source.
+func (s *modelSource) dryRun(t *testing.T, rec *meta.PartitionRecord, pol Policy, look Source, own *Own) Plan {
+	t.Helper()
+	unbatched := func(o types.Offset) types.Offset { return o }
+	plan, err := DryRun(rec, pol, look, own, unbatched, func(r replica.Request) (replica.Reply, error) {
+		reply, _ := s.answer(r, 0)
+		return reply, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return plan
+}
+
+// judgeStart validates a start that quotes no plan.
+func judgeStart(t *testing.T, rec *meta.PartitionRecord, id string, pol Policy, s *modelSource, own *Own) Refusal {
+	t.Helper()
+	plan := s.dryRun(t, rec, pol, s.look(), own)
+	return Judge(rec, StartRequest{Mirror: "standby", StartID: id}, pol, s.look(), &plan)
 }
 
 // answer is the reply to a fetch as H2's log and R5 give it, at most most records.
@@ -260,7 +282,7 @@ func (w *world) answerNext(idleToo bool) bool {
 	case Propose:
 		w.commit(e)
 	case Backoff:
-		w.now += BackoffMax(e.Attempt)
+		w.now += 100 // any wait will do
 		w.step(BackoffOver{Ticket: e.Ticket})
 	case done:
 		if e.failed != "" {

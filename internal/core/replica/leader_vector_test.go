@@ -63,23 +63,20 @@ var denials = map[Denial]string{
 
 // leaderModel is the broker of one leader_state vector around the Leader.
 type leaderModel struct {
-	v         *isrVector
-	l         Leader
-	logEnd    types.Offset
-	states    map[types.BrokerID]BrokerView
-	lastEpoch types.LeaderEpoch // newest leader epoch
+	v      *isrVector
+	l      Leader
+	logEnd types.Offset
+	states map[types.BrokerID]BrokerView
 }
 
-// TestVectorISRHighWatermark runs the kinds of isr_hw.json that are a replica's:
-// leader_state and log_watermark. The controller's kinds are core/control's.
+// TestVectorISRHighWatermark runs the leader_state vectors of isr_hw.json. Package log
+// runs log_watermark, and core/control the controller's kinds.
 func TestVectorISRHighWatermark(t *testing.T) {
 	for _, v := range vectors.Load[isrVector](t, "isr_hw") {
 		switch v.Kind {
 		case "leader_state":
 			t.Run(v.ID, func(t *testing.T) { runLeaderState(t, &v) })
-		case "log_watermark":
-			t.Run(v.ID, func(t *testing.T) { runWatermark(t, &v) })
-		case "isr_change_request", "election":
+		case "log_watermark", "isr_change_request", "election":
 		default:
 			t.Fatalf("%s: unknown kind %s", v.ID, v.Kind)
 		}
@@ -98,6 +95,7 @@ func runLeaderState(t *testing.T, v *isrVector) {
 		if err := json.Unmarshal(s.Expect, &want); err != nil {
 			t.Fatal(err)
 		}
+		delete(want, "must_truncate") // nothing decides that here: every fetch is checked for divergence (R13)
 		got := m.do(t, &s)
 		if _, ok := want["state"]; ok {
 			got["state"] = m.state()
@@ -150,9 +148,7 @@ func (m *leaderModel) do(t *testing.T, s *isrStep) map[string]any {
 		if !m.l.Resign(s.PartitionEpoch) {
 			return map[string]any{"ignored": true}
 		}
-		rose := s.LeaderEpoch > m.lastEpoch
-		m.lastEpoch = s.LeaderEpoch
-		return map[string]any{"must_truncate": rose}
+		return map[string]any{}
 	case "append":
 		return m.append(s)
 	case "follower_fetch":
@@ -183,11 +179,10 @@ func (m *leaderModel) do(t *testing.T, s *isrStep) map[string]any {
 	case "alter_ok":
 		return map[string]any{"applied": m.showISR(s)}
 	case "alter_fail":
-		retry := s.Error == "NETWORK_EXCEPTION" // an unknown outcome stays pending (R8)
-		if !retry {
+		if s.Error != "NETWORK_EXCEPTION" { // an unknown outcome stays pending (R8)
 			m.l.ISRRefused()
 		}
-		return map[string]any{"retry": retry}
+		return map[string]any{"retry": m.l.Pending() != nil}
 	}
 	return m.ask(t, s)
 }
@@ -238,7 +233,6 @@ func (m *leaderModel) becomeLeader(s *isrStep) map[string]any {
 	if !ok {
 		return map[string]any{"ignored": true}
 	}
-	m.lastEpoch = s.LeaderEpoch
 	return map[string]any{"new_leader": isNew, "epoch_start": m.l.EpochStart()}
 }
 
@@ -282,67 +276,6 @@ func (m *leaderModel) followerFetch(s *isrStep) map[string]any {
 	}
 	if s.Diverging {
 		got["diverging"] = true
-	}
-	return got
-}
-
-// runWatermark is one log's high watermark, as verdicts and cuts move it.
-func runWatermark(t *testing.T, v *isrVector) {
-	own := Log{LogStart: v.Init.LogStart, LogEnd: v.Init.LogEnd, HighWatermark: v.Init.HighWatermark}
-	for i, s := range v.Steps {
-		var want map[string]any
-		if err := json.Unmarshal(s.Expect, &want); err != nil {
-			t.Fatal(err)
-		}
-		got := watermarkStep(t, &own, &s)
-		got["state"] = map[string]any{"log_start": own.LogStart, "log_end": own.LogEnd, "high_watermark": own.HighWatermark}
-		if diff := cmp.Diff(want, normal(t, got)); diff != "" {
-			t.Fatalf("%s: step %d %s: -want +got\n%s", v.Title, i, s.Op, diff)
-		}
-	}
-}
-
-func watermarkStep(t *testing.T, own *Log, s *isrStep) map[string]any {
-	got := map[string]any{}
-	set := func(to types.Offset) {
-		got["changed"] = to != own.HighWatermark
-		own.HighWatermark = to
-	}
-	switch s.Op {
-	case "append":
-		own.LogEnd += s.Count
-	case "leader_raise":
-		if s.Offset > own.LogEnd {
-			got["error"] = "invalid_argument"
-			break
-		}
-		set(max(own.HighWatermark, s.Offset))
-	case "follower_update":
-		var f Follower
-		f.Begin(Session{Generation: 1, LeaderEpoch: 1, LocalEpoch: 1})
-		r := f.Next(own)
-		verdict := f.Receive(own, Reply{To: r, Kind: AnswerData, HighWatermark: s.Offset})
-		set(verdict.HighWatermark)
-	case "truncate":
-		if s.Offset < 0 {
-			got["error"] = "invalid_argument"
-			break
-		}
-		*own = own.CutTo(s.Offset)
-	case "truncate_fully":
-		*own = Log{LogStart: s.Offset, LogEnd: s.Offset, HighWatermark: s.Offset}
-	case "delete_records":
-		to := s.Offset
-		if to == -1 {
-			to = own.HighWatermark
-		}
-		if to > own.HighWatermark {
-			got["error"] = "OFFSET_OUT_OF_RANGE"
-			break
-		}
-		own.LogStart = max(own.LogStart, to)
-	default:
-		t.Fatalf("unknown operation %s", s.Op)
 	}
 	return got
 }
