@@ -125,17 +125,3 @@ func remaining(ctx context.Context, store Store, op Op) (int, Revision, error) {
 	}
 	return 1, revision, nil
 }
-
-// CommitAll carries out plans in order and stops at the first that fails. It
-// gives the last revision and how many were done.
-func CommitAll(ctx context.Context, store Store, plans []meta.Plan) (Revision, int, error) {
-	var last Revision
-	for i, plan := range plans {
-		revision, err := Commit(ctx, store, plan)
-		if err != nil {
-			return last, i, err
-		}
-		last = revision
-	}
-	return last, len(plans), nil
-}

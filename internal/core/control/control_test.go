@@ -48,8 +48,10 @@ func (c *cluster) sync() {
 
 func (c *cluster) commit(plans ...meta.Plan) {
 	c.t.Helper()
-	if _, _, err := metastore.CommitAll(context.Background(), c.store, plans); err != nil {
-		c.t.Fatal(err)
+	for _, plan := range plans {
+		if _, err := metastore.Commit(context.Background(), c.store, plan); err != nil {
+			c.t.Fatal(err)
+		}
 	}
 	c.sync()
 }
@@ -155,7 +157,7 @@ func TestRegister(t *testing.T) {
 	wantError(t, err, control.ErrNodeIDInUse, "node id 1", "h:9092", "folder-1", "choose another node id")
 
 	// The same folder again is the same broker restarted: a new epoch, the old one can't write any more.
-	again := c.register(1, func(r *meta.BrokerRecord) { r.Incarnation = "inc-1b" })
+	again, againLease := c.registerLeased(1, func(r *meta.BrokerRecord) { r.Incarnation = "inc-1b" })
 	if again.Epoch <= me.Epoch {
 		t.Fatalf("epoch %d after %d", again.Epoch, me.Epoch)
 	}
@@ -170,20 +172,13 @@ func TestRegister(t *testing.T) {
 	}
 
 	// A registration that ended is made anew.
-	plan, err := control.UnregisterBroker(c.image, again)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.commit(plan)
+	c.store.ExpireLease(againLease)
+	c.sync()
 	if _, ok := c.image.Broker(1); ok {
 		t.Fatal("still registered")
 	}
 	if third := c.register(1); third.Epoch <= again.Epoch {
 		t.Fatalf("epoch %d after %d", third.Epoch, again.Epoch)
-	}
-	c.refused(plan) // the old registration's end is not the new one's
-	if _, ok := c.image.Broker(1); !ok {
-		t.Fatal("unregistered by an old plan")
 	}
 
 	bad := broker(2)
@@ -246,7 +241,6 @@ func TestWritesCompareRegistration(t *testing.T) {
 		"create mirror": func() ([]meta.Plan, error) {
 			return one(control.CreateMirror(c.image, meta.MirrorRecord{Name: "m", Bootstrap: []string{"x:1"}, Want: meta.WantCreated}, me))
 		},
-		"unregister": func() ([]meta.Plan, error) { return one(control.UnregisterBroker(c.image, me)) },
 	}
 	planned := make(map[string][]meta.Plan)
 	for name, plan := range plans {

@@ -68,12 +68,3 @@ func mayEnd(old *meta.Broker, id types.BrokerID, folders []string) error {
 	return fmt.Errorf("node id %d: %w by %s (directory %s, this one is %s); choose another node id, or stop that broker and wait until its lease ends",
 		id, ErrNodeIDInUse, where, old.Record.DirectoryID, strings.Join(folders, ", "))
 }
-
-// UnregisterBroker ends a registration, as the last write of a clean shutdown.
-func UnregisterBroker(image *meta.Image, me Me) (meta.Plan, error) {
-	return checked(meta.Plan{
-		Why:  fmt.Sprintf("unregister broker %d", me.ID),
-		If:   []meta.Compare{me.compare(image)},
-		Then: []meta.Op{meta.Delete(image.Keys().Broker(me.ID))},
-	}), nil
-}

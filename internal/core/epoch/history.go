@@ -84,6 +84,7 @@ func (h *History) String() string {
 // Assign records that epoch begins at start (R3). Every entry whose epoch or
 // start is not below the new one goes first. The latest epoch at the same or a
 // later offset changes nothing. The caller syncs the checkpoint if changed.
+// This is the rule of KAFKA-7415: an election is recorded before its first record, and replaces conflicting entries.
 func (h *History) Assign(epoch types.LeaderEpoch, start types.Offset) (changed bool, err error) {
 	if epoch < 0 || start < 0 {
 		return false, fmt.Errorf("assign %d@%d: %w", epoch, start, ErrInvalid)

@@ -15,6 +15,8 @@ import (
 //   - at or above the last entry: (last epoch, logEnd); above it Kafka says
 //     (-1, -1), from which KAFKA-15608's live-lock came
 //   - else the floor entry's epoch and the next entry's start
+//
+// This is the lookup by leader epoch with which KAFKA-1211 finds the truncation point.
 func (h *History) EndOffsetFor(asked types.LeaderEpoch, logStart, logEnd types.Offset) (types.LeaderEpoch, types.Offset) {
 	if asked < 0 {
 		return types.NoLeaderEpoch, types.NoOffset

@@ -143,8 +143,8 @@ type Append struct {
 	MaxEpoch types.LeaderEpoch
 }
 
-// Backoff asks for BackoffOver after a random time: full jitter between 0 and
-// BackoffMax(Attempt).
+// Backoff asks for BackoffOver after a random time: the driver's, which
+// grows with Attempt (host.Link.Backoff).
 type Backoff struct {
 	Ticket  Ticket
 	Attempt int
@@ -265,17 +265,3 @@ const (
 	SourceIsMirror Reason = "SOURCE_IS_A_MIRROR"
 	NoGap          Reason = "NO_GAP"
 )
-
-// BackoffMax is the longest wait before the given attempt (1 is the first
-// retry): 100 ms, doubled each time, at most 30 s. The driver draws evenly
-// between 0 and it (full jitter).
-func BackoffMax(attempt int) types.Millis {
-	const first, most = 100, 30_000
-	d := types.Millis(first)
-	for range max(attempt, 1) - 1 {
-		if d *= 2; d >= most {
-			return most
-		}
-	}
-	return d
-}

@@ -24,8 +24,8 @@ func TestNoEpochLeft(t *testing.T) {
 		if r := Identify(rec, pol, src); (r.Reason == "") != c.taken || !c.taken && r.Reason != SourceInconsistent {
 			t.Errorf("epoch %d: %v", c.epoch, r)
 		}
-		if _, a := Repoint(rec, StartRequest{Mirror: "m", StartID: "s", Own: &own}, pol, src, 1); (a.Refused.Reason == "") != c.taken {
-			t.Errorf("epoch %d: %+v", c.epoch, a)
+		if r := judgeStart(t, rec, "s", pol, &modelSource{cluster: "a", topic: src.TopicID, epoch: c.epoch}, &own); (r.Reason == "") != c.taken {
+			t.Errorf("epoch %d: %+v", c.epoch, r)
 		}
 
 		// A source that says no leader epoch, and gives a batch of this one.

@@ -98,6 +98,7 @@ func listFor(rec *meta.PartitionRecord, pol Policy, s Source, own *Own) timeline
 // itself, what follows from its KIP-1279 answer, or its derived root (R16). A source
 // that knows of nothing that it mirrored from here has no root in common with us:
 // only a plan takes what is held here then, into the vault (R24).
+// This is where KIP-1279's last mirrored leader epoch (LMLE) becomes a timeline, to which timeline.FirstCut truncates.
 func listAtStart(rec *meta.PartitionRecord, pol Policy, s Source, own *Own) timeline.List {
 	m := s.Mirrored
 	base := listOf(s, pol)

@@ -85,7 +85,8 @@ func TestSourceWithoutAListIsWaitedFor(t *testing.T) {
 func TestLoopAtTheSecondLook(t *testing.T) {
 	rec, own := mirrored(t)
 	rec.Mirror, rec.Writable = nil, true
-	fenced, err := Start(&rec, StartRequest{Mirror: "m", StartID: "s2", Own: own, Consented: true})
+	starting := FenceForStart(&rec, StartRequest{Mirror: "m", StartID: "s2"})
+	fenced, err := Resume(&starting) // leaves the adoption to the machine
 	if err != nil {
 		t.Fatal(err)
 	}

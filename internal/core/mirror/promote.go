@@ -173,6 +173,7 @@ func promotable(rec *meta.PartitionRecord, r PromoteRequest) error {
 	return nil
 }
 
+// promotionRecord records KIP-1279's last mirrored leader epoch (LMLE), and picks the promoted epoch above it.
 func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta.PromotionRecord, error) {
 	step := r.Step
 	if step == 0 {

@@ -166,39 +166,26 @@ func TestVerbs(t *testing.T) {
 	if resumed, err = Resume(&unadopted); err != nil || resumed.Mirror.State != meta.MirrorLogAlignment {
 		t.Errorf("resume before the adoption: %v, %v", describe(&resumed), err)
 	}
-	moved, err := Start(&rec, StartRequest{Mirror: "m2", StartID: "s2", Own: own})
-	if err != nil || moved.LeaderEpoch != rec.LeaderEpoch+1 || moved.Mirror.StartID != "s2" || isAdopted(&moved) {
-		t.Errorf("start of a mirror elsewhere: %v, %v", describe(&moved), err)
+	elsewhere, source := StartRequest{Mirror: "m2", StartID: "s2"}, lookOfA(rec.Timelines)
+	moved, a := AdoptStart(&rec, elsewhere, testPolicy(), source, own, 1)
+	if a.Refused.Reason != "" || moved.LeaderEpoch <= rec.LeaderEpoch || !HasStarted(&moved, "s2") {
+		t.Errorf("start of a mirror elsewhere: %v, %+v", describe(&moved), a)
 	}
-	if same, err := Start(&moved, StartRequest{Mirror: "m2", StartID: "s2", Own: own}); err != nil || same.LeaderEpoch != moved.LeaderEpoch {
-		t.Errorf("start retried: %v, %v", describe(&same), err)
+	if same, a := AdoptStart(&moved, elsewhere, testPolicy(), source, own, 2); a.Refused.Reason != "" || !cmp.Equal(same, moved) {
+		t.Errorf("start retried: %v, %+v", describe(&same), a)
 	}
 	rec.Writable, rec.Mirror = true, nil
 	if _, err := Pause(&rec); err == nil {
 		t.Error("a partition that isn't a mirror is paused")
 	}
-	var refused *Refusal
-	if _, err := Start(&rec, StartRequest{Mirror: "m", StartID: "s1", Own: own}); !errors.As(err, &refused) || refused.Reason != PlanRequired {
-		t.Errorf("start over own records: %v", err)
+	bare := modelSource{cluster: "A", topic: testTopic, epoch: 9, timelines: rec.Timelines} // it has none of the records
+	bare.Lead(bare.epoch)
+	if r := judgeStart(t, &rec, "s1", testPolicy(), &bare, own); r.Reason != PlanRequired {
+		t.Errorf("start over own records: %+v", r)
 	}
-	if _, err := Start(&rec, StartRequest{Mirror: "m", StartID: "s1", Own: &Own{}}); err != nil {
-		t.Errorf("start of an empty partition: %v", err)
+	if r := judgeStart(t, &rec, "s1", testPolicy(), &bare, &Own{}); r.Reason != "" {
+		t.Errorf("start of an empty partition: %+v", r)
 	}
-}
-
-func TestBackoffMax(t *testing.T) {
-	f := func(attempt int, want types.Millis) {
-		t.Helper()
-		if got := BackoffMax(attempt); got != want {
-			t.Errorf("attempt %d: %d ms, want %d", attempt, got, want)
-		}
-	}
-	f(0, 100)
-	f(1, 100)
-	f(2, 200)
-	f(9, 25_600)
-	f(10, 30_000)
-	f(math.MaxInt, 30_000)
 }
 
 func TestRaisedEpoch(t *testing.T) {

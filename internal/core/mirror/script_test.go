@@ -231,10 +231,12 @@ func (w *world) verb(t *testing.T, d *datadriven.TestData) error {
 		rec, err = Pause(&w.rec)
 	case "resume":
 		rec, err = Resume(&w.rec)
-	case "start":
-		id := "s2"
-		d.MaybeScanArgs(t, "id", &id)
-		rec, err = Start(&w.rec, StartRequest{Mirror: "standby", StartID: id, Own: w.view()})
+	case "judge":
+		refusal := judgeStart(t, &w.rec, "s2", w.policy, &w.source, w.view())
+		fmt.Fprintf(&w.script, "%v\n", &refusal)
+		return nil
+	case "fence":
+		rec = FenceForStart(&w.rec, StartRequest{Mirror: "standby", StartID: "s2"})
 	case "promote":
 		return w.promote(t, d)
 	case "write":

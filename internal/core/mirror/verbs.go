@@ -1,8 +1,6 @@
 package mirror
 
 import (
-	"fmt"
-
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -20,10 +18,6 @@ func (e *Refusal) Error() string { return string(e.Reason) + ": " + e.Detail }
 type StartRequest struct {
 	Mirror  string
 	StartID string
-	// Own is the leader's log, to see whether records of its own are there.
-	Own *Own
-	// Consented: an operator's plan covers what the start takes (R24).
-	Consented bool
 	// PlanID is the preview's that the operator quotes, "" for none; Rollback gives
 	// up what this cluster was promoted to (R24).
 	PlanID   string
@@ -39,24 +33,6 @@ func NewMirrored(mirror, startID string) *meta.MirrorState {
 		Name: mirror, State: meta.MirrorLogAlignment, StartID: startID,
 		SourceEpochMax: types.NoLeaderEpoch, SourceStart: types.NoOffset, SourceEnd: types.NoOffset, SourceSeenAt: types.NoTimestamp,
 	}
-}
-
-// Start makes a partition a mirror, or points a mirror elsewhere (R25). What the
-// source says is adopted later, by the leader's machine. One that is writable
-// and holds records is refused with PlanRequired unless a preview's plan covers it (R24).
-func Start(rec *meta.PartitionRecord, r StartRequest) (meta.PartitionRecord, error) {
-	if rec.Mirror != nil && !rec.Writable && rec.Mirror.StartID == r.StartID {
-		return *rec, nil
-	}
-	if rec.Writable && !r.Own.IsEmpty() && !r.Consented {
-		return meta.PartitionRecord{}, &Refusal{PlanRequired, fmt.Sprintf("the partition is writable and holds records %d-%d of its own", r.Own.LogStart, r.Own.LogEnd-1)}
-	}
-	out := rec.Clone()
-	out.Mirror = restarted(rec, r)
-	out.Writable = false
-	out.LeaderEpoch++
-	checkChange(rec, &out)
-	return out, nil
 }
 
 // Pause stops the copying; the partition stays read-only.

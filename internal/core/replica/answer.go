@@ -64,6 +64,7 @@ type Answer struct {
 
 // AnswerRequest is R5's answer of a leader in the given epoch. The checks run in
 // this order: leader epoch, below the log start, divergence, beyond the log end.
+// The leader's half of KAFKA-1211: it reports where the follower's last epoch ends in its own log.
 func AnswerRequest(leader *Log, epoch types.LeaderEpoch, r Request) Answer {
 	if k := checkEpoch(epoch, r.LeaderEpoch); k != AnswerData {
 		return Answer{Kind: k}

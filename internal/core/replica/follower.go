@@ -266,6 +266,7 @@ func (f *Follower) checkCurrent(own *Log, to Request) Verdict {
 // CutPoint is where a divergence asks to cut (R13): the smaller of the own end
 // of the largest own epoch not above the answer's, and the answer's end; never
 // below the log start, never above the log end.
+// The follower's half of KAFKA-1211: it truncates by leader epoch, never to its high watermark.
 func CutPoint(own *Log, d EpochEnd) types.Offset {
 	_, end := own.History.EndOffsetFor(d.Epoch, own.LogStart, own.LogEnd)
 	return max(min(end, d.End, own.LogEnd), own.LogStart)

@@ -8,7 +8,6 @@ import (
 	"math"
 
 	"tidemark/internal/base/assert"
-	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
 )
 
@@ -128,14 +127,4 @@ func (l List) Extend(e Entry) (List, error) {
 		return nil, err
 	}
 	return out, nil
-}
-
-// LastMirroredEpoch is the LMLE that clusters which speak KIP-1279 ask for: the
-// last epoch of the history below the promoted one, -1 if there is none (R23).
-func LastMirroredEpoch(h *epoch.History, promoted types.LeaderEpoch) types.LeaderEpoch {
-	e, ok := h.Previous(promoted)
-	if !ok {
-		return types.NoLeaderEpoch
-	}
-	return e.Epoch
 }

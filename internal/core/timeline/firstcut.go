@@ -110,6 +110,8 @@ func fromLargerBound(r Replica, record List) *epoch.History {
 //
 // An empty record list is a mirror's that has not adopted its source's yet: it
 // asks for nothing.
+//
+// With a list that was made from a last mirrored leader epoch, this is the LMLE truncation of KIP-1279.
 func FirstCut(r Replica, record List, recordEpoch types.LeaderEpoch) Owed {
 	if r.HasApplied && recordEpoch < r.Applied.LeaderEpoch {
 		return Owed{Kind: CutRefused, Why: fmt.Sprintf("the record's leader epoch %d is below %d, which this replica has applied", recordEpoch, r.Applied.LeaderEpoch)}

@@ -9,9 +9,8 @@
 // replica that slept through any number of changes has to cut before it may
 // fetch, lead or answer (the first cut, R19).
 //
-// The package owns the lists, their text forms (JSON in the partition record,
-// the file timeline-checkpoint of a replica) and the last mirrored leader epoch
-// that clusters which speak KIP-1279 ask for. It never cuts, reads or writes
+// The package owns the lists and their text forms (JSON in the partition record,
+// the file timeline-checkpoint of a replica). It never cuts, reads or writes
 // anything. It is tested by named cases, by the first_cut vectors, and by a
 // property that compares the cut with records whose writer is known
 // (invariant Ownership).

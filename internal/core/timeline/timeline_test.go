@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
 )
 
@@ -124,19 +123,6 @@ func TestExtendAndPromotedEpoch(t *testing.T) {
 	}
 	if e, err := PromotedEpoch(1); err != nil || e != 0 {
 		t.Errorf("nothing seen: %d, %v", e, err)
-	}
-}
-
-func TestLastMirroredEpoch(t *testing.T) {
-	h, err := epoch.FromEntries([]epoch.Entry{{Epoch: 1, Start: 0}, {Epoch: 3, Start: 4}, {Epoch: 65539, Start: 6}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := LastMirroredEpoch(&h, 65539); got != 3 {
-		t.Errorf("got %d, want 3", got)
-	}
-	if got := LastMirroredEpoch(&h, 1); got != types.NoLeaderEpoch {
-		t.Errorf("got %d, want none", got)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
@@ -197,12 +196,7 @@ func TestRecover(t *testing.T) {
 		t.Fatalf("with a broker registered: %v", err)
 	}
 	image := load(t, s)
-	one, _ := image.Broker(1)
-	epoch := types.BrokerEpoch(one.CreateRevision)
-	plan, err := control.UnregisterBroker(image, control.Me{ID: 1, Epoch: epoch})
-	if err != nil {
-		t.Fatal(err)
-	}
+	plan := meta.Plan{Why: "the registration ends", Then: []meta.Op{meta.Delete(image.Keys().Broker(1))}}
 	if _, err := metastore.Commit(context.Background(), s, plan); err != nil {
 		t.Fatal(err)
 	}

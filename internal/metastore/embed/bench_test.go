@@ -30,8 +30,10 @@ func (n *node) load() {
 }
 
 func (n *node) commit(plans []meta.Plan) {
-	if _, _, err := metastore.CommitAll(context.Background(), n.store, plans); err != nil {
-		n.b.Fatal(err)
+	for _, plan := range plans {
+		if _, err := metastore.Commit(context.Background(), n.store, plan); err != nil {
+			n.b.Fatal(err)
+		}
 	}
 }
 

@@ -62,11 +62,11 @@ func testCommit(t *testing.T, sub Subject) {
 	wantError(t, err, metastore.ErrRefused)
 	again := meta.Plan{Why: "next", If: []meta.Compare{meta.ModRevisionIs("/a", r)}, Then: []meta.Op{put("/a", "2")}}
 	never := meta.Plan{Why: "never", If: []meta.Compare{meta.Absent("/a")}, Then: []meta.Op{put("/c", "1")}}
-	_, done, err := metastore.CommitAll(bounded(t), s, []meta.Plan{again, never, again})
-	wantError(t, err, metastore.ErrRefused)
-	if done != 1 {
-		t.Fatalf("%d plans done, want 1", done)
+	if _, err := metastore.Commit(bounded(t), s, again); err != nil {
+		t.Fatal(err)
 	}
+	_, err = metastore.Commit(bounded(t), s, never)
+	wantError(t, err, metastore.ErrRefused)
 	wantValue(t, s, "/a", "2")
 	wantAbsent(t, s, "/c")
 }

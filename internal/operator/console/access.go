@@ -120,10 +120,8 @@ type Credentials struct {
 	CAFile string
 }
 
-// Transport is a client's side of Access: it speaks HTTP or HTTPS and shows the token on each request.
-func (c Credentials) Transport() (http.RoundTripper, error) { return c.transport(false) }
-
-// transport gives up on a connection sooner if there are spare addresses.
+// transport is a client's side of Access: it speaks HTTP or HTTPS and shows the token on each request.
+// It gives up on a connection sooner if there are spare addresses.
 func (c Credentials) transport(spare bool) (http.RoundTripper, error) {
 	if c == (Credentials{}) && !spare {
 		return http.DefaultTransport, nil

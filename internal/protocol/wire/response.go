@@ -83,9 +83,7 @@ func Encode(req *Request, msg kmsg.Response) *Response {
 	b := appendHeader(make([]byte, 4, 256), req, msg.IsFlexible())
 	b = msg.AppendTo(b)
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
-	r := &Response{}
-	r.add(Piece{Mem: b})
-	return r
+	return NewResponse(Piece{Mem: b})
 }
 
 // appendHeader writes response header v0 or v1. ApiVersions' answer has header

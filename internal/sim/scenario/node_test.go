@@ -127,8 +127,7 @@ func (n *node) register() {
 
 // unregister ends the registration.
 func (n *node) unregister() {
-	plan, err := control.UnregisterBroker(n.c.image, n.me())
-	n.must(err)
+	plan := meta.Plan{Why: "the registration ends", Then: []meta.Op{meta.Delete(n.c.image.Keys().Broker(n.id))}}
 	n.must(n.c.commit(plan))
 }
 
