@@ -76,7 +76,7 @@ var mirrorLayers = [][]string{
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns", "pointfinder"},
-	{"namelist", "findings", "halts", "applications"},
+	{"findings", "halts", "applications"},
 	{"planrecord", "localstate"},
 	{"kafkastate"},
 	{"tasks"},
