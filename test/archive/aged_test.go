@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/storage/archive/bucket"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/buckettest"
+	"tidemark/test/fixture/must"
 )
 
 // BenchmarkAgedMemory starts a node whose archive has nine other nodes' empty manifests of 38 days.
@@ -24,14 +25,14 @@ func BenchmarkAgedMemory(b *testing.B) {
 	createTopic(b, connect(b, n), "orders", 1)
 	awaitRecords(b, n, "file://"+dir, 0)
 	young := peakMiB(b, n)
-	check(b, n.Stop())
+	must.NoError(b, n.Stop())
 	ids, err := bucket.Directory(dir).Dirs(b.Context())
-	check(b, err)
+	must.NoError(b, err)
 
 	var object bytes.Buffer
 	w := gzip.NewWriter(&object)
 	fmt.Fprint(w, `{"version":1,"intervalMs":60000}`)
-	check(b, w.Close())
+	must.NoError(b, w.Close())
 	server, now := &buckettest.S3{Latency: 100 * time.Millisecond, FaultEvery: 100}, types.Millis(time.Now().UnixMilli())
 	for i := range nodes * minutes {
 		at := now - types.Millis(i)*60_000/nodes

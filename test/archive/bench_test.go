@@ -23,6 +23,7 @@ import (
 
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/seaweed"
 )
@@ -34,7 +35,7 @@ const (
 
 func option(b *testing.B, name string, otherwise int) int {
 	n, err := strconv.Atoi(cmp.Or(os.Getenv(name), fmt.Sprint(otherwise)))
-	check(b, err)
+	must.NoError(b, err)
 	return n
 }
 
@@ -65,11 +66,11 @@ func (f *figures) add(name string, value float64) {
 // peakMiB is the most resident memory that a node has had.
 func peakMiB(b *testing.B, n *process.Node) float64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-	check(b, err)
+	must.NoError(b, err)
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
 	var kib float64
 	_, err = fmt.Sscan(rest, &kib)
-	check(b, err)
+	must.NoError(b, err)
 	return kib / 1024
 }
 
@@ -90,7 +91,7 @@ func plainClient(b *testing.B, s *seaweed.Store, prefix string, objects int, dat
 		for i := range objects {
 			work.Go(func() error { return transfer(fmt.Sprint(prefix, "-", i)) })
 		}
-		check(b, work.Wait())
+		must.NoError(b, work.Wait())
 	}
 	put := func(key string) error {
 		_, err := s.Client.PutObject(b.Context(), &s3.PutObjectInput{Bucket: bucket, Key: &key, Body: bytes.NewReader(data)})
@@ -141,10 +142,10 @@ func BenchmarkTransfer(b *testing.B) {
 		return &kgo.Record{Topic: "orders", Partition: int32(i / 512 % partitions), Value: data[i*recordBytes%packBytes:][:recordBytes]}
 	})
 	cl.Close()
-	check(b, n.Stop())
+	must.NoError(b, n.Stop())
 	n.StartReady()
 	without, args := peakMiB(b, n), slices.Clip(n.Args)
-	check(b, n.Stop())
+	must.NoError(b, n.Stop())
 	for run := range option(b, "TIDEMARK_PERF_RUNS", 3) {
 		prefix := fmt.Sprint(seaweed.Prefix, "/", run)
 		setting := "archive.url=" + strings.Replace(url, seaweed.Prefix+"?", prefix+"?", 1)
@@ -168,7 +169,7 @@ func BenchmarkTransfer(b *testing.B) {
 		down := timed(func() { fresh.Run("archive", "rebuild") })
 		f.add("Memory that the rebuild adds, MiB", peakMiB(b, fresh)-empty)
 		fresh.Kill()
-		check(b, os.RemoveAll(fresh.Dir))
+		must.NoError(b, os.RemoveAll(fresh.Dir))
 		for _, t := range []struct {
 			name        string
 			ours, plain float64
@@ -199,13 +200,13 @@ func BenchmarkTrickle(b *testing.B) {
 		})
 	}
 	trickle()
-	check(b, n.Stop())
+	must.NoError(b, n.Stop())
 	n.StartReady()
 	for range rounds {
 		trickle()
 	}
 	without := peakMiB(b, n)
-	check(b, n.Stop())
+	must.NoError(b, n.Stop())
 
 	n.Set("archive.url="+seaweed.URL(p.endpoint, seaweed.Versioned), fmt.Sprint("archive.interval.ms=", interval.Milliseconds())).StartReady()
 	archived := func() {

@@ -21,18 +21,13 @@ import (
 
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/seaweed"
 )
 
 const waitLimit = 2 * time.Minute
-
-func check(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // newNode returns a stopped node. It and its commands use the store's identity at the time they start.
 func newNode(t testing.TB, settings ...string) *process.Node {
@@ -46,15 +41,13 @@ func startNode(t testing.TB, settings ...string) *process.Node {
 }
 
 func connect(t testing.TB, n *process.Node, options ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(options, kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
-	check(t, err)
-	t.Cleanup(cl.Close)
-	return cl
+	return kclient.New(t, n.Addr, append(options, kclient.Partitioned(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 }
 
 func createTopic(t testing.TB, cl *kgo.Client, name string, partitions int32) {
 	_, err := kadm.NewClient(cl).CreateTopic(t.Context(), partitions, 1, nil, name)
-	check(t, err)
+	must.NoError(t, err)
 }
 
 func produce(t testing.TB, cl *kgo.Client, count int, record func(i int) *kgo.Record) {
@@ -62,7 +55,7 @@ func produce(t testing.TB, cl *kgo.Client, count int, record func(i int) *kgo.Re
 	for i := range count {
 		cl.Produce(t.Context(), record(i), first.Promise())
 	}
-	check(t, first.Err())
+	must.NoError(t, first.Err())
 }
 
 // awaitRecords waits until `archive verify` finds a number of records.
@@ -90,7 +83,7 @@ type proxy struct {
 
 func startProxy(t testing.TB, s *seaweed.Store) *proxy {
 	target, err := url.Parse(s.Endpoint)
-	check(t, err)
+	must.NoError(t, err)
 	p, forward := &proxy{}, httputil.NewSingleHostReverseProxy(target)
 	forward.ErrorLog, forward.Transport = log.New(io.Discard, "", 0), &http.Transport{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -153,10 +146,10 @@ func (p *proxy) awaitHeld(t testing.TB) {
 // scrape returns the archive's metrics without their prefix.
 func scrape(t testing.TB, n *process.Node) map[string]float64 {
 	response, err := http.Get("http://" + n.HTTP + "/metrics")
-	check(t, err)
+	must.NoError(t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	check(t, err)
+	must.NoError(t, err)
 	metrics := map[string]float64{}
 	for line := range strings.Lines(string(text)) {
 		var name string

@@ -26,6 +26,8 @@ import (
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/archive/store"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/seaweed"
 )
@@ -49,14 +51,9 @@ func wantRecords(t *testing.T, n *process.Node, count int) {
 	defer cancel()
 	cl := connect(t, n, kgo.ConsumeTopics("orders"))
 	defer cl.Close()
-	for next := 0; next < count; {
-		fetches := cl.PollFetches(ctx)
-		check(t, fetches.Err())
-		for _, r := range fetches.Records() {
-			if r.Offset != int64(next) || !bytes.Equal(r.Value, value(next)) {
-				t.Fatalf("record %d has offset %d, or another value", next, r.Offset)
-			}
-			next++
+	for i, r := range kclient.Poll(ctx, t, cl, count) {
+		if r.Offset != int64(i) || !bytes.Equal(r.Value, value(i)) {
+			t.Fatalf("record %d has offset %d, or another value", i, r.Offset)
 		}
 	}
 }
@@ -72,7 +69,8 @@ func wantRebuilt(t *testing.T, url string, records int, settings ...string) {
 // expired returns the number of objects that a prune would delete.
 func expired(n *process.Node, url string) int {
 	var results []archive.Pruned
-	check(n.T, json.Unmarshal([]byte(n.Run("archive", "prune", url, "--window", "1ms", "--dry-run", "-o", "json")), &results))
+	must.NoError(n.T, json.Unmarshal([]byte(n.Run("archive", "prune", url, "--window", "1ms", "--dry-run", "-o",
+		"json")), &results))
 	return results[0].Objects
 }
 
@@ -91,7 +89,7 @@ func fill(t *testing.T, url string) *process.Node {
 		}
 		return nil
 	})
-	check(t, n.Stop())
+	must.NoError(t, n.Stop())
 	return n
 }
 
@@ -102,7 +100,7 @@ func overwriteAndHide(t *testing.T, s *seaweed.Store, kind seaweed.Kind) {
 		if err == nil && i%2 == 0 {
 			_, err = s.Client.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new(string(kind)), Key: o.Key})
 		}
-		check(t, err)
+		must.NoError(t, err)
 	}
 }
 
@@ -148,7 +146,7 @@ func TestEncryption(t *testing.T) {
 			n.Kill()
 			for _, o := range s.Objects(kind) {
 				head, err := s.Client.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new(string(kind)), Key: o.Key})
-				if check(t, err); head.ServerSideEncryption != want {
+				if must.NoError(t, err); head.ServerSideEncryption != want {
 					t.Fatalf("%s has the encryption %q", *o.Key, head.ServerSideEncryption)
 				}
 			}
@@ -163,11 +161,11 @@ func TestThePoliciesAllowNothingElse(t *testing.T) {
 	put := func(identity seaweed.Identity, url string) error {
 		s.Become(identity)
 		b, err := store.Open(url)
-		check(t, err)
+		must.NoError(t, err)
 		_, err = b.Put(t.Context(), "object", []byte("data"))
 		return err
 	}
-	check(t, put(seaweed.Node, url))
+	must.NoError(t, put(seaweed.Node, url))
 	for what, err := range map[string]error{
 		"a node's write outside the prefix": put(seaweed.Node, strings.Replace(url, "/"+seaweed.Prefix+"?", "/other?", 1)),
 		"the pruner's write":                put(seaweed.Pruner, url),
@@ -228,7 +226,8 @@ func TestUploadsHoldNoCredentials(t *testing.T) {
 	source := startNode(t, "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
 		"listener.name.plaintext.plain.sasl.jaas.config="+login+` user_mirror="`+password+`";`)
 	properties := filepath.Join(t.TempDir(), "source.properties")
-	check(t, os.WriteFile(properties, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config="+login+";\n"), 0o600))
+	text := "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=" + login + ";\n"
+	must.NoError(t, os.WriteFile(properties, []byte(text), 0o600))
 	source.Run("topic", "create", "orders", "--command-config", properties)
 	n := startStandby(t, source, s.CreateBucket(seaweed.Plain), "--source-config", properties)
 	awaitItem(t, n, verdict.Pass, "the archive reaches from")
@@ -236,12 +235,12 @@ func TestUploadsHoldNoCredentials(t *testing.T) {
 	var all bytes.Buffer
 	for _, o := range s.Objects(seaweed.Plain) {
 		object, err := s.Client.GetObject(t.Context(), &s3.GetObjectInput{Bucket: new(string(seaweed.Plain)), Key: o.Key})
-		check(t, err)
+		must.NoError(t, err)
 		text, err := gzip.NewReader(object.Body) // all are manifests, because the topic is empty
-		check(t, err)
+		must.NoError(t, err)
 		_, err = io.Copy(&all, text)
-		check(t, err)
-		check(t, object.Body.Close())
+		must.NoError(t, err)
+		must.NoError(t, object.Body.Close())
 	}
 	if text := all.String(); !strings.Contains(text, source.Addr) || strings.Contains(text, password) {
 		t.Errorf("the manifests lack the mirror, or have its password:\n%s", text)
@@ -261,7 +260,7 @@ func TestABucketThatHangsHoldsUpNothing(t *testing.T) {
 	awaitItem(t, n, verdict.Warn, "is behind")
 	n.Run("mirror", "failover", "standby", "--yes")
 	write(t, n, 20, 30)
-	check(t, n.Stop())
+	must.NoError(t, n.Stop())
 	if p.held > 2 { // an upload and an audit
 		t.Errorf("%d requests were held, so something has waited until the first timed out", p.held)
 	}

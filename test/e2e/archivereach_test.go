@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 func rehearsingFrom(dir string) []harness.Option {
@@ -94,12 +95,9 @@ func TestRebuildWithHoles(t *testing.T) {
 func wantAtOffsets(t *testing.T, b *harness.Broker, topic string, want ...string) {
 	t.Helper()
 	var got []string
-	for cl := b.Client(t, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted())); len(got) < len(want); {
-		fetches := cl.PollFetches(harness.Context(t))
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("after %q: %v", got, err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) { got = append(got, fmt.Sprintf("%d %s", r.Offset, r.Value)) })
+	cl := b.Client(t, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	for _, r := range kclient.Poll(harness.Context(t), t, cl, len(want)) {
+		got = append(got, fmt.Sprintf("%d %s", r.Offset, r.Value))
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("%s has %q, want %q", topic, got, want)

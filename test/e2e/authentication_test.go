@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestSaslHandshakeV0(t *testing.T) {
@@ -69,7 +70,7 @@ func TestRequestsCannotUseTheNodesCredentials(t *testing.T) {
 	ctx, mirrors := harness.Context(t), b.Mirrors()
 	const url = "sasl.oauthbearer.token.endpoint.url"
 	spec := func(name, key, value string) (s mirrorconfig.Spec) {
-		authtest.Check(t, json.Unmarshal([]byte(`{"local":true,"-":true}`), &s))
+		must.NoError(t, json.Unmarshal([]byte(`{"local":true,"-":true}`), &s))
 		s.Name, s.Bootstrap = name, []string{b.KafkaAddr()}
 		s.ClientConfig = map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER", "sasl.jaas.config": "OAuthBearerLoginModule required;", url: "file:" + allowed}
 		s.ClientConfig[key] = value
@@ -81,7 +82,7 @@ func TestRequestsCannotUseTheNodesCredentials(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	authtest.Check(t, mirrors.Create(ctx, spec("allowed", url, "file://"+allowed)))
+	must.NoError(t, mirrors.Create(ctx, spec("allowed", url, "file://"+allowed)))
 	for _, p := range [][2]string{
 		{url, " FILE://" + private}, {url, "file:relative"}, {url, "file:" + filepath.Dir(allowed) + "/%2e%2e/file"}, {"ssl.key.location", private}, {"sasl.mechanism", "aws_msk_iam "},
 		{"sasl.jaas.config", `Krb5LoginModule required useKeyTab=TRUE keyTab="` + private + `";`}, {"sasl.jaas.config", "Krb5LoginModule required useTicketCache=true;"},
@@ -98,9 +99,9 @@ func TestRequestsCannotUseTheNodesCredentials(t *testing.T) {
 	// The node's own command line may name any file, but a request may not redirect that mirror.
 	own := spec("own", url, "file:"+private)
 	own.Local = true
-	authtest.Check(t, mirrors.Create(ctx, own))
+	must.NoError(t, mirrors.Create(ctx, own))
 	_, err := mirrors.Alter(ctx, "own", mirror.Alteration{Topics: new("orders")})
-	authtest.Check(t, err)
+	must.NoError(t, err)
 	_, err = mirrors.Alter(ctx, "own", mirror.Alteration{Bootstrap: own.Bootstrap})
 	rejected(err, "mirror.credential.allowlist")
 }

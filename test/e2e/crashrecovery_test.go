@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 // crashCluster is three real processes with embedded metadata.
@@ -85,10 +86,8 @@ func (c crashCluster) appendAndVerify(t *testing.T, before []string) []string {
 			t.Fatal(err)
 		}
 	}
-	want, got := slices.Concat(before, more), []string{}
-	for len(got) < len(want) && ctx.Err() == nil {
-		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
-	}
+	want := slices.Concat(before, more)
+	got := kclient.Values(kclient.Poll(ctx, t, client, len(want)))
 	if !slices.Equal(got, want) {
 		t.Fatalf("read %v, want %v", got, want)
 	}

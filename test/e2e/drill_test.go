@@ -18,6 +18,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 // forkFolders are the folders of a node's log dir whose names say that they are, or
@@ -42,15 +43,7 @@ func values(t testing.TB, b *harness.Broker, topic string, partition int32, n in
 	t.Helper()
 	c := b.Client(t, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().AtStart()}}))
 	defer c.Close()
-	var got []string
-	for ctx := harness.Context(t); len(got) < n; {
-		fetches := c.PollFetches(ctx)
-		if err := fetches.Err0(); err != nil {
-			t.Fatalf("%s-%d: got %d of %d records: %v", topic, partition, len(got), n, err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
-	}
-	return got
+	return kclient.Values(kclient.Poll(harness.Context(t), t, c, n))
 }
 
 // TestDrill plays a failover on a fork: the fork has the mirror's records and groups

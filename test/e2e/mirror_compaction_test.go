@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 var (
@@ -38,17 +39,10 @@ func newKeyedWriter(t *testing.T, b *harness.Broker) keyedWriter {
 	return keyedWriter{t, b.Client(t), txnClient(t, []string{b.Addr}, "writer", kgo.TransactionTimeout(10*time.Minute))}
 }
 
-func (w keyedWriter) must(err error) {
-	w.t.Helper()
-	if err != nil {
-		w.t.Fatal(err)
-	}
-}
-
 func (w keyedWriter) put(c *kgo.Client, key string, value []byte) types.Offset {
 	w.t.Helper()
 	r := &kgo.Record{Topic: "state", Key: []byte(key), Value: value}
-	w.must(c.ProduceSync(harness.Context(w.t), r).FirstErr())
+	must.NoError(w.t, c.ProduceSync(harness.Context(w.t), r).FirstErr())
 	return types.Offset(r.Offset)
 }
 
@@ -56,7 +50,7 @@ func (w keyedWriter) put(c *kgo.Client, key string, value []byte) types.Offset {
 func (w keyedWriter) begin() {
 	w.put(w.plain, "stays", []byte("v"))
 	w.put(w.plain, "gone", []byte("v"))
-	w.must(w.txn.BeginTransaction())
+	must.NoError(w.t, w.txn.BeginTransaction())
 	w.put(w.txn, "aborted", []byte("v"))
 }
 
@@ -64,9 +58,9 @@ func (w keyedWriter) begin() {
 // has removed the tombstone and the abort marker, and gives the log end.
 func (w keyedWriter) forget(leader *harness.Broker) types.Offset {
 	w.put(w.plain, "gone", nil)
-	w.must(errors.Join(w.txn.EndTransaction(harness.Context(w.t), kgo.TryAbort), w.txn.BeginTransaction()))
+	must.NoError(w.t, errors.Join(w.txn.EndTransaction(harness.Context(w.t), kgo.TryAbort), w.txn.BeginTransaction()))
 	later := w.put(w.txn, "later", []byte("v"))
-	w.must(w.txn.EndTransaction(harness.Context(w.t), kgo.TryCommit))
+	must.NoError(w.t, w.txn.EndTransaction(harness.Context(w.t), kgo.TryCommit))
 	return w.fillUntil(leader, func(h batch.Header) bool { return h.BaseOffset > 0 && h.BaseOffset < later })
 }
 
@@ -168,7 +162,7 @@ func TestAnUncheckedCopyIsNotCalledComplete(t *testing.T) {
 	w.forget(source)
 	// An unchecked source serves ordinary fetches, and rejects those of the comparison.
 	part, _ := source.PartitionByName("state", 0)
-	w.must(part.Do(harness.Context(t), func(o *partition.Owned) error { return o.Log().MarkUnchecked() }))
+	must.NoError(w.t, part.Do(harness.Context(t), func(o *partition.Owned) error { return o.Log().MarkUnchecked() }))
 	run("mirror resume m", 0)
 	harness.Eventually(t, "the gap is copied", func() bool {
 		st, err := standby.Mirrors().Status(harness.Context(t), "m")
@@ -218,12 +212,12 @@ func TestVerifyFindsWhatAnEarlierReleaseMissed(t *testing.T) {
 
 	// Copy the gap without marking the log, as earlier releases did.
 	l, _, err := log.Open(log.Options{FS: vfs.OS(), Dir: filepath.Join(standby.Dir, "state-0"), Config: log.DefaultConfig()})
-	w.must(err)
+	must.NoError(w.t, err)
 	_, err = stateBatches(source, 3, func(raw []byte) {
 		_, err := l.AppendAsFollower(raw, 1<<31-1)
-		w.must(err)
+		must.NoError(w.t, err)
 	})
-	w.must(errors.Join(err, l.Close()))
+	must.NoError(w.t, errors.Join(err, l.Close()))
 	standby = standby.Restart(t)
 	run := commandAt(t, serveAPI(t, standby).Addr())
 	run("mirror wait m", 0)
@@ -281,9 +275,9 @@ func TestAnEmptiedMarkerDoesNotBlockAConsistentFailover(t *testing.T) {
 	}
 	source = source.Restart(t)
 	w, run := newKeyedWriter(t, source), commandAt(t, serveAPI(t, standby).Addr())
-	w.must(w.txn.BeginTransaction())
+	must.NoError(w.t, w.txn.BeginTransaction())
 	w.put(w.txn, "k", []byte("v"))
-	w.must(w.txn.EndTransaction(harness.Context(t), kgo.TryCommit))
+	must.NoError(w.t, w.txn.EndTransaction(harness.Context(t), kgo.TryCommit))
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "state", 0, 3)
 	run("mirror wait m", 0)

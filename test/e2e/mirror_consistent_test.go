@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/storage/log"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 // txnSource writes transactions into a node's topic "tx" as a coordinator and its
@@ -105,14 +106,8 @@ func committedValues(t *testing.T, b *harness.Broker, n int) []string {
 	t.Helper()
 	cl := b.Client(t, kgo.ConsumeTopics("tx"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	var values []string
-	for len(values) < n {
-		fetches := cl.PollFetches(harness.Context(t))
-		if err := fetches.Err0(); err != nil {
-			t.Fatalf("after %q: %v", values, err)
-		}
-		for _, r := range fetches.Records() {
-			values = append(values, fmt.Sprint(r.Partition, " ", string(r.Value)))
-		}
+	for _, r := range kclient.Poll(harness.Context(t), t, cl, n) {
+		values = append(values, fmt.Sprint(r.Partition, " ", string(r.Value)))
 	}
 	slices.Sort(values)
 	return values

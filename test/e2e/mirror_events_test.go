@@ -10,22 +10,23 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 // cutStory is a standby whose topic t lost offsets 2 and 3 ("2 lost", "3 lost")
 // to another history of its source: after them comes "2 new". A group "reader" had committed 4.
 type cutStory struct {
 	source, standby *harness.Broker
-	proxy           *proxy
+	proxy           *relay.Link
 }
 
 func newCutStory(t testing.TB, opts ...harness.Option) *cutStory {
 	t.Helper()
 	s := &cutStory{source: harness.StartBroker(t)}
-	s.proxy = newProxy(t, s.source.Addr)
+	s.proxy = relay.StartLink(t, s.source.Addr)
 	s.standby = startStandby(t, opts...)
 	s.source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, s.standby, mirrorconfig.Spec{Bootstrap: []string{s.proxy.ln.Addr().String()}})
+	mirrorOf(t, s.standby, mirrorconfig.Spec{Bootstrap: []string{s.proxy.Addr().String()}})
 	s.source.Produce(t, "t", 0, "0", "1")
 	awaitEnd(t, s.standby, "t", 0, 2)
 	s.source.Stop(t)
@@ -52,7 +53,7 @@ func newCutStory(t testing.TB, opts ...harness.Option) *cutStory {
 
 func (s *cutStory) restart(t testing.TB) {
 	s.source = s.source.Restart(t)
-	s.proxy.setTarget(s.source.Addr)
+	s.proxy.SetTarget(s.source.Addr)
 }
 
 func kinds(b *harness.Broker) []string {

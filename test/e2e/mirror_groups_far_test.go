@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 // farGroups are enough for some to be coordinated by each of three nodes.
@@ -105,16 +106,16 @@ func TestGroupsOfPartitionsElsewhere(t *testing.T) {
 func TestACutReachesCoordinatorsElsewhere(t *testing.T) {
 	t.Parallel()
 	src := harness.StartBroker(t)
-	way := newProxy(t, src.Addr)
+	way := relay.StartLink(t, src.Addr)
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, "0", "1")
-	c := startFarStandby(t, way.ln.Addr().String())
+	c := startFarStandby(t, way.Addr().String())
 	awaitFarEnd(t, c, "t", 0, 2)
 	again := func(change func(folder string)) {
 		src.Stop(t)
 		change(filepath.Join(src.Dir, "t-0"))
 		src = src.Restart(t)
-		way.setTarget(src.Addr)
+		way.SetTarget(src.Addr)
 	}
 	before := t.TempDir()
 	again(func(folder string) { copyTree(t, folder, before) })

@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 func newKfake(t testing.TB, opts ...kfake.Opt) (*kfake.Cluster, *kgo.Client) {
@@ -135,16 +136,16 @@ func rewriteFolder(t testing.TB, source *harness.Broker, partition, old, changed
 func TestSourceRewritten(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t)
-	at := newProxy(t, source.Addr)
+	at := relay.StartLink(t, source.Addr)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.Addr().String()}})
 	source.Produce(t, "t", 0, "first", "second")
 	awaitEnd(t, standby, "t", 0, 2)
 	source.Stop(t)
 	rewriteFolder(t, source, "t-0", "second", "SECOND")
 	source = source.Restart(t)
-	at.setTarget(source.Addr)
+	at.SetTarget(source.Addr)
 	p := awaitReason(t, standby, "t", 0, core.SourceRewritten)
 	if p.End != 2 {
 		t.Errorf("partition: %+v", p)
@@ -158,16 +159,16 @@ func TestVerifyFindsADifference(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t)
 	standby := startStandby(t)
-	at := newProxy(t, source.Addr)
+	at := relay.StartLink(t, source.Addr)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.Addr().String()}})
 	source.Produce(t, "t", 0, "a", "first", "second", "third")
 	awaitEnd(t, standby, "t", 0, 4)
 	checkVerify(t, standby)
 	source.Stop(t)
 	rewriteFolder(t, source, "t-0", "second", "SECOND")
 	source = source.Restart(t)
-	at.setTarget(source.Addr)
+	at.SetTarget(source.Addr)
 	v, err := standby.Mirrors().Verify(harness.Context(t), "m", nil)
 	if err != nil {
 		t.Fatal(err)

@@ -4,11 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,6 +21,7 @@ import (
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/storage/log"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 // awaitReason waits until a partition says why it doesn't move, and has failed.
@@ -96,83 +95,15 @@ func TestRecreatedTopic(t *testing.T) {
 	awaitEnd(t, standby, "u", 0, 1)
 }
 
-// proxy forwards to an address that can be changed.
-type proxy struct {
-	ln net.Listener
-	mu sync.Mutex
-	to string // guarded by mu
-}
-
-func newProxy(t testing.TB, to string) *proxy {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &proxy{ln: ln, to: to}
-	var work sync.WaitGroup
-	work.Go(func() {
-		for {
-			in, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			work.Go(func() { p.forward(in) })
-		}
-	})
-	t.Cleanup(func() { ln.Close(); harness.Join(t, "the proxy's connections end", &work) })
-	return p
-}
-
-func (p *proxy) setTarget(to string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.to = to
-}
-
-func (p *proxy) forward(in net.Conn) {
-	defer in.Close()
-	p.mu.Lock()
-	to := p.to
-	p.mu.Unlock()
-	out, err := net.Dial("tcp", to)
-	if err != nil {
-		return
-	}
-	defer out.Close()
-	done := make(chan struct{}, 2)
-	pipe := func(a, b net.Conn) {
-		buf := make([]byte, 64<<10)
-		for {
-			n, err := a.Read(buf)
-			if n > 0 {
-				if _, err := b.Write(buf[:n]); err != nil {
-					break
-				}
-			}
-			if err != nil {
-				break
-			}
-		}
-		a.Close()
-		b.Close()
-		done <- struct{}{}
-	}
-	go pipe(in, out)
-	go pipe(out, in)
-	<-done
-	<-done
-}
-
 func TestOtherClusterAtTheAddress(t *testing.T) {
 	t.Parallel()
 	one, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID("one"), kfake.SeedTopics(1, "t"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := newProxy(t, one.ListenAddrs()[0])
+	p := relay.StartLink(t, one.ListenAddrs()[0])
 	standby := startStandby(t)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{p.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{p.Addr().String()}})
 	c := harness.Connect(t, kgo.SeedBrokers(one.ListenAddrs()...))
 	if err := c.ProduceSync(harness.Context(t), &kgo.Record{Topic: "t", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -184,7 +115,7 @@ func TestOtherClusterAtTheAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer two.Close()
-	p.setTarget(two.ListenAddrs()[0])
+	p.SetTarget(two.ListenAddrs()[0])
 	one.Close()
 	part := awaitReason(t, standby, "t", 0, core.OtherCluster)
 	if part.End != 1 {
@@ -304,10 +235,10 @@ func TestSourcePartitionWithoutLeader(t *testing.T) {
 func TestSourceLosesItsTail(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t)
-	at := newProxy(t, source.Addr)
+	at := relay.StartLink(t, source.Addr)
 	standby := startStandby(t)
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.Addr().String()}})
 	source.Produce(t, "t", 0, "0", "1")
 	awaitEnd(t, standby, "t", 0, 2)
 	source.Stop(t)
@@ -316,7 +247,7 @@ func TestSourceLosesItsTail(t *testing.T) {
 	copyTree(t, folder, before)
 
 	source = source.Restart(t)
-	at.setTarget(source.Addr)
+	at.SetTarget(source.Addr)
 	source.Produce(t, "t", 0, "2 lost", "3 lost")
 	awaitEnd(t, standby, "t", 0, 4)
 	commit(t, standby.Admin(t), "reader", "t", 4)
@@ -327,7 +258,7 @@ func TestSourceLosesItsTail(t *testing.T) {
 	copyTree(t, before, folder)
 
 	source = source.Restart(t)
-	at.setTarget(source.Addr)
+	at.SetTarget(source.Addr)
 	source.Produce(t, "t", 0, "2 new")
 	awaitEnd(t, standby, "t", 0, 3)
 	checkEqual(t, source.Client(t), standby.Client(t), compare.Options{}, "t")

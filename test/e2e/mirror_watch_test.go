@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 func eventsOf(b *harness.Broker, kind string) (out []mirrorstatus.Event) {
@@ -30,11 +31,11 @@ func eventsOf(b *harness.Broker, kind string) (out []mirrorstatus.Event) {
 func TestOldSourceGoesOn(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t)
-	at := newProxy(t, source.Addr)
+	at := relay.StartLink(t, source.Addr)
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "100"))
 	source.CreateTopic(t, "t", 1, nil)
 	source.CreateTopic(t, "quiet", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.Addr().String()}})
 	source.Produce(t, "t", 0, "0", "1")
 	source.Produce(t, "quiet", 0, "0")
 	awaitEnd(t, standby, "t", 0, 2)
@@ -49,7 +50,7 @@ func TestOldSourceGoesOn(t *testing.T) {
 	}
 
 	source = source.Restart(t)
-	at.setTarget(source.Addr)
+	at.SetTarget(source.Addr)
 	harness.Eventually(t, "the old source is seen again", func() bool { return len(eventsOf(standby, eventlog.SourceAhead)) > 0 })
 	if e := eventsOf(standby, eventlog.SourceAhead)[0]; e.Topic != "t" || e.From != 2 || e.To != 4 || e.Records != 2 {
 		t.Errorf("ahead: %+v", e)
@@ -89,10 +90,10 @@ func TestOldSourceGoesOn(t *testing.T) {
 func TestOldSourceEndsTransactions(t *testing.T) {
 	t.Parallel()
 	ctx, source := harness.Context(t), harness.StartBroker(t)
-	at := newProxy(t, source.Addr)
+	at := relay.StartLink(t, source.Addr)
 	standby := startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))
 	source.CreateTopic(t, "t", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at.Addr().String()}})
 	var producers []*kgo.Client
 	for _, id := range []string{"aborts", "commits"} {
 		cl := source.Client(t, kgo.TransactionalID(id))
@@ -122,7 +123,7 @@ func TestOldSourceEndsTransactions(t *testing.T) {
 	}
 	source.Stop(t)
 	source = source.Restart(t)
-	at.setTarget(source.Addr)
+	at.SetTarget(source.Addr)
 	requireSeen(4, 1, types.Millis(time.Now().UnixMilli()))
 	source.Produce(t, "t", 0, "split")
 	harness.Eventually(t, "the alarm", func() bool {

@@ -10,8 +10,8 @@ import (
 
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/testkit/authtest"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestARequestThatIsTooOldIsLoggedWithItsClient(t *testing.T) {
@@ -19,12 +19,12 @@ func TestARequestThatIsTooOldIsLoggedWithItsClient(t *testing.T) {
 	n := newBinaryNode(t)
 	n.StartReady()
 	conn, err := net.Dial("tcp", n.Addr)
-	authtest.Check(t, err)
+	must.NoError(t, err)
 	defer conn.Close()
 	_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("lag-exporter")).AppendRequest(nil,
 		kmsg.NewPtrListOffsetsRequest(), 1))
-	authtest.Check(t, err)
-	authtest.Check(t, n.AwaitLog("lag-exporter", "ListOffsets 0"))
+	must.NoError(t, err)
+	must.NoError(t, n.AwaitLog("lag-exporter", "ListOffsets 0"))
 }
 
 func TestCheckWatchesTheQuorum(t *testing.T) {

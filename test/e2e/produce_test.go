@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 // builtBatch makes the bytes of one batch.
@@ -103,15 +104,7 @@ func kept(r *kgo.Record) keptRecord {
 func readRecords(t *testing.T, b *harness.Broker, topic string, part int32, n int) []*kgo.Record {
 	t.Helper()
 	c := b.Client(t, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {part: kgo.NewOffset().AtStart()}}))
-	var all []*kgo.Record
-	for ctx := harness.Context(t); len(all) < n; {
-		fetches := c.PollFetches(ctx)
-		if errs := fetches.Errors(); len(errs) > 0 {
-			t.Fatalf("got %d of %d records: %v", len(all), n, errs)
-		}
-		all = append(all, fetches.Records()...)
-	}
-	return all
+	return kclient.Poll(harness.Context(t), t, c, n)
 }
 
 // A repeated batch of an idempotent producer is answered with its first offset,

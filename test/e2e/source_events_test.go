@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/relay"
 )
 
 // withKeptCopy mirrors the topics live and gone, and deletes the second at the source.
@@ -200,14 +201,15 @@ func awaitGoverned(t *testing.T, standby *harness.Broker, n int) {
 	harness.Eventually(t, "settings, ACLs and quotas are copied", func() bool { return governedCounts(standby) == [3]int{n, n, n} })
 }
 
-func mirrorGoverned(t *testing.T, names ...string) (g governed, c *kgo.Client, standby *harness.Broker, front *proxy, k *kfake.Cluster) {
+func mirrorGoverned(t *testing.T, names ...string) (g governed, c *kgo.Client, standby *harness.Broker,
+	front *relay.Link, k *kfake.Cluster) {
 	k, c = newKfake(t, kfake.NumBrokers(1), kfake.ClusterID("source"), kfake.SeedTopics(1, governedNames...))
-	g, front = governed{t, kadm.NewClient(c)}, newProxy(t, k.ListenAddrs()[0])
+	g, front = governed{t, kadm.NewClient(c)}, relay.StartLink(t, k.ListenAddrs()[0])
 	g.set(true, names...)
 	produceTo(t, c, "b", 0, "0", "1")
 	commit(t, g.adm, "app", "b", 1)
 	standby = startStandby(t, harness.WithSetting("mirror.acl.sync.ms", "100"))
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{front.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{front.Addr().String()}})
 	awaitGoverned(t, standby, len(names))
 	awaitEnd(t, standby, "b", 0, 2)
 	adm := standby.Admin(t)
@@ -265,7 +267,7 @@ func TestEmptySourceRemovesNothing(t *testing.T) {
 		t.Run(id, func(t *testing.T) {
 			_, _, standby, front, k := mirrorGoverned(t, "a")
 			empty, _ := newKfake(t, kfake.NumBrokers(1), kfake.ClusterID(id), kfake.SeedTopics(1, "a", "new"))
-			front.setTarget(empty.ListenAddrs()[0])
+			front.SetTarget(empty.ListenAddrs()[0])
 			k.Close()
 			standby = standby.Restart(t)
 			awaitNote(t, standby, verdict.Fail, report)
@@ -332,11 +334,11 @@ func TestConsistentFailoverAfterTheSourceCameBackEmpty(t *testing.T) {
 func TestRetiredBootstrapAddress(t *testing.T) {
 	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
-	front, standby := newProxy(t, k.ListenAddrs()[0]), startStandby(t)
+	front, standby := relay.StartLink(t, k.ListenAddrs()[0]), startStandby(t)
 	produceTo(t, c, "t", 0, "0")
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{front.ln.Addr().String()}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{front.Addr().String()}})
 	awaitEnd(t, standby, "t", 0, 1)
-	front.ln.Close()
+	front.Close()
 	awaitNote(t, standby, verdict.Warn, "no configured address of the source responds")
 	checkVerify(t, standby)
 	standby = standby.Restart(t)

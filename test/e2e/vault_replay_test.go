@@ -12,21 +12,14 @@ import (
 	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 // records reads a partition from the start.
 func records(t testing.TB, b *harness.Broker, topic string, n int) []*kgo.Record {
 	t.Helper()
 	c := b.Client(t, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
-	var out []*kgo.Record
-	for len(out) < n {
-		f := c.PollFetches(harness.Context(t))
-		if err := f.Err0(); err != nil {
-			t.Fatalf("after %d records: %v", len(out), err)
-		}
-		f.EachRecord(func(r *kgo.Record) { out = append(out, r) })
-	}
-	return out
+	return kclient.Poll(harness.Context(t), t, c, n)
 }
 
 func header(r *kgo.Record, key string) string {

@@ -22,6 +22,7 @@ import (
 
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -40,11 +41,13 @@ func startPrometheus(r *roundTrip) prometheus {
 	for _, n := range r.nodes {
 		targets = append(targets, fmt.Sprintf("%q", n.http))
 	}
-	r.must(err, os.WriteFile(dir+"/config.yml", fmt.Appendf(nil, "global: {scrape_interval: 2s, evaluation_interval: 1s}\nrule_files: [%q]\n"+
-		"scrape_configs: [{job_name: tidemark, static_configs: [{targets: [%s]}]}]\n", rules, strings.Join(targets, ", ")), 0o600))
+	must.NoError(r.t, err, os.WriteFile(dir+"/config.yml",
+		fmt.Appendf(nil, "global: {scrape_interval: 2s, evaluation_interval: 1s}\nrule_files: [%q]\n"+
+			"scrape_configs: [{job_name: tidemark, static_configs: [{targets: [%s]}]}]\n", rules,
+			strings.Join(targets, ", ")), 0o600))
 	server := &process.Process{Bin: "prometheus", LogFile: dir + "/log", Args: []string{"--config.file", dir + "/config.yml", "--storage.tsdb.path", dir + "/data",
 		"--web.listen-address", p.address, "--query.lookback-delta", "6h"}} // lets a query look five hours ahead
-	r.must(server.Start())
+	must.NoError(r.t, server.Start())
 	r.t.Cleanup(func() { server.End(syscall.SIGKILL) })
 	return p
 }
@@ -103,7 +106,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.write(r.kafka, "clicks", 0, 8, "tail")
 	r.write(r.kafka, "ledger", 1, 5, "tail")
 	open := client(t, r.kafka, partitioned(), kgo.TransactionalID("open"), kgo.TransactionTimeout(10*time.Second))
-	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: "ledger"}).FirstErr())
+	must.NoError(r.t, open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: "ledger"}).FirstErr())
 	kafka.Kill(1)
 	open.Close()
 	r.mirror("resume")
@@ -112,7 +115,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.write(r.here, "clicks", 0, 20, "here")
 	r.transact(r.here, "ledger", 4)
 	_, err := r.admin(r.here).DeleteTopic(r.ctx, "scratch")
-	r.must(err)
+	must.NoError(r.t, err)
 	prom.require("failed-over")
 
 	kafka.Restart(1)
@@ -130,7 +133,8 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 
 	admin := r.properties("writer") // the mirror needs no authentication, and this user takes the other listener
 	login, err := os.ReadFile(admin)
-	r.must(err, os.WriteFile(admin, fmt.Appendf(login, "tidemark.address.map=%s=%s\n", r.kafka, r.secured), 0o600))
+	must.NoError(r.t, err, os.WriteFile(admin, fmt.Appendf(login, "tidemark.address.map=%s=%s\n", r.kafka, r.secured),
+		0o600))
 	r.grant(kadm.NewACLs().Allow("User:eve").Topics("clicks").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	plan, preview := r.followPreviews(kafka, admin)
 	for _, want := range []string{"clicks append", "ledger rebuild", "acl kafka ALLOW User:eve READ", "topic kafka scratch"} {
@@ -142,7 +146,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	r.expect(0, "the copy has caught up", "mirror", "return", "standby", "--plan", plan, "--admin-config", admin, "--copy-only", "--yes", elsewhere)
 	prom.require("returning")
 	rules, err := os.ReadFile(alertRules)
-	r.must(err)
+	must.NoError(r.t, err)
 	takesLong := regexp.MustCompile(`TidemarkReturnTakesLong\n +expr: (.*)`).FindStringSubmatch(string(rules))[1]
 	prom.await(takesLong, 3*time.Hour, "mirror")
 	prom.await(takesLong, 5*time.Hour, "mirror", "standby")

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/archive"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/seaweed"
 )
 
@@ -39,7 +40,7 @@ func TestArchiveOutlivesBothClusters(t *testing.T) {
 		return nil
 	})
 	_, err := lost.admin(source).AlterTopicConfigs(lost.ctx, []kadm.AlterConfig{{Name: "min.compaction.lag.ms", Value: new("86400000")}, {Op: kadm.DeleteConfig, Name: "segment.ms"}}, "compacted")
-	lost.must(err)
+	must.NoError(lost.t, err)
 	lost.mirror("create", "--source", source)
 	for range 3 {
 		lost.write(source, "plain", 0, 50, "plain")
@@ -67,7 +68,7 @@ func TestArchiveOutlivesBothClusters(t *testing.T) {
 	})
 	lost.nodes[0].kill()
 	old.KillAll()
-	lost.must(os.RemoveAll(lost.nodes[0].Dir))
+	must.NoError(lost.t, os.RemoveAll(lost.nodes[0].Dir))
 
 	target := cluster.Start(t, cluster.Options{}).Bootstrap()
 	r := newRoundTrip(t, target, 1, "archive.url="+url)
@@ -80,7 +81,7 @@ func TestArchiveOutlivesBothClusters(t *testing.T) {
 	resumed := int64(-1)
 	for resumed < 0 {
 		fetches := member.PollFetches(r.ctx)
-		r.must(fetches.Err())
+		must.NoError(r.t, fetches.Err())
 		if i := slices.IndexFunc(fetches.Records(), func(rec *kgo.Record) bool { return rec.Partition == 0 }); i >= 0 {
 			resumed = fetches.Records()[i].Offset
 		}

@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // arrivals follows a group and a producer that move, that stop, and that stay at Kafka, and fences the last.
@@ -31,7 +32,7 @@ func (r returnCase) arrivals() {
 		return err
 	}
 	stuck := client(r.t, r.secured, partitioned(), kgo.SASL(plain.Auth{User: "writer", Pass: "writer-pw"}.AsMechanism()))
-	r.must(produce("stuck", stuck), produce("gone", client(r.t, r.kafka, partitioned())))
+	must.NoError(r.t, produce("stuck", stuck), produce("gone", client(r.t, r.kafka, partitioned())))
 	for _, group := range []string{"moving", "stopped", "staying"} {
 		r.commit(r.kafka, group, topic, 1)
 	}
@@ -39,7 +40,7 @@ func (r returnCase) arrivals() {
 		r.t.Helper()
 		eventually(r.t, time.Minute, "the report", func() error {
 			a = status.Arrivals{}
-			r.must(json.Unmarshal([]byte(r.mirror("clients", "-o", "json")), &a))
+			must.NoError(r.t, json.Unmarshal([]byte(r.mirror("clients", "-o", "json")), &a))
 			got := map[string]string{}
 			for _, g := range a.Groups {
 				got[g.Group] = g.State
@@ -61,7 +62,8 @@ func (r returnCase) arrivals() {
 	expect(map[string]string{"stuck": "missing", "gone": "missing", "moving": "missing", "stopped": "missing", "staying": "missing"})
 	r.expect(0, "no writes from after the failover", "mirror", "clients", "standby")
 
-	r.must(produce("new", client(r.t, r.here, partitioned(), kgo.ClientID("new\x1b[2J"))), produce("stuck", stuck), produce("stuck", stuck))
+	must.NoError(r.t, produce("new", client(r.t, r.here, partitioned(), kgo.ClientID("new\x1b[2J"))),
+		produce("stuck", stuck), produce("stuck", stuck))
 	r.commit(r.here, "moving", topic, 3)
 	member := client(r.t, r.kafka, kgo.ConsumerGroup("staying"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
 	defer member.Close()
@@ -74,7 +76,7 @@ func (r returnCase) arrivals() {
 
 	r.expect(1, "lacks Alter on the cluster", "mirror", "fence", "standby", "--yes")
 	r.expect(0, "DENY Write", "mirror", "fence", "standby", "--dry-run", r.as("admin"))
-	r.must(produce("stuck", stuck))
+	must.NoError(r.t, produce("stuck", stuck))
 	for range 2 {
 		r.expect(0, "rejects writes to "+topic, "mirror", "fence", "standby", "--yes", r.as("admin"))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // copyExactlyOnce runs an application that copies each record to the same partition of another topic.
@@ -23,7 +24,7 @@ func (r *restoreCase) copyExactlyOnce(group, input, output string) (stop func())
 	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(r.kafka), kgo.TransactionalID(group), kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(input), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond),
 		partitioned())
-	r.must(err)
+	must.NoError(r.t, err)
 	ctx, cancel := context.WithCancel(r.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -88,7 +89,8 @@ func (r *restoreCase) badWrites() {
 	var written [2][]string
 	pay := func(kind string, n int) {
 		value := fmt.Sprintf("%s-%d.", kind, n)
-		r.must(producer.ProduceSync(r.ctx, &kgo.Record{Topic: input, Partition: int32(n % 2), Value: []byte(value)}).FirstErr())
+		must.NoError(r.t, producer.ProduceSync(r.ctx,
+			&kgo.Record{Topic: input, Partition: int32(n % 2), Value: []byte(value)}).FirstErr())
 		written[n%2] = append(written[n%2], value)
 	}
 	stop := r.copyExactlyOnce(group, input, output)
@@ -135,7 +137,7 @@ func (r *restoreCase) badWrites() {
 	}
 	bad := regexp.MustCompile(`.*"bad-.*\n`).FindAllString(r.runPrinted(restored, "List those records."), -1)
 	file := filepath.Join(r.t.TempDir(), "bad.jsonl")
-	r.must(os.WriteFile(file, []byte(strings.Join(bad, "")), 0o600))
+	must.NoError(r.t, os.WriteFile(file, []byte(strings.Join(bad, "")), 0o600))
 	if said := r.runPrinted(restored, "--exclude-file.", "--exclude-file", file, "--yes"); !strings.Contains(said,
 		"Left out 12 records that you") {
 		r.t.Error("the replay does not count the bad records")

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // BenchmarkRehearsal replaces 100 topics with and without the rehearsal, which is part of the
@@ -30,10 +31,10 @@ func BenchmarkRehearsal(b *testing.B) {
 		r.chooseMoment(topics...)
 		q := status.SourceRestoreRequest{At: r.at, Replace: topics, Accept: accept}
 		plan, err := r.api.PreviewSourceRestore(r.ctx, "standby", q)
-		r.must(err)
+		must.NoError(r.t, err)
 		q.Plan = plan.Plan
 		_, err = r.api.StartSourceRestore(r.ctx, "standby", q)
-		r.must(err)
+		must.NoError(r.t, err)
 		began := time.Now()
 		r.watch(nil, func(st status.ReturnStatus) bool { return st.Phase != meta.RestoreStaging })
 		took := time.Since(began)
@@ -56,10 +57,10 @@ func BenchmarkPadding(b *testing.B) {
 	for range offsets {
 		producer.Produce(r.ctx, &kgo.Record{Topic: topic}, nil)
 	}
-	r.must(producer.Flush(r.ctx))
+	must.NoError(r.t, producer.Flush(r.ctx))
 	plain := time.Since(began).Seconds()
 	deleted, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: offsets}}})
-	r.must(err, deleted.Error())
+	must.NoError(r.t, err, deleted.Error())
 	r.mirror("create", "--source", r.kafka)
 	r.chooseMoment(topic)
 	began = time.Now()

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/streams"
 )
@@ -77,12 +78,12 @@ func (r *roundTrip) load(bootstrap, topic string, partitions, records, batchByte
 	defer cl.Close()
 	value, first := make([]byte, 1024), kgo.AbortingFirstErrPromise(cl)
 	rand.Read(value)
-	r.must(cl.ProduceSync(r.ctx, &kgo.Record{Topic: topic}).FirstErr())
+	must.NoError(r.t, cl.ProduceSync(r.ctx, &kgo.Record{Topic: topic}).FirstErr())
 	began := time.Now()
 	for i := range records {
 		cl.Produce(r.ctx, &kgo.Record{Topic: topic, Partition: int32(i % partitions), Value: value}, first.Promise())
 	}
-	r.must(first.Err())
+	must.NoError(r.t, first.Err())
 	return time.Since(began).Seconds()
 }
 

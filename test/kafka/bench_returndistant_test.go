@@ -17,6 +17,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // BenchmarkDistantReturn returns one partition to three brokers that are 80 ms away.
@@ -47,7 +48,7 @@ func BenchmarkDistantReturn(b *testing.B) {
 		r.commitSmall(100)
 		r.keepCommitting(100 * time.Millisecond)
 		plan, err := r.api.PreviewReturn(r.ctx, "standby", r.request)
-		r.must(err)
+		must.NoError(r.t, err)
 		if !plan.Difference.Cost.Endless || plan.Recommendation == nil || !plan.Recommendation.Topics[0].Renumber {
 			b.Fatalf("the preview does not recommend renumbering: %+v", plan)
 		}
@@ -73,7 +74,7 @@ func (r *distantReturn) keepCommitting(interval time.Duration) {
 // report times the copy with its verification, and compares the whole return with its estimate.
 func (r *distantReturn) report(b *testing.B, amount float64, unit string) {
 	plan, err := r.api.PreviewReturn(r.ctx, "standby", r.request)
-	r.must(err)
+	must.NoError(r.t, err)
 	copied, verified, resident := r.timeReturn(r.request)
 	took := time.Since(time.UnixMilli(int64(r.watch(nil, isDone).StartedAt)))
 	b.ReportMetric(amount/(copied+verified), unit)

@@ -18,6 +18,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
 
@@ -121,12 +122,8 @@ func (s *system) connect() { s.adm = kadm.NewClient(loadClient(s.tb, s.bootstrap
 // client is a client that is closed with the test.
 func loadClient(tb testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
 	tb.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond)}, opts...)...)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(cl.Close)
-	return cl
+	return kclient.New(tb, strings.Join(bootstrap, ","),
+		append([]kgo.Opt{kgo.MetadataMinAge(50 * time.Millisecond)}, opts...)...)
 }
 
 // createTopic makes a topic and waits until all its replicas are in sync.

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 )
 
 // groupReader reads count records of topic in group with one client library,
@@ -90,11 +91,8 @@ func runReader(ctx context.Context, t *testing.T, name string, args ...string) [
 }
 
 func readFranz(ctx context.Context, t *testing.T, bootstrap, group, topic string, count int) []string {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(bootstrap, ",")...), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
+	cl := kclient.New(t, bootstrap, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
 		kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer cl.Close()
 	var values []string
 	var taken []*kgo.Record

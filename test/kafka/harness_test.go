@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 )
 
 // starting is what a busy machine may take to start a test's JVMs, beside what the test itself takes.
@@ -32,7 +33,7 @@ func testContext(t testing.TB, limit time.Duration) context.Context {
 // was just made: brokers of a busy machine hear of it later than a client tries four times.
 func client(t testing.TB, bootstrap string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	return cluster.Client(t, bootstrap, opts...)
+	return kclient.New(t, bootstrap, opts...)
 }
 
 // createTopic makes a topic with configs given as key, value, key, value.

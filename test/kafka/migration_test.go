@@ -25,6 +25,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 var migratedTopics = []string{"aged", "compacted", "plain", "transactional"}
@@ -76,7 +77,7 @@ func TestMigration(t *testing.T) {
 	m.awaitAccess(target, []string{"ALLOW User:alice READ billing", "ALLOW User:alice READ plain", "ALLOW User:alice WRITE plain", "ALLOW User:mirror ALL *", "ALLOW User:mirror ALL *",
 		"ALLOW User:mirror ALL kafka-cluster", "DENY User:bob READ plain", "client-id=<default> user=alice consumer_byte_rate=4096", "user=alice producer_byte_rate=2048", "user=dave request_percentage=12.5"})
 	starts, err := m.admin(target).ListStartOffsets(m.ctx, "aged")
-	if m.must(err, starts.Error()); starts["aged"][0].Offset != m.logStart {
+	if must.NoError(m.t, err, starts.Error()); starts["aged"][0].Offset != m.logStart {
 		t.Errorf("the log starts at %d, want %d", starts["aged"][0].Offset, m.logStart)
 	}
 
@@ -126,7 +127,7 @@ func plainUser(name string) kgo.Opt {
 
 func (m *migration) file(text string) string {
 	path := filepath.Join(m.t.TempDir(), "file")
-	m.must(os.WriteFile(path, []byte(text), 0o600))
+	must.NoError(m.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
@@ -141,13 +142,13 @@ func (m *migration) allow(kafka *cluster.Cluster, acls *kadm.ACLBuilder) {
 	for _, result := range results {
 		err = errors.Join(err, result.Err)
 	}
-	m.must(err)
+	must.NoError(m.t, err)
 }
 
 func (m *migration) setQuota(kafka *cluster.Cluster, key string, value float64, entity ...kadm.ClientQuotaEntityComponent) {
 	results, err := m.admin(kafka.AdminBootstrap()).AlterClientQuotas(m.ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: []kadm.AlterClientQuotaOp{{Key: key, Value: value}}}})
-	m.must(err)
-	m.must(results[0].Err)
+	must.NoError(m.t, err)
+	must.NoError(m.t, results[0].Err)
 }
 
 func (m *migration) seedOld() {
@@ -161,7 +162,8 @@ func (m *migration) seedOld() {
 	for _, file := range segments {
 		err = errors.Join(err, os.Remove(file))
 	}
-	m.must(err, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.log", m.logStart)), nil, 0o600)) // Kafka continues at an empty segment's base offset
+	must.NoError(m.t, err, os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.log", m.logStart)), nil,
+		0o600)) // Kafka continues at an empty segment's base offset
 	m.old.Restart(1)
 
 	createTopic(m.ctx, m.t, cl, "plain", 2, 1)
@@ -180,8 +182,8 @@ func (m *migration) seedOld() {
 		return nil
 	})
 	frozen, err := m.admin(old).AlterTopicConfigs(m.ctx, []kadm.AlterConfig{{Name: "min.compaction.lag.ms", Value: new("86400000")}, {Op: kadm.DeleteConfig, Name: "segment.ms"}}, "compacted")
-	m.must(err)
-	m.must(frozen[0].Err)
+	must.NoError(m.t, err)
+	must.NoError(m.t, frozen[0].Err)
 
 	m.allow(m.old, kadm.NewACLs().Allow("User:alice").Topics("plain").Operations(kadm.OpRead, kadm.OpWrite))
 	m.allow(m.old, kadm.NewACLs().Allow("User:alice").Groups("billing").Operations(kadm.OpRead))
@@ -195,7 +197,7 @@ func (m *migration) seedOld() {
 func (m *migration) preview(code int, flags ...string) (plan status.ReturnPlan) {
 	m.t.Helper()
 	out := m.expect(code, "", slices.Concat([]string{"mirror", "return", "standby", "--dry-run", "-o", "json"}, m.flags, flags)...)
-	m.must(json.Unmarshal([]byte(out), &plan))
+	must.NoError(m.t, json.Unmarshal([]byte(out), &plan))
 	return plan
 }
 
@@ -239,7 +241,7 @@ func (m *migration) copyThroughKill() {
 	began, largest, killed := time.Now(), int64(0), false
 	admin := cmdenv.ReadClientFile(m.login("admin")).Props
 	_, err := m.api.StartReturn(m.ctx, "standby", status.ReturnRequest{Plan: m.preview(0).Plan, AdminConfig: admin, CopyOnly: true})
-	m.must(err)
+	must.NoError(m.t, err)
 	eventually(m.t, leastPatience+time.Duration(m.logStart)*2*time.Microsecond, "the copy has caught up", func() error {
 		st, err := m.api.ReturnStatus(m.ctx, "standby")
 		if st.Halted != "" {
@@ -285,7 +287,7 @@ func (m *migration) access(bootstrap string) (lines []string) {
 		}
 	}
 	quotas, failed := adm.DescribeClientQuotas(m.ctx, false, nil)
-	m.must(err, failed)
+	must.NoError(m.t, err, failed)
 	for _, q := range quotas {
 		var entity []string
 		for _, part := range q.Entity {
@@ -321,7 +323,7 @@ type fileConsumer struct {
 func (c *fileConsumer) consume(bootstrap string, n int) {
 	positions := map[string]int64{}
 	if stored, err := os.ReadFile(c.file); !errors.Is(err, fs.ErrNotExist) {
-		c.must(err, json.Unmarshal(stored, &positions))
+		must.NoError(c.t, err, json.Unmarshal(stored, &positions))
 	}
 	c.ends(bootstrap, migratedTopics...).Each(func(end kadm.ListedOffset) {
 		key := fmt.Sprintf("%s-%d committed", end.Topic, end.Partition)
@@ -336,7 +338,7 @@ func (c *fileConsumer) consume(bootstrap string, n int) {
 		defer cancel()
 		for left := n; left != 0 && positions[key] < end.Offset; {
 			fetches := cl.PollRecords(ctx, 1)
-			c.must(fetches.Err())
+			must.NoError(c.t, fetches.Err())
 			for rec := range fetches.RecordsAll() {
 				positions[key] = rec.Offset + 1
 				if !rec.Attrs.IsControl() {
@@ -346,5 +348,5 @@ func (c *fileConsumer) consume(bootstrap string, n int) {
 		}
 	})
 	encoded, err := json.Marshal(positions)
-	c.must(err, os.WriteFile(c.file, encoded, 0o600))
+	must.NoError(c.t, err, os.WriteFile(c.file, encoded, 0o600))
 }

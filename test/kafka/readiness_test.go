@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // loseFence removes the fence of a split brain as Strimzi's User Operator does, and sets it again.
@@ -26,7 +27,7 @@ func (r returnCase) loseFence(topic string) {
 	fence := kadm.NewACLs().Deny("User:*").DenyHosts("*").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).
 		Operations(kadm.OpWrite)
 	_, err := r.admin(r.kafka).DeleteACLs(r.ctx, fence)
-	r.must(err)
+	must.NoError(r.t, err)
 	awaitSituation(status.SituationSplitBrain)
 	r.mirror("fence", "--yes", r.as("admin"))
 	awaitSituation(status.SituationSourceBack)

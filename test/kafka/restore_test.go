@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // restoreCase undoes mistakes at Kafka. Its standby mirrors the topics that contain its name.
@@ -123,8 +124,8 @@ func (r *restoreCase) alter(topic string, configs ...string) {
 		changes = append(changes, kadm.AlterConfig{Name: configs[i], Value: &configs[i+1]})
 	}
 	results, err := r.admin(r.kafka).AlterTopicConfigs(r.ctx, changes, topic)
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 }
 
 // awaitLoss waits until neither cluster has a topic's record at offset 0. Only a write rolls a segment
@@ -181,7 +182,7 @@ func (r *restoreCase) requireKept(topic string, values ...string) {
 	var kept strings.Builder
 	fmt.Fprint(&kept, r.read(r.kafka, topic))
 	var entries []struct{ ID string }
-	r.must(json.Unmarshal([]byte(r.expect(0, "", "vault", "list", "--topic", topic, "-o", "json")), &entries))
+	must.NoError(r.t, json.Unmarshal([]byte(r.expect(0, "", "vault", "list", "--topic", topic, "-o", "json")), &entries))
 	for _, e := range entries {
 		kept.WriteString(r.expect(0, "", "vault", "export", e.ID))
 	}
@@ -227,7 +228,7 @@ func (r *restoreCase) mistakes() {
 	topics := []string{events, poisoned, recreated, table, trimmed, typo}
 	trim := func(partition int32, before int64) {
 		results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{trimmed: {partition: {Topic: trimmed, Partition: partition, At: before}}})
-		r.must(err, results.Error())
+		must.NoError(r.t, err, results.Error())
 	}
 	r.write(r.kafka, trimmed, 1, 20, "ordinary")
 	r.awaitStandby(r.kafka, trimmed)
@@ -257,14 +258,14 @@ func (r *restoreCase) mistakes() {
 	r.write(r.kafka, recreated, 1, 1, "only-in-the-old-topic")
 	r.awaitStandby(r.kafka, recreated)
 	_, err := r.admin(r.kafka).DeleteTopic(r.ctx, recreated)
-	r.must(err)
+	must.NoError(r.t, err)
 	createTopic(r.ctx, r.t, client(r.t, r.kafka), recreated, 3, 1)
 	r.write(r.kafka, recreated, 2, 1, "in-a-new-partition")
 	r.write(r.kafka, recreated, 0, 1, "at-an-old-offset")
 	r.commit(r.kafka, group, busy, 0)
 	r.commit(r.kafka, r.name+".later", trimmed, 10)
 	_, err = r.admin(r.kafka).DeleteACLs(r.ctx, reader)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.grant(kadm.NewACLs().Deny("User:" + r.name).DenyHosts().Topics(r.name + "-acl").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpWrite))
 	for _, topic := range []string{typo, trimmed, events, table} {
 		r.awaitLoss(topic, topic != typo)
@@ -333,7 +334,7 @@ func (r *restoreCase) awaitSync(name string) {
 				LastSuccess int64
 			}
 		}
-		r.must(json.Unmarshal([]byte(r.mirror("describe", "-o", "json")), &described))
+		must.NoError(r.t, json.Unmarshal([]byte(r.mirror("describe", "-o", "json")), &described))
 		for _, s := range described.Syncs {
 			if strings.EqualFold(s.Name, name) && s.LastSuccess > since {
 				return nil
@@ -345,7 +346,7 @@ func (r *restoreCase) awaitSync(name string) {
 
 func (r *restoreCase) acls() (list []string) {
 	results, err := r.admin(r.kafka).DescribeACLs(r.ctx, kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Allow().AllowHosts().Deny().DenyHosts().Operations())
-	r.must(err)
+	must.NoError(r.t, err)
 	for _, result := range results {
 		for _, a := range result.Described {
 			list = append(list, fmt.Sprint(a))
@@ -360,13 +361,14 @@ func (r *restoreCase) clients() {
 	r.commit(r.kafka, group, topic, 4)
 	r.awaitOffset(r.here, group, topic, 4)
 	open := client(r.t, r.kafka, partitioned(), kgo.TransactionalID(r.name))
-	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Partition: 1, Value: []byte("committed-later")}).FirstErr())
+	must.NoError(r.t, open.BeginTransaction(),
+		open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Partition: 1, Value: []byte("committed-later")}).FirstErr())
 	r.chooseMoment(topic)
-	r.must(open.EndTransaction(r.ctx, kgo.TryCommit))
+	must.NoError(r.t, open.EndTransaction(r.ctx, kgo.TryCommit))
 	want, acls := r.read(r.kafka, topic)[topic+"-0 committed"], r.acls()
 	stop := r.produce(topic, kgo.AllowAutoTopicCreation())
 	consumer := client(r.t, r.kafka, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic))
-	r.must(consumer.PollFetches(r.ctx).Err(), consumer.CommitUncommittedOffsets(r.ctx))
+	must.NoError(r.t, consumer.PollFetches(r.ctx).Err(), consumer.CommitUncommittedOffsets(r.ctx))
 
 	replace := []string{"--topic", topic, "--to-source", "--replace", topic}
 	r.restore(1, "Stop the consumers of these groups", append(replace, r.as("admin"))...)
@@ -410,7 +412,8 @@ func (r *restoreCase) clients() {
 // abortFenced ends a restore by force while its fence stands and a transaction holds it up.
 func (r *restoreCase) abortFenced(topic string) {
 	open := client(r.t, r.kafka, partitioned(), kgo.TransactionalID(r.name+"-holding"))
-	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("aborted")}).FirstErr())
+	must.NoError(r.t, open.BeginTransaction(),
+		open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("aborted")}).FirstErr())
 	r.begin(status.SourceRestoreRequest{Replace: []string{topic}, FenceACL: true})
 	r.watch(nil, func(st status.ReturnStatus) bool { return strings.Contains(st.Waiting, "let their transactions end") })
 	abort := []string{"mirror", "restore", "standby", "--to-source", "--abort", "--yes", r.as("admin")}
@@ -418,14 +421,14 @@ func (r *restoreCase) abortFenced(topic string) {
 	r.expect(1, "unfinished restore", "mirror", "switchover", "standby", "--yes")
 	r.restore(1, "unfinished restore", "--to-source", "--acls", r.as("admin"))
 	r.expect(0, "No topic was changed", abort...)
-	r.must(open.EndTransaction(r.ctx, kgo.TryAbort))
+	must.NoError(r.t, open.EndTransaction(r.ctx, kgo.TryAbort))
 }
 
 // lateWrite writes to a topic after it has been saved. The record must be rejected or kept.
 func (r *restoreCase) lateWrite(topic string, q status.SourceRestoreRequest) {
 	producer, admin := client(r.t, r.kafka, partitioned(), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1)), r.admin(r.kafka)
 	defer producer.Close()
-	r.must(producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("before-the-save")}).FirstErr())
+	must.NoError(r.t, producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("before-the-save")}).FirstErr())
 	r.begin(q)
 	r.watch(nil, func(st status.ReturnStatus) bool {
 		described, _ := admin.DescribeTopicConfigs(r.ctx, topic)
@@ -446,7 +449,7 @@ func (r *restoreCase) entryOf(topic string, partition int, cause string) string 
 		ID, Cause string
 		Partition int
 	}
-	r.must(json.Unmarshal([]byte(r.expect(0, "", "vault", "list", "--topic", topic, "-o", "json")), &entries))
+	must.NoError(r.t, json.Unmarshal([]byte(r.expect(0, "", "vault", "list", "--topic", topic, "-o", "json")), &entries))
 	for _, e := range entries {
 		if e.Partition == partition && e.Cause == cause {
 			return e.ID

@@ -20,6 +20,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // TestKafkaIsNoWorseOff runs restores and returns that could harm Kafka, and then restarts it.
@@ -121,18 +122,18 @@ func (r *harmCase) writeAged(topic string, n int, age time.Duration) {
 	for i := range n {
 		cl.Produce(r.ctx, &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: []byte("old"), Timestamp: time.Now().Add(-age)}, nil)
 	}
-	r.must(cl.Flush(r.ctx))
+	must.NoError(r.t, cl.Flush(r.ctx))
 }
 
 func (r *harmCase) start(topic string) int64 {
 	starts, err := r.admin(r.kafka).ListStartOffsets(r.ctx, topic)
-	r.must(err, starts.Error())
+	must.NoError(r.t, err, starts.Error())
 	return starts[topic][0].Offset
 }
 
 func (r *harmCase) topicID(topic string) kadm.TopicID {
 	topics, err := r.admin(r.kafka).ListTopics(r.ctx, topic)
-	r.must(err, topics.Error())
+	must.NoError(r.t, err, topics.Error())
 	return topics[topic].ID
 }
 
@@ -147,7 +148,7 @@ func (r *harmCase) settings() {
 	want := r.read(r.kafka, topic, deleted)
 	r.alter(topic, "segment.jitter.ms", "7")
 	_, err := r.admin(r.kafka).DeleteTopic(r.ctx, deleted)
-	r.must(err)
+	must.NoError(r.t, err)
 
 	r.restore(0, "segment.jitter.ms: 7 -> 0", "--to-source", "--replace", r.name+`\..*`, "-o", "wide")
 	r.expect(0, "off since a restore", "mirror", "status", "standby", "-o", "json")
@@ -252,7 +253,7 @@ func (r *harmCase) erased() {
 	topic := r.seed(r.kafka, ".orders")
 	r.follow(topic, "-c", "mirror.retention.ms=-1")
 	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 6}}})
-	r.must(err, results.Error())
+	must.NoError(r.t, err, results.Error())
 	r.write(r.kafka, topic, 0, 1, "good")
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)
@@ -266,7 +267,7 @@ func (r *harmCase) erased() {
 	kept := r.seed(r.kafka, ".kept")
 	r.awaitStandby(r.kafka, kept, topic)
 	results, err = r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{kept: {0: {Topic: kept, At: 6}}})
-	r.must(err, results.Error())
+	must.NoError(r.t, err, results.Error())
 	r.write(r.kafka, kept, 0, 1, "good")
 	r.awaitStandby(r.kafka, kept)
 	r.mirror("failover", "--yes")
@@ -281,7 +282,7 @@ func (r *harmCase) finish() {
 	r.writeAged(topic, 1, 0) // keeps the segment
 	r.writeAged(topic, 20, 2*time.Hour)
 	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 1}}})
-	r.must(err, results.Error())
+	must.NoError(r.t, err, results.Error())
 	r.commit(r.kafka, group, topic, 6)
 	r.follow(topic)
 	r.awaitOffset(r.here, group, topic, 6)
@@ -313,7 +314,8 @@ func (r *harmCase) rights() {
 
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic, r.as("writer")}
 	var plan status.SourceRestorePlan
-	r.must(json.Unmarshal([]byte(r.restore(0, "is not rehearsed", append(replace, "--dry-run", "-o", "json")...)), &plan))
+	must.NoError(r.t, json.Unmarshal([]byte(r.restore(0, "is not rehearsed",
+		append(replace, "--dry-run", "-o", "json")...)), &plan))
 	if len(plan.Grants) != 1 || !strings.Contains(plan.Grants[0], "--topic "+topic+".tidemark-rehearsal- --resource-pattern-type prefixed") {
 		r.t.Errorf("the grants are %q", plan.Grants)
 	}
@@ -332,14 +334,14 @@ func (r *harmCase) rebuild() {
 	r.commit(r.kafka, "unmirrored.late", topic, 12)
 	r.write(r.here, topic, 0, 5, "new")
 	results, err := r.admin(r.here).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "segment.jitter.ms"}}, topic)
-	r.must(err, results[0].Err)
+	must.NoError(r.t, err, results[0].Err)
 	r.goBack(1, "not in the catalog", "--rebuild", topic, "--rebuild", limited, "--keep-broker-settings")
 
 	fromStart := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: "rebuild.share", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}}}}}
 	altered, err := fromStart.RequestWith(r.ctx, client(r.t, r.kafka))
-	r.must(err)
-	r.must(kerr.ErrorForCode(altered.Resources[0].ErrorCode))
+	must.NoError(r.t, err)
+	must.NoError(r.t, kerr.ErrorForCode(altered.Resources[0].ErrorCode))
 	shared := client(r.t, r.kafka, kgo.ShareGroup("rebuild.share"), kgo.ConsumeTopics(topic))
 	eventually(r.t, time.Minute, "the share group has a position", func() error {
 		r.pollBriefly(shared)
@@ -353,7 +355,7 @@ func (r *harmCase) rebuild() {
 	r.commit(r.here, "rebuild.share", topic, 1)
 	r.goBack(1, "cannot take a consumer group's offsets", "--rebuild", topic, "--keep-broker-settings")
 	_, err = r.admin(r.here).DeleteGroup(r.ctx, "rebuild.share")
-	r.must(err)
+	must.NoError(r.t, err)
 	r.goBack(0, "", "--rebuild", topic, "--keep-broker-settings")
 	r.awaitCommitted(r.kafka, "unmirrored.early", topic, 4)
 	r.awaitCommitted(r.kafka, "unmirrored.late", topic, 10)
@@ -372,7 +374,7 @@ func (r *harmCase) padding() {
 	r.write(r.kafka, topic, 0, 5000, "deleted")
 	r.write(r.kafka, topic, 0, 5, "good")
 	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 5010}}})
-	r.must(err, results.Error())
+	must.NoError(r.t, err, results.Error())
 	r.follow(topic)
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)

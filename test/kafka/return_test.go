@@ -23,6 +23,7 @@ import (
 	"tidemark/internal/operator/console"
 	"tidemark/internal/protocol/source"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // returnCase has a node of its own, and the topics with its name as a prefix. The mirror's user
@@ -64,13 +65,13 @@ func TestReturn(t *testing.T) {
 
 func (r returnCase) grant(acls *kadm.ACLBuilder) {
 	results, err := r.admin(r.kafka).CreateACLs(r.ctx, acls)
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 }
 
 func (r returnCase) properties(user string) string {
 	file := filepath.Join(r.t.TempDir(), user+".properties")
-	r.must(os.WriteFile(file, fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
+	must.NoError(r.t, os.WriteFile(file, fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
 		"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=\"%s-pw\";\n", user, user), 0o600))
 	return file
 }
@@ -96,8 +97,8 @@ func (r returnCase) failOver(topics ...string) {
 
 func (r returnCase) set(topic, key, value string) {
 	results, err := r.admin(r.here).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 }
 
 func (r returnCase) trim(topic string, before int64) error {
@@ -141,7 +142,7 @@ func (r returnCase) prefix() {
 	r.failOver(orders, table, stamped, purged)
 	added := r.seed(r.here, ".added", "retention.ms", "123456789")
 	_, err := r.admin(r.here).UpdatePartitions(r.ctx, 3, orders)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.set(orders, "max.message.bytes", "300000")
 	for _, codec := range []kgo.CompressionCodec{kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(), kgo.NoCompression()} {
 		r.write(r.here, orders, 2, 100, strings.Repeat("x", 1000), kgo.ProducerBatchCompression(codec))
@@ -150,7 +151,7 @@ func (r returnCase) prefix() {
 	r.transact(r.here, orders, 12)
 	r.write(r.here, stamped, 0, 20, "here", kgo.DisableIdempotentWrite())
 	r.write(r.here, purged, 0, 100, "here")
-	r.must(r.trim(purged, 75))
+	must.NoError(r.t, r.trim(purged, 75))
 	r.compact(table, 2500)
 	r.commit(r.here, "prefix", orders, 17)
 
@@ -186,9 +187,9 @@ func (r returnCase) tail() {
 		r.commit(r.here, "tail.ahead", topic, 12)
 		r.commit(r.here, "tail.behind", topic, 10)
 	}
-	r.must(r.trim(rebuilt, 4))
+	must.NoError(r.t, r.trim(rebuilt, 4))
 	var saved status.SavedTails
-	r.must(json.Unmarshal([]byte(r.mirror("save-tail", "-o", "json")), &saved))
+	must.NoError(r.t, json.Unmarshal([]byte(r.mirror("save-tail", "-o", "json")), &saved))
 	if len(saved.Tails) != 2 || saved.Tails[1].From != 10 || saved.Tails[1].Records != 5 {
 		r.t.Fatalf("saved %+v", saved)
 	}
@@ -253,15 +254,16 @@ func (r returnCase) coordinated() {
 	var open [2]*kgo.Client
 	for i := range open {
 		open[i] = client(r.t, r.here, partitioned(), kgo.TransactionalID(fmt.Sprint("open", i)), kgo.TransactionTimeout(10*time.Minute))
-		r.must(open[i].BeginTransaction(), open[i].ProduceSync(r.ctx, &kgo.Record{Topic: orders, Value: []byte("open")}).FirstErr())
+		must.NoError(r.t, open[i].BeginTransaction(),
+			open[i].ProduceSync(r.ctx, &kgo.Record{Topic: orders, Value: []byte("open")}).FirstErr())
 	}
-	r.must(open[0].EndTransaction(r.ctx, kgo.TryCommit))
+	must.NoError(r.t, open[0].EndTransaction(r.ctx, kgo.TryCommit))
 	r.goBack(0, "replayed through Kafka's coordinators", r.as("writer"), "--copy-only")
 	r.awaitReturn("an open stand-in", func(st status.ReturnStatus) bool { return st.Partitions[0].Copied == st.Partitions[0].Verified+1 })
 	r.nodes[0].kill()
 	r.nodes[0].start()
 	r.nodes[0].waitReady()
-	r.must(open[1].EndTransaction(r.ctx, kgo.TryAbort))
+	must.NoError(r.t, open[1].EndTransaction(r.ctx, kgo.TryAbort))
 	r.awaitStable(r.here, orders)
 	r.requireReturned([]string{orders, table})
 }
@@ -277,7 +279,7 @@ func (r returnCase) replaced() {
 	r.goBack(1, "the other cluster runs Tidemark")
 	lost.kill()
 	r.write(r.here, topic, 0, 70_000, "")
-	r.must(r.trim(topic, 69_990))
+	must.NoError(r.t, r.trim(topic, 69_990))
 	r.set(topic, "cleanup.policy", "compact")
 	r.commit(r.here, "replaced", topic, 70_001)
 	r.goBack(1, "name it with --to")
@@ -291,7 +293,8 @@ func (r returnCase) previewEarly(topic string) {
 	to := []string{"--to", r.secured, "--source-config", r.properties("mirror")}
 	r.goBack(1, "lacks", append(to, "--dry-run")...)
 	var plan status.ReturnPlan
-	r.must(json.Unmarshal([]byte(r.expect(0, "still mirrored", append([]string{"mirror", "return", "standby", "--dry-run", "-o", "json", r.as("admin")}, to...)...)), &plan))
+	must.NoError(r.t, json.Unmarshal([]byte(r.expect(0, "still mirrored",
+		append([]string{"mirror", "return", "standby", "--dry-run", "-o", "json", r.as("admin")}, to...)...)), &plan))
 	if plan.Plan != "" || len(plan.Topics) != 1 || plan.Topics[0].Mode != meta.ModeCreate || plan.Topics[0].Records != 10 || plan.Difference.Cost.DiskBytes == 0 {
 		r.t.Errorf("the early preview is %+v", plan)
 	}
@@ -327,14 +330,15 @@ func (r returnCase) live() {
 	r.goBack(0, "caught up", "--copy-only")
 	consumer.Close()
 	c, err := r.api.Cluster(r.ctx)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.nodes[c.Controller-1].kill()
 	r.nodes = slices.Delete(r.nodes, int(c.Controller-1), int(c.Controller))
 	r.api, err = console.NewClient("http://"+r.nodes[0].http, console.Credentials{})
-	r.must(err)
+	must.NoError(r.t, err)
 	r.awaitReturn("another node has taken over", isCaughtUp)
 	open := client(r.t, r.nodes[0].kafka, partitioned(), kgo.TransactionalID("unfinished"), kgo.TransactionTimeout(10*time.Minute))
-	r.must(open.BeginTransaction(), open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Partition: 1, Value: []byte("unfinished")}).FirstErr())
+	must.NoError(r.t, open.BeginTransaction(),
+		open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Partition: 1, Value: []byte("unfinished")}).FirstErr())
 
 	r.goBack(0, "were aborted: unfinished")
 	if err := <-fenced; !errors.Is(err, kerr.PolicyViolation) || len(acked) == 0 {

@@ -23,6 +23,7 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
 
@@ -113,12 +114,12 @@ func (r returnCase) exact() {
 // commitInTransaction adds a group's offset to a producer's transaction, without asking its coordinator.
 func (r returnCase) commitInTransaction(cl *kgo.Client, id, group, topic string) {
 	producer, epoch, err := cl.ProducerID(r.ctx)
-	r.must(err)
+	must.NoError(r.t, err)
 	req := kmsg.TxnOffsetCommitRequest{TransactionalID: id, ProducerID: producer, ProducerEpoch: epoch, Group: group, Generation: -1,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 3, LeaderEpoch: -1}}}}}
 	resp, err := req.RequestWith(r.ctx, cl)
-	r.must(err)
-	r.must(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	must.NoError(r.t, err)
+	must.NoError(r.t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 }
 
 // verifyTransactions turns Kafka's protection against hanging transactions on or off.
@@ -129,8 +130,8 @@ func (r returnCase) verifyTransactions(on bool) {
 		change = kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
 	}
 	results, err := adm.AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{change})
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 	eventually(r.t, time.Minute, key, func() error {
 		brokers, err := adm.DescribeBrokerConfigs(r.ctx, 1)
 		if err == nil && !slices.ContainsFunc(brokers[0].Configs, func(c kadm.Config) bool { return c.Key == key && c.MaybeValue() == fmt.Sprint(on) }) {
@@ -148,16 +149,16 @@ func (r returnCase) hang(id, group string, topics ...string) {
 	defer cl.Close()
 	produce := func(value string) {
 		for _, topic := range topics {
-			r.must(cl.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
+			must.NoError(r.t, cl.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
 		}
 	}
-	r.must(cl.BeginTransaction())
+	must.NoError(r.t, cl.BeginTransaction())
 	produce("committed")
 	producer, epoch, err := cl.ProducerID(r.ctx)
-	r.must(err)
+	must.NoError(r.t, err)
 	ended, err := (&kmsg.EndTxnRequest{TransactionalID: id, ProducerID: producer, ProducerEpoch: epoch, Commit: true}).RequestWith(r.ctx, cl)
-	r.must(err)
-	r.must(kerr.ErrorForCode(ended.ErrorCode))
+	must.NoError(r.t, err)
+	must.NoError(r.t, kerr.ErrorForCode(ended.ErrorCode))
 	r.awaitStable(r.kafka, topics...)
 	produce("late") // the client does not know that its transaction has ended
 	r.commitInTransaction(cl, id, group, topics[0])
@@ -173,11 +174,11 @@ func (r returnCase) hanging() {
 	r.commit(r.here, "billing", appended, 8)
 	r.hang("crashed", "billing", appended, rebuilt)
 	alive := client(r.t, r.kafka, kgo.TransactionalID("alive"), kgo.TransactionTimeout(10*time.Minute), kgo.MaxVersions(kversion.V3_7_0()))
-	r.must(alive.BeginTransaction(), alive.ProduceSync(r.ctx, &kgo.Record{Topic: "bystander"}).FirstErr())
+	must.NoError(r.t, alive.BeginTransaction(), alive.ProduceSync(r.ctx, &kgo.Record{Topic: "bystander"}).FirstErr())
 	producer, epoch, err := alive.ProducerID(r.ctx)
-	r.must(err)
+	must.NoError(r.t, err)
 	_, err = (&kmsg.AddOffsetsToTxnRequest{TransactionalID: "alive", ProducerID: producer, ProducerEpoch: epoch, Group: "bystander"}).RequestWith(r.ctx, alive)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.commitInTransaction(alive, "alive", "bystander", "bystander")
 
 	modes := []string{"--append", appended, "--rebuild", rebuilt}
@@ -205,7 +206,7 @@ func (r returnCase) hanging() {
 	expectActions("writer", 1, "--operation Read --topic __consumer_offsets", "hanging.appended unproven, hanging.rebuilt unproven")
 	r.goBack(1, "open transactions with offsets of billing", append(modes, r.as("writer"), "--dry-run")...)
 	_, err = r.admin(r.kafka).DeleteACLs(r.ctx, offsets)
-	r.must(err)
+	must.NoError(r.t, err)
 	expectActions("admin", 0, "crashed CompleteCommit abort", "hanging.appended abort, hanging.rebuilt delete, __consumer_offsets abort")
 
 	r.goBack(0, "restart every consumer", append(modes, r.as("admin"))...)
@@ -213,7 +214,7 @@ func (r returnCase) hanging() {
 	if a, b := got[appended+"-0 committed"], got[rebuilt+"-0 committed"]; len(a) != 16 || len(b) != 10 {
 		r.t.Errorf("Kafka has %q and %q", a, b)
 	}
-	r.must(alive.EndTransaction(r.ctx, kgo.TryCommit))
+	must.NoError(r.t, alive.EndTransaction(r.ctx, kgo.TryCommit))
 	for group, want := range map[string]int64{"billing": 8, "bystander": 3} {
 		eventually(r.t, time.Minute, "stable offsets of "+group, func() error {
 			offsets, err := r.admin(r.kafka).FetchOffsets(kadm.RequireStable(r.ctx), group)
@@ -251,7 +252,7 @@ func (r returnCase) keepWriting(topic string) (acknowledged *atomic.Int64, stop 
 // hook has the manual's two route settings. As after a failover, the clients use this cluster's own address.
 func (r returnCase) hook() {
 	hook, err := exec.LookPath("true") // Kafka's address leads to Kafka anyway
-	r.must(err)
+	must.NoError(r.t, err)
 	r.restartWith("mirror.route.hook="+hook, "mirror.route.addresses="+r.kafka)
 	topic := r.seed(r.kafka, ".orders")
 	r.failOver(topic)

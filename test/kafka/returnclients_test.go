@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // keepReading polls until the test ends. It returns the latest record or marker of partition 0.
@@ -70,7 +71,7 @@ func (r returnCase) moved() {
 	r.keepReading(topic, kgo.ConsumerGroup("consumer"), kgo.AutoCommitInterval(100*time.Millisecond), kgo.ServerSideBalancer())
 	transactional := client(r.t, r.here, kgo.ClientID("billing\x1b[2J"), kgo.TransactionalID("billing"))
 	_, _, err := transactional.ProducerID(r.ctx)
-	r.must(err)
+	must.NoError(r.t, err)
 	eventually(r.t, time.Minute, "the consumers have caught up", func() error {
 		groups, err := r.admin(r.here).Lag(r.ctx, "classic")
 		if rec := alone.Load(); err == nil && (rec == nil || rec.Offset < 14 || rec.LeaderEpoch < 65536 || groups["classic"].Lag.Total() > 0) {
@@ -82,7 +83,8 @@ func (r returnCase) moved() {
 	args := []string{r.as("admin"), "--move-clients"}
 	r.goBack(1, "Kafka still has the members of classic", r.as("admin"), "--dry-run")
 	var plan status.ReturnPlan
-	r.must(json.Unmarshal([]byte(r.expect(0, "REMOVES the members", append([]string{"mirror", "return", "standby", "--dry-run", "-o", "json"}, args...)...)), &plan))
+	must.NoError(r.t, json.Unmarshal([]byte(r.expect(0, "REMOVES the members",
+		append([]string{"mirror", "return", "standby", "--dry-run", "-o", "json"}, args...)...)), &plan))
 	if want := (status.ClientRestart{ClientID: "billing\x1b[2J", Host: "127.0.0.1", Software: "kgo", Reason: "TRANSACTIONAL"}); !slices.Equal(plan.Restarts, []status.ClientRestart{want}) {
 		r.t.Errorf("restarts: %+v", plan.Restarts)
 	}
@@ -103,7 +105,7 @@ func (r returnCase) moved() {
 		r.t.Errorf("Kafka has %d records", len(got))
 	}
 	groups, err := r.admin(r.kafka).ListGroups(r.ctx)
-	r.must(err)
+	must.NoError(r.t, err)
 	for _, name := range []string{"classic", "consumer"} {
 		offsets, err := r.admin(r.kafka).FetchOffsets(r.ctx, name)
 		if o, _ := offsets.Lookup(topic, 0); err != nil || o.At < 15 || o.LeaderEpoch != -1 || groups[name].State != "Empty" {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -58,7 +59,7 @@ func (r *sharedCase) before(key kmsg.Key, act func(kmsg.Request) kmsg.Response) 
 
 func (r *sharedCase) brokersOf(topic string) (brokers [][]int32) {
 	topics, err := r.admin(r.kafka).ListTopics(r.ctx, topic)
-	r.must(err, topics.Error())
+	must.NoError(r.t, err, topics.Error())
 	for _, p := range topics[topic].Partitions.Sorted() {
 		brokers = append(brokers, p.Replicas)
 	}
@@ -76,13 +77,13 @@ func (r *sharedCase) created() {
 	_, err := cl.Request(r.ctx, &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000,
 		Topics: []kmsg.CreateTopicsRequestTopic{{Topic: pinned, NumPartitions: -1, ReplicationFactor: -1,
 			ReplicaAssignment: onSecond}}})
-	r.must(err)
+	must.NoError(r.t, err)
 	r.write(r.kafka, raced, 2, 5, "old")
 	r.mirror("create", "--source", r.secured, "--topics", r.name+".*")
 	r.awaitStandby(r.kafka, deleted, pinned, raced)
 	r.mirror("failover", "--yes")
 	_, err = admin.DeleteTopic(r.ctx, deleted)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.write(r.here, deleted, 0, 5, "new")
 	want := r.read(r.here, deleted, raced)
 

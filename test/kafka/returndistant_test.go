@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // startDistantKafka starts a Kafka on which admin may do everything, and writer everything but operations on the cluster.
@@ -61,7 +62,7 @@ func (r *distantReturn) commitSmall(n int) {
 	cl := r.transactor()
 	defer cl.Close()
 	for range n {
-		r.must(r.commitTwo(cl, 100))
+		must.NoError(r.t, r.commitTwo(cl, 100))
 	}
 	r.awaitStable(r.here, r.topic)
 }
@@ -83,7 +84,8 @@ func (r *distantReturn) writeChangelog(keys, spacing int) {
 		for i := range records {
 			records[i] = kgo.KeyStringRecord(fmt.Sprint("key", key), fmt.Sprint(i))
 		}
-		r.must(cl.BeginTransaction(), cl.ProduceSync(r.ctx, records...).FirstErr(), cl.EndTransaction(r.ctx, kgo.TryCommit))
+		must.NoError(r.t, cl.BeginTransaction(), cl.ProduceSync(r.ctx, records...).FirstErr(),
+			cl.EndTransaction(r.ctx, kgo.TryCommit))
 	}
 	r.awaitStable(r.here, r.topic)
 	setSegmentMs := func(ms string) { r.setConfig(r.here, "segment.ms", &ms) }
@@ -106,8 +108,8 @@ func (r *distantReturn) setConfig(bootstrap, key string, value *string) {
 		change.Op = kadm.DeleteConfig
 	}
 	results, err := r.admin(bootstrap).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{change}, r.topic)
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 }
 
 func TestReturnOverADistance(t *testing.T) {
@@ -140,12 +142,12 @@ func TestReturnOverADistance(t *testing.T) {
 		r.watch(nil, isCaughtUp)
 		r.setConfig(r.kafka, "max.message.bytes", new("1000"))
 		holder := client(t, r.here, kgo.TransactionalID("holder")) // keeps the copy back until the run is complete
-		r.must(holder.BeginTransaction(), holder.ProduceSync(r.ctx, &kgo.Record{Topic: r.topic}).FirstErr())
+		must.NoError(r.t, holder.BeginTransaction(), holder.ProduceSync(r.ctx, &kgo.Record{Topic: r.topic}).FirstErr())
 		cl := r.transactor()
 		for i := range 60 {
-			r.must(r.commitTwo(cl, 100+map[int]int{30: 1000}[i]))
+			must.NoError(r.t, r.commitTwo(cl, 100+map[int]int{30: 1000}[i]))
 		}
-		r.must(holder.EndTransaction(r.ctx, kgo.TryAbort))
+		must.NoError(r.t, holder.EndTransaction(r.ctx, kgo.TryAbort))
 		r.awaitStable(r.here, r.topic)
 		want := r.read(r.here, r.topic)
 		r.awaitReturn("Kafka rejects a batch", func(st status.ReturnStatus) bool {

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +17,8 @@ import (
 
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/console"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 // roundTrip is a Tidemark cluster with the mirror "standby", and the Kafka that it returns to.
@@ -57,16 +58,9 @@ func newRoundTripOf(t testing.TB, bin, kafka string, nodes int, settings ...stri
 	var err error
 	r.here = strings.Join(addresses, ",")
 	r.api, err = console.NewClient("http://"+r.nodes[0].http, console.Credentials{})
-	r.must(err)
+	must.NoError(r.t, err)
 	r.progress = r.api.ReturnStatus
 	return r
-}
-
-func (r *roundTrip) must(errs ...error) {
-	r.t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		r.t.Fatal(err)
-	}
 }
 
 func (r *roundTrip) admin(bootstrap string) *kadm.Client {
@@ -94,7 +88,7 @@ func (r *roundTrip) goBack(code int, text string, args ...string) (st status.Ret
 	defer time.AfterFunc(leastPatience, r.nodes[0].kill).Stop()
 	out := r.expect(code, text, append([]string{"mirror", "return", "standby", "--yes", "-o", "json"}, args...)...)
 	if code == 0 && !slices.Contains(args, "--dry-run") {
-		r.must(json.Unmarshal([]byte(out), &st))
+		must.NoError(r.t, json.Unmarshal([]byte(out), &st))
 	}
 	return st
 }
@@ -149,30 +143,17 @@ type contents map[string][]string
 func (r *roundTrip) read(bootstrap string, topics ...string) contents {
 	r.t.Helper()
 	all := contents{}
-	for name, level := range map[string]kgo.IsolationLevel{"committed": kgo.ReadCommitted(), "uncommitted": kgo.ReadUncommitted()} {
-		unread := map[string]int64{}
-		key := func(topic string, partition int32) string { return fmt.Sprintf("%s-%d %s", topic, partition, name) }
-		r.ends(bootstrap, topics...).Each(func(o kadm.ListedOffset) {
-			if o.Offset > 0 {
-				unread[key(o.Topic, o.Partition)] = o.Offset
-			}
+	for name, scope := range map[string]kclient.Scope{"committed": kclient.Committed, "uncommitted": kclient.Written} {
+		var records []*kgo.Record
+		eventually(r.t, time.Minute, "the "+name+" records are read", func() (err error) {
+			ctx, cancel := context.WithTimeout(r.ctx, leastPatience)
+			defer cancel()
+			records, err = kclient.Read(ctx, bootstrap, scope, topics)
+			return err
 		})
-		cl := client(r.t, bootstrap, kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
-		ctx, cancel := context.WithTimeout(r.ctx, leastPatience)
-		for len(unread) > 0 && ctx.Err() == nil {
-			for rec := range cl.PollFetches(ctx).RecordsAll() {
-				k := key(rec.Topic, rec.Partition)
-				if !rec.Attrs.IsControl() {
-					all[k] = append(all[k], recordText(rec))
-				}
-				if rec.Offset+1 >= unread[k] {
-					delete(unread, k)
-				}
-			}
-		}
-		cancel()
-		if cl.Close(); len(unread) > 0 {
-			r.t.Fatalf("cannot read %v from %s", unread, bootstrap)
+		for _, rec := range records {
+			key := fmt.Sprintf("%s-%d %s", rec.Topic, rec.Partition, name)
+			all[key] = append(all[key], recordText(rec))
 		}
 	}
 	return all
@@ -202,13 +183,11 @@ func (r *roundTrip) requireEqual(want, got contents) {
 // write produces n records with the keys 0 to n-1 to a partition.
 func (r *roundTrip) write(bootstrap, topic string, partition int32, n int, value string, opts ...kgo.Opt) {
 	r.t.Helper()
-	cl := client(r.t, bootstrap, append(opts, partitioned())...)
-	defer cl.Close()
 	records := make([]*kgo.Record, n)
 	for i := range records {
 		records[i] = &kgo.Record{Topic: topic, Partition: partition, Key: fmt.Append(nil, i), Value: []byte(value), Headers: []kgo.RecordHeader{{Key: "n", Value: fmt.Append(nil, i)}}}
 	}
-	r.must(cl.ProduceSync(r.ctx, records...).FirstErr())
+	must.NoError(r.t, kclient.Produce(r.ctx, bootstrap, records, opts...))
 }
 
 // transact runs overlapping transactions of three producers across two partitions, and aborts every fourth.
@@ -222,10 +201,12 @@ func (r *roundTrip) transact(bootstrap, topic string, n int) {
 	for i := range n + len(producers) {
 		p := producers[i%len(producers)]
 		if i >= len(producers) {
-			r.must(p.EndTransaction(r.ctx, i%4 != 0))
+			must.NoError(r.t, p.EndTransaction(r.ctx, i%4 != 0))
 		}
 		if value := fmt.Append(nil, "txn", i); i < n {
-			r.must(p.BeginTransaction(), p.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: value}, &kgo.Record{Topic: topic, Partition: 1, Value: value}).FirstErr())
+			must.NoError(r.t, p.BeginTransaction(),
+				p.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: value},
+					&kgo.Record{Topic: topic, Partition: 1, Value: value}).FirstErr())
 		}
 	}
 	r.awaitStable(bootstrap, topic)
@@ -274,7 +255,7 @@ func (r *roundTrip) requireSettings(topic string, want ...string) {
 	adm := r.admin(r.kafka)
 	own, err := adm.DescribeTopicConfigs(r.ctx, topic)
 	brokers, failed := adm.DescribeBrokerConfigs(r.ctx)
-	r.must(err, failed)
+	must.NoError(r.t, err, failed)
 	var got []string
 	for _, resource := range append(own, brokers...) {
 		for _, c := range resource.Configs {

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 const month = 30 * 24 * time.Hour
@@ -51,14 +53,12 @@ func TestReturnedRecordsStay(t *testing.T) {
 // produce writes n records to a topic's first partition.
 func (r returnCase) produce(bootstrap, topic string, n int, record func(i int) kgo.Record, opts ...kgo.Opt) {
 	r.t.Helper()
-	cl := client(r.t, bootstrap, append(opts, partitioned())...)
-	defer cl.Close()
 	records := make([]*kgo.Record, n)
 	for i := range records {
 		records[i] = new(record(i))
 		records[i].Topic = topic
 	}
-	r.must(cl.ProduceSync(r.ctx, records...).FirstErr())
+	must.NoError(r.t, kclient.Produce(r.ctx, bootstrap, records, opts...))
 }
 
 func monthOld(i int) kgo.Record {
@@ -170,7 +170,7 @@ func (r returnCase) keeping() {
 	r.awaitStandby(r.kafka, archive, weekly)
 	adm := r.admin(r.kafka)
 	deleted, err := adm.DeleteTopics(r.ctx, archive, weekly)
-	r.must(err, deleted.Error())
+	must.NoError(r.t, err, deleted.Error())
 	eventually(r.t, time.Minute, "the topic is recreated", func() error {
 		_, err := adm.CreateTopic(r.ctx, 1, 1, nil, archive)
 		return err
@@ -189,7 +189,7 @@ func (r returnCase) keeping() {
 	r.requireSettings(archive, "retention.ms=-1")
 
 	r.produce(r.here, weekly, 5, monthOld)
-	r.must(r.trim(weekly, 10))
+	must.NoError(r.t, r.trim(weekly, 10))
 	r.goBack(1, "5 records are older than its retention.ms of 604800000", r.as("admin"), "--topic", weekly)
 	r.goBack(0, "You accepted this", r.as("admin"), "--topic", weekly, "--allow-expiry", weekly)
 	r.requireSettings(weekly)
@@ -202,24 +202,24 @@ func (r returnCase) quota() {
 	r.failOver(topic)
 	producer := client(r.t, r.here, partitioned(), kgo.TransactionalID("quota"))
 	for i, n := range []int{140, 20, 1} {
-		r.must(producer.BeginTransaction())
+		must.NoError(r.t, producer.BeginTransaction())
 		for range n {
 			record := kilobyte(0)
 			record.Topic = topic
 			producer.Produce(r.ctx, &record, nil)
 		}
-		r.must(producer.Flush(r.ctx), producer.EndTransaction(r.ctx, i != 1))
+		must.NoError(r.t, producer.Flush(r.ctx), producer.EndTransaction(r.ctx, i != 1))
 	}
 	r.awaitStable(r.here, topic)
 	r.grant(kadm.NewACLs().Allow("User:slow").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll))
 	set, err := r.admin(r.kafka).AlterClientQuotas(r.ctx, []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("slow")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 10_000}},
 	}})
-	r.must(err)
-	r.must(set[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, set[0].Err)
 	file := r.properties("slow")
 	props, err := os.ReadFile(file)
-	r.must(err, os.WriteFile(file, append(props, "request.timeout.ms=3000\n"...), 0o600))
+	must.NoError(r.t, err, os.WriteFile(file, append(props, "request.timeout.ms=3000\n"...), 0o600))
 	r.requireKept([]string{topic}, "--admin-config", file)
 	if log := string(r.nodes[0].LogEnd(1 << 20)); strings.Contains(log, "WriteTxnMarkers") {
 		r.t.Errorf("a marker was sent to a throttled connection:\n%s", log)

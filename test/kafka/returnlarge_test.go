@@ -18,6 +18,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 const (
@@ -68,7 +70,7 @@ func TestLargeReturn(t *testing.T) {
 
 	r.requireEqual(want, r.read(r.kafka, topics...))
 	moved, err := r.admin(r.kafka).FetchOffsets(r.ctx, "wide")
-	r.must(err, moved.Error())
+	must.NoError(r.t, err, moved.Error())
 	if got := slices.DeleteFunc(moved.Sorted(), func(o kadm.OffsetResponse) bool { return o.At != 2 }); len(got) != offsets {
 		t.Errorf("Kafka has %d of the group's %d offsets", len(got), offsets)
 	}
@@ -86,7 +88,7 @@ func (r *roundTrip) createMany(count int) (topics []string) {
 	admin.SetTimeoutMillis(120_000)
 	for names := range slices.Chunk(topics, 100) {
 		created, err := admin.CreateTopics(r.ctx, largePartitions, 1, nil, names...)
-		r.must(err, created.Error())
+		must.NoError(r.t, err, created.Error())
 		eventually(r.t, largeTimeout, "the topics have leaders", func() error {
 			ends, err := admin.ListEndOffsets(r.ctx, names...)
 			return cmp.Or(err, ends.Error())
@@ -104,9 +106,8 @@ func (r *roundTrip) writeEach(bootstrap string, topics []string, value string) {
 				records = append(records, &kgo.Record{Topic: topic, Partition: n, Value: fmt.Append(nil, value, topic, n)})
 			}
 		}
-		cl := client(r.t, bootstrap, partitioned(), kgo.UnknownTopicRetries(-1), kgo.ProduceRequestTimeout(time.Minute))
-		r.must(cl.ProduceSync(r.ctx, records...).FirstErr())
-		cl.Close()
+		must.NoError(r.t, kclient.Produce(r.ctx, bootstrap, records, kgo.UnknownTopicRetries(-1),
+			kgo.ProduceRequestTimeout(time.Minute)))
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
 
@@ -136,7 +137,8 @@ func threeRoundTrips(t *testing.T, v cluster.Version, nodes int) {
 		})
 		return stopFeed, killCount
 	}
-	r.must(r.admin(r.kafka).CommitAllOffsets(r.ctx, count.ID, kadm.Offsets{"words": {0: {Topic: "words", LeaderEpoch: -1}}}))
+	must.NoError(r.t, r.admin(r.kafka).CommitAllOffsets(r.ctx, count.ID,
+		kadm.Offsets{"words": {0: {Topic: "words", LeaderEpoch: -1}}}))
 	killed := map[meta.ReturnPhase]bool{}
 	for round := 1; ; round++ {
 		stopFeed, killCount := run(r.kafka)

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/storage/vault"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 func TestReturnReportsWhatItChanges(t *testing.T) {
@@ -30,7 +31,7 @@ func TestReturnReportsWhatItChanges(t *testing.T) {
 // entries lists the vault entries of all nodes, as topic and cause by whether they are replayed.
 func (r returnCase) entries() (ids map[string]string, replayed map[bool][]string) {
 	var list []vault.Entry
-	r.must(json.Unmarshal([]byte(r.expect(0, "", "vault", "list", "-o", "json")), &list))
+	must.NoError(r.t, json.Unmarshal([]byte(r.expect(0, "", "vault", "list", "-o", "json")), &list))
 	ids, replayed = map[string]string{}, map[bool][]string{}
 	for _, e := range list {
 		name, done := e.Topic+" "+string(e.Cause), len(e.Replays) > 0
@@ -44,7 +45,7 @@ func (r returnCase) tails() {
 	appended, rebuilt := r.seed(r.kafka, ".appended"), r.seed(r.kafka, ".rebuilt")
 	r.failOver(appended, rebuilt)
 	consumer := client(r.t, r.kafka, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(appended), kgo.DisableAutoCommit())
-	r.must(consumer.PollFetches(r.ctx).Err())
+	must.NoError(r.t, consumer.PollFetches(r.ctx).Err())
 	consumer.Close()
 	for _, topic := range []string{appended, rebuilt} {
 		r.write(r.kafka, topic, 0, 9, "unmirrored")
@@ -157,9 +158,10 @@ func TestReturnWaitsForWhatACrashLeft(t *testing.T) {
 		r.commit(r.here, "billing", topic, 12)
 		// A static member does not leave its group when it is closed.
 		consumer := client(t, r.kafka, kgo.ConsumerGroup("billing"), kgo.InstanceID("one"), kgo.SessionTimeout(20*time.Second), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
-		r.must(consumer.PollFetches(r.ctx).Err())
+		must.NoError(r.t, consumer.PollFetches(r.ctx).Err())
 		producer := client(t, r.kafka, partitioned(), kgo.TransactionalID("ledger"), kgo.TransactionTimeout(30*time.Second))
-		r.must(producer.BeginTransaction(), producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("open")}).FirstErr())
+		must.NoError(r.t, producer.BeginTransaction(),
+			producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("open")}).FirstErr())
 		r.goBack(1, "Stop the producers ledger. Kafka aborts their transactions within", "--append", topic, "--wait", "0s")
 		consumer.Close()
 		producer.Close()
@@ -194,16 +196,17 @@ func TestReturnAcrossUpgrade(t *testing.T) {
 			var open [2]*kgo.Client
 			for i := range open {
 				open[i] = client(t, r.here, partitioned(), kgo.TransactionalID(fmt.Sprint("open", i)), kgo.TransactionTimeout(10*time.Minute))
-				r.must(open[i].BeginTransaction(), open[i].ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("open")}).FirstErr())
+				must.NoError(r.t, open[i].BeginTransaction(),
+					open[i].ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("open")}).FirstErr())
 			}
-			r.must(open[0].EndTransaction(r.ctx, kgo.TryCommit))
+			must.NoError(r.t, open[0].EndTransaction(r.ctx, kgo.TryCommit))
 			r.goBack(0, "caught up", c.begin, "--rebuild", forever, "--copy-only")
 			r.awaitReturn("an open stand-in", func(st status.ReturnStatus) bool { return st.Partitions[2].Copied == st.Partitions[2].Verified+1 })
 			r.nodes[0].stop()
 			r.nodes[0].Bin = binary(t)
 			r.nodes[0].start()
 			r.nodes[0].waitReady()
-			r.must(open[1].EndTransaction(r.ctx, kgo.TryAbort))
+			must.NoError(r.t, open[1].EndTransaction(r.ctx, kgo.TryAbort))
 			r.transact(r.here, topic, 4)
 			want := r.read(r.here, topic, forever)
 			if r.goBack(0, "", c.end); c.end == "--abort" {

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // densely returns the committed records at consecutive offsets, as both isolation levels must find them.
@@ -36,7 +37,7 @@ func (r returnCase) requireTranslated(before contents, topic string, partition i
 	for _, record := range before[fmt.Sprintf("%s-%d committed", topic, partition)] {
 		o := status.StoredOffset{Topic: topic, Partition: partition}
 		_, err := fmt.Sscan(record, &o.Offset)
-		r.must(err)
+		must.NoError(r.t, err)
 		request.Offsets = append(request.Offsets, o)
 	}
 	got, err := r.api.TranslateOffsets(r.ctx, "standby", request)
@@ -135,7 +136,7 @@ func (r returnCase) firstTransaction() {
 	request := status.ReturnRequest{Renumber: []string{output}, Rebuild: []string{output},
 		AdminConfig: new(restoreCase).adminProperties()}
 	before, err := r.api.PreviewReturn(r.ctx, "standby", request)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.transact(r.here, output, 1)
 	after, err := r.api.PreviewReturn(r.ctx, "standby", request)
 	if err != nil || before.Plan == "" || after.Plan != before.Plan {
@@ -150,13 +151,13 @@ func (r returnCase) expiredUpdates() {
 	r.write(r.here, table, 0, 5, "expires")
 	end := r.ends(r.here, table)[table][0].Offset
 	deleted, err := r.admin(r.here).DeleteRecords(r.ctx, kadm.Offsets{table: {0: {Topic: table, At: end}}})
-	r.must(errors.Join(err, deleted.Error()))
+	must.NoError(r.t, errors.Join(err, deleted.Error()))
 	r.write(r.here, table, 0, 1, "stays")
 	before := r.read(r.here, table)
 
 	request := status.ReturnRequest{Renumber: []string{table}, AdminConfig: new(restoreCase).adminProperties()}
 	plan, err := r.api.PreviewReturn(r.ctx, "standby", request)
-	r.must(err)
+	must.NoError(r.t, err)
 	if plan.Topics[0].Recommended != meta.ModeRebuild {
 		r.t.Fatalf("Kafka would keep outdated values: %+v", plan.Topics)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // forbidden restores and returns topics whose temporary or final settings Kafka's policy rejects.
@@ -113,7 +114,7 @@ func (r *harmCase) fullVault() {
 	r.returnCase.produce(r.kafka, topic, 2000, kilobyte)
 	r.follow(topic, "-c", "mirror.retention.ms=-1")
 	results, err := r.admin(r.kafka).DeleteRecords(r.ctx, kadm.Offsets{topic: {0: {Topic: topic, At: 2000}}})
-	r.must(err, results.Error())
+	must.NoError(r.t, err, results.Error())
 	r.write(r.kafka, topic, 0, 1, "good")
 	r.chooseMoment(topic)
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // TestRoutineEvents uses a Kafka with Amazon MSK's default authorization.
@@ -98,9 +99,9 @@ func (r *shareCase) grows() {
 	r.awaitStart(r.here, r.group, r.topic, 10)
 	admin := kadm.NewClient(client(r.t, r.kafka))
 	before, err := admin.ListTopics(r.ctx, r.topic)
-	r.must(err)
+	must.NoError(r.t, err)
 	added, err := admin.CreatePartitions(r.ctx, 1, r.topic)
-	r.must(err, added.Error())
+	must.NoError(r.t, err, added.Error())
 	partition := int32(len(before[r.topic].Partitions))
 	eventually(r.t, time.Minute, "the new partition takes a record", func() error {
 		return client(r.t, r.kafka, partitioned()).ProduceSync(r.ctx, &kgo.Record{Topic: r.topic, Partition: partition}).

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
 
@@ -119,7 +120,7 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 
 	preview := s.unblock("mirror return standby --dry-run --move-clients", "mirror return")
 	producer := client(t, s.here, partitioned(), kgo.ClientID("checkout"))
-	s.must(producer.ProduceSync(s.ctx, &kgo.Record{Topic: "payments", Value: []byte("last")}).FirstErr())
+	must.NoError(s.t, producer.ProduceSync(s.ctx, &kgo.Record{Topic: "payments", Value: []byte("last")}).FirstErr())
 	start := printed(s.paste(1, preview), "mirror return")
 	s.paste(0, start, "--yes", "--copy-only")
 	producer.Close()

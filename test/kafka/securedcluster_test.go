@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // TestSecuredCluster replicates among three nodes over each kind of listener, and then connects
@@ -47,7 +48,7 @@ func TestSecuredCluster(t *testing.T) {
 
 			address := fmt.Sprint("localhost:", c.Nodes[1].Endpoints()[1].Port)
 			file := authtest.File(t, "sasl.mechanisms="+tc.mechanism+"\nsecurity.protocol="+tc.librdkafka+"\n")
-			authtest.Check(t, connectWith(t, file, address))
+			must.NoError(t, connectWith(t, file, address))
 			if tc.listener == "OAUTH" {
 				return // Debian builds librdkafka without OIDC
 			}

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // appRun is one run of the Java application, and a pattern for its result.
@@ -44,7 +45,7 @@ func runSecuredApp(ctx context.Context, t *testing.T, addresses map[string]strin
 // directory. It returns the new address of each listener.
 func standbyFrom(t *testing.T, broker *cluster.Node, sourceAddress, clientFile string) (*node, map[string]string) {
 	text, err := os.ReadFile(filepath.Join(broker.DataDir(), "..", "server.properties"))
-	authtest.Check(t, err)
+	must.NoError(t, err)
 	addresses := map[string]string{}
 	moved := regexp.MustCompile(`[A-Z]+://[\w.]+:\d+`).ReplaceAllStringFunc(string(text), func(listener string) string {
 		name, _, _ := strings.Cut(listener, ":")
@@ -96,7 +97,7 @@ func TestSecuredFailover(t *testing.T) {
 		kadm.NewACLs().Allow("User:mirror").Topics("*").Groups("*").Clusters().Operations(kadm.OpRead, kadm.OpDescribe, kadm.OpDescribeConfigs),
 	} {
 		_, err := kadm.NewClient(admin).CreateACLs(ctx, acls.ResourcePatternType(kadm.ACLPatternLiteral))
-		authtest.Check(t, err)
+		must.NoError(t, err)
 	}
 
 	const tokenURL = "sasl.oauthbearer.token.endpoint.url="
@@ -141,7 +142,7 @@ func TestSecuredFailover(t *testing.T) {
 	var standbys []*node
 	for _, l := range listeners {
 		n, addresses := standbyFrom(t, kafka.Node(1), atKafka[l], site.clientFile(l, "mirror"))
-		authtest.Check(t, n.succeeds("user", "import", kafka.Node(1).DataDir()))
+		must.NoError(t, n.succeeds("user", "import", kafka.Node(1).DataDir()))
 		if conn, err := net.Dial("tcp", addresses["CONTROLLER"]); err == nil {
 			_ = conn.Close()
 			t.Error("the controller listener is open")
@@ -154,7 +155,7 @@ func TestSecuredFailover(t *testing.T) {
 	}
 	kafka.KillAll()
 	for _, n := range standbys {
-		authtest.Check(t, n.succeeds("mirror", "failover", "standby", "--yes"))
+		must.NoError(t, n.succeeds("mirror", "failover", "standby", "--yes"))
 	}
 	runSecuredApp(ctx, t, atStandby, append(after, rejected...))
 }

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 )
 
 const (
@@ -68,7 +69,7 @@ sasl.oauthbearer.expected.issuer=`+s.issuer.URL+`
 sasl.oauthbearer.expected.audience=kafka
 sasl.kerberos.service.name=kafka
 listener.name.kerberos.gssapi.sasl.jaas.config=`+s.kdc.Login("kafka/localhost"))
-	authtest.Check(s.t, err)
+	must.NoError(s.t, err)
 	return properties.Map(props)
 }
 
@@ -98,7 +99,7 @@ func passwordLogin(module, user, password string) string {
 
 func (s *securedSite) admin(address string) *kgo.Client {
 	cfg, err := source.ReadClientFile(s.clientFile("MTLS", "kafka")).Config([]string{address})
-	authtest.Check(s.t, err)
+	must.NoError(s.t, err)
 	return client(s.t, address, kgo.Dialer(cfg.DialContext))
 }
 

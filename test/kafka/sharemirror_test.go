@@ -24,6 +24,7 @@ import (
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -68,8 +69,8 @@ func (r *roundTrip) configure(bootstrap, group, key, value string) {
 	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change}}}}
 	resp, err := req.RequestWith(r.ctx, client(r.t, bootstrap))
-	r.must(err)
-	r.must(kerr.ErrorForCode(resp.Resources[0].ErrorCode))
+	must.NoError(r.t, err)
+	must.NoError(r.t, kerr.ErrorForCode(resp.Resources[0].ErrorCode))
 }
 
 func (r *roundTrip) awaitSetting(bootstrap, group, key, want string) {
@@ -134,7 +135,7 @@ func (r *shareCase) accept(bootstrap, group, topic string, first, last int64) {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(r.ctx, time.Minute)
 	defer cancel()
-	for next := first; next <= last; r.must(ctx.Err()) {
+	for next := first; next <= last; must.NoError(r.t, ctx.Err()) {
 		for rec := range cl.PollFetches(ctx).RecordsAll() {
 			if rec.Offset != next {
 				r.t.Fatalf("%s got offset %d, want %d", group, rec.Offset, next)
@@ -143,7 +144,7 @@ func (r *shareCase) accept(bootstrap, group, topic string, first, last int64) {
 			next++
 		}
 	}
-	r.must(cl.FlushAcks(ctx))
+	must.NoError(r.t, cl.FlushAcks(ctx))
 }
 
 func (r *shareCase) awaitCheck(text string) {
@@ -235,7 +236,7 @@ func (r *shareCase) recreates() {
 	flags := []string{r.as("admin"), "--keep-broker-settings", "--rebuild", r.topic}
 	r.goBack(1, "cannot take a share group's offsets", flags...)
 	_, err := r.admin(r.kafka).DeleteGroup(r.ctx, newGroup)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.goBack(0, "", flags...)
 	r.awaitStart(r.kafka, r.group, r.topic, 4)
 	r.awaitStart(r.kafka, "only-at-kafka", r.topic, 2)
@@ -254,8 +255,8 @@ func TestShareGroupOutages(t *testing.T) {
 			req.Topics[0].ReplicaAssignment = append(req.Topics[0].ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: n, Replicas: []int32{broker}})
 		}
 		resp, err := req.RequestWith(r.ctx, client(t, r.kafka))
-		r.must(err)
-		r.must(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+		must.NoError(r.t, err)
+		must.NoError(r.t, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
 	}
 	for _, r.topic = range []string{offline, "jobs"} {
 		r.write(r.kafka, r.topic, 0, 10, "v")
@@ -270,7 +271,7 @@ func TestShareGroupOutages(t *testing.T) {
 	r.mirror("switchover", "--yes", "--settle", "500ms")
 	r.moveStart(r.kafka, "only-at-kafka", 2)
 	admin := filepath.Join(t.TempDir(), "admin.properties")
-	r.must(os.WriteFile(admin, []byte("client.id=admin\nrequest.timeout.ms=60000\n"), 0o600))
+	must.NoError(r.t, os.WriteFile(admin, []byte("client.id=admin\nrequest.timeout.ms=60000\n"), 0o600))
 	rebuild := []string{"--admin-config", admin, "--keep-broker-settings", "--rebuild", r.topic}
 	r.goBack(0, "only-at-kafka", append(rebuild, "--dry-run")...)
 	kafka.Restart(2)
@@ -406,7 +407,7 @@ func TestShareGroupFailover(t *testing.T) {
 			values = append(values, fmt.Sprint(label, i))
 			records[i] = &kgo.Record{Topic: topic, Partition: int32(i % partitions), Value: []byte(values[i])}
 		}
-		r.must(cl.ProduceSync(r.ctx, records...).FirstErr())
+		must.NoError(r.t, cl.ProduceSync(r.ctx, records...).FirstErr())
 		return values
 	}
 	first := produce(r.kafka, "first", 3000)

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 )
 
 // realSource is a Kafka cluster with a super user's client. Its helpers use partition 0.
@@ -67,14 +68,9 @@ func (s *realSource) mustMatch(n *node, topic string, from, to int64) {
 	read := func(bootstrap string) (list []string) {
 		cl := client(s.t, bootstrap, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from)}}))
 		defer cl.Close()
-		for int64(len(list)) < to-from {
-			fetches := cl.PollFetches(s.ctx)
-			if err := fetches.Err(); err != nil {
-				s.t.Fatal(err)
-			}
-			for r := range fetches.RecordsAll() {
-				list = append(list, fmt.Sprintf("%d@%d %q=%q %t", r.Offset, max(r.Timestamp.UnixMilli(), -1), r.Key, r.Value, r.Value == nil))
-			}
+		for _, r := range kclient.Poll(s.ctx, s.t, cl, int(to-from)) {
+			list = append(list, fmt.Sprintf("%d@%d %q=%q %t", r.Offset, max(r.Timestamp.UnixMilli(), -1), r.Key,
+				r.Value, r.Value == nil))
 		}
 		return list
 	}

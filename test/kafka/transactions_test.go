@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/tier"
+	"tidemark/test/fixture/kclient"
 )
 
 const transactionsTool = "org.apache.kafka.tools.TransactionsCommand"
@@ -88,11 +89,7 @@ func described(ctx context.Context, t *testing.T, adm *kadm.Client, id string) k
 func committed(ctx context.Context, t *testing.T, addr, topic string, count int) []string {
 	t.Helper()
 	cl := client(t, addr, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	var values []string
-	for len(values) < count && ctx.Err() == nil {
-		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
-	}
-	return values
+	return kclient.Values(kclient.Poll(ctx, t, cl, count))
 }
 
 // transactionsToolLooks at one transaction that is open, aborts it in its partition, and ends another one by its id.

@@ -14,6 +14,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // TestVersionsUserImport imports the users that a real Kafka stored: from its metadata log,
@@ -36,7 +37,7 @@ func TestVersionsUserImport(t *testing.T) {
 			default:
 				_, err = admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})
 			}
-			authtest.Check(t, err)
+			must.NoError(t, err)
 		}
 		input := kafka.Node(1).DataDir()
 		snapshots := func() []string { found, _ := filepath.Glob(input + "/__cluster_metadata-0/*.checkpoint"); return found }
@@ -55,7 +56,7 @@ func TestVersionsUserImport(t *testing.T) {
 		kafka.KillAll()
 
 		n := startNode(t, "serve", "--set", "listeners=SASL_PLAINTEXT://127.0.0.1:0")
-		authtest.Check(t, n.succeeds("user", "import", input))
+		must.NoError(t, n.succeeds("user", "import", input))
 		for login, want := range map[[2]string]bool{{"alice", "secret"}: true, {odd, "secret"}: true, {"alice", "old"}: false, {"gone", "secret"}: false} {
 			file := authtest.File(t, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+passwordLogin(scramModule, login[0], login[1]))
 			if err := connectWith(t, file, n.kafka); want && err != nil || !want && !strings.Contains(fmt.Sprint(err), "password is wrong") {
@@ -63,7 +64,7 @@ func TestVersionsUserImport(t *testing.T) {
 			}
 		}
 		for _, file := range snapshots() {
-			authtest.Check(t, os.Remove(file))
+			must.NoError(t, os.Remove(file))
 		}
 		if _, out, errOut := n.tidemark("user", "import", input); strings.Count(out, "unchanged") != 2 || strings.Contains(out, "gone") {
 			t.Errorf("a second import, without snapshots:\n%s%s", out, errOut)

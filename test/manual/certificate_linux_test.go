@@ -13,12 +13,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"tidemark/test/fixture/must"
 )
 
 // newCertificate issues a client and server certificate for ips, or creates a CA if ca is nil.
 func newCertificate(t *testing.T, ca *tls.Certificate, ips ...string) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	must.NoError(t, err)
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "test" + strings.Join(ips, " ")},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
@@ -33,9 +35,9 @@ func newCertificate(t *testing.T, ca *tls.Certificate, ips ...string) tls.Certif
 		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Leaf, key.Public(), ca.PrivateKey)
-	must(t, err)
+	must.NoError(t, err)
 	leaf, err := x509.ParseCertificate(der)
-	must(t, err)
+	must.NoError(t, err)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
@@ -43,8 +45,8 @@ func writePEM(t *testing.T, file string, c tls.Certificate) {
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]})
 	if c.PrivateKey != nil {
 		der, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
-		must(t, err)
+		must.NoError(t, err)
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
 	}
-	must(t, os.WriteFile(file, text, 0o600))
+	must.NoError(t, os.WriteFile(file, text, 0o600))
 }

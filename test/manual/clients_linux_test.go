@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 // The applications in a runbook. They all use partition 0.
@@ -18,13 +19,12 @@ import (
 func number(t *testing.T, text string) int {
 	t.Helper()
 	n, err := strconv.Atoi(text)
-	must(t, err)
+	must.NoError(t, err)
 	return n
 }
 
 func (h *host) withClient(use func(context.Context, *kgo.Client) error) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(h.address("9092")), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MetadataMinAge(100*time.Millisecond))
+	cl, err := kclient.Open(h.address("9092"), kclient.Partitioned())
 	if err != nil {
 		return err
 	}
@@ -39,14 +39,14 @@ func (h *host) produce(topic string, count int) {
 	for i := range count {
 		records = append(records, &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%s-%d", h.name, i)})
 	}
-	must(h.site.t, h.withClient(func(ctx context.Context, cl *kgo.Client) error {
+	must.NoError(h.site.t, h.withClient(func(ctx context.Context, cl *kgo.Client) error {
 		return cl.ProduceSync(ctx, records...).FirstErr()
 	}))
 }
 
 // consume requires the partition to hold exactly count records.
 func (h *host) consume(topic string, count int) {
-	must(h.site.t, h.withClient(func(ctx context.Context, cl *kgo.Client) error {
+	must.NoError(h.site.t, h.withClient(func(ctx context.Context, cl *kgo.Client) error {
 		cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})
 		got, end := 0, int64(0)
 		for got < count && ctx.Err() == nil {

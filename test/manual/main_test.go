@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"tidemark/internal/operator/cli"
+	"tidemark/test/fixture/must"
 )
 
 const root = "../.."
@@ -46,13 +47,6 @@ func pages(t *testing.T) []string {
 func read(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))
-	must(t, err)
+	must.NoError(t, err)
 	return string(text)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/haproxy"
+	"tidemark/test/fixture/must"
 )
 
 const (
@@ -75,7 +76,7 @@ func (h *host) awaitCleanCheck() {
 
 // runArchiveJob runs the service of one of the packaged timers.
 func (h *host) runArchiveJob(name string) {
-	must(h.site.t, os.MkdirAll(h.localize("/var/lib/tidemark-archive"), 0o700)) // the unit's StateDirectory
+	must.NoError(h.site.t, os.MkdirAll(h.localize("/var/lib/tidemark-archive"), 0o700)) // the unit's StateDirectory
 	command := "tidemark " + strings.Join(h.unitArgs(name), " ")
 	await.NoError(h.site.t, timeout, name, func() error { return h.expect(command, nil) })
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"tidemark/internal/operator/cli"
+	"tidemark/test/fixture/must"
 )
 
 // captures returns the distinct values of the pattern's first group.
@@ -92,7 +93,7 @@ func TestHTTPReferenceIsCurrent(t *testing.T) {
 	var api struct {
 		Paths map[string]map[string]struct{ Summary string }
 	}
-	must(t, json.Unmarshal([]byte(read(t, "internal/operator/console/openapi.json")), &api))
+	must.NoError(t, json.Unmarshal([]byte(read(t, "internal/operator/console/openapi.json")), &api))
 	const page, update = "docs/http-api.md", "TIDEMARK_UPDATE_DOCS=1 go test ./test/manual -run HTTPReference"
 	want := "# HTTP routes\n\nGenerated from the [OpenAPI document](../internal/operator/console/openapi.json) by `" + update + "`; do not edit.\n" +
 		"[CLI and HTTP API](interfaces.md#http-api) covers tokens and retries.\n\n| Method | Route | Purpose |\n|---|---|---|\n"
@@ -106,7 +107,7 @@ func TestHTTPReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	if os.Getenv("TIDEMARK_UPDATE_DOCS") != "" {
-		must(t, os.WriteFile(path.Join(root, page), []byte(want), 0o644))
+		must.NoError(t, os.WriteFile(path.Join(root, page), []byte(want), 0o644))
 	}
 	if read(t, page) != want {
 		t.Errorf("%s is out of date: run %s", page, update)

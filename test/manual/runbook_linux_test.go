@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/tier"
+	"tidemark/test/fixture/must"
 )
 
 const timeout = time.Minute
@@ -54,7 +55,7 @@ var readOnly = regexp.MustCompile(`^tidemark (events|\w+ (status|list|describe|g
 func (h *host) run(s *step) {
 	t := h.site.t
 	for name, text := range h.site.configs {
-		must(t, os.WriteFile(h.localize(name), []byte(h.localize(text)), 0o600))
+		must.NoError(t, os.WriteFile(h.localize(name), []byte(h.localize(text)), 0o600))
 	}
 	command := h.localize(s.command)
 	switch words := strings.Fields(command); {
@@ -92,7 +93,7 @@ func (h *host) run(s *step) {
 	case readOnly.MatchString(command):
 		await.NoError(t, timeout, s.command, func() error { return h.expect(command, s.text) })
 	default:
-		must(t, h.expect(command, s.text))
+		must.NoError(t, h.expect(command, s.text))
 	}
 }
 
@@ -100,7 +101,7 @@ func (h *host) run(s *step) {
 func (h *host) unitArgs(service string) []string {
 	setting := func(file, key string) string {
 		text, err := os.ReadFile(file)
-		must(h.site.t, err)
+		must.NoError(h.site.t, err)
 		_, rest, _ := strings.Cut("\n"+string(text), "\n"+key+"=")
 		value, _, _ := strings.Cut(rest, "\n")
 		return value

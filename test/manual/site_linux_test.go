@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -46,8 +47,8 @@ func newSite(t *testing.T) *site {
 		configs: map[string]string{"/etc/tidemark/admin.token": rand.Text(), "/etc/tidemark/read.token": rand.Text()},
 	}
 	self, err := os.Executable()
-	must(t, err)
-	must(t, os.Symlink(self, s.bin))
+	must.NoError(t, err)
+	must.NoError(t, os.Symlink(self, s.bin))
 	return s
 }
 
@@ -66,7 +67,7 @@ func (s *site) host(name string) *host {
 		"PATH=" + filepath.Dir(s.bin) + ":" + os.Getenv("PATH"),
 		"TIDEMARK_API=http://" + h.address("9644"), "TIDEMARK_BOOTSTRAP=" + h.address("9092"),
 	}
-	must(s.t, os.MkdirAll(h.localize("/etc/tidemark"), 0o700))
+	must.NoError(s.t, os.MkdirAll(h.localize("/etc/tidemark"), 0o700))
 	for _, name := range []string{"ca.pem", "source-ca.pem"} {
 		writePEM(s.t, h.localize("/etc/tidemark/"+name), tls.Certificate{Certificate: s.ca.Certificate})
 	}
@@ -152,7 +153,7 @@ func (h *host) serve(args []string) {
 
 func (h *host) start() {
 	h.node.MustStart()
-	must(h.site.t, h.node.AwaitLog("HTTP API is up", "waiting to join or found"))
+	must.NoError(h.site.t, h.node.AwaitLog("HTTP API is up", "waiting to join or found"))
 	if h.node.Args[0] == "standby" { // it creates its mirror after opening the API
 		h.run(&step{command: "tidemark mirror status standby"})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/streams"
 )
@@ -50,7 +51,7 @@ func (s *Site) AwaitOutput(bootstrap string) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer cl.Close()
 	for cl.PollFetches(ctx).NumRecords() == 0 {
-		s.must(ctx.Err())
+		must.NoError(s.t, ctx.Err())
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
@@ -42,7 +43,7 @@ func TestSize(t *testing.T) {
 	for _, size := range sizes {
 		t.Run(size, func(t *testing.T) {
 			mib, err := strconv.Atoi(size)
-			authtest.Check(t, err)
+			must.NoError(t, err)
 			settings := map[string]string{"http.pprof.enable": "true", "http.token.file": authtest.File(t, token)}
 			r := &sizeRun{t: t, Site: production.Start(t, production.Profile{SizeMiB: mib, StandbySettings: settings})}
 			r.prepare()
@@ -87,7 +88,7 @@ func (r *sizeRun) prepare() {
 
 func (r *sizeRun) isSynced() bool {
 	st, err := r.Status()
-	authtest.Check(r.t, err)
+	must.NoError(r.t, err)
 	points, _ := os.ReadFile(filepath.Join(r.Nodes[0].Dir, "recovery-point-offset-checkpoint")) // it may not exist yet
 	for _, p := range st.Partitions {
 		if p.Topic == production.Bulk && !strings.Contains(string(points), fmt.Sprintln(p.Topic, p.Partition, p.End)) {
@@ -147,7 +148,7 @@ func (r *sizeRun) writeTen(bootstrap, topic string) {
 	cl := r.Client(bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic(topic))
 	defer cl.Close()
 	for range 10 {
-		authtest.Check(r.t, cl.ProduceSync(r.t.Context(), kgo.StringRecord("late")).FirstErr())
+		must.NoError(r.t, cl.ProduceSync(r.t.Context(), kgo.StringRecord("late")).FirstErr())
 	}
 }
 
@@ -178,15 +179,15 @@ func (r *sizeRun) measure(step string, do func()) {
 func (r *sizeRun) collect() (heap float64) {
 	url := "http://" + r.Nodes[0].HTTP + "/api/v1/pprof/heap?gc=1&debug=1"
 	request, err := http.NewRequestWithContext(r.t.Context(), http.MethodGet, url, nil)
-	authtest.Check(r.t, err)
+	must.NoError(r.t, err)
 	request.Header.Set("Authorization", "Bearer "+token)
 	response, err := http.DefaultClient.Do(request)
-	authtest.Check(r.t, err)
+	must.NoError(r.t, err)
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	authtest.Check(r.t, err)
+	must.NoError(r.t, err)
 	_, rest, _ := strings.Cut(string(text), "# HeapAlloc = ")
 	_, err = fmt.Sscan(rest, &heap)
-	authtest.Check(r.t, err)
+	must.NoError(r.t, err)
 	return heap / (1 << 20)
 }

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/must"
 )
 
 // The topics of Profile.Age and Profile.SizeMiB.
@@ -136,7 +137,7 @@ func (s *Site) writeBulk() {
 
 func (s *Site) leaveKeptCopy() {
 	_, err := s.admin.DeleteTopic(s.t.Context(), Deleted)
-	s.must(err)
+	must.NoError(s.t, err)
 	s.await("the standby keeps its copy of "+Deleted, func() error {
 		st, err := s.Status()
 		if slices.ContainsFunc(st.Partitions, func(p status.PartitionStatus) bool { return p.Topic == Deleted && !p.Kept }) {

@@ -42,7 +42,7 @@ func (s *Site) RestartKafka() {
 // one, and takes over the standby and the applications.
 func (s *Site) ReplaceKafka(platform *Platform) *Site {
 	s.t.Helper()
-	next := &Site{Profile: s.Profile, Nodes: s.Nodes, t: s.t, ca: s.ca, declared: s.declared,
+	next := &Site{Profile: s.Profile, Nodes: s.Nodes, t: s.t, standby: s.standby, ca: s.ca, declared: s.declared,
 		stopFeeds: s.stopFeeds, killStreams: s.killStreams}
 	next.Platform = platform
 	next.startKafka()

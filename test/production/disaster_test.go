@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
@@ -52,7 +52,7 @@ func TestBothSitesCrash(t *testing.T) {
 // processed counts the input records that Streams has committed.
 func processed(t *testing.T, s *production.Site, bootstrap string) (sum int64) {
 	offsets, err := kadm.NewClient(s.Client(bootstrap)).FetchOffsets(t.Context(), production.Streams.ID)
-	authtest.Check(t, errors.Join(err, offsets.Error()))
+	must.NoError(t, errors.Join(err, offsets.Error()))
 	for _, o := range offsets[production.Streams.Input] {
 		sum += max(o.At, 0)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/must"
 )
 
 const defaultSegmentBytes = 1 << 30
@@ -45,7 +46,7 @@ func (s *Site) writeLogs(topic string, partitions int32, fill func(partition int
 // add appends a batch that was built from offset 0.
 func (w *logWriter) add(b *batch.Builder) {
 	raw, err := b.Build()
-	w.site.must(err)
+	must.NoError(w.site.t, err)
 	w.addRaw(raw)
 }
 
@@ -56,9 +57,9 @@ func (w *logWriter) addRaw(raw []byte) {
 	}
 	for len(w.files) < s.brokers() {
 		dir := filepath.Join(s.Kafka.Node(len(w.files)+1).DataDir(), w.name)
-		s.must(os.MkdirAll(dir, 0o755))
+		must.NoError(s.t, os.MkdirAll(dir, 0o755))
 		f, err := os.Create(filepath.Join(dir, fmt.Sprintf("%020d.log", w.next)))
-		s.must(err)
+		must.NoError(s.t, err)
 		w.files = append(w.files, f)
 	}
 	batch.Stamp(raw, w.next, 0)
@@ -67,13 +68,13 @@ func (w *logWriter) addRaw(raw []byte) {
 		_, writeErr := f.Write(raw)
 		err = errors.Join(err, writeErr)
 	}
-	s.must(err)
+	must.NoError(s.t, err)
 	w.next, w.size = header.NextOffset(), w.size+len(raw)
 }
 
 func (w *logWriter) roll() {
 	for _, f := range w.files {
-		w.site.must(f.Close())
+		must.NoError(w.site.t, f.Close())
 	}
 	w.files, w.size = nil, 0
 }
@@ -102,7 +103,7 @@ func (s *Site) CreateTopic(topic string, partitions int32, configs map[string]*s
 			return err
 		}
 		if !errors.Is(err, kerr.TopicAlreadyExists) { // the client repeats a request that times out
-			s.must(err)
+			must.NoError(s.t, err)
 		}
 		return nil
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 )
 
 // declaredTopic is a topic that the test has created, as opposed to an application.
@@ -37,7 +37,7 @@ func (s *Site) startPlatform() {
 		if p.OwnGroup != "" {
 			options = append(options, kgo.ConsumerGroup(p.OwnGroup))
 		}
-		client := cluster.Client(s.t, s.Kafka.AdminBootstrap(), options...)
+		client := kclient.New(s.t, s.Kafka.AdminBootstrap(), options...)
 		s.repeat(time.Second, func(ctx context.Context) {
 			client.TryProduce(s.t.Context(), &kgo.Record{Topic: p.OwnTopic, Value: []byte("alive")}, nil)
 			client.PollFetches(ctx)

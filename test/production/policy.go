@@ -12,10 +12,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/test/fixture/relay"
 )
 
 // emulate responds to a request as the platform would.
-func (s *Site) emulate(request kmsg.Request, send exchange) (kmsg.Response, error) {
+func (s *Site) emulate(request kmsg.Request, send relay.Exchange) (kmsg.Response, error) {
 	switch in := request.(type) {
 	case *kmsg.CreateTopicsRequest:
 		return s.createTopics(in, send)
@@ -52,7 +54,7 @@ func hideInternalTopics(in *kmsg.MetadataRequest, out *kmsg.MetadataResponse) {
 	}
 }
 
-func (s *Site) createTopics(in *kmsg.CreateTopicsRequest, send exchange) (kmsg.Response, error) {
+func (s *Site) createTopics(in *kmsg.CreateTopicsRequest, send relay.Exchange) (kmsg.Response, error) {
 	var allowed []kmsg.CreateTopicsRequestTopic
 	var rejected []kmsg.CreateTopicsResponseTopic
 	for _, t := range in.Topics {
@@ -82,7 +84,7 @@ func (s *Site) createTopics(in *kmsg.CreateTopicsRequest, send exchange) (kmsg.R
 	return response, err
 }
 
-func (s *Site) alterConfigs(in *kmsg.IncrementalAlterConfigsRequest, send exchange) (kmsg.Response, error) {
+func (s *Site) alterConfigs(in *kmsg.IncrementalAlterConfigsRequest, send relay.Exchange) (kmsg.Response, error) {
 	var allowed []kmsg.IncrementalAlterConfigsRequestResource
 	var rejected []kmsg.IncrementalAlterConfigsResponseResource
 	for _, r := range in.Resources {

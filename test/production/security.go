@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -100,9 +101,9 @@ func (s *Site) grant() {
 	}
 	for _, acls := range all {
 		results, err := s.admin.CreateACLs(s.t.Context(), acls)
-		s.must(err)
+		must.NoError(s.t, err)
 		for _, r := range results {
-			s.must(r.Err)
+			must.NoError(s.t, r.Err)
 		}
 	}
 }

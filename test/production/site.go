@@ -23,12 +23,14 @@ import (
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/site"
 	"tidemark/test/fixture/streams"
 )
 
 // Mirror is the name of the standby's mirror.
-const Mirror = "standby"
+const Mirror = site.Mirror
 
 const (
 	// timeout allows for the first copy of 20 GiB on a busy machine.
@@ -47,9 +49,10 @@ type Site struct {
 	// Nodes are the standby's. Their commands run as Admin.
 	Nodes []*process.Node
 
-	t     testing.TB
-	admin *kadm.Client       // at Kafka
-	ca    *authtest.Identity // nil without Shape
+	t       testing.TB
+	standby *site.Tidemark
+	admin   *kadm.Client       // at Kafka
+	ca      *authtest.Identity // nil without Shape
 	// stopFeeds and killStreams end the applications that were started last.
 	stopFeeds   []func()
 	killStreams func()
@@ -126,12 +129,13 @@ func (s *Site) startKafka() {
 	}
 	maps.Copy(o.Props, s.KafkaSettings)
 	s.Kafka = cluster.Start(s.t, o)
-	s.admin = kadm.NewClient(cluster.Client(s.t, s.Kafka.AdminBootstrap()))
+	s.admin = kclient.Admin(s.t, s.Kafka.AdminBootstrap())
 }
 
 func (s *Site) startStandby() {
-	for id := 1; id <= s.brokers(); id++ {
-		n := process.NewNode(s.t, process.Binary(s.t, "production")).SetCommand("serve", "--node-id", fmt.Sprint(id))
+	s.standby = site.NewTidemark(s.t, site.TidemarkOptions{Nodes: s.brokers()})
+	s.Nodes = s.standby.Nodes
+	for _, n := range s.Nodes {
 		settings := s.commonSettings()
 		if s.Shape {
 			s.secureNode(n, settings)
@@ -143,12 +147,8 @@ func (s *Site) startStandby() {
 		if token := settings["http.token.file"]; token != "" {
 			n.Env = append(n.Env, "TIDEMARK_TOKEN_FILE="+token)
 		}
-		if id > 1 {
-			n.Args = append(n.Args, "--join", s.Nodes[0].HTTP)
-		}
-		n.StartReady()
-		s.Nodes = append(s.Nodes, n)
 	}
+	s.standby.Start()
 	if s.Shape {
 		s.addUsers()
 	}
@@ -174,7 +174,7 @@ func (s *Site) Run(args ...string) string {
 
 // Client returns a client of App at either cluster.
 func (s *Site) Client(bootstrap string, opts ...kgo.Opt) *kgo.Client {
-	return cluster.Client(s.t, bootstrap, append(s.ClientOptions(App), opts...)...)
+	return kclient.New(s.t, bootstrap, append(s.ClientOptions(App), opts...)...)
 }
 
 // Status returns the mirror's status.
@@ -248,12 +248,7 @@ func (s *Site) KillAll() {
 // StartNodes starts the standby's stopped nodes together, and waits until all are ready.
 func (s *Site) StartNodes() {
 	s.t.Helper()
-	for _, n := range s.Nodes {
-		n.MustStart()
-	}
-	for _, n := range s.Nodes {
-		n.AwaitReady()
-	}
+	s.standby.Restart()
 }
 
 // ends returns the end offsets of topics, or of all but the internal ones.
@@ -269,11 +264,4 @@ func (s *Site) ends(admin *kadm.Client, topics ...string) (ends kadm.ListedOffse
 func (s *Site) await(what string, condition func() error) {
 	s.t.Helper()
 	await.NoErrorEvery(s.t, time.Second, timeout, what, condition)
-}
-
-func (s *Site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
 )
@@ -34,11 +34,11 @@ func TestReturnWithOlderAPIs(t *testing.T) {
 
 	o.mustRun("tidemark topic create trimmed")
 	here := s.Client(s.Standby())
-	authtest.Check(t, here.ProduceSync(ctx, &kgo.Record{Topic: "trimmed"}, &kgo.Record{Topic: "trimmed"}).FirstErr())
+	must.NoError(t, here.ProduceSync(ctx, &kgo.Record{Topic: "trimmed"}, &kgo.Record{Topic: "trimmed"}).FirstErr())
 	var start kadm.Offsets
 	start.AddOffset("trimmed", 0, 1, -1)
 	deleted, err := kadm.NewClient(here).DeleteRecords(ctx, start)
-	authtest.Check(t, errors.Join(err, deleted.Error()))
+	must.NoError(t, errors.Join(err, deleted.Error()))
 	if code, output := o.run("tidemark mirror return standby --dry-run"); code != 1 ||
 		!strings.Contains(output, "DeleteRecords") {
 		t.Error("the preview accepts a plan that needs DeleteRecords")
@@ -46,21 +46,21 @@ func TestReturnWithOlderAPIs(t *testing.T) {
 
 	// Both ids look like Flink's, but only the sink's transaction is the first of its producer.
 	begin := func(producer *kgo.Client) {
-		authtest.Check(t, producer.BeginTransaction())
-		authtest.Check(t, producer.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).FirstErr())
+		must.NoError(t, producer.BeginTransaction())
+		must.NoError(t, producer.ProduceSync(ctx, &kgo.Record{Topic: "orders"}).FirstErr())
 	}
 	long := kgo.TransactionTimeout(10 * time.Minute)
 	sink := s.Client(s.Standby(), kgo.TransactionalID("sink-0-1"), long)
 	ordinary := s.Client(s.Standby(), kgo.TransactionalID("tx-orders-0-1"), long)
 	begin(ordinary)
-	authtest.Check(t, ordinary.EndTransaction(ctx, kgo.TryCommit))
+	must.NoError(t, ordinary.EndTransaction(ctx, kgo.TryCommit))
 	begin(sink)
 	o.carryOut("tidemark mirror return standby --topic orders", func() {
 		await.True(t, "the return waits for the sink", func() bool {
 			return strings.Contains(s.Run("mirror", "return", "standby", "--status", "-o", "json"), "of sink-0-1 are not aborted")
 		})
 		begin(ordinary) // nothing is fenced yet
-		authtest.Check(t, sink.EndTransaction(ctx, kgo.TryCommit))
+		must.NoError(t, sink.EndTransaction(ctx, kgo.TryCommit))
 	})
 	if got := len(streams.CommittedRecords(ctx, t, s.Kafka.Bootstrap(), "orders")); got != 2 {
 		t.Errorf("Kafka has %d committed records, want 2", got)

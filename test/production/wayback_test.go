@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/tier"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 	"tidemark/test/production"
 )
@@ -116,7 +116,7 @@ func unreadByIdleGroups(t *testing.T, s *production.Site, bootstrap string) []in
 	for i := range unread {
 		group, _ := production.IdleGroup(i)
 		offsets, err := admin.FetchOffsets(t.Context(), group)
-		authtest.Check(t, err)
+		must.NoError(t, err)
 		for _, r := range records {
 			if o, committed := offsets.Lookup(r.Topic, r.Partition); committed && r.Offset >= o.At {
 				unread[i]++
@@ -132,7 +132,7 @@ func declaredSettings(t *testing.T, s *production.Site) map[string]string {
 		production.Events, production.Changelog, production.Bulk, production.Streams.Input, production.Streams.Output,
 	} {
 		settings, err := s.TopicSettings(topic)
-		authtest.Check(t, err)
+		must.NoError(t, err)
 		all[topic] = fmt.Sprint(settings)
 	}
 	return all

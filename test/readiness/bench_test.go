@@ -11,9 +11,9 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/readiness"
-	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -23,15 +23,15 @@ func BenchmarkBackgroundEvaluation(b *testing.B) {
 	const topics, partitions = 500, 100
 	source := harness.StartBroker(b)
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(source.Addr))
-	authtest.Check(b, err)
+	must.NoError(b, err)
 	defer admin.Close()
 	for i := range topics {
 		_, err := admin.CreateTopic(b.Context(), partitions, 1, nil, fmt.Sprint("t", i))
-		authtest.Check(b, err)
+		must.NoError(b, err)
 	}
 	m := harness.StartBroker(b).Mirrors()
-	authtest.Check(b, m.Create(b.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: []string{source.Addr}}))
-	authtest.Check(b, m.Start(b.Context(), "m"))
+	must.NoError(b, m.Create(b.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: []string{source.Addr}}))
+	must.NoError(b, m.Start(b.Context(), "m"))
 	await.NoErrorEvery(b, 10*time.Second, 20*time.Minute, "the first copy", func() error {
 		st, err := m.StatusEverywhere(b.Context(), "m")
 		if why, blocked := st.Verdict.Blocker(); blocked || len(st.Partitions) < topics*partitions {
@@ -43,7 +43,7 @@ func BenchmarkBackgroundEvaluation(b *testing.B) {
 	for b.Loop() {
 		m.Restores().Notes(b.Context(), "m")
 		_, err := m.StatusEverywhere(b.Context(), "m")
-		authtest.Check(b, err)
+		must.NoError(b, err)
 	}
 	round := (process.CPUSeconds(b, os.Getpid()) - before) / float64(b.N)
 	b.ReportMetric(round, "CPU-s/round")

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // fault is one way to break a standby while the application keeps working at the source.
@@ -142,8 +143,8 @@ var faults = []fault{
 	unreadable("__consumer_offsets", verdict.ExactlyOnce),
 	unreadable("__transaction_state", verdict.Producers),
 	{name: "paused", area: verdict.Data, fix: "mirror status",
-		cause: func(s *site) { s.must(s.standby.Mirrors().Pause(s.t.Context(), "m")) },
-		cure:  func(s *site) { s.must(s.standby.Mirrors().Resume(s.t.Context(), "m")) }},
+		cause: func(s *site) { must.NoError(s.t, s.standby.Mirrors().Pause(s.t.Context(), "m")) },
+		cure:  func(s *site) { must.NoError(s.t, s.standby.Mirrors().Resume(s.t.Context(), "m")) }},
 	wrongHook("the hook fails", "status m 0", "exit 1"),
 	wrongHook("the hook hangs", "status m 0", "sleep 60"),
 	wrongHook("the addresses lead to the standby", "tidemark mirror route", "echo standby"),
@@ -153,7 +154,7 @@ var faults = []fault{
 func startBroken(t *testing.T, f fault) *site {
 	s := startSite(t)
 	f.cause(s)
-	s.must(s.runApplication(s.source, "last", "last", harness.Patience))
+	must.NoError(s.t, s.runApplication(s.source, "last", "last", harness.Patience))
 	s.awaitFinding(verdict.Fail, f.area, f.fix)
 	s.requireAlert(`alertname="TidemarkNotReady",item="`+string(f.area)+`"`, true)
 	return s
@@ -162,7 +163,7 @@ func startBroken(t *testing.T, f fault) *site {
 func (s *site) failOver() {
 	s.source.Stop(s.t)
 	_, err := s.standby.Mirrors().Failover(s.t.Context(), "m", nil)
-	s.must(err)
+	must.NoError(s.t, err)
 }
 
 func TestEachFaultIsReportedAndItsFixCuresIt(t *testing.T) {
@@ -177,7 +178,7 @@ func TestEachFaultIsReportedAndItsFixCuresIt(t *testing.T) {
 			f.cure(s)
 			s.awaitNoFinding()
 			s.failOver()
-			s.must(s.runApplication(s.standby, "after", "last", harness.Patience))
+			must.NoError(s.t, s.runApplication(s.standby, "after", "last", harness.Patience))
 		})
 		if f.indirect || !all {
 			continue

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // Each event must end without a finding or an alert, and without an operator. The rules wait longer than this test does.
@@ -30,22 +31,22 @@ func TestRoutineEventsAreSilent(t *testing.T) {
 		},
 		func() {
 			_, err := s.source.admin().CreatePartitions(t.Context(), 2, "new-0")
-			s.must(err)
+			must.NoError(s.t, err)
 			_, err = s.source.admin().AlterTopicConfigs(t.Context(),
 				[]kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "new-1")
-			s.must(err)
+			must.NoError(s.t, err)
 		},
 		func() { s.source.restart() },
 		func() { s.standby.restart() },
 	} {
 		event()
-		s.must(s.runApplication(s.source, "more", "more", harness.Patience))
+		must.NoError(s.t, s.runApplication(s.source, "more", "more", harness.Patience))
 		s.awaitNoFinding()
 		s.requireAlert("", false)
 	}
 	// A deletion may be a mistake, so it is announced, but the standby stays ready.
 	_, err := s.source.admin().DeleteTopic(t.Context(), "new-2")
-	s.must(err)
+	must.NoError(s.t, err)
 	s.awaitFinding(verdict.Warn, verdict.Topics, "drop-kept")
 	s.setMirror("mirror.check.accept", "one-replica,disk,topics")
 	s.awaitNoFinding()

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func (s *site) await(what string, f func() error) {
@@ -22,7 +23,7 @@ func (s *site) await(what string, f func() error) {
 
 func (s *site) check() verdict.Check {
 	check, err := s.standby.Mirrors().Check(s.t.Context(), "m")
-	s.must(err)
+	must.NoError(s.t, err)
 	return check
 }
 
@@ -51,7 +52,7 @@ func (s *site) awaitFinding(level verdict.Level, area verdict.Area, fix string) 
 	s.await("the finding", func() error {
 		items := s.check().Items
 		st, err := s.standby.Mirrors().StatusEverywhere(s.t.Context(), "m")
-		s.must(err)
+		must.NoError(s.t, err)
 		i, metric := slices.IndexFunc(items, matches), s.itemMetric(area)
 		if i < 0 || !slices.ContainsFunc(st.Readiness, matches) || metric != level.Severity() {
 			return fmt.Errorf("the metric is %d, and the check has %+v", metric, findings(items))
@@ -68,7 +69,7 @@ func (s *site) awaitFinding(level verdict.Level, area verdict.Area, fix string) 
 // gauges scrapes the standby.
 func (s *site) gauges() map[string]float64 {
 	families, err := s.standby.Metrics().Gatherer().Gather()
-	s.must(err)
+	must.NoError(s.t, err)
 	series := map[string]float64{`up{job="tidemark"}`: 1}
 	for _, f := range families {
 		for _, m := range f.Metric {
@@ -96,7 +97,7 @@ func (s *site) requireAlert(selector string, started bool) {
 		return
 	}
 	rules, err := filepath.Abs("../../deploy/prometheus/alerts.yml")
-	s.must(err)
+	must.NoError(s.t, err)
 	text := fmt.Sprintf("rule_files: [%q]\ntests:\n- interval: 1m\n  input_series:\n", rules)
 	for series, value := range s.gauges() {
 		if strings.Contains(series, "_timestamp_seconds") && value > 0 {

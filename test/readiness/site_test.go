@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -24,6 +23,8 @@ import (
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 const year = 365 * 24 * time.Hour
@@ -47,11 +48,6 @@ type site struct {
 	options            []kgo.Opt
 }
 
-func (s *site) must(errs ...error) {
-	s.t.Helper()
-	authtest.Check(s.t, errors.Join(errs...))
-}
-
 func newCA(t *testing.T, validity time.Duration) *authtest.Identity {
 	return authtest.NewCAWith(t, func(c *x509.Certificate) { c.NotAfter = time.Now().Add(validity) })
 }
@@ -67,7 +63,7 @@ func startSite(t *testing.T) *site {
 	hook := filepath.Join(t.TempDir(), "hook")
 	s.hookFault = hook + ".sh"
 	// A file that this process has open for writing could not be run.
-	s.must(exec.Command("install", "-m755", authtest.File(t, "#!/bin/sh\n. \"$0.sh\"\n"), hook).Run())
+	must.NoError(s.t, exec.Command("install", "-m755", authtest.File(t, "#!/bin/sh\n. \"$0.sh\"\n"), hook).Run())
 	s.setHook("true")
 	s.source = s.startNode(nil)
 	address := ports.Address(t)
@@ -83,17 +79,19 @@ func startSite(t *testing.T) *site {
 	s.source.addACLs(allow("mirror").Topics("*").Operations(kadm.OpRead, kadm.OpDescribeConfigs))
 	s.source.addACLs(allow("mirror").Groups(s.group).Clusters().Operations(kadm.OpDescribe, kadm.OpDescribeConfigs))
 	s.source.addACLs(allow("mirror").TransactionalIDs("*").Operations(kadm.OpDescribe))
-	s.must(s.runApplication(s.source, "first", "first", harness.Patience))
+	must.NoError(s.t, s.runApplication(s.source, "first", "first", harness.Patience))
 	m := s.standby.Mirrors()
-	s.must(m.Create(t.Context(), mirrorconfig.Spec{
+	must.NoError(s.t, m.Create(t.Context(), mirrorconfig.Spec{
 		Name: "m", Bootstrap: []string{s.source.Addr}, ClientConfig: s.mirrorProperties("secret"),
 	}))
-	s.must(m.Start(t.Context(), "m"))
+	must.NoError(s.t, m.Start(t.Context(), "m"))
 	s.awaitNoFinding()
 	return s
 }
 
-func (s *site) setHook(script string) { s.must(os.WriteFile(s.hookFault, []byte(script), 0o600)) }
+func (s *site) setHook(script string) {
+	must.NoError(s.t, os.WriteFile(s.hookFault, []byte(script), 0o600))
+}
 
 func (s *site) mirrorProperties(password string) map[string]string {
 	return map[string]string{"security.protocol": "SASL_SSL", "sasl.mechanism": "SCRAM-SHA-256",
@@ -103,7 +101,7 @@ func (s *site) mirrorProperties(password string) map[string]string {
 
 func (s *site) alter(a mirror.Alteration) {
 	_, err := s.standby.Mirrors().Alter(s.t.Context(), "m", a)
-	s.must(err)
+	must.NoError(s.t, err)
 }
 
 func (s *site) setMirror(key, value string) {
@@ -145,7 +143,7 @@ func (n *node) restart(changes ...string) {
 }
 
 func (n *node) install(id *authtest.Identity) {
-	n.site.must(os.Rename(authtest.File(n.site.t, id.KeyPEM()+id.CertPEM()), n.keys))
+	must.NoError(n.site.t, os.Rename(authtest.File(n.site.t, id.KeyPEM()+id.CertPEM()), n.keys))
 }
 
 func (n *node) renew() { n.install(n.site.ca.Issue("node", year, "127.0.0.1")) }
@@ -153,9 +151,10 @@ func (n *node) renew() { n.install(n.site.ca.Issue("node", year, "127.0.0.1")) }
 func (n *node) connect(options ...kgo.Opt) *kgo.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(n.site.ca.CertPEM()))
-	cl, err := kgo.NewClient(append(options, kgo.SeedBrokers(n.Addr), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}),
+	cl, err := kclient.Open(n.Addr, append(options, kgo.DialTLSConfig(&tls.Config{RootCAs: roots}),
+		kgo.UnknownTopicRetries(4), // franz-go's default, so that a missing topic fails the application
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))...)
-	n.site.must(err)
+	must.NoError(n.site.t, err)
 	return cl
 }
 
@@ -167,19 +166,19 @@ func (n *node) admin() *kadm.Client {
 
 func (n *node) createTopic(name string) {
 	_, err := n.admin().CreateTopic(n.site.t.Context(), 1, 1, nil, name)
-	n.site.must(err)
+	must.NoError(n.site.t, err)
 }
 
 func (n *node) setPassword(user, password string) {
 	set := []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}}
 	results, err := n.admin().AlterUserSCRAMs(n.site.t.Context(), nil, set)
-	n.site.must(err, results.Error())
+	must.NoError(n.site.t, err, results.Error())
 }
 
 func (n *node) removeUser(user string) {
 	results, err := n.admin().AlterUserSCRAMs(n.site.t.Context(),
 		[]kadm.DeleteSCRAM{{User: user, Mechanism: kadm.ScramSha256}}, nil)
-	n.site.must(err, results.Error())
+	must.NoError(n.site.t, err, results.Error())
 }
 
 func allow(user string) *kadm.ACLBuilder {
@@ -192,15 +191,15 @@ func deny(user string) *kadm.ACLBuilder {
 
 func (n *node) addACLs(b *kadm.ACLBuilder) {
 	results, err := n.admin().CreateACLs(n.site.t.Context(), b)
-	n.site.must(err)
+	must.NoError(n.site.t, err)
 	for _, r := range results {
-		n.site.must(r.Err)
+		must.NoError(n.site.t, r.Err)
 	}
 }
 
 func (n *node) removeACLs(b *kadm.ACLBuilder) {
 	_, err := n.admin().DeleteACLs(n.site.t.Context(), b)
-	n.site.must(err)
+	must.NoError(n.site.t, err)
 }
 
 // runApplication writes one value in a transaction, and reads in its group until it finds the wanted one.

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // mode is one kind of operation. Each starts from a mirrored topic "t" with the log " 1=b 2=c",
@@ -95,7 +96,7 @@ var modes = []mode{
 // failOver promotes the standby, where a transaction is then written and read.
 func (r *run) failOver() {
 	_, err := r.node.Mirrors().Failover(r.ctx, mirror, nil)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.transact(r.node.Addr, "d")
 	r.commit(r.node.Admin(r.t), "g", 6)
 }
@@ -121,18 +122,18 @@ func prepareCarry(r *run) operation {
 	setQuota := func(admin *kadm.Client, value float64) {
 		results, err := admin.AlterClientQuotas(r.ctx, []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &r.name}},
 			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: value}}}})
-		r.must(err)
-		r.must(results[0].Err)
+		must.NoError(r.t, err)
+		must.NoError(r.t, results[0].Err)
 	}
 	reader := r.acls().Allow("User:reader").AllowHosts("*").Operations(kadm.OpRead)
 	_, err := r.admin.CreateACLs(r.ctx, reader)
-	r.must(err)
+	must.NoError(r.t, err)
 	setQuota(r.admin, 1024)
 	r.awaitACL("acl ALLOW User:reader READ")
 	r.failOver()
 	setQuota(r.node.Admin(r.t), 2048)
 	_, err = r.admin.DeleteACLs(r.ctx, reader)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.await("Kafka has lost the ACL", func() error {
 		if got := r.read(); got["acl ALLOW User:reader READ"] != "" {
 			return fmt.Errorf("%q", got)
@@ -153,8 +154,8 @@ func prepareRebuild(r *run) operation {
 	r.write("tail")
 	r.commit(r.admin, "other", 2)
 	results, err := r.node.Admin(r.t).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: "segment.jitter.ms"}}, r.topic)
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 	r.saved = "tail"
 	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true})
 }
@@ -208,13 +209,13 @@ func prepareFinish(r *run) operation {
 func prepareACLs(r *run) operation {
 	reader := r.acls().Allow("User:reader").AllowHosts("*").Operations(kadm.OpRead)
 	_, err := r.admin.CreateACLs(r.ctx, reader)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.awaitACL("acl ALLOW User:reader READ")
 	at := r.moment()
 	_, err = r.admin.DeleteACLs(r.ctx, reader)
-	r.must(err)
+	must.NoError(r.t, err)
 	_, err = r.admin.CreateACLs(r.ctx, r.acls().Deny("User:writer").DenyHosts("*").Operations(kadm.OpWrite))
-	r.must(err)
+	must.NoError(r.t, err)
 	r.awaitACL("acl DENY User:writer WRITE")
 	return r.restoring(status.SourceRestoreRequest{At: at, ACLs: true})
 }

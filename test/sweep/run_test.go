@@ -21,6 +21,8 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -64,19 +66,14 @@ func newRun(t *testing.T, s site, via *relay.Relay, name string, in *injector) *
 	via.Intercept(in.intercept)
 	r.seed()
 	r.startNode()
-	r.must(r.node.Mirrors().Create(r.ctx, mirrorconfig.Spec{Name: mirror, Bootstrap: []string{via.Addr()}, Topics: ".*" + name + ".*", Groups: ".*" + name + "g",
-		ClientConfig: map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
-			"sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin-pw";`}}))
-	r.must(r.node.Mirrors().Start(r.ctx, mirror))
+	must.NoError(r.t, r.node.Mirrors().Create(r.ctx,
+		mirrorconfig.Spec{Name: mirror, Bootstrap: []string{via.Addr()}, Topics: ".*" + name + ".*",
+			Groups: ".*" + name + "g",
+			ClientConfig: map[string]string{"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
+				"sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin-pw";`}}))
+	must.NoError(r.t, r.node.Mirrors().Start(r.ctx, mirror))
 	r.awaitStandby(4, 2)
 	return r
-}
-
-func (r *run) must(err error) {
-	r.t.Helper()
-	if err != nil {
-		r.t.Fatal(err)
-	}
 }
 
 func (r *run) await(what string, check func() error) {
@@ -127,12 +124,12 @@ func (r *run) storedStart() (at types.Millis) {
 func (r *run) seed() {
 	r.seeded = []string{r.topic}
 	_, err := r.admin.CreateTopic(r.ctx, 1, 1, map[string]*string{"retention.ms": new("86400000"), "segment.jitter.ms": new("7")}, r.topic)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.write("a")
 	r.write("b")
 	r.transact(r.bootstrap, "c")
 	deleted, err := r.admin.DeleteRecords(r.ctx, kadm.Offsets{r.topic: {0: {Topic: r.topic, At: 1}}})
-	r.must(errors.Join(err, deleted.Error()))
+	must.NoError(r.t, errors.Join(err, deleted.Error()))
 	r.commit(r.admin, "g", 2)
 	if r.in.limitsRetention {
 		r.makeCompacted()
@@ -145,7 +142,7 @@ func (r *run) seedSecond() {
 	second.topic = r.name + "u"
 	r.seeded = append(r.seeded, second.topic)
 	_, err := r.admin.CreateTopic(r.ctx, 1, 1, nil, second.topic)
-	r.must(err)
+	must.NoError(r.t, err)
 	second.write("x")
 	second.commit(r.admin, "g", 1)
 	second.awaitStandby(1, 1)
@@ -153,8 +150,8 @@ func (r *run) seedSecond() {
 
 func (r *run) makeCompacted() {
 	results, err := r.admin.AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, r.topic)
-	r.must(err)
-	r.must(results[0].Err)
+	must.NoError(r.t, err)
+	must.NoError(r.t, results[0].Err)
 	r.await("the topic is compacted", func() error {
 		if got := r.read()["t settings"]; got != "cleanup.policy=compact "+originalSettings {
 			return errors.New(got)
@@ -164,22 +161,21 @@ func (r *run) makeCompacted() {
 }
 
 func (r *run) producer(address string, options ...kgo.Opt) *kgo.Client {
-	cl, err := kgo.NewClient(append(options, kgo.SeedBrokers(address), kgo.DefaultProduceTopic(r.topic), kgo.ProducerLinger(0), kgo.MetadataMinAge(100*time.Millisecond))...)
-	r.must(err)
-	return cl
+	return kclient.New(r.t, address, append(options, kgo.DefaultProduceTopic(r.topic), kgo.ProducerLinger(0))...)
 }
 
 func (r *run) write(value string) {
 	cl := r.producer(r.bootstrap)
 	defer cl.Close()
-	r.must(cl.ProduceSync(r.ctx, kgo.KeyStringRecord(value, value)).FirstErr())
+	must.NoError(r.t, cl.ProduceSync(r.ctx, kgo.KeyStringRecord(value, value)).FirstErr())
 }
 
 func (r *run) transact(address, value string) {
 	cl := r.producer(address, kgo.TransactionalID(r.name+value))
 	defer cl.Close()
 	record := kgo.KeyStringRecord(value, value)
-	r.must(errors.Join(cl.BeginTransaction(), cl.ProduceSync(r.ctx, record).FirstErr(), cl.EndTransaction(r.ctx, kgo.TryCommit)))
+	must.NoError(r.t, errors.Join(cl.BeginTransaction(), cl.ProduceSync(r.ctx, record).FirstErr(),
+		cl.EndTransaction(r.ctx, kgo.TryCommit)))
 	r.await("the transaction has its marker", func() error {
 		stable, err := kadm.NewClient(cl).ListCommittedOffsets(r.ctx, r.topic)
 		if at := stable[r.topic][0].Offset; at <= record.Offset {
@@ -197,7 +193,7 @@ func (r *run) commit(admin *kadm.Client, group string, offset int64) {
 
 func (r *run) deleteTopic() {
 	_, err := r.admin.DeleteTopic(r.ctx, r.topic)
-	r.must(err)
+	must.NoError(r.t, err)
 	r.awaitState("the topic and its offsets are gone", state{})
 }
 
@@ -271,5 +267,5 @@ func (r *run) clean(keepTopic bool) {
 		topics = append(topics, r.topic)
 	}
 	_, topicsErr := r.admin.DeleteTopics(ctx, topics...)
-	r.must(errors.Join(err, groupsErr, topicsErr))
+	must.NoError(r.t, errors.Join(err, groupsErr, topicsErr))
 }

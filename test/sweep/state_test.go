@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/test/fixture/kclient"
 )
 
 // state is what clients see of a run's topics, groups and ACLs at Kafka. Names lack the run's prefix.
@@ -69,7 +71,8 @@ func (r *run) readTopics(s state) error {
 }
 
 func (r *run) readLog(s state, topic string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(r.bootstrap), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	cl, err := kclient.Open(r.bootstrap, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords())
 	if err != nil {
 		return err
 	}

@@ -16,12 +16,13 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -93,11 +94,7 @@ func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
 		via.Point(kafka.Node(1).Relayed[i])
 		s.relays <- via
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(kafka.AdminBootstrap()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cl.Close)
+	cl := kclient.New(t, kafka.AdminBootstrap())
 	s.site = site{kafka.AdminBootstrap(), cl, kadm.NewClient(cl)}
 	return kafka
 }
@@ -266,10 +263,10 @@ func (r *run) requireSaved(got state) {
 		return
 	}
 	entries, err := r.node.Vault().List()
-	r.must(err)
+	must.NoError(r.t, err)
 	var kept strings.Builder
 	for _, e := range entries {
-		r.must(r.node.Vault().Export(e.ID, vault.Segments, &kept))
+		must.NoError(r.t, r.node.Vault().Export(e.ID, vault.Segments, &kept))
 	}
 	if !strings.Contains(kept.String(), r.saved) {
 		r.t.Errorf("the record %q is neither at Kafka nor in the %d vault entries", r.saved, len(entries))

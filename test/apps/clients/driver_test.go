@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 const (
@@ -58,14 +59,14 @@ func startDriver(t *testing.T, library, logDir string, args ...string) *driver {
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	log, err := os.Create(filepath.Join(logDir, library+".log"))
-	must(t, err)
+	must.NoError(t, err)
 	defer log.Close()
 	cmd.Stderr = log
 	requests, err := cmd.StdinPipe()
-	must(t, err)
+	must.NoError(t, err)
 	events, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	must.NoError(t, err)
+	must.NoError(t, cmd.Start())
 	d := &driver{requests: requests}
 	var reading sync.WaitGroup
 	reading.Go(func() { d.dispatch(events) })
@@ -89,10 +90,3 @@ func (d *driver) dispatch(events io.Reader) {
 
 // request sends one line. If the driver has died, its applications stop making progress, which the test reports.
 func (d *driver) request(words ...any) { _, _ = fmt.Fprintln(d.requests, words...) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -10,6 +10,10 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
+	"tidemark/test/fixture/site"
 )
 
 // feed writes the consumers' input straight to whichever cluster is the primary.
@@ -20,9 +24,9 @@ type feed struct {
 
 // start begins with a burst, so that the log soon passes the position of a consumer that read a lost
 // tail: one that does not notice the truncation then skips. It returns a test for the new records.
-func (f *feed) start(t *testing.T, at site) (isNew func(value string) bool) {
-	cl, err := kgo.NewClient(append(at.connect(), kgo.DefaultProduceTopic(feedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
-	must(t, err)
+func (f *feed) start(t *testing.T, at site.Endpoints) (isNew func(value string) bool) {
+	cl, err := kclient.Open(at.Direct(), kgo.DefaultProduceTopic(feedTopic), kclient.Partitioned())
+	must.NoError(t, err)
 	first := int(f.next.Load())
 	write := func(n int) {
 		records := make([]*kgo.Record, n)
@@ -34,7 +38,7 @@ func (f *feed) start(t *testing.T, at site) (isNew func(value string) bool) {
 		ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 		defer cancel()
 		if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil && t.Context().Err() == nil {
-			t.Errorf("writing the feed at %s: %v", at.name, err)
+			t.Errorf("writing the feed at %s: %v", at.Name, err)
 		}
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/site"
 )
 
 // kinds lists the clients of the table.
@@ -50,7 +52,7 @@ type fleet struct {
 }
 
 // startFleet creates the topics at the source, and returns when every application works.
-func startFleet(t *testing.T, source site, bootstrap string, sec *security, logDir string) *fleet {
+func startFleet(t *testing.T, source site.Endpoints, bootstrap string, sec *security, logDir string) *fleet {
 	f := &fleet{t: t, moved: make(chan struct{})}
 	f.stopping, f.stop = context.WithCancel(t.Context())
 	t.Cleanup(f.work.Wait)
@@ -91,8 +93,8 @@ func startFleet(t *testing.T, source site, bootstrap string, sec *security, logD
 }
 
 // awaitCommits waits until each group has offsets. One without any starts at the log end after every rebalance.
-func (f *fleet) awaitCommits(at site) {
-	adm := at.admin(f.t)
+func (f *fleet) awaitCommits(at site.Endpoints) {
+	adm := kclient.Admin(f.t, at.Direct())
 	for _, a := range f.steady {
 		if a.kind == classic || a.kind == kip848 {
 			await.Within(f.t, waitLimit, a.name+" commits", func() bool {
@@ -123,8 +125,8 @@ func (f *fleet) topics() []string {
 	return topics
 }
 
-func (f *fleet) createTopics(at site) {
-	adm := at.admin(f.t)
+func (f *fleet) createTopics(at site.Endpoints) {
+	adm := kclient.Admin(f.t, at.Direct())
 	await.NoError(f.t, waitLimit, "topics are created", func() error {
 		results, err := adm.CreateTopics(f.t.Context(), partitions, brokers, nil, f.topics()...)
 		for _, r := range results {
@@ -135,7 +137,7 @@ func (f *fleet) createTopics(at site) {
 		return err
 	})
 	await.NoError(f.t, waitLimit, "topics have leaders", func() error {
-		_, err := readCommitted(f.t.Context(), at.connect(), f.topics()...)
+		_, err := readCommitted(f.t.Context(), at, f.topics()...)
 		return err
 	})
 }
@@ -170,7 +172,8 @@ func (f *fleet) mustEach(apps []*app, what string, step func(context.Context, *a
 
 // awaitWork waits until a steady application has handled new records on all partitions, or has died.
 // It returns when that was.
-func (f *fleet) awaitWork(ctx context.Context, a *app, at site, since time.Time, isNew func(string) bool) (when time.Time, ok bool) {
+func (f *fleet) awaitWork(ctx context.Context, a *app, at site.Endpoints, since time.Time,
+	isNew func(string) bool) (when time.Time, ok bool) {
 	for {
 		if when, ok = f.worked(ctx, a, at, since, isNew); ok {
 			return when, true
@@ -181,14 +184,15 @@ func (f *fleet) awaitWork(ctx context.Context, a *app, at site, since time.Time,
 	}
 }
 
-func (f *fleet) worked(ctx context.Context, a *app, at site, since time.Time, isNew func(string) bool) (time.Time, bool) {
+func (f *fleet) worked(ctx context.Context, a *app, at site.Endpoints, since time.Time,
+	isNew func(string) bool) (time.Time, bool) {
 	switch {
 	case a.consumes():
 		return a.readAgain(isNew)
 	case a.kind != streams:
 		return a.wroteAgain(since)
 	}
-	log, err := readCommitted(ctx, at.connect(), feedTopic, a.name)
+	log, err := readCommitted(ctx, at, feedTopic, a.name)
 	if err != nil {
 		return time.Time{}, false
 	}
@@ -203,16 +207,16 @@ func (f *fleet) worked(ctx context.Context, a *app, at site, since time.Time, is
 	return counted.latest()
 }
 
-func (f *fleet) mustWork(at site, since time.Time, isNew func(string) bool) {
+func (f *fleet) mustWork(at site.Endpoints, since time.Time, isNew func(string) bool) {
 	f.t.Helper()
-	f.mustEach(f.steady, "work at "+at.name, func(ctx context.Context, a *app) bool {
+	f.mustEach(f.steady, "work at "+at.Name, func(ctx context.Context, a *app) bool {
 		_, ok := f.awaitWork(ctx, a, at, since, isNew)
 		return ok
 	})
 }
 
 // writeTail has every producer write, and every consumer read, records that a paused mirror does not get.
-func (f *fleet) writeTail(source site) {
+func (f *fleet) writeTail(source site.Endpoints) {
 	f.mustEach(f.idle, "write the tail", func(ctx context.Context, a *app) bool { return a.writeOnce(ctx) })
 	for range 2 {
 		f.mustWork(source, time.Now(), f.feed.after(int(f.feed.next.Load())))
@@ -221,7 +225,7 @@ func (f *fleet) writeTail(source site) {
 
 // interrupt brings the halfway and inDoubt producers into their states. loseResponses is called
 // just before the commits, which have taken effect at all given sites when interrupt returns.
-func (f *fleet) interrupt(loseResponses func(), sites ...site) {
+func (f *fleet) interrupt(loseResponses func(), sites ...site.Endpoints) {
 	arrived, commit := make(chan struct{}, len(f.halfway)+len(f.inDoubt)), make(chan struct{})
 	waitFor := func(gate chan struct{}) func() {
 		return func() {
@@ -247,8 +251,8 @@ func (f *fleet) interrupt(loseResponses func(), sites ...site) {
 	loseResponses()
 	close(commit)
 	for _, at := range sites {
-		await.NoError(f.t, waitLimit, "the commits are at "+at.name, func() error {
-			log, err := readCommitted(f.t.Context(), at.connect(), topics...)
+		await.NoError(f.t, waitLimit, "the commits are at "+at.Name, func() error {
+			log, err := readCommitted(f.t.Context(), at, topics...)
 			for topic := range log {
 				if n := len(log.count(topic)); n < 3*partitions {
 					err = fmt.Errorf("%s has %d records", topic, n)

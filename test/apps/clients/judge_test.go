@@ -3,56 +3,38 @@
 package clients
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/site"
 )
 
 // committed holds the values that a read_committed consumer gets, by topic and partition.
 type committed map[string]*[partitions][]string
 
 // readCommitted reads topics up to their last stable offsets with a new client.
-func readCommitted(ctx context.Context, connect []kgo.Opt, topics ...string) (committed, error) {
+func readCommitted(ctx context.Context, at site.Endpoints, topics ...string) (committed, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	cl, err := kgo.NewClient(append(slices.Clone(connect), kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))...)
-	if err != nil {
-		return nil, err
-	}
-	defer cl.Close()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topics...)
-	if err = cmp.Or(err, ends.Error()); err != nil {
-		return nil, err
-	}
-	log, unread := committed{}, 0
+	records, err := kclient.Read(ctx, at.Direct(), kclient.Stable, topics)
+	log := committed{}
 	for _, topic := range topics {
 		log[topic] = new([partitions][]string)
 	}
-	ends.Each(func(end kadm.ListedOffset) { unread += int(min(end.Offset, 1)) })
-	for unread > 0 && ctx.Err() == nil {
-		for r := range cl.PollFetches(ctx).RecordsAll() {
-			end := ends[r.Topic][r.Partition].Offset
-			if r.Offset < end && !r.Attrs.IsControl() {
-				log[r.Topic][r.Partition] = append(log[r.Topic][r.Partition], string(r.Value))
-			}
-			if r.Offset == end-1 {
-				unread--
-			}
-		}
+	for _, r := range records {
+		log[r.Topic][r.Partition] = append(log[r.Topic][r.Partition], string(r.Value))
 	}
-	return log, ctx.Err()
+	return log, err
 }
 
 // shareLag counts the records of the feed that a share group has not finished. It fails unless every partition has a start offset.
-func shareLag(ctx context.Context, at site, group string) (lag int64, err error) {
-	cl, err := kgo.NewClient(at.connect()...)
+func shareLag(ctx context.Context, at site.Endpoints, group string) (lag int64, err error) {
+	cl, err := kclient.Open(at.Direct())
 	if err != nil {
 		return 0, err
 	}

@@ -8,13 +8,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"tidemark/test/fixture/site"
 )
 
 // move is one change of the primary, and what is required of it.
 type move struct {
 	// row names it in the table.
 	row string
-	to  site
+	to  site.Endpoints
 	// command makes the change.
 	command func()
 	// excused are the applications that need not continue.
@@ -118,7 +120,7 @@ func (f *fleet) check(t *testing.T, m move, r *result, began time.Time) {
 	var faults []string
 	for {
 		readAt := time.Now()
-		if log, err := readCommitted(t.Context(), m.to.connect(), f.topics()...); err != nil {
+		if log, err := readCommitted(t.Context(), m.to, f.topics()...); err != nil {
 			faults = []string{err.Error()}
 		} else {
 			faults = append(f.compare(log, m, r, began, readAt), f.unaccepted(t.Context(), m.to)...)
@@ -133,7 +135,7 @@ func (f *fleet) check(t *testing.T, m move, r *result, began time.Time) {
 }
 
 // unaccepted names the share groups of which the primary does not know that they have accepted every record.
-func (f *fleet) unaccepted(ctx context.Context, at site) (faults []string) {
+func (f *fleet) unaccepted(ctx context.Context, at site.Endpoints) (faults []string) {
 	for _, a := range f.steady {
 		if a.kind != share {
 			continue

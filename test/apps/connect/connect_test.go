@@ -15,15 +15,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
-	"tidemark/internal/testkit/ports"
-	"tidemark/test/fixture/cluster"
-	"tidemark/test/fixture/haproxy"
-	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
+	"tidemark/test/fixture/site"
 )
 
 const (
@@ -33,52 +29,25 @@ const (
 	unconfirmed = 16
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// stack is Kafka behind HAProxy, its standby, and a worker that copies a table's changes to a file.
+// stack is a site with a worker that copies a table's changes to a file.
 type stack struct {
+	*site.Site
 	t      *testing.T
 	db     *postgres
-	kafka  *cluster.Cluster
 	worker *worker
-	// source and standby are the clusters' own addresses, which do not move.
-	source, logDir string
-	node           *process.Node
+	logDir string
 }
 
 func startStack(t *testing.T) *stack {
-	s := &stack{t: t, logDir: t.ArtifactDir(), node: process.NewNode(t, process.Binary(t, "connect"))}
-	routed := ports.Address(t)
-	port, err := strconv.Atoi(strings.TrimPrefix(routed, "127.0.0.1:"))
-	must(t, err)
-	direct := ports.Free(t)
-	s.kafka = cluster.Start(t, cluster.Options{Brokers: 1, Ports: []int{direct}, Advertised: []int{port}})
-	s.source = fmt.Sprint("127.0.0.1:", s.kafka.Node(1).Internal)
-	proxy := haproxy.Start(t, "standby", []haproxy.Route{{Listen: routed, Source: []string{fmt.Sprint("127.0.0.1:", direct)}, Standby: []string{s.node.Addr}}})
-	s.worker = startWorker(t, routed, s.logDir)
+	s := &stack{Site: site.Start(t, site.Options{RouteBrokers: true}), t: t, logDir: t.ArtifactDir()}
+	s.worker = startWorker(t, s.Address, s.logDir)
 	s.db = startPostgres(t, s.logDir)
-	s.node.LogFile = filepath.Join(s.logDir, "tidemark.log")
-	s.node.SetCommand("serve").Set("mirror.route.hook="+proxy.Hook(), "mirror.route.addresses="+routed).StartReady()
 	s.worker.repeat(http.MethodPut, "/connectors/capture/config", map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
 		"database.hostname": "127.0.0.1", "database.port": s.db.port, "database.user": "test", "database.password": "unused", "database.dbname": "postgres",
 		"status.update.interval.ms": "500", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
 	})
 	return s
-}
-
-func (s *stack) mirror(operation string, args ...string) string {
-	s.t.Helper()
-	code, stdout, stderr := s.node.Command(append([]string{"mirror", operation, "standby"}, args...)...)
-	if operation != "check" && code != 0 { // the caller validates a check's output
-		s.t.Fatalf("mirror %s: exit code %d\n%s%s", operation, code, stdout, stderr)
-	}
-	return stdout + stderr
 }
 
 func (s *stack) addSink(name string) {
@@ -127,18 +96,9 @@ func (s *stack) expectTopic(address string, want []int) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitLimit)
 	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics(topic), kgo.KeepControlRecords())
-	must(s.t, err)
-	defer client.Close()
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
-	must(s.t, err)
-	var text []byte
-	for next := int64(0); next < ends[topic][0].Offset; {
-		fetches := client.PollFetches(ctx)
-		must(s.t, fetches.Err())
-		fetches.EachRecord(func(r *kgo.Record) { text, next = append(text, r.Value...), r.Offset+1 })
-	}
-	if got := rowsIn(text); !slices.Equal(got, want) {
+	records, err := kclient.Read(ctx, address, kclient.Written, []string{topic})
+	must.NoError(s.t, err)
+	if got := rowsIn([]byte(strings.Join(kclient.Values(records), "\n"))); !slices.Equal(got, want) {
 		s.t.Errorf("the topic has the rows %v, want %v", got, want)
 	}
 }
@@ -151,33 +111,39 @@ func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
 	s.addSink("sink")
 	s.awaitSink("sink", rows(1, 10))
 
-	s.mirror("create", "--source", s.source, "--exclude", "connect-offsets")
-	await.Within(t, waitLimit, "the check warns of the offsets topic", func() bool { return strings.Contains(s.mirror("check"), "Kafka Connect would lose") })
-	s.mirror("alter", "--exclude", "", "--yes")
-	await.Within(t, waitLimit, "the offsets topic is mirrored", func() bool { return strings.Contains(s.mirror("status", "-o", "wide"), "connect-offsets") })
-	s.mirror("wait")
+	s.Standby.Mirror("create", "--source", s.Kafka.Direct(), "--exclude", "connect-offsets")
+	await.Within(t, waitLimit, "the check warns of the offsets topic", func() bool {
+		report, _ := s.Standby.TryMirror("check") // the finding may fail the check
+		return strings.Contains(report, "Kafka Connect would lose")
+	})
+	s.Standby.Mirror("alter", "--exclude", "", "--yes")
+	await.Within(t, waitLimit, "the offsets topic is mirrored", func() bool {
+		return strings.Contains(s.Standby.Mirror("status", "-o", "wide"), "connect-offsets")
+	})
+	s.Standby.Mirror("wait")
 
 	t.Log("Kafka crashes with changes that PostgreSQL has released and the standby lacks")
-	s.mirror("pause")
+	s.Standby.Mirror("pause")
 	lsn := s.db.insert(11, unconfirmed)
 	s.awaitSink("sink", rows(1, 16))
 	await.Within(t, waitLimit, "the slot advances", func() bool { return s.db.hasConfirmed(lsn) })
-	s.kafka.Kill(1)
+	s.Kafka.Kill(1)
 	s.db.insert(17, 20)
-	if out := s.mirror("failover", "--yes"); !strings.Contains(out, "now lead to the standby") {
+	if out := s.Standby.Mirror("failover", "--yes"); !strings.Contains(out, "now lead to the standby") {
 		t.Fatalf("the addresses did not move:\n%s", out)
 	}
 	lsn = s.db.insert(21, 30)
 	s.awaitSink("sink", rows(1, 30))
 	await.Within(t, waitLimit, "offsets are committed at the standby", func() bool { return s.db.hasConfirmed(lsn) })
 	withoutTail := slices.Concat(rows(1, 10), rows(17, 30))
-	s.expectTopic(s.node.Addr, withoutTail)
+	s.expectTopic(s.Standby.Direct(), withoutTail)
 	s.addSink("late")
 	s.awaitSink("late", withoutTail)
 
 	t.Log("the return keeps Kafka's tail, and the connector that was added meanwhile")
-	s.kafka.Restart(1)
-	s.mirror("return", "--admin-config", authtest.File(t, "client.id=return\n"), "--append", "*", "--wait", waitLimit.String(), "--yes")
+	s.Kafka.Restart(1)
+	s.Standby.Mirror("return", "--admin-config", authtest.File(t, "client.id=return\n"), "--append", "*", "--wait",
+		waitLimit.String(), "--yes")
 	lsn = s.db.insert(31, 40)
 	s.awaitSink("sink", rows(1, 40))
 	await.Within(t, waitLimit, "offsets are committed at Kafka", func() bool { return s.db.hasConfirmed(lsn) })
@@ -185,5 +151,5 @@ func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
 	s.db.insert(41, 50)
 	s.awaitSink("sink", rows(1, 50))
 	s.worker.awaitRunning("capture", "sink", "late")
-	s.expectTopic(s.source, rows(1, 50))
+	s.expectTopic(s.Kafka.Direct(), rows(1, 50))
 }

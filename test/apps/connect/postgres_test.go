@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -32,7 +33,7 @@ func startPostgres(t *testing.T, logDir string) *postgres {
 	}
 	db := &postgres{t: t, bin: filepath.Dir(found[len(found)-1]), port: fmt.Sprint(ports.Free(t))}
 	dir, err := os.MkdirTemp("", "postgres") // another user cannot enter t.TempDir
-	must(t, err)
+	must.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	owner := unprivileged(t, dir)
 	initdb := exec.Command(filepath.Join(db.bin, "initdb"), "--no-sync", "--auth=trust", "--username=test", dir)
@@ -46,7 +47,7 @@ func startPostgres(t *testing.T, logDir string) *postgres {
 			cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: owner}
 			return cmd.Start()
 		}}
-	must(t, server.Start())
+	must.NoError(t, server.Start())
 	t.Cleanup(func() { server.End(syscall.SIGQUIT) })
 	await.NoError(t, waitLimit, "PostgreSQL starts", func() error { _, err := db.try("select 1"); return err })
 	db.query("create table orders (id integer primary key)")
@@ -59,12 +60,12 @@ func unprivileged(t *testing.T, dir string) *syscall.Credential {
 		return nil
 	}
 	u, err := user.Lookup("postgres")
-	must(t, err)
+	must.NoError(t, err)
 	uid, err := strconv.Atoi(u.Uid)
-	must(t, err)
+	must.NoError(t, err)
 	gid, err := strconv.Atoi(u.Gid)
-	must(t, err)
-	must(t, os.Chown(dir, uid, gid))
+	must.NoError(t, err)
+	must.NoError(t, os.Chown(dir, uid, gid))
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 }
 
@@ -79,7 +80,7 @@ func (db *postgres) try(sql string) (string, error) {
 func (db *postgres) query(sql string) string {
 	db.t.Helper()
 	out, err := db.try(sql)
-	must(db.t, err)
+	must.NoError(db.t, err)
 	return out
 }
 

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -58,7 +59,7 @@ consumer.session.timeout.ms=10000
 `, bootstrap, w.url, plugins)
 	java := cluster.Java(t.Context(), t, "org.apache.kafka.connect.cli.ConnectDistributed", authtest.File(t, properties))
 	w.Process = &process.Process{Bin: java.Path, Args: java.Args[1:], LogFile: filepath.Join(logDir, "worker.log")}
-	must(t, w.Start())
+	must.NoError(t, w.Start())
 	t.Cleanup(func() {
 		if w.End(syscall.SIGKILL); t.Failed() {
 			t.Logf("the worker's log ends:\n%s", w.LogEnd(6000))

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"tidemark/test/fixture/must"
 )
 
 // quickJVM favours a fast start.
@@ -31,16 +33,16 @@ type engine struct {
 // startEngine does not wait for the process.
 func startEngine(t *testing.T) *engine {
 	log, err := os.CreateTemp(t.ArtifactDir(), "flink-*.log")
-	must(t, err)
+	must.NoError(t, err)
 	defer log.Close()
 	e := &engine{t: t, process: java(t, "flink", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "--add-opens=java.base/java.util=ALL-UNNAMED", "Jobs", t.TempDir())}
 	e.process.Stderr = log
 	e.commands, err = e.process.StdinPipe()
-	must(t, err)
+	must.NoError(t, err)
 	stdout, err := e.process.StdoutPipe()
-	must(t, err)
+	must.NoError(t, err)
 	e.replies = bufio.NewScanner(stdout)
-	must(t, e.process.Start())
+	must.NoError(t, e.process.Start())
 	t.Cleanup(func() {
 		if e.kill(); t.Failed() {
 			text, _ := os.ReadFile(log.Name()) // only for the report

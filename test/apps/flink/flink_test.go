@@ -3,7 +3,6 @@
 package flink
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,11 +12,11 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/repo"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 // point is how far a job's second checkpoint has come when Kafka is lost.
@@ -43,7 +42,7 @@ func (j *job) out() string { return j.name + "-out" }
 
 // fleet has one job for each point.
 type fleet struct {
-	*site
+	*clusters
 	flink *engine
 	jobs  []*job
 }
@@ -57,7 +56,7 @@ func startFleet(t *testing.T, routed bool, jobs ...*job) *fleet {
 		}
 	}
 	f := &fleet{flink: startEngine(t), jobs: jobs}
-	f.site = startSite(t, routed)
+	f.clusters = startClusters(t, routed)
 	for _, j := range f.jobs {
 		f.createTopics(j.in(), j.out())
 	}
@@ -126,15 +125,15 @@ func (f *fleet) holdCheckpoints() {
 
 // producerEpochs counts how often the job has initialized a producer at Kafka.
 func (f *fleet) producerEpochs(j *job) (n int) {
-	f.withClient(f.source, func(ctx context.Context, client *kgo.Client) {
-		all, err := kadm.NewClient(client).DescribeTransactions(ctx)
-		must(f.t, err)
-		for id, t := range all {
-			if strings.HasPrefix(id, j.name+"-") {
-				n += int(t.ProducerEpoch) + 1
-			}
+	admin := kclient.Admin(f.t, f.source)
+	defer admin.Close()
+	all, err := admin.DescribeTransactions(f.context())
+	must.NoError(f.t, err)
+	for id, t := range all {
+		if strings.HasPrefix(id, j.name+"-") {
+			n += int(t.ProducerEpoch) + 1
 		}
-	})
+	}
 	return n
 }
 
@@ -184,16 +183,7 @@ func (f *fleet) stopForReturn() {
 	for _, j := range f.jobs {
 		j.checkpoint = f.flink.ask("stop", j.name)
 	}
-	f.withClient(f.source, func(ctx context.Context, client *kgo.Client) {
-		open, err := kadm.NewClient(client).ListTransactions(ctx, nil, []string{"Ongoing"})
-		must(f.t, err)
-		for id := range open { // as kafka-transactions.sh forceTerminateTransaction does
-			f.withClient(f.source, func(ctx context.Context, client *kgo.Client) {
-				_, _, err := client.ProducerID(ctx)
-				must(f.t, err)
-			}, kgo.TransactionalID(id))
-		}
-	})
+	must.NoError(f.t, kclient.AbortTransactions(f.context(), f.source))
 }
 
 // returnToKafka follows the manual: stop with savepoints, return, and start with new uids for the sinks.
@@ -300,13 +290,13 @@ func TestLostTail(t *testing.T) {
 	f.mirror("failover", "--yes")
 	f.feed(f.node.Addr, numbers(300, 400))
 
-	stored, err := java(t, "flink", "../../../deploy/flink/CheckpointOffsets.java", j.checkpoint, "source").Output()
-	must(t, err)
+	stored, err := java(t, "flink", repo.Path("deploy/flink/CheckpointOffsets.java"), j.checkpoint, "source").Output()
+	must.NoError(t, err)
 	if want := fmt.Sprintf(`{"%s":{"0":125,"1":125}}`, j.in()); strings.TrimSpace(string(stored)) != want {
 		t.Fatalf("the checkpoint has %s, want %s", stored, want)
 	}
 	file := filepath.Join(t.TempDir(), "offsets.json")
-	must(t, os.WriteFile(file, stored, 0o600))
+	must.NoError(t, os.WriteFile(file, stored, 0o600))
 	f.start(f.node.Addr, "source=lowered", "offsets="+strings.TrimSpace(f.node.Run("mirror", "positions", "standby", "--lower", file)))
 	f.expectOutput(f.node.Addr, slices.Concat(numbers(0, 200), numbers(300, 400)))
 

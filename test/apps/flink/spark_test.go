@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"tidemark/test/fixture/must"
 )
 
 // runQuery returns all that the query has written to a directory so far.
@@ -20,13 +22,13 @@ func runQuery(t *testing.T, address, dir string) (values []int) {
 		t.Fatalf("Spark: %v\n%s", err, log[max(len(log)-6000, 0):])
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "output", "part-*"))
-	must(t, err)
+	must.NoError(t, err)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		must(t, err)
+		must.NoError(t, err)
 		for word := range strings.FieldsSeq(string(text)) {
 			n, err := strconv.Atoi(word)
-			must(t, err)
+			must.NoError(t, err)
 			values = append(values, n)
 		}
 	}
@@ -35,7 +37,7 @@ func runQuery(t *testing.T, address, dir string) (values []int) {
 }
 
 func TestSparkAfterLostTail(t *testing.T) {
-	s, dir := startSite(t, false), t.TempDir()
+	s, dir := startClusters(t, false), t.TempDir()
 	s.createTopics("in")
 	s.write(s.address, numbers(0, 100), "in")
 	s.startMirror()
@@ -47,15 +49,15 @@ func TestSparkAfterLostTail(t *testing.T) {
 	s.write(s.node.Addr, numbers(150, 250), "in")
 
 	control := t.TempDir()
-	must(t, os.CopyFS(filepath.Join(control, "checkpoint"), os.DirFS(filepath.Join(dir, "checkpoint"))))
+	must.NoError(t, os.CopyFS(filepath.Join(control, "checkpoint"), os.DirFS(filepath.Join(dir, "checkpoint"))))
 	if got := runQuery(t, s.node.Addr, control); !slices.Equal(got, numbers(200, 250)) {
 		t.Errorf("the unchanged checkpoint should skip 50 records, but the query read %v", got)
 	}
 
 	offsets := filepath.Join(dir, "checkpoint", "offsets")
 	latest := filepath.Join(offsets, "0")
-	must(t, os.WriteFile(latest, []byte(s.node.Run("mirror", "positions", "standby", "--lower", latest)), 0o600))
-	must(t, os.Remove(filepath.Join(offsets, ".0.crc")))
+	must.NoError(t, os.WriteFile(latest, []byte(s.node.Run("mirror", "positions", "standby", "--lower", latest)), 0o600))
+	must.NoError(t, os.Remove(filepath.Join(offsets, ".0.crc")))
 	if got := runQuery(t, s.node.Addr, dir); !slices.Equal(got, numbers(0, 250)) {
 		t.Errorf("the query has written %v", got)
 	}

@@ -19,6 +19,8 @@ import (
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -85,9 +87,9 @@ mirrors: {standby: {source: [%q], secret: m, topics: 'shop\..*', config: {mirror
 		client := newClient(t, podIP(2)+":"+r.ports["9094"], kgo.DialTLSConfig(&tls.Config{RootCAs: poolOf(ca)}), kgo.SASL(scram.Auth{User: "app", Pass: "app-secret"}.AsSha512Mechanism()))
 		defer client.Close()
 		record, err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "shop.orders"}).First()
-		must(t, err)
+		must.NoError(t, err)
 		metadata, err := kadm.NewClient(client).BrokerMetadata(t.Context())
-		must(t, err)
+		must.NoError(t, err)
 		if record.Offset != offset || len(metadata.Brokers) != 3 || fmt.Sprint(metadata.Brokers[0].Port) != r.ports["9094"] {
 			t.Fatalf("offset %d, want %d; brokers %+v", record.Offset, offset, metadata.Brokers)
 		}
@@ -108,8 +110,8 @@ func (r *release) restoreInMaintenance(values string) {
 	if r.apply(values + "maintenance: true\n"); !reflect.DeepEqual(r.set.Spec.Template, template) {
 		t.Fatal("maintenance mode changes the pod template, which would start a rolling update")
 	}
-	must(t, r.terminate(0))
-	must(t, r.get(1, httpGet{"/stopz", "HTTPS"})) // pod 0 will not come back, so the others must not wait for it
+	must.NoError(t, r.terminate(0))
+	must.NoError(t, r.get(1, httpGet{"/stopz", "HTTPS"})) // pod 0 will not come back, so the others must not wait for it
 	var stopping sync.WaitGroup
 	for _, n := range r.pods[1:] {
 		stopping.Go(func() { _ = n.Stop() }) // the last ones have no quorum to deregister from
@@ -117,7 +119,7 @@ func (r *release) restoreInMaintenance(values string) {
 	stopping.Wait()
 	for i, n := range r.pods {
 		n.MustStart()
-		must(t, n.AwaitLog("maintenance mode"))
+		must.NoError(t, n.AwaitLog("maintenance mode"))
 		config := r.localizer(i)("--config=/etc/tidemark/config/server-$(POD_INDEX).properties")
 		if i > 0 {
 			n.Run("cluster", "rejoin", config, "--yes")
@@ -135,9 +137,6 @@ func (r *release) restoreInMaintenance(values string) {
 }
 
 func newClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(addr), kgo.MetadataMinAge(100*time.Millisecond), kgo.RecordDeliveryTimeout(patience),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
-	must(t, err)
-	t.Cleanup(client.Close)
-	return client
+	return kclient.New(t, addr, append(opts, kgo.RecordDeliveryTimeout(patience), kclient.Partitioned(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -63,7 +64,8 @@ func TestCompose(t *testing.T) {
 	var project struct {
 		Services map[string]struct{ Entrypoint, Command []string }
 	}
-	must(t, json.Unmarshal([]byte(run(t, "docker-compose", "-f", root+"/deploy/compose.yaml", "config", "--format", "json")), &project))
+	must.NoError(t, json.Unmarshal([]byte(run(t, "docker-compose", "-f", root+"/deploy/compose.yaml", "config",
+		"--format", "json")), &project))
 	var services []container
 	files := map[string]string{secretPath: rand.Text()}
 	for name, s := range project.Services {
@@ -75,7 +77,8 @@ func TestCompose(t *testing.T) {
 
 func TestDockerfileCommand(t *testing.T) {
 	c := container{host: "tidemark", files: map[string]string{secretPath: rand.Text()}, tokenFile: secretPath}
-	must(t, json.Unmarshal([]byte(regexp.MustCompile(`\nCMD (.*)`).FindStringSubmatch(read(t, root+"/deploy/Dockerfile"))[1]), &c.args))
+	command := regexp.MustCompile(`\nCMD (.*)`).FindStringSubmatch(read(t, root+"/deploy/Dockerfile"))[1]
+	must.NoError(t, json.Unmarshal([]byte(command), &c.args))
 	startContainers(t, []container{c})
 }
 

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -21,13 +22,6 @@ const (
 	root     = "../../.."
 	patience = 2 * time.Minute
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func output(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
@@ -48,20 +42,20 @@ func run(t *testing.T, name string, args ...string) string {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	must(t, err)
+	must.NoError(t, err)
 	return string(data)
 }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	must(t, os.WriteFile(path, []byte(text), 0o440))
+	must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must.NoError(t, os.WriteFile(path, []byte(text), 0o440))
 }
 
 func start(t *testing.T, p *process.Process) *process.Process {
 	t.Helper()
 	p.LogFile = filepath.Join(t.TempDir(), "log")
-	must(t, p.Start())
+	must.NoError(t, p.Start())
 	t.Cleanup(func() {
 		if p.End(syscall.SIGKILL); t.Failed() {
 			t.Logf("%s %v:\n%s", p.Bin, p.Args, p.LogEnd(2000))
@@ -75,7 +69,7 @@ func awaitProtected(t *testing.T, n *process.Node) {
 	t.Helper()
 	n.AwaitReady()
 	response, err := http.Get("http://" + n.HTTP + "/api/v1/mirrors")
-	must(t, err)
+	must.NoError(t, err)
 	if response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
 		t.Errorf("without a token: %s", response.Status)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -69,7 +70,7 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_c
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	must(t, json.Unmarshal([]byte(read(t, root+"/deploy/grafana/dashboard.json")), &dashboard))
+	must.NoError(t, json.Unmarshal([]byte(read(t, root+"/deploy/grafana/dashboard.json")), &dashboard))
 	if len(dashboard.Panels) == 0 {
 		t.Fatal("the dashboard has no panels")
 	}

@@ -12,16 +12,17 @@ import (
 	"syscall"
 	"testing"
 
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
 func TestInstallFromClone(t *testing.T) {
 	repository, err := filepath.Abs(root)
-	must(t, err)
+	must.NoError(t, err)
 	clone, prefix := t.TempDir(), filepath.Join(t.TempDir(), "with space")
 	run(t, "git", "clone", "-q", "--depth=1", "file://"+repository, clone)
 	run(t, "make", "-C", clone, "install", "PREFIX="+prefix)
-	must(t, os.RemoveAll(clone))
+	must.NoError(t, os.RemoveAll(clone))
 	t.Setenv("PATH", prefix+"/bin:"+os.Getenv("PATH"))
 	script := `. "$0/share/bash-completion/completions/tidemark"; complete -p tidemark >/dev/null && COMP_LINE=$1 tidemark`
 	for line, want := range map[string]string{"tidemark mirror failo": "failover\n", "tidemark mirror failover m --consi": "--consistent\n"} {
@@ -78,7 +79,7 @@ func installDeb(t *testing.T, dist string) {
 	}
 	command := strings.Fields(regexp.MustCompile(`ExecStart=(.*) \$NODE_FLAGS`).FindStringSubmatch(read(t, unit))[1])
 	data, err := os.Stat("/var/lib/tidemark")
-	must(t, err)
+	must.NoError(t, err)
 	owner := data.Sys().(*syscall.Stat_t)
 	if owner.Uid == 0 || data.Mode().Perm() != 0o700 {
 		t.Fatalf("the data directory has owner %d and mode %s", owner.Uid, data.Mode())

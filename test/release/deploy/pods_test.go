@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -74,7 +75,7 @@ func parse(t *testing.T, documents string) map[string]manifest {
 	objects := map[string]manifest{}
 	for text := range strings.SplitSeq(documents, "\n---\n") {
 		m := manifest{text: text}
-		if must(t, yaml.Unmarshal([]byte(text), &m)); m.Kind != "" {
+		if must.NoError(t, yaml.Unmarshal([]byte(text), &m)); m.Kind != "" {
 			objects[m.Kind+"/"+m.Metadata.Name] = m
 		}
 	}
@@ -121,7 +122,7 @@ func (r *release) apply(values string) {
 		r.secrets["dr-tokens"] = map[string]string{}
 		for name, encoded := range objects["Secret/dr-tokens"].Data {
 			token, err := base64.StdEncoding.DecodeString(encoded)
-			must(r.t, err)
+			must.NoError(r.t, err)
 			r.secrets["dr-tokens"][name] = string(token)
 		}
 	}
@@ -159,9 +160,9 @@ func (r *release) mount(dir string, files map[string]string, local func(string) 
 		}
 		write(r.t, next+"/"+name, text)
 	}
-	must(r.t, os.MkdirAll(filepath.Dir(dir), 0o700))
-	must(r.t, os.Symlink(next, dir+".next"))
-	must(r.t, os.Rename(dir+".next", dir))
+	must.NoError(r.t, os.MkdirAll(filepath.Dir(dir), 0o700))
+	must.NoError(r.t, os.Symlink(next, dir+".next"))
+	must.NoError(r.t, os.Rename(dir+".next", dir))
 }
 
 func (r *release) localizer(pod int) func(string) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 )
 
 const rollingPartitions = 3
@@ -31,11 +32,13 @@ func TestRollingUpdate(t *testing.T) {
 	r.apply("config: {log.retention.hours: 100, replica.fetch.max.bytes: 262144}\n")
 	for i := len(r.pods) - 1; i >= 0; i-- {
 		if r.pods[i].Running() {
-			must(t, r.terminate(i))
+			must.NoError(t, r.terminate(i))
 		}
 		throttle(t, client, "1000")
 		for n := range 24 {
-			must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: int32(n % rollingPartitions), Value: make([]byte, 500_000)}).FirstErr())
+			must.NoError(t, client.ProduceSync(t.Context(),
+				&kgo.Record{Topic: "orders", Partition: int32(n % rollingPartitions),
+					Value: make([]byte, 500_000)}).FirstErr())
 		}
 		r.pods[i].StartReady()
 		next := (i + 2) % len(r.pods)
@@ -47,7 +50,8 @@ func TestRollingUpdate(t *testing.T) {
 		if i == 1 {
 			go func() { early <- r.terminate(next) }()
 			for n := range 100 {
-				must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: int32(n % rollingPartitions)}).FirstErr())
+				must.NoError(t, client.ProduceSync(t.Context(),
+					&kgo.Record{Topic: "orders", Partition: int32(n % rollingPartitions)}).FirstErr())
 			}
 			if err := r.ready(next); err != nil || r.ready(i) == nil {
 				t.Fatalf("pod %d must keep serving while pod %d is behind: %v", next, i, err)
@@ -57,7 +61,7 @@ func TestRollingUpdate(t *testing.T) {
 		}
 		throttle(t, client, "1000000000")
 		r.awaitReady(i)
-		must(t, <-early)
+		must.NoError(t, <-early)
 	}
 	written := stopWriting()
 	reader := newClient(t, r.pods[0].Addr, kgo.ConsumeTopics("orders"))

@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -33,13 +34,6 @@ type machine struct {
 	ssh  []string
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
@@ -51,14 +45,14 @@ func run(t *testing.T, name string, args ...string) {
 // boot starts a guest on a fresh disk, with files at /srv/test. forwards maps ports of outside to addresses here.
 func boot(t *testing.T, files string, forwards map[int]string) *machine {
 	cache, err := filepath.Abs(root + "/.cache/guest")
-	must(t, err)
+	must.NoError(t, err)
 	dir, port := t.TempDir(), fmt.Sprint(ports.Free(t))
 	run(t, "./build-disk", cache)
 	run(t, "qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", cache+"/disk", dir+"/disk")
 	run(t, "mkfs.ext4", "-d", files, dir+"/files", "1G")
 	run(t, "ssh-keygen", "-t", "ed25519", "-N", "", "-f", dir+"/key")
 	key, err := os.ReadFile(dir + "/key.pub")
-	must(t, err)
+	must.NoError(t, err)
 	network := "user,model=virtio-net-pci,restrict=on,ipv6=off,hostfwd=tcp:127.0.0.1:" + port + "-:22"
 	for from, to := range forwards {
 		network += fmt.Sprintf(",guestfwd=tcp:%s:%d-cmd:socat -lf /dev/null - TCP:%s", outside, from, to)
@@ -92,7 +86,7 @@ func boot(t *testing.T, files string, forwards map[int]string) *machine {
 }
 
 func (m *machine) powerOn() {
-	must(m.t, m.qemu.Start())
+	must.NoError(m.t, m.qemu.Start())
 	await.NoErrorEvery(m.t, time.Second, stepTimeout, "the guest boots", func() error {
 		if !m.qemu.Running() {
 			m.t.Fatal("QEMU has exited")
@@ -112,7 +106,7 @@ func (m *machine) try(command string) (string, error) {
 	var script, stderr strings.Builder
 	for _, name := range []string{"site", "packages", "containers"} {
 		text, err := os.ReadFile("testdata/guest/" + name + ".sh")
-		must(m.t, err)
+		must.NoError(m.t, err)
 		script.Write(text)
 	}
 	cmd := exec.CommandContext(ctx, "ssh", m.ssh...)
@@ -131,7 +125,7 @@ func (m *machine) do(steps ...string) (out string) {
 		began := time.Now()
 		var err error
 		out, err = m.try(step)
-		must(m.t, err)
+		must.NoError(m.t, err)
 		m.t.Logf("%s: %s", step, time.Since(began).Round(time.Second))
 	}
 	return out

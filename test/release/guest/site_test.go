@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/authtest"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/seaweed"
 )
 
@@ -48,17 +50,14 @@ func newSite(t *testing.T, kind string, start func(t *testing.T, keystore string
 		"ca": ca.CertPEM(), "source-ca": sourceCA.CertPEM(), "node": node.KeyPEM() + node.CertPEM(),
 		"client-ca": ca.CertPEM() + sourceCA.CertPEM(),
 	} {
-		must(t, os.WriteFile(files+"/"+name+".pem", []byte(text), 0o600))
+		must.NoError(t, os.WriteFile(files+"/"+name+".pem", []byte(text), 0o600))
 	}
 	store := seaweed.Start(t)
 	store.CreateBucket(seaweed.Versioned)
 	s := &site{source: start(t, authtest.File(t, broker.KeyPEM()+broker.CertPEM()))}
 	run(t, "testdata/fill-source", s.source.admin)
-	var err error
-	s.producer, err = kgo.NewClient(kgo.SeedBrokers(s.source.admin), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	must(t, err)
-	t.Cleanup(s.producer.Close)
-	must(t, s.write(t.Context(), 300))
+	s.producer = kclient.New(t, s.source.admin, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	must.NoError(t, s.write(t.Context(), 300))
 	s.machine = boot(t, files, map[int]string{
 		9092: s.source.routed, 9094: s.source.mirror, 9000: strings.TrimPrefix(store.Endpoint, "http://"),
 	})

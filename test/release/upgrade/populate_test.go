@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 const (
@@ -48,8 +49,8 @@ func populate(source, n *node) state {
 	n.transact(kgo.TryCommit, kgo.TryAbort, kgo.TryCommit)
 	n.commit("local", "own", 20)
 	deleted, err := n.Admin().DeleteRecords(harness.Context(t), offset("own", deletedRecords))
-	must(t, err)
-	must(t, deleted.Error())
+	must.NoError(t, err)
+	must.NoError(t, deleted.Error())
 	await.True(t, "the log start is checkpointed, so that it survives a crash", func() bool {
 		text, err := os.ReadFile(filepath.Join(n.Dir, "log-start-offset-checkpoint"))
 		return err == nil && strings.Contains(string(text), fmt.Sprintln("own 0", deletedRecords))
@@ -75,7 +76,7 @@ func populate(source, n *node) state {
 func (n *node) produce(cl *kgo.Client, topic string, count int) {
 	for i := range count {
 		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: fmt.Append(nil, n.Addr, "/", i)}
-		must(n.t, cl.ProduceSync(harness.Context(n.t), r).FirstErr())
+		must.NoError(n.t, cl.ProduceSync(harness.Context(n.t), r).FirstErr())
 	}
 }
 
@@ -83,9 +84,9 @@ func (n *node) transact(outcomes ...kgo.TransactionEndTry) {
 	cl := n.Client(kgo.TransactionalID("writer"))
 	defer cl.Close()
 	for _, outcome := range outcomes {
-		must(n.t, cl.BeginTransaction())
+		must.NoError(n.t, cl.BeginTransaction())
 		n.produce(cl, "own", transactionRecords)
-		must(n.t, cl.EndTransaction(harness.Context(n.t), outcome))
+		must.NoError(n.t, cl.EndTransaction(harness.Context(n.t), outcome))
 	}
 }
 

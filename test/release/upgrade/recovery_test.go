@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -24,7 +25,7 @@ func startLevel7(t *testing.T, settings ...string) *node {
 	t.Parallel()
 	n := startNode(t, os.Getenv("TIDEMARK_OLD_BIN"))
 	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(harness.Context(t), n.Client())
-	must(t, err)
+	must.NoError(t, err)
 	for _, f := range versions.SupportedFeatures {
 		if f.Name == meta.FeatureMetadata && f.MaxVersion < meta.LevelCheckedPlans {
 			t.Skip("this release is below feature level 7")
@@ -122,7 +123,7 @@ func (n *node) acceptShared(next, end int64) {
 	defer cl.Close()
 	for next < end {
 		fetches := cl.PollFetches(ctx)
-		must(n.t, ctx.Err())
+		must.NoError(n.t, ctx.Err())
 		for _, r := range fetches.Records() {
 			if r.Offset != next {
 				n.t.Fatalf("got offset %d, want %d", r.Offset, next)
@@ -131,7 +132,7 @@ func (n *node) acceptShared(next, end int64) {
 			next++
 		}
 	}
-	must(n.t, cl.FlushAcks(ctx))
+	must.NoError(n.t, cl.FlushAcks(ctx))
 }
 
 // TestReleasedDataOfTransactionalIDs takes the list of ids through a rollback and its conversion while the source is away.
@@ -143,10 +144,10 @@ func TestReleasedDataOfTransactionalIDs(t *testing.T) {
 	ids := []string{"billing-0-1", "billing-0-2"}
 	for i, next := range []string{current, released} {
 		cl := source.Client(kgo.TransactionalID(ids[i]))
-		must(t, cl.BeginTransaction())
+		must.NoError(t, cl.BeginTransaction())
 		source.produce(cl, "mirrored", 1)
 		n.awaitOutput("mirror transactions dr", ids[i])
-		must(t, n.Stop())
+		must.NoError(t, n.Stop())
 		if next == released {
 			source.Kill()
 		}
@@ -154,7 +155,7 @@ func TestReleasedDataOfTransactionalIDs(t *testing.T) {
 	}
 	n.awaitOutput("mirror transactions dr", ids[1])
 	n.crashAndUpgrade()
-	must(t, n.Stop())
+	must.NoError(t, n.Stop())
 	n.start(current)
 	for _, id := range ids {
 		n.awaitOutput("mirror transactions dr", id)
@@ -182,7 +183,7 @@ func TestReleasedDataOfAReturn(t *testing.T) {
 	n.run("mirror return dr --rebuild mirrored --yes")
 	expectValues(t, source.values("mirrored"), want)
 	entries, err := n.vault()
-	must(t, err)
+	must.NoError(t, err)
 	if !strings.Contains(fmt.Sprint(entries), "stray") {
 		t.Error("the other writer's record is not in the vault")
 	}

@@ -17,6 +17,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -61,7 +62,7 @@ func TestReleasedDataOfARestore(t *testing.T) {
 				}
 			}
 			entries, err := n.vault()
-			must(t, err)
+			must.NoError(t, err)
 			for _, value := range []string{"stray", fmt.Sprint(source.Addr, "/", vaultedRecords-1)} {
 				if !strings.Contains(fmt.Sprint(entries), value) {
 					t.Errorf("the record %q is not in the vault", value)
@@ -97,7 +98,7 @@ func (n *node) momentWith(records int) (at string) {
 	since := time.Now().UnixMilli()
 	await.NoError(n.t, harness.Patience, "the history's precision has passed", func() error {
 		var h struct{ To, PrecisionMs int64 }
-		must(n.t, json.Unmarshal([]byte(n.run("mirror history dr -o json")), &h))
+		must.NoError(n.t, json.Unmarshal([]byte(n.run("mirror history dr -o json")), &h))
 		if h.To-h.PrecisionMs <= since {
 			return fmt.Errorf("%+v", h)
 		}
@@ -110,7 +111,7 @@ func (n *node) momentWith(records int) (at string) {
 // values returns a topic's records without the epochs and producer ids, which a restore replaces.
 func (n *node) values(topic string) (values []string) {
 	records, err := n.records(topic)
-	must(n.t, err)
+	must.NoError(n.t, err)
 	for _, record := range records {
 		offset, _, _ := strings.Cut(record, " epoch ")
 		_, rest, _ := strings.Cut(record, " time ")

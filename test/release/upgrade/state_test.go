@@ -8,9 +8,9 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/kclient"
 )
 
 // state is what clients and operators can read from a node.
@@ -81,26 +81,16 @@ func (n *node) vault() (map[string]string, error) {
 
 // records reads the committed records of a non-empty topic, from its log start to its high watermark.
 func (n *node) records(topic string) ([]string, error) {
-	cl := n.Client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
-	defer cl.Close()
-	ctx := harness.Context(n.t)
-	var records []string
-	for done := false; !done; {
-		fetches := cl.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			return nil, fmt.Errorf("read %s: %w", topic, err)
-		}
-		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-			for _, r := range p.Records {
-				done = r.Offset+1 >= p.HighWatermark
-				if !r.Attrs.IsControl() {
-					records = append(records, fmt.Sprintf("offset %d epoch %d producer %d time %d %q=%q",
-						r.Offset, r.LeaderEpoch, r.ProducerID, r.Timestamp.UnixMilli(), r.Key, r.Value))
-				}
-			}
-		})
+	read, err := kclient.Read(harness.Context(n.t), n.Addr, kclient.Committed, []string{topic})
+	if err == nil && len(read) == 0 {
+		return nil, fmt.Errorf("%s is empty", topic)
 	}
-	return records, nil
+	var records []string
+	for _, r := range read {
+		records = append(records, fmt.Sprintf("offset %d epoch %d producer %d time %d %q=%q",
+			r.Offset, r.LeaderEpoch, r.ProducerID, r.Timestamp.UnixMilli(), r.Key, r.Value))
+	}
+	return records, err
 }
 
 func (n *node) hasRecords(topic string, want int) error {

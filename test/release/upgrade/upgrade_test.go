@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // node adds this package's workload to a process, whose binary also serves as its CLI.
@@ -35,7 +36,7 @@ func startNode(t *testing.T, bin string, settings ...string) *node {
 
 func (n *node) start(bin string) {
 	n.t.Helper()
-	must(n.t, n.Start(harness.Program{Path: bin}))
+	must.NoError(n.t, n.Start(harness.Program{Path: bin}))
 }
 
 // try runs a command against the node and returns its standard output.
@@ -46,15 +47,8 @@ func (n *node) try(command string, args ...string) (string, error) {
 func (n *node) run(command string, args ...string) string {
 	n.t.Helper()
 	out, err := n.try(command, args...)
-	must(n.t, err)
+	must.NoError(n.t, err)
 	return out
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestReleasedDataOpens(t *testing.T) {
@@ -64,7 +58,7 @@ func TestReleasedDataOpens(t *testing.T) {
 	}
 	for name, upgrade := range map[string]func(n *node, want state){
 		"clean stop": func(n *node, _ state) {
-			must(n.t, n.Stop())
+			must.NoError(n.t, n.Stop())
 			n.start(current)
 		},
 		"crash": func(n *node, _ state) {
@@ -74,8 +68,8 @@ func TestReleasedDataOpens(t *testing.T) {
 		"metadata backup": func(n *node, _ state) {
 			backup := filepath.Join(n.t.TempDir(), "backup")
 			n.run("cluster backup", backup)
-			must(n.t, n.Stop())
-			must(n.t, os.RemoveAll(filepath.Join(n.Dir, "metadata")))
+			must.NoError(n.t, n.Stop())
+			must.NoError(n.t, os.RemoveAll(filepath.Join(n.Dir, "metadata")))
 			n.Bin = current
 			n.run("cluster restore --yes --data-dir", n.Dir, backup)
 			n.start(current)
@@ -83,7 +77,7 @@ func TestReleasedDataOpens(t *testing.T) {
 		},
 		"rollback before finalizing": func(n *node, want state) {
 			for _, bin := range []string{current, released, current} {
-				must(n.t, n.Stop())
+				must.NoError(n.t, n.Stop())
 				n.start(bin)
 				n.run("mirror wait dr --timeout 1m")
 				n.expect(want)
@@ -99,7 +93,7 @@ func TestReleasedDataOpens(t *testing.T) {
 
 			n.run("cluster upgrade")
 			n.run("mirror wait dr --timeout 1m")
-			must(t, n.Stop())
+			must.NoError(t, n.Stop())
 			n.start(current)
 			n.expect(want)
 			checkStillWorks(source, n, want)
@@ -129,7 +123,7 @@ func checkStillWorks(source, n *node, before state) {
 	for id := range before.Vault {
 		n.run("vault replay --yes", id)
 	}
-	must(n.t, n.hasRecords("mirrored", mirroredRecords+10+vaultedRecords))
+	must.NoError(n.t, n.hasRecords("mirrored", mirroredRecords+10+vaultedRecords))
 	n.transact(kgo.TryCommit)
 	await.NoError(n.t, harness.Patience, "a new transaction is readable", func() error {
 		return n.hasRecords("own", ownRecords+transactionRecords)

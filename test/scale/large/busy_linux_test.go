@@ -17,6 +17,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
 
@@ -28,13 +29,9 @@ var (
 // Busy partitions leave their records alone, and a failover still knows what it loses after one
 // node has restarted and another is gone with its disk.
 func TestBusyPartitions(t *testing.T) {
-	source, nodes := startNode(t, 1), startCluster(t)
+	source, nodes := startNodes(t, "source", 1)[0], startCluster(t)
 	createTopics(t, source, *busyTopics)
-	producer, err := kgo.NewClient(kgo.SeedBrokers(source.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer producer.Close()
+	producer := kclient.New(t, source.Addr, kclient.Partitioned())
 	var written []time.Time // when each offset was acknowledged on all partitions
 	produce := func() {
 		var records []*kgo.Record

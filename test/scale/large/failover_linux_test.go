@@ -12,13 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/site"
 )
 
 const (
@@ -32,7 +31,7 @@ var (
 )
 
 func TestConsistentFailover(t *testing.T) {
-	source := startNode(t, 1)
+	source := startNodes(t, "source", 1)[0]
 	commits := fillSource(t, source)
 	nodes := startCluster(t)
 	nodes[0].Run("mirror", "create", "m", "--source", source.Addr)
@@ -66,10 +65,7 @@ func TestConsistentFailover(t *testing.T) {
 }
 
 func startCluster(t *testing.T) []*process.Node {
-	nodes := []*process.Node{startNode(t, 1)}
-	for id := 2; id <= 3; id++ {
-		nodes = append(nodes, startNode(t, id, "--join", nodes[0].HTTP))
-	}
+	nodes := startNodes(t, "standby", 3)
 	poll(t, "three voters", func() error {
 		out, err := nodes[0].Try("cluster", "status")
 		if err == nil && strings.Contains(out, "learner") {
@@ -101,19 +97,10 @@ func awaitPoint(t *testing.T, n *process.Node) {
 	})
 }
 
-func startNode(t *testing.T, id int, args ...string) *process.Node {
-	n := process.NewNode(t, process.Binary(t, "large-failover"))
-	n.SetCommand("serve", append(args, "--node-id", fmt.Sprint(id))...).Set("broker.session.timeout.ms=30000").StartReady()
-	return n
-}
-
-func admin(t *testing.T, n *process.Node) *kadm.Client {
-	client, err := kgo.NewClient(kgo.SeedBrokers(n.Addr))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return kadm.NewClient(client)
+func startNodes(t *testing.T, name string, count int) []*process.Node {
+	c := site.NewTidemark(t, site.TidemarkOptions{Name: name, Nodes: count})
+	c.Set("broker.session.timeout.ms=30000").Start()
+	return c.Nodes
 }
 
 // poll waits for a condition that is expensive to check.
@@ -132,7 +119,7 @@ func poll(t *testing.T, what string, check func() error) {
 func topicName(i int) string { return fmt.Sprintf("topic-%05d", i) }
 
 func createTopics(t *testing.T, source *process.Node, count int) {
-	client := admin(t, source)
+	client := kclient.Admin(t, source.Addr)
 	for i := range count {
 		if _, err := client.CreateTopic(t.Context(), partitionsPerTopic, 1, nil, topicName(i)); err != nil {
 			t.Fatal(err)
@@ -153,7 +140,7 @@ func fillSource(t *testing.T, source *process.Node) (commits []copier.Commit) {
 
 // deleteGroups deletes the polled offsets, so that only the failover can have written those found later.
 func deleteGroups(t *testing.T, n *process.Node, commits []copier.Commit) {
-	client := admin(t, n)
+	client := kclient.Admin(t, n.Addr)
 	var names []string
 	for _, c := range commits {
 		names = append(names, c.Group)
@@ -179,7 +166,7 @@ func checkWritable(n *process.Node) error {
 }
 
 func checkOffsets(t *testing.T, n *process.Node, commits []copier.Commit) {
-	client, total := admin(t, n), 0
+	client, total := kclient.Admin(t, n.Addr), 0
 	for _, c := range commits {
 		offsets, err := client.FetchOffsets(t.Context(), c.Group)
 		if err != nil || len(offsets[c.Topic]) != partitionsPerTopic {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/operator/browse"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
 
@@ -21,7 +22,7 @@ var replicas = flag.Int("replicas", 3, "replication factor of the mirror in Test
 
 // TestNodeLoss mirrors on three nodes, loses one, goes on mirroring, and fails over consistently without it.
 func TestNodeLoss(t *testing.T) {
-	source := startNode(t, 1)
+	source := startNodes(t, "source", 1)[0]
 	commits := fillSource(t, source)
 	nodes := startCluster(t)
 	// Four nodes share this machine, so they poll the source less often than by default.
@@ -34,11 +35,7 @@ func TestNodeLoss(t *testing.T) {
 	nodes[2].Kill()
 	poll(t, "the other nodes have taken over", func() error { return checkCaughtUp(nodes[0]) })
 	last := topicName(*topics - 1)
-	producer, err := kgo.NewClient(kgo.SeedBrokers(source.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer producer.Close()
+	producer := kclient.New(t, source.Addr, kclient.Partitioned())
 	for p := range int32(partitionsPerTopic) {
 		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: last, Partition: p}).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -71,7 +68,7 @@ func TestNodeLoss(t *testing.T) {
 
 // appendOnceWritable writes the second record of each of a topic's partitions, and logs when the last one was accepted.
 func appendOnceWritable(t *testing.T, n *process.Node, topic string, began time.Time) error {
-	producer, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(time.Second))
+	producer, err := kclient.Open(n.Addr, kclient.Partitioned(), kgo.MetadataMinAge(time.Second))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 )
 
 var (
@@ -31,7 +32,7 @@ func TestFewDescriptors(t *testing.T) {
 	for range *descriptors {
 		for _, addr := range []string{n.Addr, n.HTTP} {
 			conn, err := net.Dial("tcp", addr)
-			must(t, err)
+			must.NoError(t, err)
 			idle = append(idle, conn)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/tier"
+	"tidemark/test/fixture/must"
 )
 
 func TestFullDisk(t *testing.T) {
@@ -25,7 +26,7 @@ func TestFullDisk(t *testing.T) {
 	awaitOutput := func(want string, args ...string) {
 		t.Helper()
 		await.NoError(t, time.Minute, want, func() error {
-			must(t, standby.ctx.Err())
+			must.NoError(t, standby.ctx.Err())
 			if _, out, stderr := standby.Command(args...); !strings.Contains(out+stderr, want) {
 				return errors.New(out + stderr)
 			}
@@ -40,7 +41,7 @@ func TestFullDisk(t *testing.T) {
 
 	// Another program takes a part of the disk, and the mirror fills the rest.
 	filler := fmt.Sprintf("/proc/%d/root%s/filler", standby.PID(), filepath.Dir(standby.Dir))
-	must(t, os.WriteFile(filler, make([]byte, 50<<20), 0o600))
+	must.NoError(t, os.WriteFile(filler, make([]byte, 50<<20), 0o600))
 	const records = 60
 	for offset := 1; offset < records; offset++ {
 		source.produce(c, 1, offset, 512<<10)
@@ -53,23 +54,23 @@ func TestFullDisk(t *testing.T) {
 			t.Fatalf("the reason is missing between retries:\n%s", out)
 		}
 	}
-	must(t, os.Remove(filler))
+	must.NoError(t, os.Remove(filler))
 	standby.consume(records)
 
 	// Now the other program takes every free byte at once.
 	f, err := os.Create(filler)
-	must(t, err)
+	must.NoError(t, err)
 	var disk syscall.Statfs_t
 	await.NoError(t, time.Minute, "the disk is filled", func() error {
-		must(t, syscall.Statfs(filler, &disk))
+		must.NoError(t, syscall.Statfs(filler, &disk))
 		return syscall.Fallocate(int(f.Fd()), 0, 0, int64(disk.Bavail)*disk.Bsize)
 	})
-	must(t, f.Close())
+	must.NoError(t, f.Close())
 	awaitOutput("is full", "mirror", "check", "m")
 	if out, err := standby.Try("mirror", "failover", "m", "--yes"); err == nil || !strings.Contains(err.Error(), "DISK_FULL") {
 		t.Errorf("failover on a full disk: %v: %s", err, out)
 	}
-	must(t, os.Remove(filler))
+	must.NoError(t, os.Remove(filler))
 	standby.produce(standby.client(), 1, records, 10)
 	standby.consume(records + 1)
 }

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/must"
 )
 
 func frame(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1) }
@@ -77,7 +78,7 @@ func TestLargeRequestsInTwoGiB(t *testing.T) {
 	builder := batch.NewBuilder(batch.BuilderOptions{Codec: batch.Gzip})
 	builder.AppendAt(0, types.Millis(time.Now().UnixMilli()), nil, make([]byte, 60<<20))
 	zeros, err := builder.Build()
-	must(t, err)
+	must.NoError(t, err)
 	for p := range int32(partitions) {
 		send("60 MiB of zeros", 1, true, frame(&kmsg.ProduceRequest{Version: 7, Acks: 1, TimeoutMillis: int32(timeout.Milliseconds()),
 			Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: p, Records: zeros}}}}}))

@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -23,12 +25,6 @@ type node struct {
 	*process.Node
 	t   *testing.T
 	ctx context.Context
-}
-
-func must(t *testing.T, err error) {
-	if t.Helper(); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // startNode runs a node in a directory of its own, after the shell commands in setup. launcher runs that shell.
@@ -54,15 +50,12 @@ func startNode(t *testing.T, setup string, launcher ...string) *node {
 func (n *node) restart(sig syscall.Signal) {
 	n.End(sig)
 	n.MustStart()
-	must(n.t, n.AwaitLog("HTTP API is up"))
+	must.NoError(n.t, n.AwaitLog("HTTP API is up"))
 }
 
 func (n *node) client(opts ...kgo.Opt) *kgo.Client {
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(),
+	return kclient.New(n.t, n.Addr, append(opts, kclient.Partitioned(), kgo.DisableIdempotentWrite(),
 		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
-	must(n.t, err)
-	n.t.Cleanup(c.Close)
-	return c
 }
 
 // produce writes one record to each partition of topic t.
@@ -72,7 +65,7 @@ func (n *node) produce(c *kgo.Client, partitions, offset, size int) {
 	for p := range records {
 		records[p] = &kgo.Record{Topic: "t", Partition: int32(p), Key: fmt.Append(nil, p, offset), Value: make([]byte, size)}
 	}
-	must(n.t, c.ProduceSync(n.ctx, records...).FirstErr())
+	must.NoError(n.t, c.ProduceSync(n.ctx, records...).FirstErr())
 }
 
 // consume checks that each record is where produce put it.
@@ -80,11 +73,10 @@ func (n *node) consume(count int) {
 	n.t.Helper()
 	c := n.client(kgo.ConsumeTopics("t"))
 	defer c.Close()
-	for count > 0 {
-		fetches := c.PollFetches(n.ctx)
-		must(n.t, fetches.Err())
-		for _, r := range fetches.Records() {
-			if count--; string(r.Key) != fmt.Sprint(r.Partition, r.Offset) {
+	for count > 0 { // one fetch at a time, because all records together are large
+		for _, r := range kclient.Poll(n.ctx, n.t, c, 1) {
+			count--
+			if string(r.Key) != fmt.Sprint(r.Partition, r.Offset) {
 				n.t.Fatalf("record %q in partition %d at %d", r.Key, r.Partition, r.Offset)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
 
@@ -100,7 +101,7 @@ func (s *site) restore(ctx context.Context, prefix string) error {
 
 // useCopy writes to a topic on the standby, and reads from it.
 func (s *site) useCopy(ctx context.Context, topic string) error {
-	cl, err := connect(s.standby.Addr, kgo.ConsumeTopics(topic), kgo.ClientID(topic))
+	cl, err := kclient.Open(s.standby.Addr, kgo.ConsumeTopics(topic), kgo.ClientID(topic))
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
 
@@ -56,13 +57,9 @@ type site struct {
 }
 
 func startSite(t *testing.T) *site {
-	s := &site{t: t, token: rand.Text(), standby: process.NewNode(t, process.Binary(t, "make soak"))}
+	s := &site{t: t, token: rand.Text(), standby: process.NewNode(t, process.Binary(t, "soak"))}
 	s.kafka = cluster.Start(t, cluster.Options{Authorizer: true, Props: kafkaSettings})
-	var err error
-	if s.client, err = connect(s.kafka.AdminBootstrap()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.client.Close)
+	s.client = kclient.New(t, s.kafka.AdminBootstrap())
 	s.admin = kadm.NewClient(s.client)
 	tokenFile := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(tokenFile, []byte(s.token), 0o600); err != nil {
@@ -73,10 +70,6 @@ func startSite(t *testing.T) *site {
 	s.standby.SetCommand("standby", "--source", s.kafka.AdminBootstrap()).Set(standbySettings...).Set("http.token.file=" + tokenFile)
 	s.standby.StartReady()
 	return s
-}
-
-func connect(bootstrap string, opts ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.MetadataMinAge(100 * time.Millisecond), kgo.UnknownTopicRetries(300)}, opts...)...)
 }
 
 // TestSoak runs for TIDEMARK_SOAK_TIME. Pauses and crashes of Kafka end after three of the five

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/kclient"
 )
 
 // The permanent topics.
@@ -97,7 +98,8 @@ func (s *site) writeRecords(ctx context.Context, _ int) error {
 
 // transactOnce writes one transaction under a new transactional id, and aborts every fourth.
 func (s *site) transactOnce(ctx context.Context, n int) error {
-	cl, err := connect(s.kafka.AdminBootstrap(), kgo.WithContext(ctx), kgo.TransactionalID(fmt.Sprint("job-", n)), kgo.TransactionTimeout(20*time.Second))
+	cl, err := kclient.Open(s.kafka.AdminBootstrap(), kgo.WithContext(ctx), kgo.TransactionalID(fmt.Sprint("job-", n)),
+		kgo.TransactionTimeout(20*time.Second))
 	if err != nil {
 		return err
 	}
