@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // movableAddress leads every connection to one broker. A move closes the connections made so far.
@@ -73,9 +74,7 @@ func startSaramaProducer(t *testing.T, address *movableAddress, id string) runni
 	cfg.Producer.Idempotent, cfg.Producer.RequiredAcks, cfg.Producer.Return.Successes = true, sarama.WaitForAll, true
 	cfg.Producer.Partitioner, cfg.Producer.Transaction.ID = sarama.NewManualPartitioner, id
 	p, err := sarama.NewSyncProducer([]string{address.target}, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = p.Close() })
 	return runningProducer{begin: p.BeginTxn, commit: p.CommitTxn, abort: p.AbortTxn, send: func(partition int32, value string) error {
 		_, _, err := p.SendMessage(&sarama.ProducerMessage{Topic: backTopic, Partition: partition, Value: sarama.StringEncoder(value)})
@@ -106,13 +105,9 @@ func TestRunningTransactionalClientsSurviveAFailover(t *testing.T) {
 					}
 					return nil
 				}
-				if err := run("one", 0, 4); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, run("one", 0, 4))
 				awaitMarkers(t, a, b)
-				if err := run("two", 0, done); err != nil {
-					t.Fatal(err)
-				}
+				must.NoError(t, run("two", 0, done))
 				awaitEqual(t, a, b, 2)
 				failOver(t, b, false)
 				address.moveTo(b)

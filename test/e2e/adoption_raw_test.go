@@ -15,6 +15,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // rawProducer sends a producer's requests one by one, to the cluster that it was last moved to.
@@ -103,9 +104,7 @@ func (p *rawProducer) send(partition, sequence int32, value string) (int16, erro
 		Producer: &batch.Producer{ID: types.ProducerID(p.producer), Epoch: p.epoch, BaseSequence: sequence}})
 	b.AppendRecord(&batch.Record{Timestamp: p.at.any().Now(), Value: []byte(value)})
 	raw, err := b.Build()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must.NoError(p.t, err)
 	in := kmsg.NewPtrProduceRequest()
 	if in.Acks, in.TimeoutMillis = -1, 30_000; p.id != "" {
 		in.TransactionID = &p.id
@@ -251,9 +250,7 @@ func awaitStateRead(t *testing.T, source, standby *side, known int) {
 
 func pauseMirror(t *testing.T, standby *side) {
 	t.Helper()
-	if err := standby.any().Mirrors().Pause(harness.Context(t), "m"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, standby.any().Mirrors().Pause(harness.Context(t), "m"))
 }
 
 func failOver(t *testing.T, standby *side, consistent bool) {

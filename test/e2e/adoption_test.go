@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 var promotions = map[string]func(t *testing.T, standby *side){
@@ -275,9 +276,7 @@ func TestIdempotentProducerContinuesAcrossALostTail(t *testing.T) {
 	send := func(p *rawProducer, partition, sequence int32, want errcode.Code) {
 		t.Helper()
 		code, err := p.send(partition, sequence, fmt.Sprint(sequence))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		p.want(fmt.Sprint("sequence ", sequence), errcode.Code(code), want)
 	}
 	b.any().AwaitServed(t, backTopic)

@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/operator/console"
 	"tidemark/internal/storage/archive"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func archivingTo(dir string, more ...harness.Option) []harness.Option {
@@ -85,9 +86,7 @@ func writeTransactions(t *testing.T, b *harness.Broker) {
 		if err == nil && value != "open" {
 			err = producer.EndTransaction(ctx, value == "committed")
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 }
 
@@ -145,9 +144,7 @@ func TestRebuildAfterAFailover(t *testing.T) {
 		t.Errorf("a read_committed consumer gets %v", got)
 	}
 	member := fresh.Client(t, kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("tx"))
-	if err := member.PollFetches(harness.Context(t)).Err(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, member.PollFetches(harness.Context(t)).Err())
 	if said := op.fails("archive", "rebuild"); !strings.Contains(said, "has members") {
 		t.Errorf("a rebuild under a running group says:\n%s", said)
 	}
@@ -199,9 +196,7 @@ func TestRestoreReachesIntoTheArchive(t *testing.T) {
 		item := archiveItem(op)
 		return item.Level == verdict.Warn && strings.Contains(item.Detail, "no such file")
 	})
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(dir, 0o700))
 	harness.Eventually(t, "the group is here", func() bool { return committed(t, here, "readers", "orders", 0) == 12 })
 	at := archived(t, dir)
 	harness.Eventually(t, "the check passes", func() bool { return archiveItem(op).Level == verdict.Pass })
@@ -239,9 +234,7 @@ func TestRestoreReachesIntoTheArchive(t *testing.T) {
 	}
 
 	packs, _ := filepath.Glob(filepath.Join(dir, "*", "packs", "*.pack"))
-	if err := os.Remove(packs[0]); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Remove(packs[0]))
 	if out, code := archiveCommand("verify", "file://"+dir, "--at", at); code != 3 || !strings.Contains(out, filepath.Base(packs[0])) || !strings.Contains(out, "orders-0") {
 		t.Errorf("exit code %d:\n%s", code, out)
 	}
@@ -254,9 +247,7 @@ func TestTheAPIReportsTheArchiveWithoutAMirror(t *testing.T) {
 	t.Parallel()
 	items := func(op *operator) []verdict.Note {
 		response, err := http.Get(op.args[1] + "/api/v1/archive")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer response.Body.Close()
 		var check console.ArchiveCheck
 		if err := json.NewDecoder(response.Body).Decode(&check); err != nil || response.StatusCode != http.StatusOK || check.Items == nil {
@@ -279,9 +270,7 @@ func TestTheAPIReportsTheArchiveWithoutAMirror(t *testing.T) {
 		})
 	}
 	awaitItem(verdict.Warn, "no such file")
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Mkdir(dir, 0o700))
 	awaitItem(verdict.Pass, "the archive reaches from")
 }
 

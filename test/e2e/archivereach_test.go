@@ -17,6 +17,7 @@ import (
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 func rehearsingFrom(dir string) []harness.Option {
@@ -54,9 +55,7 @@ func packsWith(t *testing.T, dir string, write func()) []string {
 
 func losePacks(t *testing.T, packs []string) {
 	for _, name := range packs {
-		if err := os.Remove(name); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Remove(name))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 // crashCluster is three real processes with embedded metadata.
@@ -82,9 +83,7 @@ func (c crashCluster) appendAndVerify(t *testing.T, before []string) []string {
 	defer client.Close()
 	ctx, more := harness.Context(t), harness.Values(fmt.Sprint(len(before), "-"), 20)
 	for _, value := range more {
-		if err := client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, client.ProduceSync(ctx, kgo.StringRecord(value)).FirstErr())
 	}
 	want := slices.Concat(before, more)
 	got := kclient.Values(kclient.Poll(ctx, t, client, len(want)))
@@ -98,9 +97,7 @@ func (c crashCluster) wantOfflineGauge(t *testing.T, want int) {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + c[0].HTTP + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer resp.Body.Close()
 	if text, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(text), fmt.Sprintf("offlinepartitionscount %d\n", want)) {
 		t.Errorf("the offline partitions gauge is not %d (%v)", want, err)

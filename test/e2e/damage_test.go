@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // damageValue changes one byte of a record of t-0 on a node's disk.
@@ -24,17 +24,11 @@ func damageValue(t *testing.T, b *harness.Broker, value string) {
 	t.Helper()
 	name := filepath.Join(b.Dir, "t-0", log.FileName(0, ".log"))
 	data, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	f, err := os.OpenFile(name, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	_, err = f.WriteAt([]byte("?"), int64(bytes.Index(data, []byte(value))))
-	if err := errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err, f.Close())
 }
 
 // stopWithoutRecoveryPoints leaves a node's directory as a crash of version 0.4.0 does.
@@ -42,9 +36,7 @@ func stopWithoutRecoveryPoints(t *testing.T, b *harness.Broker) {
 	t.Helper()
 	b.Stop(t)
 	for _, name := range []string{dirfiles.CleanShutdownFile, log.RecoveryPointFile} {
-		if err := os.Remove(filepath.Join(b.Dir, name)); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, os.Remove(filepath.Join(b.Dir, name)))
 	}
 }
 

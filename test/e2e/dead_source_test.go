@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestReportsWithDeadSource(t *testing.T) {
@@ -20,9 +21,7 @@ func TestReportsWithDeadSource(t *testing.T) {
 	awaitFeatures := func(dated bool) {
 		harness.Eventually(t, "the features item", func() bool {
 			check, err := standby.Mirrors().Check(harness.Context(t), "m")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, err)
 			return slices.ContainsFunc(check.Items, func(item verdict.Note) bool {
 				return item.Area == verdict.Features && item.Level == verdict.Pass && strings.Contains(item.Detail, "last checked") == dated
 			})

@@ -10,15 +10,14 @@ import (
 	"testing"
 
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
 // newBinaryNode returns a stopped node that runs this version, also as its CLI.
 func newBinaryNode(t *testing.T) *process.Node {
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	n := process.NewNode(t, self)
 	n.Env = harness.CurrentProgram()
 	return n.SetCommand("serve")
@@ -26,9 +25,7 @@ func newBinaryNode(t *testing.T) *process.Node {
 
 func writeFile(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func TestDeclaredMirror(t *testing.T) {
@@ -42,9 +39,7 @@ func TestDeclaredMirror(t *testing.T) {
 		writeFile(t, file, declaration+more)
 		n.End(syscall.SIGTERM)
 		n.StartReady()
-		if err := n.AwaitLog(logged); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, n.AwaitLog(logged))
 	}
 	describes := func(want string, shown bool) {
 		t.Helper()
@@ -97,9 +92,7 @@ func TestOfflineCommandsAsRoot(t *testing.T) {
 	root := filepath.Dir(n.Dir)
 	n.CLI, n.Bin = n.Bin, "/proc/self/exe" // the service user cannot reach the build directory
 	for _, err := range []error{os.Chmod(filepath.Dir(root), 0o711), os.Chown(root, service, service)} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 	}
 	n.Launch = func(cmd *exec.Cmd) error {
 		cmd.Dir, cmd.SysProcAttr.Credential = "/", &syscall.Credential{Uid: service, Gid: service}
@@ -110,9 +103,7 @@ func TestOfflineCommandsAsRoot(t *testing.T) {
 	backup := filepath.Join(t.TempDir(), "backup") // readable by root alone
 	n.Run("cluster", "backup", backup)
 	for _, command := range [][]string{{"restore", backup}, {"restore", "--in-place"}, {"restore", "--from-database"}, {"restore", "--from-folders"}} {
-		if err := n.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, n.Stop())
 		n.Run(append(append([]string{"cluster"}, command...), "--data-dir", n.Dir, "--yes")...)
 		err := filepath.Walk(n.Dir, func(path string, info fs.FileInfo, err error) error {
 			if err == nil && info.Sys().(*syscall.Stat_t).Uid != service {
@@ -120,9 +111,7 @@ func TestOfflineCommandsAsRoot(t *testing.T) {
 			}
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		if n.StartReady(); !strings.Contains(n.Run("topic", "list"), "orders") {
 			t.Fatalf("after %v, the topic is missing", command)
 		}

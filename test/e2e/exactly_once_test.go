@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/copier"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 var (
@@ -130,9 +131,7 @@ func TestExactlyOnceFromAnotherNodesHistory(t *testing.T) {
 	c := harness.StartCluster(t, 3, append(slices.Clone(quick), fewOffsets)...)
 	laggingOutput(t, c.Nodes[1]).Stop(t)
 	c.Nodes[3].Stop(t)
-	if err := os.Truncate(filepath.Join(c.Nodes[3].Dir, "transactions", "m.history"), 100); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.Truncate(filepath.Join(c.Nodes[3].Dir, "transactions", "m.history"), 100))
 	node := c.Restart(t, 3)
 	awaitSyncNote(t, node, "transactions", "checksum mismatch")
 	requireOffsetsMatchOutput(t, node)
@@ -180,9 +179,7 @@ func TestExactlyOnceResumesFromTheRecord(t *testing.T) {
 	if err == nil {
 		_, err = standby.Commit(harness.Context(t), plans[0])
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	standby = standby.Restart(t)
 	harness.Eventually(t, "the output is writable", func() bool { return standby.RecordOf("out", 0).Writable })
 	if offsets, err := standby.Admin(t).FetchOffsets(harness.Context(t), "copier"); err != nil || len(offsets) > 0 {
@@ -222,9 +219,7 @@ func TestExactlyOnceWithoutPermission(t *testing.T) {
 		t.Errorf("note: %+v", n)
 	}
 	st, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	requireMessage(t, st, "Consumer offsets are not covered: the mirror's user may not read __consumer_offsets")
 	requireMessage(t, st, "if they use transactions: app.")
 }

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestAFailbackMirrorsChangedPartitionsBeforeItFencesTheOthers(t *testing.T) {
@@ -37,9 +38,7 @@ func TestAFailbackMirrorsChangedPartitionsBeforeItFencesTheOthers(t *testing.T) 
 	promoted.Produce(t, "written", 0, "new")
 	promoted.Produce(t, "written", 0, "newer")
 
-	if err := old.Mirrors().Create(ctx, mirrorconfig.Spec{Name: "m", Bootstrap: []string{promoted.Addr}}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, old.Mirrors().Create(ctx, mirrorconfig.Spec{Name: "m", Bootstrap: []string{promoted.Addr}}))
 	preview, err := old.Mirrors().Preview(ctx, "m", mirrorstatus.PreviewRequest{})
 	if err != nil || preview.Records != 1 {
 		t.Fatalf("the preview truncates %d records: %v", preview.Records, err)

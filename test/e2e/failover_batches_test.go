@@ -16,6 +16,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/console"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // delayedStore makes some writes of partition records below a prefix wait until they are released.
@@ -86,9 +87,7 @@ func promoteInBatches(t *testing.T, operation string) {
 	store.prefix.Store(&prefix)
 
 	client, err := console.NewClient(operate(t, standby).args[1], console.Credentials{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx := harness.Context(t)
 	usable, done := make(chan struct{}), make(chan error, 1)
 	var result mirrorstatus.Status
@@ -161,9 +160,7 @@ func TestSwitchoverFencesBusyPartitionsLast(t *testing.T) {
 	store.prefix.Store(&prefix)
 
 	client, err := console.NewClient(operate(t, standby).args[1], console.Credentials{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	ctx, done := harness.Context(t), make(chan error, 1)
 	var result mirrorstatus.Status
 	go func() {

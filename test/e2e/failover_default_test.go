@@ -19,18 +19,15 @@ import (
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // terminal returns a function that runs a command against a node and types a line at its prompt.
 func terminal(t *testing.T, node *harness.Broker) func(code int, typed string, args ...string) string {
 	ln, err := console.Listen("127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	server, err := console.Serve(ln, console.NodeOf(node.Broker), console.Access{}, harness.Logger(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Cleanup(func() { _ = server.Close(context.Background()) })
 	return func(code int, typed string, args ...string) string {
 		t.Helper()
@@ -145,8 +142,6 @@ func TestHiddenOffsetsTopicIsNotCovered(t *testing.T) {
 	awaitNote(t, standby, verdict.Warn, "not covered by a consistent failover: the source has committed offsets but hides")
 	k.Close()
 	st, err := standby.Restart(t).Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	requireMessage(t, st, "Consumer offsets are not covered")
 }

@@ -13,6 +13,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestGroupSyncOfSwitchoverReachesEveryCoordinator(t *testing.T) {
@@ -48,9 +49,7 @@ func TestGroupSyncOfSwitchoverRequiresStableOffsets(t *testing.T) {
 
 	ctx, cl := harness.Context(t), txnClient(t, []string{src.Addr}, "app")
 	id, epoch, err := cl.ProducerID(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	in, _ := src.Image().TopicByName("in")
 	pending := kmsg.TxnOffsetCommitRequest{TransactionalID: "app", Group: "app", ProducerID: id, ProducerEpoch: epoch, Generation: -1,
 		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "in", TopicID: in.ID, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 7, LeaderEpoch: -1}}}}}

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func quickHistory() []harness.Option {
@@ -84,9 +85,7 @@ func wantRestored(t *testing.T, b *harness.Broker, topic string, want []string) 
 func keptSegments(t *testing.T, b *harness.Broker) []string {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(b.Dir, "history", "segments", "*", "*.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return names
 }
 

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // valuesUntil reads a topic's only partition up to and without a value.
@@ -56,9 +57,7 @@ func TestRestoreWithANodeAwayAtTheChosenTimeAndAKill(t *testing.T) {
 	}
 	program := harness.Program{Name: "test", Levels: meta.SupportedFeatures()[meta.FeatureMetadata]}
 	start := func(p *harness.Process) {
-		if err := p.Start(program); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, p.Start(program))
 	}
 	var nodes []*harness.Process
 	var first *harness.Process

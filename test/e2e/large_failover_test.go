@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/copier"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // One group's offsets exceed both a value of the metadata store and a batch of the offsets topic.
@@ -23,9 +24,7 @@ func TestConsistentFailoverOfLargeOffsets(t *testing.T) {
 		commits = append(commits, copier.Commit{Group: "wide", Topic: fmt.Sprint("t", i), Partitions: partitions, Metadata: metadata})
 		src.CreateTopic(t, commits[i].Topic, partitions, nil)
 	}
-	if err := copier.CommitInTransaction(harness.Context(t), src.Addr, "id", commits); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, copier.CommitInTransaction(harness.Context(t), src.Addr, "id", commits))
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: quickSamples})
 	awaitSyncNote(t, standby, "transactions", "need --consistent: wide")
 	ends := make([]types.Offset, topics*partitions)
@@ -39,9 +38,7 @@ func TestConsistentFailoverOfLargeOffsets(t *testing.T) {
 		return nil
 	})
 	st, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	requireMessage(t, st, "were set to the consistent point: wide")
 	e, _ := standby.Restart(t).Image().Mirror("m")
 	if groups := e.Record.Cut.Groups; !groups.Restored || len(groups.Offsets["wide"]) != topics || groups.Offsets["wide"]["t3"][partitions-1].Metadata != metadata {

@@ -13,6 +13,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 const month = 30 * 24 * time.Hour
@@ -72,9 +73,7 @@ func (s txnSource) transact(t *testing.T, epoch int16, value string, marked ...i
 		b.Append(s.Now(), nil, []byte(value+" a"))
 		b.Append(s.Now(), nil, []byte(value+" b"))
 		raw, err := b.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		s.append(t, p, raw)
 	}
 	for _, p := range marked {

@@ -58,7 +58,7 @@ func (w keyedWriter) begin() {
 // has removed the tombstone and the abort marker, and gives the log end.
 func (w keyedWriter) forget(leader *harness.Broker) types.Offset {
 	w.put(w.plain, "gone", nil)
-	must.NoError(w.t, errors.Join(w.txn.EndTransaction(harness.Context(w.t), kgo.TryAbort), w.txn.BeginTransaction()))
+	must.NoError(w.t, w.txn.EndTransaction(harness.Context(w.t), kgo.TryAbort), w.txn.BeginTransaction())
 	later := w.put(w.txn, "later", []byte("v"))
 	must.NoError(w.t, w.txn.EndTransaction(harness.Context(w.t), kgo.TryCommit))
 	return w.fillUntil(leader, func(h batch.Header) bool { return h.BaseOffset > 0 && h.BaseOffset < later })
@@ -217,7 +217,7 @@ func TestVerifyFindsWhatAnEarlierReleaseMissed(t *testing.T) {
 		_, err := l.AppendAsFollower(raw, 1<<31-1)
 		must.NoError(w.t, err)
 	})
-	must.NoError(w.t, errors.Join(err, l.Close()))
+	must.NoError(w.t, err, l.Close())
 	standby = standby.Restart(t)
 	run := commandAt(t, serveAPI(t, standby).Addr())
 	run("mirror wait m", 0)
@@ -262,17 +262,13 @@ func TestAnEmptiedMarkerDoesNotBlockAConsistentFailover(t *testing.T) {
 
 	// A producer's last marker stays without its record, if the producer has no later batch.
 	l, _, err := log.Open(log.Options{FS: vfs.OS(), Dir: filepath.Join(source.Dir, "state-0"), Config: log.DefaultConfig()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	last := types.Offset(0)
 	emptied, err := batch.NewBuilder(batch.BuilderOptions{Control: true, Transactional: true, LastOffset: &last, Producer: &batch.Producer{ID: 7, BaseSequence: -1}}).Build()
 	if err == nil {
 		_, err = l.AppendAsFollower(emptied, 0)
 	}
-	if err := errors.Join(err, l.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err, l.Close())
 	source = source.Restart(t)
 	w, run := newKeyedWriter(t, source), commandAt(t, serveAPI(t, standby).Addr())
 	must.NoError(w.t, w.txn.BeginTransaction())

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestThrottledFetchIsNoEvidence(t *testing.T) {
@@ -174,9 +175,7 @@ func TestHangingRequestStallsNothingElse(t *testing.T) {
 			if key == kmsg.ListOffsets {
 				coldLeader = 1 - first
 			}
-			if err := k.MoveTopicPartition("cold", 0, coldLeader); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, k.MoveTopicPartition("cold", 0, coldLeader))
 			produceTo(t, c, "cold", 0, "remote", "local")
 			var hanging atomic.Bool
 			k.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -194,9 +193,7 @@ func TestHangingRequestStallsNothingElse(t *testing.T) {
 			if _, err := kadm.NewClient(c).CreateTopic(harness.Context(t), 1, 1, nil, "live"); err != nil {
 				t.Fatal(err)
 			}
-			if err := k.MoveTopicPartition("live", 0, first); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, k.MoveTopicPartition("live", 0, first))
 			produceTo(t, c, "live", 0, "x")
 			if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Exclude: new(string)}); err != nil {
 				t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // idlessSource has topic t with three mirrored records. It offers the API versions of Kafka 2.3 until upgraded is set.
@@ -107,9 +108,7 @@ func TestRecreatedTopicWithoutID(t *testing.T) {
 				s.deleteTopic(t)
 				awaitReason(t, s.standby, "t", 0, core.SourceTopicGone)
 			}
-			if err := s.standby.Mirrors().Pause(harness.Context(t), "m"); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, s.standby.Mirrors().Pause(harness.Context(t), "m"))
 			if !c.seenGone {
 				s.deleteTopic(t)
 			}
@@ -117,9 +116,7 @@ func TestRecreatedTopicWithoutID(t *testing.T) {
 			s.upgraded.Store(c.upgraded)
 			standby := s.standby.Restart(t)
 			standby.AwaitServed(t, "t")
-			if err := standby.Mirrors().Resume(harness.Context(t), "m"); err != nil {
-				t.Fatal(err)
-			}
+			must.NoError(t, standby.Mirrors().Resume(harness.Context(t), "m"))
 			if p := awaitReason(t, standby, "t", 0, core.TopicIDMismatch); p.Start != 0 || p.End != 3 {
 				t.Errorf("%+v", p)
 			}
@@ -150,9 +147,7 @@ func TestMissingTopicReturns(t *testing.T) {
 // hideAndReturn hides the topic as a restarting broker does, then expects one more record to be mirrored.
 func (s *idlessSource) hideAndReturn(t *testing.T, end int64) {
 	md, err := kmsg.NewPtrMetadataRequest().RequestWith(harness.Context(t), s.c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var back atomic.Bool
 	intercept(s.k, func(req *kmsg.MetadataRequest) kmsg.Response {
 		if back.Load() {

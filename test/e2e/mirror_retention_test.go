@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/compare"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 var eagerRetention = harness.WithSetting("log.retention.check.interval.ms", "20")
@@ -27,9 +28,7 @@ func produceAged(t *testing.T, b *harness.Broker, topic string) {
 	for _, v := range harness.Values("old", 100) {
 		records = append(records, &kgo.Record{Topic: topic, Value: []byte(v), Timestamp: time.Now().AddDate(0, 0, -30)})
 	}
-	if err := b.Client(t).ProduceSync(harness.Context(t), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), records...).FirstErr())
 }
 
 // commandAt returns a function that runs a command line and requires its exit code and some of its output.

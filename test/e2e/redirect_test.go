@@ -23,6 +23,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // appListener adds a listener for applications beside the harness's own.
@@ -132,13 +133,9 @@ func (a *applications) runSarama(addresses []string) {
 	cfg.Producer.Return.Successes = true
 	producer, errProducer := sarama.NewSyncProducer(addresses, cfg)
 	consumer, errConsumer := sarama.NewConsumer(addresses, cfg)
-	if err := errors.Join(errProducer, errConsumer); err != nil {
-		a.t.Fatal(err)
-	}
+	must.NoError(a.t, errProducer, errConsumer)
 	partition, err := consumer.ConsumePartition(backTopic, 0, sarama.OffsetOldest)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	must.NoError(a.t, err)
 	a.t.Cleanup(func() { producer.Close(); partition.Close(); consumer.Close() })
 	a.run("sarama producer", func(int64) error {
 		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: backTopic, Value: sarama.StringEncoder("sarama")})
@@ -174,9 +171,7 @@ func TestFormerPrimarySendsItsClientsOn(t *testing.T) {
 	apps.runSarama(a.appAddresses())
 	apps.awaitProgress()
 	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	apps.awaitProgress()
 	harness.Eventually(t, "the group has moved", func() bool {
 		groups, err := b.any().Admin(t).DescribeGroups(harness.Context(t), "moving")
@@ -226,9 +221,7 @@ func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
 	}
 	b.failOver(t, 1)
 	ctx := harness.Context(t)
-	if err := a.any().Mirrors().Create(ctx, mirrorconfig.Spec{Name: "back", Bootstrap: b.appAddresses()}); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, a.any().Mirrors().Create(ctx, mirrorconfig.Spec{Name: "back", Bootstrap: b.appAddresses()}))
 	if _, err := a.any().Mirrors().Failback(ctx, "back", mirrorstatus.FailbackRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -252,9 +245,7 @@ func TestWritesWaitAtAShortFence(t *testing.T) {
 	a, b, _ := startRouted(t, 1)
 	plain := a.client(t, kgo.RecordRetries(0))
 	txn := a.client(t, kgo.TransactionalID("waits"))
-	if err := txn.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, txn.BeginTransaction())
 	ctx, cancel := context.WithCancel(harness.Context(t))
 	defer cancel()
 	ended := stallSwitchover(ctx, t, a, b)
@@ -314,9 +305,7 @@ func TestMisdirectedConnectionIsClosed(t *testing.T) {
 		{"coordinator", wrong(found)}:         &kmsg.InitProducerIDRequest{Version: 1, TransactionalID: new("id"), TransactionTimeoutMillis: 1000},
 	} {
 		conn, err := net.Dial("tcp", address[1])
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer conn.Close()
 		responses := 0
 		harness.Eventually(t, "the connection to the wrong "+address[0]+" is closed", func() bool {
@@ -341,9 +330,7 @@ func TestOnlyMisdirectedFranzGoBootstrapsAgain(t *testing.T) {
 		want     error
 	}{{"kgo", 2, kerr.RebootstrapRequired}, {"kgo", 1, nil}, {"kgo", 9, nil}, {"apache-kafka-java", 2, nil}} {
 		conn, err := net.Dial("tcp", b.nodes[1].Addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		defer conn.Close()
 		req := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: c.software, ClientSoftwareVersion: "1", ClusterID: new(a.any().ClusterID()), NodeID: c.node}
 		var head [10]byte // size, correlation id and error code

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // A standby that has started since its source died has seen no partition grow, and has a backlog of logs to open.
@@ -32,9 +33,7 @@ func failOverAfterRestart(t *testing.T, consistent bool) {
 	source.CreateTopic(t, "quiet", 8, nil)
 	source.Produce(t, "busy", 0, "recent")
 	old := &kgo.Record{Topic: "quiet", Timestamp: time.Now().Add(-time.Hour)}
-	if err := source.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(ctx, old).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, source.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(ctx, old).FirstErr())
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitEnd(t, standby, "busy", 0, 1)
 	awaitEnd(t, standby, "quiet", 0, 1)

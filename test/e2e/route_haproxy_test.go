@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/haproxy"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func byName(address string) string { return strings.Replace(address, "127.0.0.1", "localhost", 1) }
@@ -36,9 +37,7 @@ func securedListener(t *testing.T, address, advertised string, ca *authtest.Iden
 func routingItems(t *testing.T, s *side, name string) string {
 	t.Helper()
 	check, err := s.any().Mirrors().Check(harness.Context(t), name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	var lines []string
 	for _, n := range check.Items {
 		if n.Area == verdict.Routing {

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // scriptedHook is a route hook that logs its runs, and fails or hangs on request.
@@ -46,9 +47,7 @@ func (h scriptedHook) setting() harness.Option {
 // misbehave takes hang-ACTION or fail-ACTION.
 func (h scriptedHook) misbehave(t *testing.T, how string) (repair func()) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(h.dir, how), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(filepath.Join(h.dir, how), nil, 0o600))
 	return func() { _ = os.Remove(filepath.Join(h.dir, how)) }
 }
 

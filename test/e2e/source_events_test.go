@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -89,13 +90,9 @@ func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
 	source, standby := withKeptCopy(t)
 	ctx, m := harness.Context(t), standby.Mirrors()
 	producer := source.Client(t, kgo.TransactionalID("app"))
-	if err := producer.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.BeginTransaction())
 	produceTo(t, producer, "live", 0, "committed")
-	if err := producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, producer.EndTransaction(ctx, kgo.TryCommit))
 	awaitEnd(t, standby, "live", 0, 3)
 	harness.Eventually(t, "the point includes the transaction", func() bool {
 		p, err := m.PreviewConsistent(ctx, "m", nil)
@@ -109,9 +106,7 @@ func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
 	if req.Plan = plan.Plan; err == nil {
 		_, err = m.Failback(ctx, "m", req)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	awaitEnd(t, standby, "live", 0, 3)
 	checkVerify(t, standby)
 	if _, err := m.Drill(ctx, "m", mirrorstatus.DrillRequest{Drill: "d", DryRun: true}); err != nil {
@@ -180,9 +175,7 @@ func (g governed) set(present bool, names ...string) {
 			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1 << 20, Remove: !present}}})
 	}
 	_, errs[2] = g.adm.AlterClientQuotas(ctx, quotas)
-	if err := errors.Join(errs[:]...); err != nil {
-		g.t.Fatal(err)
-	}
+	must.NoError(g.t, errs[:]...)
 }
 
 // governedCounts counts the standby's retention settings, ACLs and quotas.

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestSwitchoverThatSkipsATopicExits3(t *testing.T) {
@@ -42,9 +43,7 @@ func TestSwitchoverThatLeavesOffsetsExits3(t *testing.T) {
 	awaitEnd(t, nodes[1], "in", 0, 10)
 	for _, group := range []string{"g0", "g1", "g2"} { // they have different coordinators
 		member := nodes[1].Client(t, kgo.ConsumerGroup(group), kgo.ConsumeTopics("in"), kgo.DisableAutoCommit())
-		if err := member.PollFetches(harness.Context(t)).Err(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, member.PollFetches(harness.Context(t)).Err())
 		commit(t, src.Admin(t), group, "in", 7)
 	}
 	commit(t, src.Admin(t), "idle", "in", 5)

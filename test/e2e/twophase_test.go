@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // restart begins a new instance, as Flink does for each transaction.
@@ -270,17 +271,13 @@ func TestAbortedPartOfACommittedTransactionIsNamed(t *testing.T) {
 	o, ctx := operate(t, b.any()), harness.Context(t)
 	a.any().CreateTopic(t, "other", 1, nil)
 	client := a.client(t, kgo.TransactionalID("sink-0-0"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if err := client.BeginTransaction(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, client.BeginTransaction())
 	value := []byte("sink")
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: backTopic, Value: value}, &kgo.Record{Topic: backTopic, Partition: 1, Value: value}, &kgo.Record{Topic: "other", Value: value}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	producer, epoch, err := client.ProducerID(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	writeFirstMarker(t, a, producer, epoch)
 	awaitEqual(t, a, b, 2)
 	awaitStateRead(t, a, b, 1)

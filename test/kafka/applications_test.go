@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // TestApplicationsKeepTheirSettings uses Kafka's tools and Java clients on a standby, before and after its failover.
@@ -174,9 +175,7 @@ admin.connect().then(() => admin.createTopics({topics: [{topic: 'x'}]})).then(co
 func addUserAndCheck(t *testing.T, n *node, bootstrap, item string) {
 	user := []kadm.UpsertSCRAM{{User: "billing", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}}
 	_, err := kadm.NewClient(client(t, bootstrap)).AlterUserSCRAMs(t.Context(), nil, user)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	eventually(t, time.Minute, item, func() error {
 		_, check, _ := n.tidemark("mirror", "check", "standby")
 		if !strings.Contains(strings.Join(strings.Fields(check), " "), item) {

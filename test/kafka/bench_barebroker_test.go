@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/must"
 )
 
 // bareBroker is the floor of the CPU comparison: the least that a Go server must do for kcat.
@@ -40,9 +41,7 @@ func (l *bareLog) end() int64 { return l.offsets[len(l.offsets)-1] }
 
 func startBareBroker(b *testing.B) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, err)
 	s := &bareBroker{b: b, dir: b.TempDir(), addr: listener.Addr().(*net.TCPAddr), logs: map[string][]*bareLog{}}
 	var work sync.WaitGroup
 	b.Cleanup(func() { listener.Close(); work.Wait() })

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -38,9 +39,7 @@ func BenchmarkMirrorCatchUp(b *testing.B) {
 	cl := client(b, kafka.Bootstrap(), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	fillForCatchUp(b.Context(), b, cl, "fill", mib)
 	discard := func(dir string) {
-		if err := os.RemoveAll(dir); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, os.RemoveAll(dir))
 		syscall.Sync()
 	}
 	var bare, ours copyRuns
@@ -74,14 +73,10 @@ func mirrorMakerCatchUp(b *testing.B, src *cluster.Cluster, mib int64) *copyRuns
 		"checkpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\noffset-syncs.topic.replication.factor=1\nrefresh.topics.interval.seconds=5\ntasks.max=2\n"+
 		"src.consumer.fetch.max.bytes=16777216\nsrc.consumer.max.partition.fetch.bytes=4194304\nsrc.consumer.max.poll.records=10000\nsrc.consumer.auto.offset.reset=earliest\ndst.producer.batch.size=524288\nsrc.consumer.receive.buffer.bytes=-1\ndst.producer.linger.ms=5\n", src.Bootstrap(), dst.Bootstrap())
 	file := filepath.Join(b.TempDir(), "mm2.properties")
-	if err := os.WriteFile(file, []byte(props), 0o600); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, os.WriteFile(file, []byte(props), 0o600))
 	mm := &process.Process{Bin: "java", LogFile: file + ".log", Args: []string{
 		"-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(libs, "*"), "org.apache.kafka.connect.mirror.MirrorMaker", file}}
-	if err := mm.Start(); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, mm.Start())
 	defer mm.End(syscall.SIGKILL)
 	both := func(of func(testing.TB, int) float64) float64 { return of(b, mm.PID()) + of(b, dst.Node(1).Pid()) }
 	target, poll := kadm.NewClient(client(b, dst.Bootstrap())), time.Tick(100*time.Millisecond)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -41,9 +42,7 @@ func (c counters) create(t *testing.T, address string) {
 			records = append(records, &kgo.Record{Topic: name, Partition: p, Value: []byte("0")})
 		}
 	}
-	if err := cl.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, cl.ProduceSync(t.Context(), records...).FirstErr())
 }
 
 // run starts the applications, and returns once each has made a number of commits.
@@ -115,15 +114,11 @@ func (c counters) requireExact(t *testing.T, address string) {
 	cl := client(t, address, kgo.ConsumeTopics(c.names()...), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer cl.Close()
 	ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, c.names()...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	next, complete := map[string]int{}, map[string]bool{}
 	for len(complete) < int(c)*counterPartitions {
 		fetches := cl.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) {
 			name := fmt.Sprint(r.Topic, "/", r.Partition)
 			if string(r.Value) != strconv.Itoa(next[name]) {

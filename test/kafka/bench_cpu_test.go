@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -139,9 +140,7 @@ func startCPUBrokers(b *testing.B) [2]cpuBroker {
 			i, r.IntN(50_000), []string{"view", "click", "add_to_cart", "purchase"}[r.IntN(4)], r.Float64()*500, 1_700_000_000_000+i*7, r.Uint64(), r.IntN(9000))
 	}
 	for path, data := range map[string][]byte{sides[0].input: input.Bytes(), sides[0].tlsProps: []byte("security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=" + authority.File)} {
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, os.WriteFile(path, data, 0o600))
 	}
 	kafka := cluster.Start(b, cluster.Options{
 		JVM:           productionJVM,

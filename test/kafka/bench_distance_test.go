@@ -23,6 +23,7 @@ import (
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/chaos/links"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -81,9 +82,7 @@ func (r regions) liveLag(b *testing.B, backlog string, mib int64) {
 		busy := lagDuring(b, producer, consumers, func() {
 			alter := exec.Command(n.Bin, "mirror", "alter", "standby", "--yes", "--topics", topic+"|"+backlog)
 			alter.Env, alter.Stderr = append(os.Environ(), "TIDEMARK_API=http://"+n.http), os.Stderr
-			if err := errors.Join(n.Launch(alter), alter.Wait()); err != nil {
-				b.Fatal(err)
-			}
+			must.NoError(b, n.Launch(alter), alter.Wait())
 			rate = copyRate(b, standby, backlog, 1, mib*recordsPerMiB)
 		})
 		b.Logf("backfill at %.0f MiB/s; standby: %s; source: %s", rate, busy[0], busy[1])

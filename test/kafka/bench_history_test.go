@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/must"
 )
 
 // BenchmarkHistoryCatchUp reports catch-up with the history on as ratios to the history off.
@@ -26,9 +27,7 @@ func BenchmarkHistoryCatchUp(b *testing.B) {
 }
 
 func historyOfStandby(b *testing.B, n *node) (h status.History) {
-	if err := json.Unmarshal([]byte(n.Run("mirror", "history", "standby", "-o", "json")), &h); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, json.Unmarshal([]byte(n.Run("mirror", "history", "standby", "-o", "json")), &h))
 	return h
 }
 
@@ -40,9 +39,7 @@ func produceEach(b *testing.B, cl *kgo.Client, n int, record func(i int) *kgo.Re
 			}
 		})
 	}
-	if err := cl.Flush(b.Context()); err != nil {
-		b.Fatal(err)
-	}
+	must.NoError(b, cl.Flush(b.Context()))
 }
 
 func plainProducer(b *testing.B, n *node) *kgo.Client {
@@ -79,9 +76,7 @@ func BenchmarkHistoryRestore(b *testing.B) {
 			standby.Run(args...)
 			*times = append(*times, time.Since(began).Seconds())
 			standby.kill()
-			if err := os.RemoveAll(standby.dir); err != nil {
-				b.Fatal(err)
-			}
+			must.NoError(b, os.RemoveAll(standby.dir))
 		}
 	}
 	b.Logf("restores %.2f s, drills %.2f s", restores, drills)

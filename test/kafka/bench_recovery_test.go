@@ -4,7 +4,6 @@ package kafka_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -80,20 +80,14 @@ func runsOf(t *testing.T, build string, standard int) int {
 // replaceFiles times n serial durable replacements of a small file.
 func replaceFiles(t *testing.T, n int) time.Duration {
 	dir, err := os.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	defer dir.Close()
 	name, begin := filepath.Join(dir.Name(), "checkpoint"), time.Now()
 	for i := range n {
 		f, err := os.Create(name + ".tmp")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err)
 		_, err = fmt.Fprintf(f, "0\n1\n%d 0\n", i)
-		if err := errors.Join(err, f.Sync(), f.Close(), os.Rename(f.Name(), name), dir.Sync()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err, f.Sync(), f.Close(), os.Rename(f.Name(), name), dir.Sync())
 	}
 	return time.Since(begin)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -50,9 +51,7 @@ func compareCatchUp(b *testing.B, configure func(n *node, side int)) {
 				cpu[side] = append(cpu[side], process.CPUSeconds(b, n.PID()))
 			}
 			n.kill()
-			if err := os.RemoveAll(n.dir); err != nil {
-				b.Fatal(err)
-			}
+			must.NoError(b, os.RemoveAll(n.dir))
 		}
 	}
 	reportRatios(b, map[string][2][]float64{"speed": speed, "memory": memory, "cpu": cpu})
@@ -93,9 +92,7 @@ func BenchmarkProduceAgainstRelease(b *testing.B) {
 			cpu[side] = append(cpu[side], s.cpu()-before)
 			p99[side], p999[side] = append(p99[side], times.at(0.99)), append(p999[side], times.at(0.999))
 			s.nodes[0].kill()
-			if err := os.RemoveAll(s.folders[0]); err != nil {
-				b.Fatal(err)
-			}
+			must.NoError(b, os.RemoveAll(s.folders[0]))
 		}
 	}
 	reportRatios(b, map[string][2][]float64{"cpu": cpu, "p99": p99, "p99.9": p999})

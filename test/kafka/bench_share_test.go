@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 const shareConsumers = 4
@@ -30,9 +31,7 @@ func BenchmarkShareGroups(b *testing.B) {
 		for i := range cpuRecords {
 			producer.Produce(b.Context(), &kgo.Record{Topic: "jobs", Value: fmt.Appendf(nil, "%0100d", i)}, nil)
 		}
-		if err := producer.Flush(b.Context()); err != nil {
-			b.Fatal(err)
-		}
+		must.NoError(b, producer.Flush(b.Context()))
 	}
 	groups, rates := 0, map[int][]float64{}
 	compareCPU(b, sides, func(s cpuBroker) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/storage/vfs"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/relay"
 )
@@ -64,9 +65,7 @@ func newTakeoverSource(t *testing.T, partitions int, state string) *takeoverSour
 	addressFile := filepath.Join(state, "source-address") // the standbys have stored it
 	address, _ := os.ReadFile(addressFile)
 	s.front = relay.StartAt(t, cmp.Or(string(address), "127.0.0.2:0"))
-	if err := errors.Join(os.MkdirAll(state, 0o700), os.WriteFile(addressFile, []byte(s.front.Addr()), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.MkdirAll(state, 0o700), os.WriteFile(addressFile, []byte(s.front.Addr()), 0o600))
 	s.node = takeoverNode(t, binary(t), filepath.Join(state, "source"), "--advertise", s.front.Addr())
 	s.node.Set("broker.session.timeout.ms=3600000")
 	return s
@@ -102,9 +101,7 @@ func (s *takeoverSource) fill(t *testing.T) {
 		for i := group * partitionsPerGroup; i < (group+1)*partitionsPerGroup; i++ {
 			offsets.AddOffset(topics[i/topicPartitions], int32(i%topicPartitions), 1, -1)
 		}
-		if err := sys.adm.CommitAllOffsets(t.Context(), fmt.Sprint("idle-", group), offsets); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, sys.adm.CommitAllOffsets(t.Context(), fmt.Sprint("idle-", group), offsets))
 	}
 	s.counters.create(t, s.front.Addr())
 }
@@ -127,9 +124,7 @@ func (k takeover) prepare(t *testing.T) {
 	n.Kill()
 	k.source.die()
 	stop()
-	if err := process.CopyChanges(k.snapshot(), k.dir); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, process.CopyChanges(k.snapshot(), k.dir))
 }
 
 // load waits until all partitions are mirroring, and then until each application has made some commits at the source.
@@ -141,9 +136,7 @@ func (k takeover) load(t *testing.T, n *process.Node, commits int) (stop func())
 }
 
 func (k takeover) restored(t *testing.T) *process.Node {
-	if err := process.CopyChanges(k.dir, k.snapshot()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, process.CopyChanges(k.dir, k.snapshot()))
 	syscall.Sync()
 	loadIntoCache(t, k.dir)
 	return takeoverNode(t, k.bin, k.dir)
@@ -160,9 +153,7 @@ func loadIntoCache(t *testing.T, dir string) {
 			return err
 		})
 	}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 }
 
 func (k takeover) sourceDead(t *testing.T) time.Duration {
@@ -179,9 +170,7 @@ func (k takeover) sourceDead(t *testing.T) time.Duration {
 func (k takeover) bothKilled(t *testing.T) time.Duration {
 	n, began := k.restored(t), time.Now()
 	n.MustStart()
-	if err := n.AwaitLog("HTTP API is up"); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, n.AwaitLog("HTTP API is up"))
 	return k.failOver(t, n, began)
 }
 

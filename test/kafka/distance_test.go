@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
 )
 
@@ -35,9 +36,7 @@ func produceSized(t testing.TB, cl *kgo.Client, topic string, n int64, size func
 	for i := range n {
 		cl.Produce(t.Context(), &kgo.Record{Topic: topic, Value: value[:size(i)]}, sent.Promise())
 	}
-	if err := sent.Err(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, sent.Err())
 }
 
 // awaitOffset waits until partition 0 of a topic on a single broker has reached an offset, and returns its end.
@@ -98,9 +97,7 @@ func createSmallTopics(t testing.TB, cl *kgo.Client, n int) (topics []string) {
 		records = append(records, &kgo.Record{Topic: topic, Value: []byte(topic)}, &kgo.Record{Topic: topic})
 	}
 	created, err := kadm.NewClient(cl).CreateTopics(t.Context(), 1, 1, nil, topics...)
-	if err := errors.Join(err, created.Error(), cl.ProduceSync(t.Context(), records...).FirstErr()); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err, created.Error(), cl.ProduceSync(t.Context(), records...).FirstErr())
 	return topics
 }
 

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/copier"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
 
@@ -49,9 +50,7 @@ func TestExactlyOnceAcrossFailover(t *testing.T) {
 func TestExactlyOnceMatrix(t *testing.T) {
 	tier.Long(t)
 	kills, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_SOURCE_KILLS"), "20"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for i := range kills {
 		k := sourceKill{version: []cluster.Version{cluster.V39, cluster.Latest}[i%2], nodes: 3 - i/2%2*2, restart: i >= 12,
 			limit: []string{"throttle", "unlimited", "quota", "unlimited", "throttle"}[i/4%5]}
@@ -196,9 +195,7 @@ func totalEnd(ctx context.Context, t *testing.T, bootstrap, topic string) (sum i
 func committedTotal(ctx context.Context, t *testing.T, bootstrap, group string) (sum int64) {
 	t.Helper()
 	offsets, err := kadm.NewClient(client(t, bootstrap)).FetchOffsets(ctx, group)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for _, o := range offsets["words"] {
 		sum += max(o.At, 0)
 	}

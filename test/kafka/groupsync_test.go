@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
 
@@ -36,9 +37,7 @@ func createWords(ctx context.Context, t *testing.T, bootstrap string, n int) {
 		return err
 	})
 	for i := range n {
-		if err := cl.ProduceSync(ctx, &kgo.Record{Topic: "words", Value: fmt.Append(nil, "w", i%7)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "words", Value: fmt.Append(nil, "w", i%7)}).FirstErr())
 	}
 }
 

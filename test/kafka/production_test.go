@@ -26,6 +26,7 @@ import (
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
 
@@ -65,9 +66,7 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		p.await("the lag behind the quota is seen", func(s status.PartitionStatus) bool { return s.Topic == "bulk" && s.SrcEnd == 40 })
 		p.run("mirror wait standby --timeout 2s", 3)
 		srcStarts, err := kadm.NewClient(p.cl).ListStartOffsets(p.ctx) // a killed Kafka can forget a recent DeleteRecords
-		if err := errors.Join(err, srcStarts.Error()); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, err, srcStarts.Error())
 		p.kafka.KillAll()
 		stopApp()
 		stopFeed()
@@ -146,9 +145,7 @@ func (p *production) grantStepByStep() {
 	step(kadm.NewACLs().Groups("*").Operations(kadm.OpDescribe), verdict.Complete, true, "has no SASL_PLAINTEXT listener")
 	p.run("mirror verify standby", 0)
 	resp, err := http.Get("http://" + p.standby.http + "/metrics")
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must.NoError(p.t, err)
 	defer resp.Body.Close()
 	metrics, err := io.ReadAll(resp.Body)
 	for _, want := range []string{`_verdict{mirror="standby",state="complete"} 1`, `_ready{mirror="standby"} 0`, `_check{item="listeners",mirror="standby"} 2`} {
@@ -243,9 +240,7 @@ func (p *production) write(cl *kgo.Client, topic string, size int, at time.Time)
 	p.t.Helper()
 	value := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // incompressible; never fails
-	if err := cl.ProduceSync(p.ctx, &kgo.Record{Topic: topic, Value: value, Timestamp: at}).FirstErr(); err != nil {
-		p.t.Fatal(err)
-	}
+	must.NoError(p.t, cl.ProduceSync(p.ctx, &kgo.Record{Topic: topic, Value: value, Timestamp: at}).FirstErr())
 }
 
 func (p *production) await(what string, some func(status.PartitionStatus) bool) {
@@ -272,8 +267,6 @@ func (p *production) try(line string, code int, says ...string) (string, error) 
 func (p *production) run(line string, code int, says ...string) string {
 	p.t.Helper()
 	out, err := p.try(line, code, says...)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	must.NoError(p.t, err)
 	return out
 }

@@ -31,9 +31,7 @@ const (
 func TestLargeReturn(t *testing.T) {
 	tier.Long(t)
 	count, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_RETURN_TOPICS"), "2400"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	kafka := cluster.Start(t, cluster.Options{JVM: []string{"-Xmx2g", "-XX:+UseSerialGC"}, Props: map[string]string{
 		"log.index.size.max.bytes": "4096", "broker.session.timeout.ms": "120000", "log.cleaner.backoff.ms": "3600000"}})
 	r := newRoundTrip(t, kafka.AdminBootstrap(), 1)

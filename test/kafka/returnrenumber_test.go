@@ -151,7 +151,7 @@ func (r returnCase) expiredUpdates() {
 	r.write(r.here, table, 0, 5, "expires")
 	end := r.ends(r.here, table)[table][0].Offset
 	deleted, err := r.admin(r.here).DeleteRecords(r.ctx, kadm.Offsets{table: {0: {Topic: table, At: end}}})
-	must.NoError(r.t, errors.Join(err, deleted.Error()))
+	must.NoError(r.t, err, deleted.Error())
 	r.write(r.here, table, 0, 1, "stays")
 	before := r.read(r.here, table)
 

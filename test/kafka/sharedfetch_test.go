@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // Concurrent fetches share requests, and must return what each would have returned alone.
@@ -30,16 +31,12 @@ func TestConcurrentFetchesMatchSerialOnes(t *testing.T) {
 		}
 	}
 	cfg, err := source.NewConfig([]string{kafka.Bootstrap()}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	budget := source.NewBudget(32 << 10) // less than one shared response
 	c := source.Open(cfg, source.Options{Budget: budget})
 	defer c.Close()
 	md, err := c.Metadata(t.Context(), []string{"t"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	fetch := func(ctx context.Context, i int) string {
 		ask := source.FetchPartition{TopicPartition: types.TopicPartition{Topic: "t", Partition: int32(i % (partitions + 1))},
 			TopicID: md.Topics[0].ID, LastEpoch: types.NoLeaderEpoch, MaxBytes: 2000} // half of the batches are larger

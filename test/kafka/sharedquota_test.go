@@ -14,6 +14,7 @@ import (
 
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 // Small batches use up a fetch quota for minutes. The offsets topic, and another node's large
@@ -29,22 +30,16 @@ func TestFetchersShareAQuota(t *testing.T) {
 		records[i] = &kgo.Record{Topic: "backlog", Value: make([]byte, 7000)}
 		rand.Read(records[i].Value)
 	}
-	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, cl.ProduceSync(ctx, records...).FirstErr())
 	for at := range int64(150) {
 		var offsets kadm.Offsets
 		offsets.Add(kadm.Offset{Topic: "backlog", At: at, LeaderEpoch: -1, Metadata: strings.Repeat("m", 4000)})
-		if err := kadm.NewClient(cl).CommitAllOffsets(ctx, "app", offsets); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, kadm.NewClient(cl).CommitAllOffsets(ctx, "app", offsets))
 	}
 	createTopic(ctx, t, cl, "large", 1, 1)
 	large := client(t, kafka.Bootstrap(), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	for range 6 {
-		if err := large.ProduceSync(ctx, &kgo.Record{Topic: "large", Value: make([]byte, 120_000)}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, large.ProduceSync(ctx, &kgo.Record{Topic: "large", Value: make([]byte, 120_000)}).FirstErr())
 	}
 	kafka.SetFetchQuota("client-id", "tidemark-standby", 200_000)
 	n := startNode(t, "standby", "--source", kafka.Bootstrap(), "--topics", "backlog")

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
 )
 
 var (
@@ -84,9 +85,7 @@ func (s *shareScript) prepare() {
 	for i := range 10 {
 		producer.Produce(s.ctx, &kgo.Record{Topic: s.name, Value: fmt.Append(nil, "job-", i)}, nil)
 	}
-	if err := producer.Flush(s.ctx); err != nil {
-		s.Fatal(err)
-	}
+	must.NoError(s, producer.Flush(s.ctx))
 	s.topicID = s.ask(&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &s.name}}}).(*kmsg.MetadataResponse).Topics[0].TopicID
 	eventually(s.T, time.Minute, "the coordinator has loaded", func() error {
 		s.ask(&kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{s.name}})
@@ -103,9 +102,7 @@ func (s *shareScript) note(what string, seen any) {
 
 func (s *shareScript) ask(req kmsg.Request) kmsg.Response {
 	resp, err := s.client.SeedBrokers()[0].Request(s.ctx, req)
-	if err != nil {
-		s.Fatal(err)
-	}
+	must.NoError(s, err)
 	return resp
 }
 

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 )
 
 // realSource is a Kafka cluster with a super user's client. Its helpers use partition 0.
@@ -46,9 +47,7 @@ func (s *realSource) create(topic string, configs ...string) {
 
 func (s *realSource) produce(records ...*kgo.Record) {
 	s.t.Helper()
-	if err := s.cl.ProduceSync(s.ctx, records...).FirstErr(); err != nil {
-		s.t.Fatal(err)
-	}
+	must.NoError(s.t, s.cl.ProduceSync(s.ctx, records...).FirstErr())
 }
 
 // write produces n records with the value and distinct keys.

@@ -52,7 +52,7 @@ func TestBothSitesCrash(t *testing.T) {
 // processed counts the input records that Streams has committed.
 func processed(t *testing.T, s *production.Site, bootstrap string) (sum int64) {
 	offsets, err := kadm.NewClient(s.Client(bootstrap)).FetchOffsets(t.Context(), production.Streams.ID)
-	must.NoError(t, errors.Join(err, offsets.Error()))
+	must.NoError(t, err, offsets.Error())
 	for _, o := range offsets[production.Streams.Input] {
 		sum += max(o.At, 0)
 	}

@@ -3,7 +3,6 @@
 package production_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -38,7 +37,7 @@ func TestReturnWithOlderAPIs(t *testing.T) {
 	var start kadm.Offsets
 	start.AddOffset("trimmed", 0, 1, -1)
 	deleted, err := kadm.NewClient(here).DeleteRecords(ctx, start)
-	must.NoError(t, errors.Join(err, deleted.Error()))
+	must.NoError(t, err, deleted.Error())
 	if code, output := o.run("tidemark mirror return standby --dry-run"); code != 1 ||
 		!strings.Contains(output, "DeleteRecords") {
 		t.Error("the preview accepts a plan that needs DeleteRecords")

@@ -129,7 +129,7 @@ func (r *run) seed() {
 	r.write("b")
 	r.transact(r.bootstrap, "c")
 	deleted, err := r.admin.DeleteRecords(r.ctx, kadm.Offsets{r.topic: {0: {Topic: r.topic, At: 1}}})
-	must.NoError(r.t, errors.Join(err, deleted.Error()))
+	must.NoError(r.t, err, deleted.Error())
 	r.commit(r.admin, "g", 2)
 	if r.in.limitsRetention {
 		r.makeCompacted()
@@ -267,5 +267,5 @@ func (r *run) clean(keepTopic bool) {
 		topics = append(topics, r.topic)
 	}
 	_, topicsErr := r.admin.DeleteTopics(ctx, topics...)
-	must.NoError(r.t, errors.Join(err, groupsErr, topicsErr))
+	must.NoError(r.t, err, groupsErr, topicsErr)
 }

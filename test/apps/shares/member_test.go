@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 const group, topic = "workers", "jobs"
@@ -50,9 +51,7 @@ func expect(t *testing.T, got, want any) {
 func ask[R kmsg.Response](t *testing.T, client *kgo.Client, req kmsg.Request) R {
 	t.Helper()
 	resp, err := client.SeedBrokers()[0].Request(harness.Context(t), req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	return resp.(R)
 }
 

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -38,9 +39,7 @@ func TestBusyPartitions(t *testing.T) {
 		for i := range *busyTopics * partitionsPerTopic {
 			records = append(records, &kgo.Record{Topic: topicName(i / partitionsPerTopic), Partition: int32(i % partitionsPerTopic)})
 		}
-		if err := producer.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.ProduceSync(t.Context(), records...).FirstErr())
 		written = append(written, time.Now())
 	}
 	produce()
@@ -107,17 +106,13 @@ func (c writeCounter) poll(t *testing.T, n *process.Node) {
 	file := filepath.Join(t.TempDir(), "backup")
 	n.Run("cluster", "backup", file)
 	backup, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	for line := range bytes.Lines(backup) {
 		var kv struct {
 			Key, Value string
 			Mod        int64
 		}
-		if err := json.Unmarshal(line, &kv); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, json.Unmarshal(line, &kv))
 		if kind, _, _ := strings.Cut(kv.Key, "/"); c.revisions[kv.Key] != kv.Mod {
 			c.revisions[kv.Key] = kv.Mod
 			c.writes[kind]++

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/copier"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/site"
 )
@@ -132,9 +133,7 @@ func fillSource(t *testing.T, source *process.Node) (commits []copier.Commit) {
 	for i := range *groups {
 		commits = append(commits, copier.Commit{Group: fmt.Sprint("group-", i), Topic: topicName(i % *topics), Partitions: partitionsPerTopic, Metadata: fmt.Sprint("committed at the source by ", i)})
 	}
-	if err := copier.CommitInTransaction(t.Context(), source.Addr, "id", commits); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, copier.CommitInTransaction(t.Context(), source.Addr, "id", commits))
 	return commits
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"tidemark/internal/operator/browse"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -37,9 +38,7 @@ func TestNodeLoss(t *testing.T) {
 	last := topicName(*topics - 1)
 	producer := kclient.New(t, source.Addr, kclient.Partitioned())
 	for p := range int32(partitionsPerTopic) {
-		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: last, Partition: p}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		must.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: last, Partition: p}).FirstErr())
 	}
 	poll(t, "a point after the new records", func() error {
 		p, _, err := preview(nodes[0])
@@ -57,13 +56,9 @@ func TestNodeLoss(t *testing.T) {
 	go func() { written <- appendOnceWritable(t, nodes[1], last, began) }()
 	nodes[0].Run("mirror", "failover", "m", "--consistent", "--yes")
 	t.Logf("the consistent failover took %s", time.Since(began).Round(time.Second))
-	if err := checkWritable(nodes[1]); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, checkWritable(nodes[1]))
 	checkOffsets(t, nodes[1], commits)
-	if err := <-written; err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, <-written)
 }
 
 // appendOnceWritable writes the second record of each of a topic's partitions, and logs when the last one was accepted.

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -37,9 +38,7 @@ func (s *site) get(ctx context.Context, path string) ([]byte, error) {
 
 func (s *site) mustGet(ctx context.Context, path string) []byte {
 	body, err := s.get(ctx, path)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.NoError(s.t, err)
 	return body
 }
 
@@ -79,9 +78,7 @@ func (s *site) usage(path string) (kib, entries float64) {
 func (s *site) sample(ctx context.Context, at time.Duration) sample {
 	for _, profile := range []string{"heap", "goroutine"} {
 		file := filepath.Join(s.t.ArtifactDir(), fmt.Sprintf("%s-%03.0fm.pprof", profile, at.Minutes()))
-		if err := os.WriteFile(file, s.mustGet(ctx, "/api/v1/pprof/"+profile+"?gc=1"), 0o644); err != nil {
-			s.t.Fatal(err)
-		}
+		must.NoError(s.t, os.WriteFile(file, s.mustGet(ctx, "/api/v1/pprof/"+profile+"?gc=1"), 0o644))
 	}
 	metrics := s.mustGet(ctx, "/metrics")
 	metric := func(name string) float64 {
@@ -94,9 +91,7 @@ func (s *site) sample(ctx context.Context, at time.Duration) sample {
 	lines := func(text []byte) float64 { return float64(bytes.Count(text, []byte("\n"))) }
 	backup := s.mustGet(ctx, "/api/v1/cluster/backup") // a line for each key
 	file, err := os.ReadFile(filepath.Join(s.standby.Dir, "metadata", "etcd", "member", "snap", "db"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.NoError(s.t, err)
 	database := float64(len(bytes.TrimRight(file, "\x00"))) / 1024 // without the space allocated ahead
 	vault, _ := s.usage("vault")
 	history, _ := s.usage("history/segments")

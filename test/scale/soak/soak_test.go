@@ -17,6 +17,7 @@ import (
 
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
 
@@ -62,9 +63,7 @@ func startSite(t *testing.T) *site {
 	s.client = kclient.New(t, s.kafka.AdminBootstrap())
 	s.admin = kadm.NewClient(s.client)
 	tokenFile := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(tokenFile, []byte(s.token), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, os.WriteFile(tokenFile, []byte(s.token), 0o600))
 	s.standby.Env = []string{"TIDEMARK_TOKEN_FILE=" + tokenFile}
 	s.standby.LogFile = filepath.Join(t.ArtifactDir(), "standby.log")
 	s.standby.SetCommand("standby", "--source", s.kafka.AdminBootstrap()).Set(standbySettings...).Set("http.token.file=" + tokenFile)
@@ -111,9 +110,7 @@ func TestSoak(t *testing.T) {
 
 func checkLevels(t *testing.T, samples []sample, length time.Duration) {
 	levels, err := medians(samples, length)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.NoError(t, err)
 	t.Log("medians of the periods:")
 	t.Log(header())
 	for _, level := range levels {
