@@ -57,12 +57,11 @@ type Outcome struct {
 	Code         errcode.Code             `json:"code,omitempty"`
 	// Demand is the result of the operation of package rateshare.
 	Demand int64 `json:"demand,omitempty"`
-	// Arrivals is the result of the operation of package arrivals.
+	// One of these is the result of an Operation, as its Field says.
+	Body     json.RawMessage `json:"body,omitempty"`
 	Arrivals json.RawMessage `json:"arrivals,omitempty"`
-	// Return is the result of an operation of package kafkareturn.
-	Return json.RawMessage `json:"return,omitempty"`
-	// Restore is the result of an operation of package restore.
-	Restore json.RawMessage `json:"restore,omitempty"`
+	Return   json.RawMessage `json:"return,omitempty"`
+	Restore  json.RawMessage `json:"restore,omitempty"`
 }
 
 // Sentence is the refusal in words.

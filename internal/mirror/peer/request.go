@@ -78,9 +78,9 @@ type Request struct {
 
 	// Producer is the source's producer that a coordinator asks about.
 	Producer *adoption.Producer `json:"producer,omitempty"`
-	// Return is the body of an operation of package kafkareturn.
-	Return json.RawMessage `json:"return,omitempty"`
-	// Restore is the body of an operation of package restore.
+	// One of these is the body of an Operation, as its Field says.
+	Body    json.RawMessage `json:"body,omitempty"`
+	Return  json.RawMessage `json:"return,omitempty"`
 	Restore json.RawMessage `json:"restore,omitempty"`
 
 	// Progress is the body of a question about another operation.

@@ -48,11 +48,14 @@ func (router *Router) Handle(operation string, h Handler) {
 // Everywhere has every live broker do its part, and gives all outcomes in order.
 // Brokers that could not be asked are in the error, beside the outcomes of the others.
 func (router *Router) Everywhere(ctx context.Context, what string, p Request, patience time.Duration) ([]Outcome, error) {
-	var live []types.BrokerID
+	return router.Ask(ctx, router.liveBrokers(), what, p, patience)
+}
+
+func (router *Router) liveBrokers() (live []types.BrokerID) {
 	for b := range router.env.Node.Image().Brokers() {
 		live = append(live, b.ID)
 	}
-	return router.Ask(ctx, live, what, p, patience)
+	return live
 }
 
 // Ask has brokers do their part, as everywhere does.

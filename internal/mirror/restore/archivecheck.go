@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/storage/archive"
 )
 
-var opArchiveStatus = operation[struct{}, archiveStatus]{"archive-status", peer.StatusTimeout}
+var opArchiveStatus = newOperation[struct{}, archiveStatus]("archive-status", peer.StatusTimeout)
 
 // archiveStatus has no URL if the node has no archive.
 type archiveStatus struct {
@@ -37,7 +37,7 @@ func (s *Service) ArchiveNotes(ctx context.Context) []verdict.Note {
 	if s.d.Archive == nil {
 		return nil
 	}
-	nodes, missing := opArchiveStatus.ask(ctx, s, liveBrokers(s.d.Node.Image()), "", struct{}{})
+	nodes, missing := opArchiveStatus.Ask(ctx, s.d.Peers, liveBrokers(s.d.Node.Image()), "", struct{}{})
 	return []verdict.Note{archiveNote(nodes, missing, s.d.Archive.URL, s.d.Node.Now(), catalog.Tolerance(s.d.Config.Archive.IntervalMs))}
 }
 

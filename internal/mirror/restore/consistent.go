@@ -23,7 +23,7 @@ import (
 // unnoticedLag is the most that a partition can lag without the history saying that it is behind.
 const unnoticedLag types.Millis = 60_000
 
-var opPoints = operation[pointsRequest, []restorepoint.Point]{"history-points", peer.OperationTimeout}
+var opPoints = newOperation[pointsRequest, []restorepoint.Point]("history-points", peer.OperationTimeout)
 
 type pointsRequest struct {
 	Times  []types.Millis  `json:"times"`

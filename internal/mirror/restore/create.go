@@ -21,7 +21,7 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-var opFork = operation[forkRequest, []string]{"history-fork", 5 * time.Minute}
+var opFork = newOperation[forkRequest, []string]("history-fork", 5*time.Minute)
 
 const (
 	// forksPerRequest keeps a request far below the size limit.
@@ -180,7 +180,7 @@ func (s *Service) forkOn(ctx context.Context, p *plan, byNode map[types.BrokerID
 			for _, f := range some {
 				r.Forks = append(r.Forks, f.request)
 			}
-			responses, err := opFork.ask(ctx, s, nodes[i:i+1], p.Mirror, r)
+			responses, err := opFork.Ask(ctx, s.d.Peers, nodes[i:i+1], p.Mirror, r)
 			for k, f := range some {
 				o := outcome{forking: f, err: err}
 				if err == nil {

@@ -18,8 +18,8 @@ import (
 )
 
 var (
-	opDownload = operation[archive.Request, archive.Progress]{"archive-download", peer.OperationTimeout}
-	opRelease  = operation[string, struct{}]{"archive-release", peer.OperationTimeout}
+	opDownload = newOperation[archive.Request, archive.Progress]("archive-download", peer.OperationTimeout)
+	opRelease  = newOperation[string, struct{}]("archive-release", peer.OperationTimeout)
 )
 
 // downloadWait is how long a node waits for its download before it reports the progress.
@@ -60,7 +60,7 @@ func (s *Service) download(ctx context.Context, p *plan, acceptHoles bool) (arch
 		if acceptHoles {
 			request.AcceptHoles, request.Ends = true, p.endsOn(nodes[i])
 		}
-		responses[i], faults[i] = opDownload.ask(ctx, s, nodes[i:i+1], p.Mirror, request)
+		responses[i], faults[i] = opDownload.Ask(ctx, s.d.Peers, nodes[i:i+1], p.Mirror, request)
 	})
 	if err := errors.Join(append(faults, interrupted)...); err != nil {
 		return archive.Progress{}, fmt.Errorf("cannot download from the archive: %w (%w)", err, status.ErrState)
@@ -91,7 +91,7 @@ func (p *plan) endsOn(node types.BrokerID) map[catalog.PartitionID]types.Offset 
 // release deletes the downloads once the topics have their own links to the files.
 func (s *Service) release(ctx context.Context, p *plan) (warnings []string) {
 	for _, node := range slices.Sorted(maps.Keys(p.downloads)) {
-		if _, err := opRelease.ask(ctx, s, []types.BrokerID{node}, p.Mirror, p.downloads[node].Key()); err != nil {
+		if _, err := opRelease.Ask(ctx, s.d.Peers, []types.BrokerID{node}, p.Mirror, p.downloads[node].Key()); err != nil {
 			warnings = append(warnings, fmt.Sprintf("A download stays on disk for another day: %v.", err))
 		}
 	}

@@ -22,7 +22,7 @@ import (
 	"tidemark/internal/storage/history"
 )
 
-var opPlan = operation[planRequest, []offer]{"history-plan", peer.OperationTimeout}
+var opPlan = newOperation[planRequest, []offer]("history-plan", peer.OperationTimeout)
 
 type planRequest struct {
 	At     types.Millis    `json:"at"`

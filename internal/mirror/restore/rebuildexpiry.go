@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/storage/log"
 )
 
-var opExpiry = operation[map[string]retention, expiry]{"archive-expiry", peer.OperationTimeout}
+var opExpiry = newOperation[map[string]retention, expiry]("archive-expiry", peer.OperationTimeout)
 
 // retention has a topic's limits. A negative one is off.
 type retention struct {
@@ -117,7 +117,7 @@ func (c *comparison) addRetention(ctx context.Context) {
 			unmeasured += int(t.Record.Partitions)
 		}
 	}
-	nodes, missing := opExpiry.ask(ctx, c.Service, liveBrokers(c.image), rebuildName, limits)
+	nodes, missing := opExpiry.Ask(ctx, c.d.Peers, liveBrokers(c.image), rebuildName, limits)
 	for _, n := range nodes {
 		for _, e := range n.Body.Logs {
 			t := c.before.Topics[e.Name.Topic] // shares its offsets with the state afterwards

@@ -75,7 +75,7 @@ func (s *Service) Discard(ctx context.Context, mirror, prefix string, dryRun boo
 // ErrNoRestore is matched by the error of a Discard that finds nothing.
 var ErrNoRestore = fmt.Errorf("%w", status.ErrState)
 
-var opPurge = operation[purgeRequest, purged]{"history-purge", peer.OperationTimeout}
+var opPurge = newOperation[purgeRequest, purged]("history-purge", peer.OperationTimeout)
 
 // purged lists the partitions whose first segment still holds deleted records.
 type purged struct {

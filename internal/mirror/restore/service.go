@@ -3,7 +3,6 @@ package restore
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
@@ -67,10 +66,15 @@ type Service struct {
 	rebuilding *archive.Point
 }
 
-// operation is a question to nodes with its request and response types.
+// operation is a peer.Operation whose results name the node and its registration.
 type operation[Request, Response any] struct {
-	name    string
-	timeout time.Duration
+	peer.Operation[Request, response[Response]]
+}
+
+func newOperation[Request, Response any](name string, timeout time.Duration) operation[Request, Response] {
+	return operation[Request, Response]{peer.Operation[Request, response[Response]]{
+		Name: name, Timeout: timeout, Field: peer.FieldRestore,
+	}}
 }
 
 // response is one node's.
@@ -97,44 +101,20 @@ func New(d Deps) *Service {
 }
 
 func (op operation[Request, Response]) handle(s *Service, f func(ctx context.Context, mirror string, r Request) (Response, error)) {
-	s.d.Peers.Handle(op.name, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
-		var r Request
+	op.Handle(s.d.Peers, func(ctx context.Context, h peer.Header, r Request) (response[Response], error) {
 		if s.d.History == nil {
-			return nil, errors.New("this node cannot read its history; see its log")
-		}
-		if err := json.Unmarshal(p.Restore, &r); err != nil {
-			return nil, err
+			return response[Response]{}, errors.New("this node cannot read its history; see its log")
 		}
 		me := s.d.Node.Me() // first: forks do not outlive the registration in which they began
-		body, err := f(ctx, p.Mirror, r)
-		if err != nil {
-			return nil, err
-		}
-		raw, err := json.Marshal(response[Response]{me.ID, me.Epoch, body})
-		return []peer.Outcome{{Restore: raw}}, err
+		body, err := f(ctx, h.Mirror, r)
+		return response[Response]{me.ID, me.Epoch, body}, err
 	})
 }
 
-// ask returns the responses that arrived, and an error that names the other nodes.
-func (op operation[Request, Response]) ask(ctx context.Context, s *Service, nodes []types.BrokerID, mirror string, r Request) ([]response[Response], error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return nil, err
-	}
-	outcomes, missing := s.d.Peers.Ask(ctx, nodes, op.name, peer.Request{Mirror: mirror, Restore: body}, op.timeout)
-	list := make([]response[Response], len(outcomes))
-	for i, o := range outcomes {
-		if err := json.Unmarshal(o.Restore, &list[i]); err != nil {
-			return nil, err
-		}
-	}
-	return list, missing
-}
-
-// askAll is ask for every node of the cluster. Those that are down count as missing.
+// askAll is Ask for every node of the cluster. Those that are down count as missing.
 func (op operation[Request, Response]) askAll(ctx context.Context, s *Service, mirror string, r Request) ([]response[Response], error) {
 	image := s.d.Node.Image()
-	list, missing := op.ask(ctx, s, liveBrokers(image), mirror, r)
+	list, missing := op.Ask(ctx, s.d.Peers, liveBrokers(image), mirror, r)
 	for n := range image.Nodes() {
 		if _, up := image.Broker(n.ID); !up {
 			missing = errors.Join(missing, fmt.Errorf("broker %d is down", n.ID))

@@ -15,7 +15,7 @@ import (
 	"tidemark/internal/storage/history"
 )
 
-var opSource = operation[sourceRequest, sourceState]{"history-source", peer.OperationTimeout}
+var opSource = newOperation[sourceRequest, sourceState]("history-source", peer.OperationTimeout)
 
 type sourceRequest struct {
 	At types.Millis `json:"at"`
@@ -97,7 +97,7 @@ func (s *Service) sourceAt(ctx context.Context, mirror string, at types.Millis, 
 		if n.Body.Changed == 0 {
 			continue
 		}
-		whole, err := opSource.ask(ctx, s, []types.BrokerID{n.Node}, mirror, sourceRequest{At: at, Subject: subject, Whole: true})
+		whole, err := opSource.Ask(ctx, s.d.Peers, []types.BrokerID{n.Node}, mirror, sourceRequest{At: at, Subject: subject, Whole: true})
 		if missing = errors.Join(missing, err); err == nil && len(whole[0].Body.Topics) > 0 {
 			return whole[0].Body, nil
 		}

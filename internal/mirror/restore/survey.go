@@ -17,7 +17,7 @@ import (
 	"tidemark/internal/storage/history"
 )
 
-var opReport = operation[struct{}, history.Report]{"history-report", 3 * peer.StatusTimeout}
+var opReport = newOperation[struct{}, history.Report]("history-report", 3*peer.StatusTimeout)
 
 func (s *Service) reportHere(_ context.Context, mirror string, _ struct{}) (history.Report, error) {
 	s.d.History.Record()

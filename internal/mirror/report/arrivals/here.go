@@ -2,7 +2,6 @@ package arrivals
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -48,20 +47,19 @@ func (s *seen) lacks(format string, args ...any) {
 	s.Incomplete = append(s.Incomplete, fmt.Sprintf(format, args...))
 }
 
-func (s *Service) serve(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
+func (s *Service) serve(ctx context.Context, p peer.Header, since peer.Since) (seen, error) {
 	image := s.d.Node.Image()
 	e, ok := image.Mirror(p.Mirror)
 	if !ok {
-		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, p.Mirror)
+		return seen{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, p.Mirror)
 	}
 	sc, here := scopeOf(image, e.Record), seen{}
 	s.addGroups(ctx, sc, &here)
-	s.addWrites(image, sc, p.Since, &here)
+	s.addWrites(image, sc, types.Millis(since), &here)
 	here.Connected = slices.DeleteFunc(s.d.Clients.Connected(), func(c clients.Client) bool {
 		return !c.MayUse(func(topic string) bool { return sc.topics[topic] })
 	})
-	body, err := json.Marshal(here)
-	return []peer.Outcome{{Arrivals: body}}, err
+	return here, nil
 }
 
 func (s *Service) addGroups(ctx context.Context, sc scope, here *seen) {

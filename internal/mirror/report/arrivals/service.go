@@ -6,7 +6,6 @@ package arrivals
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -20,11 +19,10 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-const (
-	opSeen = "arrivals"
-	// DefaultWindow is how long before the source was last seen a client must have been active.
-	DefaultWindow = 15 * time.Minute
-)
+var opSeen = peer.Operation[peer.Since, seen]{Name: "arrivals", Timeout: peer.StatusTimeout, Field: peer.FieldArrivals}
+
+// DefaultWindow is how long before the source was last seen a client must have been active.
+const DefaultWindow = 15 * time.Minute
 
 // Node is the broker that the service runs on.
 type Node interface {
@@ -51,7 +49,7 @@ type Service struct{ d Deps }
 // New returns the service and registers its operation with d.Peers.
 func New(d Deps) *Service {
 	s := &Service{d}
-	d.Peers.Handle(opSeen, s.serve)
+	opSeen.Handle(d.Peers, s.serve)
 	return s
 }
 
@@ -68,15 +66,11 @@ func (s *Service) Report(ctx context.Context, name string, window time.Duration)
 	sc := scopeOf(image, e.Record)
 	since := sc.sourceSeenAt(s.d.Node.Now()) - types.Millis(window.Milliseconds())
 	all := seen{Incomplete: sc.unreachable()}
-	outcomes, err := s.d.Peers.Everywhere(ctx, opSeen, peer.Request{Mirror: name, Since: since}, peer.StatusTimeout)
+	parts, err := opSeen.Everywhere(ctx, s.d.Peers, name, peer.Since(since))
 	if err != nil {
 		all.lacks("Some nodes are left out: %v.", err)
 	}
-	for _, o := range outcomes {
-		var part seen
-		if err := json.Unmarshal(o.Arrivals, &part); err != nil {
-			return status.Arrivals{}, err
-		}
+	for _, part := range parts {
 		all.add(part)
 	}
 	there := s.askSource(ctx, sc)

@@ -2,7 +2,6 @@ package kafkareturn
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -11,7 +10,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -124,6 +122,10 @@ func mirrorOf(image *meta.Image, c claim) (types.TopicID, *meta.PartitionRecord)
 	return t.ID, rec
 }
 
+var opConfirm = peer.Operation[[]claim, []proof]{
+	Name: "return-confirm", Timeout: peer.QueryTimeout, Field: peer.FieldReturn,
+}
+
 // confirm asks the leaders about claims, and returns those that are still undecided.
 func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []claim) ([]claim, error) {
 	byLeader, decided := map[types.BrokerID][]claim{}, map[string]bool{}
@@ -134,8 +136,8 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 	}
 	var failed error
 	for leader, list := range byLeader {
-		var proofs []proof
-		if err := svc.leaders.Ask(ctx, leader, opConfirm, "", list, &proofs); err != nil {
+		proofs, err := opConfirm.AskOne(ctx, svc.peers, leader, "", list)
+		if err != nil {
 			failed = err
 			continue
 		}
@@ -153,11 +155,7 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 	return slices.DeleteFunc(claims, func(c claim) bool { return decided[c.entry] }), failed
 }
 
-func (svc *Service) serveConfirm(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
-	var claims []claim
-	if err := json.Unmarshal(p.Return, &claims); err != nil {
-		return nil, err
-	}
+func (svc *Service) serveConfirm(_ context.Context, _ peer.Header, claims []claim) ([]proof, error) {
 	image, proofs := svc.env.Node.Image(), make([]proof, len(claims))
 	for i, c := range claims {
 		id, rec := mirrorOf(image, c)
@@ -167,7 +165,7 @@ func (svc *Service) serveConfirm(_ context.Context, p peer.Request) ([]peer.Outc
 			}
 		}
 	}
-	return tasks.EncodeOutcome(proofs)
+	return proofs, nil
 }
 
 // check compares a claim with the log that mirrors its Kafka partition.

@@ -3,7 +3,6 @@ package kafkareturn
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -15,11 +14,12 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/vault"
 )
 
-const opRemoved = "source-restore-entries"
+var opRemoved = peer.Operation[map[string]meta.ReplacedTopic, []removedEntry]{
+	Name: "source-restore-entries", Timeout: peer.StatusTimeout, Field: peer.FieldReturn,
+}
 
 // removedEntry is one node's copy of records that a restore has removed from the source.
 type removedEntry struct {
@@ -30,11 +30,9 @@ type removedEntry struct {
 }
 
 // serveRemoved lists this node's vault entries of the topics in the request.
-func (r *Restorer) serveRemoved(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
-	var topics map[string]meta.ReplacedTopic
-	if err := json.Unmarshal(p.Return, &topics); err != nil {
-		return nil, err
-	}
+func (r *Restorer) serveRemoved(
+	_ context.Context, _ peer.Header, topics map[string]meta.ReplacedTopic,
+) ([]removedEntry, error) {
 	entries, err := r.svc.env.Vault.List()
 	if err != nil {
 		return nil, err
@@ -45,7 +43,7 @@ func (r *Restorer) serveRemoved(_ context.Context, p peer.Request) ([]peer.Outco
 			found = append(found, describeRemoved(t, e))
 		}
 	}
-	return tasks.EncodeOutcome(found)
+	return found, nil
 }
 
 // describeRemoved finds the part of an entry that was committed after the restored time. Below the restored end, an entry
@@ -85,20 +83,11 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 	for _, t := range replaced {
 		topics[t.Name], expected = t, expected+len(t.Entries)
 	}
-	body, err := json.Marshal(topics)
-	if err != nil || expected == 0 {
-		return err
+	if expected == 0 {
+		return nil
 	}
-	outcomes, silent := r.svc.peers.Everywhere(ctx, opRemoved, peer.Request{Mirror: st.Mirror, Return: body}, peer.StatusTimeout)
-	var all []removedEntry
-	for _, o := range outcomes {
-		var some []removedEntry
-		if err := json.Unmarshal(o.Return, &some); err != nil {
-			return err
-		}
-		all = append(all, some...)
-	}
-	all = inReplayOrder(all)
+	found, silent := opRemoved.Everywhere(ctx, r.svc.peers, st.Mirror, topics)
+	all := inReplayOrder(slices.Concat(found...))
 	for _, e := range all {
 		list := &st.Unrecovered
 		switch scope := topics[e.Topic].Replay.Scope; {

@@ -14,13 +14,10 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // A restore at the source is a return of topics that were taken from the history, while the
 // mirror keeps running. See docs/internals/restore-to-source.md.
-
-const opRestoreStatus = "source-restore-status"
 
 // Restorer restores topics, group offsets and ACLs at a mirror's source.
 type Restorer struct {
@@ -32,13 +29,9 @@ func (svc *Service) ToSource() *Restorer { return svc.restorer }
 
 func newRestorer(svc *Service) *Restorer {
 	r := &Restorer{svc: svc}
-	svc.peers.Handle(opRemoved, r.serveRemoved)
-	svc.peers.Handle(opRestoreStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
-		st, err := r.statusHere(p.Mirror)
-		if err != nil {
-			return nil, err
-		}
-		return tasks.EncodeOutcome(st)
+	opRemoved.Handle(svc.peers, r.serveRemoved)
+	opRestoreStatus.Handle(svc.peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {
+		return r.statusHere(h.Mirror)
 	})
 	return r
 }

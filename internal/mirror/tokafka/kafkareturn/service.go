@@ -23,7 +23,6 @@ import (
 type Service struct {
 	env      *host.Env
 	peers    *peer.Router
-	leaders  *tasks.Dispatcher
 	worker   *tasks.Worker
 	plans    *planning.Service
 	drivers  *driving.Service
@@ -40,24 +39,20 @@ func New(
 	env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History,
 ) *Service {
 	svc := &Service{
-		env: env, peers: peers, leaders: tasks.NewDispatcher(env, peers), worker: tasks.NewWorker(env),
+		env: env, peers: peers, worker: tasks.NewWorker(env),
 		wake: make(chan struct{}, 1),
 	}
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = driving.New(env, peers, failback, routes, history)
 	svc.restorer = newRestorer(svc)
-	peers.Handle(tasks.OpTask, svc.worker.Serve)
-	peers.Handle(opConfirm, svc.serveConfirm)
-	peers.Handle(opTranslate, svc.serveTranslate)
-	peers.Handle(opTails, svc.serveTails)
-	peers.Handle(opSkipped, svc.serveSkipped)
-	peers.Handle(opStranded, svc.serveStranded)
-	peers.Handle(opStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
-		st, err := svc.statusHere(p.Mirror)
-		if err != nil {
-			return nil, err
-		}
-		return tasks.EncodeOutcome(st)
+	svc.worker.Register(peers)
+	opConfirm.Handle(peers, svc.serveConfirm)
+	opTranslate.Handle(peers, svc.serveTranslate)
+	opTails.Handle(peers, svc.serveTails)
+	opSkipped.Handle(peers, svc.serveSkipped)
+	opStranded.Handle(peers, svc.serveStranded)
+	opStatus.Handle(peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {
+		return svc.statusHere(h.Mirror)
 	})
 	return svc
 }
@@ -176,9 +171,3 @@ func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTail
 	}
 	return svc.plans.SaveTail(ctx, rec, r)
 }
-
-// Operations between brokers.
-const (
-	opStatus  = "return-status"
-	opConfirm = "return-confirm"
-)

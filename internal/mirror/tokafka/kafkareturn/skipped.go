@@ -3,7 +3,6 @@ package kafkareturn
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -11,7 +10,6 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/vault"
 )
 
@@ -59,16 +57,19 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 	return tails
 }
 
-func (svc *Service) serveSkipped(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
+func (svc *Service) serveSkipped(_ context.Context, r peer.Header, _ peer.None) ([]savedTail, error) {
 	rec, err := svc.mirror(r.Mirror)
-	if err != nil || rec.Return == nil {
+	if err != nil {
 		return nil, err
+	}
+	if rec.Return == nil {
+		return nil, peer.ErrNoResult
 	}
 	entries, err := svc.env.Vault.List()
 	if err != nil {
 		return nil, err
 	}
-	return tasks.EncodeOutcome(svc.skippedTails(rec.Return, entries))
+	return svc.skippedTails(rec.Return, entries), nil
 }
 
 // addSkipped adds the skipped records that no node has delivered or purged.
@@ -77,18 +78,10 @@ func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus) err
 	if err != nil || rec.Return == nil || len(firstSkipped(rec.Return)) == 0 {
 		return err
 	}
-	outcomes, err := svc.peers.Everywhere(ctx, opSkipped, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
+	tails, err := opSkipped.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
 	if err != nil {
 		st.Unsearched = cmp.Or(st.Unsearched, phrase.Brief(err.Error()))
 	}
-	var all []savedTail
-	for _, o := range outcomes {
-		var tails []savedTail
-		if err := json.Unmarshal(o.Return, &tails); err != nil {
-			return err
-		}
-		all = append(all, tails...)
-	}
-	st.Skipped = unreplayed(all)
+	st.Skipped = unreplayed(slices.Concat(tails...))
 	return nil
 }

@@ -26,17 +26,24 @@ func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatu
 	return svc.withProgress(ctx, opStatus, st), nil
 }
 
+// statusOperation asks the controller for its status of a return or a restore. The body is null.
+type statusOperation = peer.Operation[*peer.None, status.ReturnStatus]
+
+var (
+	opStatus        = statusOperation{Name: "return-status", Timeout: peer.QueryTimeout, Field: peer.FieldReturn}
+	opRestoreStatus = statusOperation{Name: "source-restore-status", Timeout: peer.QueryTimeout, Field: peer.FieldReturn}
+)
+
 // withProgress returns the driving node's version of a status.
-func (svc *Service) withProgress(ctx context.Context, op string, st status.ReturnStatus) status.ReturnStatus {
+func (svc *Service) withProgress(ctx context.Context, op statusOperation, st status.ReturnStatus) status.ReturnStatus {
 	controller := localstate.ControllerOf(svc.env.Node.Image())
 	if st.Phase == meta.ReturnDone || st.Phase == meta.ReturnAborted || controller == svc.env.Node.NodeID() {
 		return st
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.StatusTimeout)
 	defer cancel()
-	var remote status.ReturnStatus
 	st.CaughtUp, st.Waiting = false, ""
-	if err := svc.leaders.Ask(ctx, controller, op, st.Mirror, nil, &remote); err != nil {
+	if remote, err := op.AskOne(ctx, svc.peers, controller, st.Mirror, nil); err != nil {
 		st.Waiting = "no progress report from the controller: " + err.Error()
 	} else if remote.StartedAt == st.StartedAt && remote.Phase == st.Phase && remote.Halted == st.Halted && remote.CopyOnly == st.CopyOnly {
 		st = remote

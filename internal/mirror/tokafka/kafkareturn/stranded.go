@@ -2,7 +2,6 @@ package kafkareturn
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -13,11 +12,13 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
+var opStranded = peer.Operation[peer.None, []string]{
+	Name: "return-stranded", Timeout: peer.StatusTimeout, Field: peer.FieldReturn,
+}
+
 const (
-	opStranded = "return-stranded"
 	// activeMs is how long after its last request a connected client counts as running.
 	activeMs = types.Millis(60_000)
 	// readersStrandedMs is how long after a handover a consumer counts as left behind. Later ones may read the standby on purpose.
@@ -43,13 +44,15 @@ func stranded(connected []clients.Client, ret *meta.Return, sendsOn bool, now ty
 	return names
 }
 
-func (svc *Service) serveStranded(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
+func (svc *Service) serveStranded(_ context.Context, r peer.Header, _ peer.None) ([]string, error) {
 	rec, err := svc.mirror(r.Mirror)
-	if err != nil || rec.Return == nil {
+	if err != nil {
 		return nil, err
 	}
-	return tasks.EncodeOutcome(stranded(svc.env.Clients.Connected(), rec.Return, svc.env.Config.Route.SendsClientsOn(),
-		svc.env.Node.Now()))
+	if rec.Return == nil {
+		return nil, peer.ErrNoResult
+	}
+	return stranded(svc.env.Clients.Connected(), rec.Return, svc.env.Config.Route.SendsClientsOn(), svc.env.Node.Now()), nil
 }
 
 // addStranded reports the clients that have not followed a finished return to Kafka.
@@ -64,17 +67,11 @@ func (svc *Service) addStranded(ctx context.Context, st *status.ReturnStatus) er
 	if r := rec.Route; st.MovedClients && r != nil && r.State == meta.RouteFailed && r.Target == meta.RouteSource {
 		st.RouteError = r.Error
 	}
-	outcomes, err := svc.peers.Everywhere(ctx, opStranded, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
+	byNode, err := opStranded.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
 	if err != nil {
 		st.Message = append(st.Message, fmt.Sprintf("Not every node has reported whether clients are still connected: %s.", phrase.Brief(err.Error())))
 	}
-	for _, o := range outcomes {
-		var names []string
-		if err := json.Unmarshal(o.Return, &names); err != nil {
-			return err
-		}
-		st.Stranded = append(st.Stranded, names...)
-	}
+	st.Stranded = append(st.Stranded, slices.Concat(byNode...)...)
 	slices.Sort(st.Stranded)
 	st.Stranded = slices.Compact(st.Stranded)
 	return nil

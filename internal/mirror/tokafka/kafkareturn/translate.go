@@ -2,7 +2,6 @@ package kafkareturn
 
 import (
 	"context"
-	"encoding/json"
 
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -10,7 +9,9 @@ import (
 	"tidemark/internal/mirror/tokafka/renumber"
 )
 
-const opTranslate = "return-translate"
+var opTranslate = peer.Operation[status.TranslateRequest, []status.TranslatedOffset]{
+	Name: "return-translate", Timeout: peer.QueryTimeout, Field: peer.FieldReturn,
+}
 
 // Translate returns Kafka's offsets for positions from before a return or a restore. Any node can be asked.
 func (svc *Service) Translate(ctx context.Context, name string, r status.TranslateRequest) (status.Translation, error) {
@@ -18,14 +19,7 @@ func (svc *Service) Translate(ctx context.Context, name string, r status.Transla
 	if err != nil || renumber.Combine(own, nil, nil) == nil {
 		return status.Translation{Offsets: own}, err
 	}
-	body, _ := json.Marshal(r) // it has only strings and numbers
-	outcomes, unreached := svc.peers.Everywhere(ctx, opTranslate, peer.Request{Mirror: name, Return: body}, peer.QueryTimeout)
-	others := make([][]status.TranslatedOffset, len(outcomes))
-	for i, o := range outcomes {
-		if err := json.Unmarshal(o.Return, &others[i]); err != nil {
-			return status.Translation{}, err
-		}
-	}
+	others, unreached := opTranslate.Everywhere(ctx, svc.peers, name, r)
 	err = renumber.Combine(own, others, unreached)
 	return status.Translation{Offsets: own}, err
 }
@@ -38,14 +32,8 @@ func (svc *Service) translateHere(name string, r status.TranslateRequest) ([]sta
 	return tasks.Tables(svc.env).Translate(rec, r.Offsets)
 }
 
-func (svc *Service) serveTranslate(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
-	var r status.TranslateRequest
-	if err := json.Unmarshal(p.Return, &r); err != nil {
-		return nil, err
-	}
-	own, err := svc.translateHere(p.Mirror, r)
-	if err != nil {
-		return nil, err
-	}
-	return tasks.EncodeOutcome(own)
+func (svc *Service) serveTranslate(
+	_ context.Context, h peer.Header, r status.TranslateRequest,
+) ([]status.TranslatedOffset, error) {
+	return svc.translateHere(h.Mirror, r)
 }

@@ -3,7 +3,6 @@ package kafkareturn
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -12,13 +11,12 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/vault"
 )
 
-const (
-	opTails   = "return-tails"
-	opSkipped = "return-skipped"
+var (
+	opTails   = peer.Operation[peer.None, []savedTail]{Name: "return-tails", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
+	opSkipped = peer.Operation[peer.None, []savedTail]{Name: "return-skipped", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
 )
 
 // savedTail is one node's copy of a tail that a return deleted at Kafka.
@@ -32,7 +30,7 @@ type savedTail struct {
 
 // serveTails lists this node's vault entries with the tails that the newest return deleted. An
 // aborted return before it may have saved them, or also have rebuilt their topic.
-func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
+func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([]savedTail, error) {
 	rec, err := svc.mirror(r.Mirror)
 	if err != nil {
 		return nil, err
@@ -54,7 +52,7 @@ func (svc *Service) serveTails(_ context.Context, r peer.Request) ([]peer.Outcom
 				slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic }), e.Cause == vault.CauseSourceOnly})
 		}
 	}
-	return tasks.EncodeOutcome(tails)
+	return tails, nil
 }
 
 // addUnrecovered adds the deleted tails that no node has replayed or purged.
@@ -67,20 +65,14 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	}) {
 		return err
 	}
-	outcomes, err := svc.peers.Everywhere(ctx, opTails, peer.Request{Mirror: st.Mirror}, peer.StatusTimeout)
+	tails, err := opTails.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
 	if err != nil {
 		st.Unsearched = phrase.Brief(err.Error())
 	}
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
 	byAge := map[bool][]savedTail{}
-	for _, o := range outcomes {
-		var tails []savedTail
-		if err := json.Unmarshal(o.Return, &tails); err != nil {
-			return err
-		}
-		for _, t := range tails {
-			byAge[t.Older] = append(byAge[t.Older], t)
-		}
+	for _, t := range slices.Concat(tails...) {
+		byAge[t.Older] = append(byAge[t.Older], t)
 	}
 	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
 	return nil

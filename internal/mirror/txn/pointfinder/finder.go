@@ -82,7 +82,7 @@ type progress struct {
 // New returns a finder and registers its operation with d.Peers.
 func New(d Deps) *Finder {
 	f := &Finder{d: d, mirrors: map[string]progress{}}
-	d.Peers.Handle(operation, f.answerHere)
+	operation.Handle(d.Peers, f.answerHere)
 	return f
 }
 

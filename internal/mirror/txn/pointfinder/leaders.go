@@ -2,7 +2,6 @@ package pointfinder
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -17,8 +16,9 @@ import (
 	"tidemark/internal/mirror/peer"
 )
 
+var operation = peer.Operation[question, answer]{Name: "restore-point", Timeout: peer.StatusTimeout, Field: peer.FieldRestore}
+
 const (
-	operation = "restore-point"
 	// scanBytes bounds what one search reads of a log.
 	scanBytes = 64 << 20
 	// commitWait is how long a leader waits for its followers to copy what it has read.
@@ -63,16 +63,8 @@ func partitionsOf(image *meta.Image, mirror string) (list []types.TopicPartition
 
 // ask combines the answers of all leaders, and fails unless they cover the expected number of partitions.
 func (f *Finder) ask(ctx context.Context, mirror string, partitions int, q question) (all answer, err error) {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return all, err
-	}
-	outcomes, err := f.d.Peers.Everywhere(ctx, operation, peer.Request{Mirror: mirror, Restore: body}, peer.StatusTimeout)
-	for _, o := range outcomes {
-		var a answer
-		if err := json.Unmarshal(o.Restore, &a); err != nil {
-			return all, err
-		}
+	answers, err := operation.Everywhere(ctx, f.d.Peers, mirror, q)
+	for _, a := range answers {
 		all = answer{
 			Partitions: all.Partitions + a.Partitions, LagMs: max(all.LagMs, a.LagMs), Facts: append(all.Facts, a.Facts...),
 		}
@@ -83,11 +75,7 @@ func (f *Finder) ask(ctx context.Context, mirror string, partitions int, q quest
 	return all, nil
 }
 
-func (f *Finder) answerHere(ctx context.Context, r peer.Request) ([]peer.Outcome, error) {
-	var q question
-	if err := json.Unmarshal(r.Restore, &q); err != nil {
-		return nil, err
-	}
+func (f *Finder) answerHere(ctx context.Context, r peer.Header, q question) (answer, error) {
 	image, copiers, copied := f.d.Node.Image(), f.d.Copiers(r.Mirror), f.d.Node.Now()
 	led := f.d.LedHere(image, func(t *meta.Topic, p *meta.Partition) bool { return includes(r.Mirror, t, p.Record) })
 	a := answer{Partitions: len(led)}
@@ -95,7 +83,7 @@ func (f *Finder) answerHere(ctx context.Context, r peer.Request) ([]peer.Outcome
 		view, open := l.Partition.View()
 		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
 		if !open || rec.IsMirror() && (copiers == nil || rec.Mirror.State == meta.MirrorStarting) {
-			return nil, fmt.Errorf("%s is not being served", l.Name)
+			return answer{}, fmt.Errorf("%s is not being served", l.Name)
 		}
 		if rec.IsMirror() {
 			copied = min(copied, copiers.Copier(l.ID).CompleteAt(view.HighWatermark, image.SourceOffsets(l.ID, rec.Mirror)))
@@ -112,11 +100,7 @@ func (f *Finder) answerHere(ctx context.Context, r peer.Request) ([]peer.Outcome
 	if q.From != nil {
 		a.Facts, err = transactionsOf(ctx, led, q.From)
 	}
-	if err != nil {
-		return nil, err
-	}
-	body, err := json.Marshal(a)
-	return []peer.Outcome{{Restore: body}}, err
+	return a, err
 }
 
 // transactionsOf reads the logs. It returns once what it has read is committed, so that any later state includes it.

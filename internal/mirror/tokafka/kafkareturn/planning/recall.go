@@ -3,7 +3,6 @@ package planning
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -12,14 +11,14 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-const (
-	opRecall = "return-recall"
-	// previewsKept bounds the previews whose options a node remembers.
-	previewsKept = 32
-)
+var opRecall = peer.Operation[string, previewed]{
+	Name: "return-recall", Timeout: peer.StatusTimeout, Field: peer.FieldReturn,
+}
+
+// previewsKept bounds the previews whose options a node remembers.
+const previewsKept = 32
 
 // previewed holds the options that led to a plan id. It has no credentials.
 type previewed struct {
@@ -46,19 +45,15 @@ func (ps *previews) remember(mirror, plan string, r status.ReturnRequest) {
 	ps.list = append(ps.list[max(len(ps.list)+1-previewsKept, 0):], next)
 }
 
-func (ps *previews) serve(_ context.Context, r peer.Request) ([]peer.Outcome, error) {
-	var plan string
-	if err := json.Unmarshal(r.Return, &plan); err != nil {
-		return nil, err
-	}
+func (ps *previews) serve(_ context.Context, r peer.Header, plan string) (previewed, error) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.list {
 		if p.Mirror == r.Mirror && p.Options.Plan == plan {
-			return tasks.EncodeOutcome(p)
+			return p, nil
 		}
 	}
-	return nil, nil
+	return previewed{}, peer.ErrNoResult
 }
 
 // recall adds the options with which any node previewed the request's plan. If none remembers
@@ -67,15 +62,11 @@ func (svc *Service) recall(ctx context.Context, mirror string, r status.ReturnRe
 	if r.Plan == "" {
 		return r, nil
 	}
-	plan, _ := json.Marshal(r.Plan) // a string always encodes
-	found, _ := svc.peers.Everywhere(ctx, opRecall, peer.Request{Mirror: mirror, Return: plan}, peer.StatusTimeout)
+	found, _ := opRecall.Everywhere(ctx, svc.peers, mirror, r.Plan)
 	if len(found) == 0 {
 		return r, nil
 	}
-	var p previewed
-	if err := json.Unmarshal(found[0].Return, &p); err != nil {
-		return r, err
-	}
+	p := found[0]
 	if p.HadSourceConfig && len(r.SourceConfig) == 0 {
 		return r, fmt.Errorf("%w: plan %s was previewed with --source-config, and credentials are not remembered; pass it again, or preview without it", mirrorconfig.ErrSpec, r.Plan)
 	}

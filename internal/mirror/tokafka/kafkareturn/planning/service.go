@@ -28,7 +28,7 @@ type Service struct {
 // New returns the service and registers its operation.
 func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.History) *Service {
 	svc := &Service{env: env, peers: peers, hook: hook, history: history}
-	peers.Handle(opRecall, svc.previews.serve)
+	opRecall.Handle(peers, svc.previews.serve)
 	return svc
 }
 

@@ -3,7 +3,6 @@ package tasks
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"sync"
@@ -20,8 +19,8 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 )
 
-// OpTask starts or polls a task. One long request would hold up the connection that also carries transaction markers.
-const OpTask = "return-task"
+// opTask starts or polls a task. One long request would hold up the connection that also carries transaction markers.
+var opTask = peer.Operation[poll, Report]{Name: "return-task", Timeout: peer.QueryTimeout, Field: peer.FieldReturn}
 
 // Tasks that need no return in progress.
 const (
@@ -244,8 +243,8 @@ func (d *Dispatcher) runAt(
 		if q.Progress {
 			observed = clock.Now(ctx)
 		}
-		var r Report
-		if err := d.Ask(ctx, broker, OpTask, mirror, q, &r); err != nil {
+		r, err := opTask.AskOne(ctx, d.peers, broker, mirror, q)
+		if err != nil {
 			return r, err
 		}
 		if observe != nil {
@@ -260,23 +259,4 @@ func (d *Dispatcher) runAt(
 			return r, ctx.Err()
 		}
 	}
-}
-
-// Ask sends one request to a broker, and decodes the response into out.
-func (d *Dispatcher) Ask(ctx context.Context, broker types.BrokerID, op, mirror string, in, out any) error {
-	body, err := json.Marshal(in)
-	if err != nil {
-		return err
-	}
-	list, err := d.peers.Ask(ctx, []types.BrokerID{broker}, op, peer.Request{Mirror: mirror, Return: body}, peer.QueryTimeout)
-	if err != nil || len(list) != 1 {
-		return cmp.Or(err, fmt.Errorf("broker %d sent no result", broker))
-	}
-	return json.Unmarshal(list[0].Return, out)
-}
-
-// EncodeOutcome builds the response to Ask.
-func EncodeOutcome(v any) ([]peer.Outcome, error) {
-	body, err := json.Marshal(v)
-	return []peer.Outcome{{Return: body}}, err
 }

@@ -2,9 +2,9 @@ package tasks
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,26 +56,25 @@ func NewWorker(env *host.Env) *Worker {
 	return &Worker{env: env, jobs: map[string]*job{}, sessions: map[string]*session{}}
 }
 
-// Serve starts or polls a task.
-func (w *Worker) Serve(_ context.Context, p peer.Request) ([]peer.Outcome, error) {
-	var q poll
-	if err := json.Unmarshal(p.Return, &q); err != nil {
-		return nil, err
-	}
+// Register has the worker serve the tasks that dispatchers send.
+func (w *Worker) Register(peers *peer.Router) { opTask.Handle(peers, w.serve) }
+
+// serve starts or polls a task.
+func (w *Worker) serve(_ context.Context, p peer.Header, q poll) (Report, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if q.Start != nil && w.env.Ctx.Err() == nil {
-		if q.Start.Revision != 0 && p.Broker != localstate.ControllerOf(w.env.Node.Image()) {
-			return nil, errors.New("the controller has changed")
+		if q.Start.Revision != 0 && p.Sender != localstate.ControllerOf(w.env.Node.Image()) {
+			return Report{}, errors.New("the controller has changed")
 		}
 		if w.isSuperseded(p.Mirror, q.Start) {
-			return nil, errors.New("a later step has replaced the task")
+			return Report{}, errors.New("a later step has replaced the task")
 		}
 		w.start(p.Mirror, q.ID, q.Start)
 	}
 	j := w.jobs[q.ID]
 	if j == nil {
-		return nil, errors.New("the task was interrupted")
+		return Report{}, errors.New("the task was interrupted")
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -83,9 +82,11 @@ func (w *Worker) Serve(_ context.Context, p peer.Request) ([]peer.Outcome, error
 		j.lease.Stop()
 		delete(w.jobs, q.ID)
 	} else if j.lease.Reset(taskLease); !q.Progress {
-		return EncodeOutcome(Report{})
+		return Report{}, nil
 	}
-	return EncodeOutcome(j.report)
+	report := j.report
+	report.Results = slices.Clone(report.Results) // the task keeps replacing its elements
+	return report, nil
 }
 
 // isSuperseded reports whether a later task has overtaken t on another connection. It is called with mu held.

@@ -1,7 +1,6 @@
 package tasks
 
 import (
-	"encoding/json"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -28,13 +27,8 @@ func TestAWorkerStartsNoOutdatedTask(t *testing.T) {
 		{"earlier driver", 4, "c", 9, false},
 		{"later driver of an older release", 6, "", 0, true},
 	} {
-		body, err := json.Marshal(poll{
-			ID: c.id, Start: &Task{Kind: Quiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = w.Serve(t.Context(), peer.Request{Broker: localstate.ControllerOf(node.Image()), Mirror: "m", Return: body})
+		q := poll{ID: c.id, Start: &Task{Kind: Quiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence}}
+		_, err := w.serve(t.Context(), peer.Header{Sender: localstate.ControllerOf(node.Image()), Mirror: "m"}, q)
 		if started := err == nil; started != c.starts {
 			t.Errorf("%s: started is %v: %v", c.id, started, err)
 		}
