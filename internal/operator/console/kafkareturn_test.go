@@ -1,12 +1,10 @@
 package console
 
 import (
-	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
-	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -27,43 +25,4 @@ func (*fakeMirrors) Arrivals() *arrivals.Service {
 
 func (*fakeMirrors) OpenTransactions() *opentxns.Service {
 	return opentxns.New(opentxns.Deps{Node: withoutMirrors{}, Peers: peer.NewRouter(nil)})
-}
-
-var returnSchemas = []any{
-	status.OpenTransactions{},
-	status.OpenTransaction{},
-	status.TransactionRange{},
-	status.ReturnRequest{},
-	status.ReturnPlan{},
-	status.ReturnTopicPlan{},
-	status.ReturnStatus{},
-	status.ReturnProgress{},
-	status.ReturnAbort{},
-	status.SaveTailRequest{},
-	status.SavedTails{},
-	status.TranslateRequest{},
-	status.StoredOffset{},
-	status.Translation{},
-	status.TranslatedOffset{},
-	status.SavedTail{},
-	status.UnfenceRequest{},
-	status.ReturnWait{},
-	status.ClientRestart{},
-	status.Arrivals{},
-	status.GroupArrival{},
-	status.ProducerArrival{},
-	status.SourceWrites{},
-	status.FenceRequest{},
-	status.Difference{},
-	status.Situation{},
-	status.Cause{},
-	status.Primary{},
-	status.Address{},
-	status.OldSource{},
-	PropertiesText{},
-	ClientProperties{},
-	clients.Client{},
-	meta.GroupEffect{},
-	meta.ReturnSetting{},
-	meta.OffsetShift{},
 }
